@@ -41,7 +41,8 @@ type Authority struct {
 // grantAccess gives a user access to the admin port. It issues a certificate if the request has a public key, and a
 // token otherwise.
 func (s *Server) grantAccess(ctx context.Context, q *api.AccessRequest) (*api.Access, error) {
-	lifetime, kind := time.Duration(q.LifetimeSeconds)*time.Second, "certificate"
+	lifetime := time.Duration(q.LifetimeSeconds) * time.Second
+	kind := "certificate"
 	if len(q.Key) == 0 {
 		kind = "token"
 	}
@@ -68,12 +69,15 @@ func (s *Server) grantAccess(ctx context.Context, q *api.AccessRequest) (*api.Ac
 	}
 	a := control.Access{Name: q.Name, Role: control.Role(out.Role), Allow: allow, Expires: out.Expires.Unix(), By: out.By}
 	if len(applications) > 0 {
-		a.Role, a.Applications = a.Role.Limited(), applications
+		a.Role = a.Role.Limited()
+		a.Applications = applications
 	}
 	if kind == "token" {
 		secret, text := api.NewAccessToken()
 		hash := sha256.Sum256(secret)
-		a.Hash, a.Token, out.Token = hash[:], true, text
+		a.Hash = hash[:]
+		a.Token = true
+		out.Token = text
 		if s.authority.CA != nil {
 			out.CA = s.authority.CA()
 		}
@@ -86,7 +90,8 @@ func (s *Server) grantAccess(ctx context.Context, q *api.AccessRequest) (*api.Ac
 		if s.authority.Sign == nil {
 			return nil, connect.NewError(connect.CodeFailedPrecondition, errNoAuthority)
 		}
-		if out.Certificate, out.CA, err = s.authority.Sign(ctx, q.Name, q.Key, out.Expires.Time); err != nil {
+		out.Certificate, out.CA, err = s.authority.Sign(ctx, q.Name, q.Key, out.Expires.Time)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -103,7 +108,7 @@ const maxGrantApplications = 100
 // parseApplications returns the canonical names of the applications to which a grant is limited. An empty list
 // is an error, because it must not stand for all applications; nil does.
 func parseApplications(requested []string) (names []string, err error) {
-	if requested != nil && len(requested) == 0 || len(requested) > maxGrantApplications {
+	if (requested != nil && len(requested) == 0) || len(requested) > maxGrantApplications {
 		return nil, invalidArgumentf("name between 1 and %d applications, or omit the list to grant access to all mail", maxGrantApplications)
 	}
 	for _, text := range requested {

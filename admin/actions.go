@@ -42,7 +42,8 @@ func (s *Server) parseTarget(ctx context.Context, by string, id mail.MessageID, 
 	case !selection.Empty():
 		return t, invalidArgumentf("a message ID cannot be combined with a selection")
 	}
-	if t.id, err = mail.ParseMessageID(string(id)); err != nil {
+	t.id, err = mail.ParseMessageID(string(id))
+	if err != nil {
 		return t, invalidArgumentf("%q: %v", id, err)
 	}
 	return t, nil
@@ -272,12 +273,14 @@ func (s *Server) bounceMessages(ctx context.Context, q *api.BounceRequest) (*api
 	t := s.newResultBuilder(ctx, q.DryRun)
 	bouncePage := func(_ uint16, page []query.Target) (bounceErr error) {
 		for _, target := range page {
-			e, refusal := queue.Effect{ID: target.Message.Accepted.ID, SkipReason: queue.SkippedFailed}, ""
+			e := queue.Effect{ID: target.Message.Accepted.ID, SkipReason: queue.SkippedFailed}
+			refusal := ""
 			if bounceErr == nil {
 				e, refusal, bounceErr = s.bounceSelected(ctx, target, by, q)
 			}
 			mu.Lock()
-			if t.add(e); refusal != "" {
+			t.add(e)
+			if refusal != "" {
 				t.LegacyNotes = append(t.LegacyNotes, refusal)
 			}
 			mu.Unlock()
@@ -328,7 +331,8 @@ func (s *Server) bounceSelected(ctx context.Context, t query.Target, by string, 
 	if e.SkipReason != "" || q.DryRun {
 		return e, "", nil
 	}
-	switch err = s.bounce(ctx, e.ID, targetRecipients(t), by, q.Reason); {
+	err = s.bounce(ctx, e.ID, targetRecipients(t), by, q.Reason)
+	switch {
 	case err == nil:
 		return e, "", nil
 	case errors.Is(err, queue.ErrRefused):
@@ -337,7 +341,8 @@ func (s *Server) bounceSelected(ctx context.Context, t query.Target, by string, 
 	case errors.Is(err, leader.ErrNotFound):
 		e.SkipReason = queue.SkippedGone
 	default:
-		if e.OutcomeUnknown = mayTakeEffect(err); !e.OutcomeUnknown {
+		e.OutcomeUnknown = mayTakeEffect(err)
+		if !e.OutcomeUnknown {
 			e.SkipReason = queue.SkippedFailed
 		}
 		return e, "", fmt.Errorf("stopped at %s: %w", e.ID, err)

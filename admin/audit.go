@@ -32,7 +32,7 @@ const (
 
 // auditRequest logs a request and its outcome and adds it to the audit log, as far as its procedure requires.
 func (s *Server) auditRequest(ctx context.Context, p *procedure, request, response any, err error) {
-	if !p.logged && p.class == "" || s.log == nil || (p.class == audit.Read || isDryRun(request)) && api.IsUnaudited(ctx) {
+	if (!p.logged && p.class == "") || s.log == nil || ((p.class == audit.Read || isDryRun(request)) && api.IsUnaudited(ctx)) {
 		return
 	}
 	changesState := p.changesState(request)
@@ -46,10 +46,11 @@ func (s *Server) auditRequest(ctx context.Context, p *procedure, request, respon
 	attributes := []any{"method", p.path(), "by", a.By, "request", string(text[:min(len(text), maxLoggedRequestBytes)])}
 	if err != nil {
 		attributes = append(attributes, "error", err.Error())
-		a.Error, a.OutcomeUnknown = errorText(err), outcomeUnknown
+		a.Error = errorText(err)
+		a.OutcomeUnknown = outcomeUnknown
 	}
 	done, _ := response.(*api.Result)
-	if outcomeUnknown || done != nil && done.OutcomeUnknown {
+	if outcomeUnknown || (done != nil && done.OutcomeUnknown) {
 		attributes = append(attributes, "outcome", "unknown")
 	}
 	if p.logged {
@@ -57,7 +58,8 @@ func (s *Server) auditRequest(ctx context.Context, p *procedure, request, respon
 	}
 	switch {
 	case isDryRun(request): // it lists the messages that it would change
-		a.Class, a.Action = audit.Read, "preview "+a.Action
+		a.Class = audit.Read
+		a.Action = "preview " + a.Action
 	case p.class == "", p.isChange && !changesState, a.Action == countCommand && a.Arguments == "": // the total reveals no message
 		return
 	case err == nil || done != nil:
@@ -91,7 +93,8 @@ func (s *Server) RecordLogin(l api.WebLogin) {
 		s.records.Audit.SubmitOnce(a)
 		return
 	case l.Logout:
-		a.Action, a.Arguments = "logout", "web UI; from "+l.Client
+		a.Action = "logout"
+		a.Arguments = "web UI; from " + l.Client
 	case l.Error != "":
 		a.Class = audit.FailedLogin
 	}
@@ -195,7 +198,8 @@ func describeRequest(p *procedure, request []byte) audit.Record {
 		delete(fields, key)
 		return text
 	}
-	a, subjectKeys := audit.Record{Class: p.class, Action: cmp.Or(p.command, p.name)}, []string{"id", "node", "name"}
+	a := audit.Record{Class: p.class, Action: cmp.Or(p.command, p.name)}
+	subjectKeys := []string{"id", "node", "name"}
 	if p.class == audit.Read { // "by" names a grouping here, not a user
 		maps.DeleteFunc(fields, func(key string, value any) bool { return value == "" || slices.Contains(pagingKeys, key) })
 	} else {
@@ -307,7 +311,8 @@ func addResult(a *audit.Record, response any) {
 	case *api.ResendResponse:
 		a.Affected = append(a.Affected, string(response.ID))
 	case *api.UnconfirmedPush:
-		a.Affected, a.Arguments = []string{"configuration " + strconv.FormatUint(response.Number, 10)}, ""
+		a.Affected = []string{"configuration " + strconv.FormatUint(response.Number, 10)}
+		a.Arguments = ""
 		if response.RollbackReason != "" {
 			a.Action = "cluster config back"
 		}
@@ -331,8 +336,11 @@ func addCounts(a *audit.Record, result *api.Result) {
 			a.Affected = append(a.Affected, string(id))
 		}
 	}
-	a.Matched, a.UnknownCount, a.Warnings = result.Matched, result.UnknownCount, result.Warnings
-	a.Error, a.OutcomeUnknown = cmp.Or(a.Error, strings.Join(result.LegacyNotes, "; ")), a.OutcomeUnknown || result.OutcomeUnknown
+	a.Matched = result.Matched
+	a.UnknownCount = result.UnknownCount
+	a.Warnings = result.Warnings
+	a.Error = cmp.Or(a.Error, strings.Join(result.LegacyNotes, "; "))
+	a.OutcomeUnknown = a.OutcomeUnknown || result.OutcomeUnknown
 	for _, s := range result.Skipped {
 		if a.Skipped == nil {
 			a.Skipped = map[string]int{}

@@ -34,11 +34,13 @@ func (s *Server) findAuditRecords(ctx context.Context, q *api.AuditRequest, perm
 	wanted := strings.Fields(syntax.Normalize(q.Query))
 	filter := audit.Filter{Since: timeOrZero(q.Since), Until: timeOrZero(q.Until), Classes: classes}
 	missing := s.records.Audit.Each(ctx, filter, func(a *audit.Record) bool {
-		record, ok := toAPIRecord(a), false
+		record := toAPIRecord(a)
+		ok := false
 		if len(wanted) > 0 && !containsWords(&record, wanted) {
 			return true
 		}
-		if ok, err = visible(a); !ok {
+		ok, err = visible(a)
+		if !ok {
 			return err == nil
 		}
 		if n := len(out.Records); n >= cmp.Or(q.Limit, 100) && !a.At.Equal(out.Records[n-1].At.Time) { // the next page is requested by time, so never split equal times
@@ -116,8 +118,10 @@ func (s *Server) followAudit(ctx context.Context, q *api.AuditFollowRequest) (*a
 			out := &api.AuditFeed{Records: []api.AuditRecord{}, Cursor: q.Cursor, Missing: missing}
 			for i := range list {
 				record := toAPIRecord(&list[i].Record)
-				record.Cursor, record.Gap = list[i].Cursor.String(), list[i].Gap
-				out.Records, out.Cursor = append(out.Records, record), record.Cursor
+				record.Cursor = list[i].Cursor.String()
+				record.Gap = list[i].Gap
+				out.Records = append(out.Records, record)
+				out.Cursor = record.Cursor
 			}
 			return out, nil
 		}

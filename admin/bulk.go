@@ -47,7 +47,8 @@ func (s *Server) confiningApplications(ctx context.Context, request any) []strin
 	var named []string
 	confined := false
 	for _, term := range applicationTerms(selection) {
-		named, confined = append(named, term.Text), confined || !term.Negated
+		named = append(named, term.Text)
+		confined = confined || !term.Negated
 	}
 	switch scope := s.callerScope(ctx); {
 	case confined && scopeIncludesAll(scope, named):

@@ -34,7 +34,8 @@ func (s *Server) listClients(ctx context.Context, q *api.ClientsRequest) (*api.C
 	if q.MaxSenders < 0 || q.MaxSenders > maxSendersLimit {
 		return nil, invalidArgumentf("the maximum number of senders must be between 1 and %d", maxSendersLimit)
 	}
-	now, historyBegins := time.Now(), s.queue.HistoryStart()
+	now := time.Now()
+	historyBegins := s.queue.HistoryStart()
 	out := &api.ClientList{Until: api.Time{Time: now}, RetentionSeconds: int64(now.Sub(historyBegins).Round(time.Minute) / time.Second)}
 	if scope := s.callerScope(ctx); scope != nil {
 		out.Applications = scope.Apps
@@ -44,13 +45,15 @@ func (s *Server) listClients(ctx context.Context, q *api.ClientsRequest) (*api.C
 		span.From = query.FirstID(q.Since.Time)
 	}
 	tally := stats.NewClientTally(cmp.Or(q.MaxSenders, defaultMaxSenders))
-	if out.Missing, err = s.tallyHistory(ctx, span, &selected, tally); err != nil {
+	out.Missing, err = s.tallyHistory(ctx, span, &selected, tally)
+	if err != nil {
 		return nil, err
 	}
 	out.Clients = tally.Clients()
 	for i := range out.Clients {
 		c := &out.Clients[i]
-		if out.Messages += c.Messages; out.Since == nil || c.First.Before(out.Since.Time) {
+		out.Messages += c.Messages
+		if out.Since == nil || c.First.Before(out.Since.Time) {
 			out.Since = new(c.First)
 		}
 	}
@@ -66,17 +69,20 @@ func (s *Server) listClients(ctx context.Context, q *api.ClientsRequest) (*api.C
 
 // tallyHistory adds the selected messages of a span to tally, and returns the reasons why some may be missing.
 func (s *Server) tallyHistory(ctx context.Context, span query.Span, selected *stats.ClientSelection, tally *stats.ClientTally) (missing []string, err error) {
-	scope, scanned := s.callerScope(ctx), 0
+	scope := s.callerScope(ctx)
+	scanned := 0
 	staleShards, err := s.queue.EachHistory(ctx, span, func(h *query.History) error {
-		if scanned++; scanned%scanBatch == 0 && s.queue.CommitLatency() > scanPause {
+		scanned++
+		if scanned%scanBatch == 0 && s.queue.CommitLatency() > scanPause {
 			select {
 			case <-time.After(scanPause):
 			case <-ctx.Done():
 				return ctx.Err()
 			}
 		}
-		a, at := h.Accepted(), h.Records[0].At
-		if !stats.IsSubmitted(a) || !selected.Has(&a.Client) || scope != nil && !scope.Has(a.Owner().String()) {
+		a := h.Accepted()
+		at := h.Records[0].At
+		if !stats.IsSubmitted(a) || !selected.Has(&a.Client) || (scope != nil && !scope.Has(a.Owner().String())) {
 			return nil
 		}
 		if tally.IsFull() {

@@ -116,7 +116,7 @@ func (s *Server) PreviewConfiguration(ctx context.Context, q api.PreviewRequest,
 	switch {
 	case s.configurations.Preview == nil:
 		return nil, errNoConfigurations
-	case q.Since.IsZero() || q.Since.Unix() < 0 || q.Until != nil && !q.Since.Before(q.Until.Time):
+	case q.Since.IsZero() || q.Since.Unix() < 0 || (q.Until != nil && !q.Since.Before(q.Until.Time)):
 		return nil, errors.New("cannot replay past mail: the start time (since) must be set and must be earlier than the end time (until)")
 	}
 	return s.configurations.Preview(ctx, q, progress)

@@ -42,7 +42,8 @@ func toAPIMessage(m *state.Message, now time.Time) api.Message {
 			ReroutedTo: m.HostsOf(uint32(i)),
 		}
 		if r.Hold != nil {
-			recipient.HeldBy, recipient.HeldReason = cmp.Or(r.Hold.By, "quorumta"), r.Hold.Reason
+			recipient.HeldBy = cmp.Or(r.Hold.By, "quorumta")
+			recipient.HeldReason = r.Hold.Reason
 		}
 		for _, t := range m.PolicyActions(uint32(i)) {
 			recipient.PolicyActions = append(recipient.PolicyActions, toAPIPolicyAction(&m.Accepted, t))
@@ -77,27 +78,36 @@ func toAPIEvents(r state.Record, to []string) []api.Event {
 		base.ID = e.ID
 		base.Node = e.Submitter.Node
 		base.Acceptance = acceptanceDetails(e)
-		base.By, base.Reason = e.Resent.By, e.Resent.Reason
+		base.By = e.Resent.By
+		base.Reason = e.Resent.Reason
 		base.Due = optionalTime(e.Due)
 	case *event.Claimed:
-		base.Node, base.Attempt = e.By.Node, e.Number
+		base.Node = e.By.Node
+		base.Attempt = e.Number
 		if d := e.Delegation; d.Helper != "" {
 			base.Helper = d.Helper
 			base.Reason = e.By.Node + " cannot deliver (" + d.Reason + ")"
 		}
 		return eventPerRecipient(base, e.Recipients, to)
 	case *event.Returned:
-		base.Attempt, base.Reason, base.Due = e.Number, e.Reason, optionalTime(e.Due)
+		base.Attempt = e.Number
+		base.Reason = e.Reason
+		base.Due = optionalTime(e.Due)
 		return eventPerRecipient(base, e.Recipients, to)
 	case *event.InDoubt:
-		base.Node, base.Attempt, base.Term, base.Due = e.By.Node, e.Number, e.Term, optionalTime(e.Due)
+		base.Node = e.By.Node
+		base.Attempt = e.Number
+		base.Term = e.Term
+		base.Due = optionalTime(e.Due)
 		if e.Withdrawn {
-			base.Term, base.Reason = r.Term, "the commit could not be confirmed in time, so the message may have been submitted again"
+			base.Term = r.Term
+			base.Reason = "the commit could not be confirmed in time, so the message may have been submitted again"
 		}
 		return eventPerRecipient(base, e.Recipients, to)
 	case *event.Delivered:
 		base = withAttempt(base, e.Attempt, event.ErrorNone)
-		if base.DKIM = e.DKIM; e.DKIM == event.Unsigned {
+		base.DKIM = e.DKIM
+		if e.DKIM == event.Unsigned {
 			base.DKIM = api.Unsigned
 		}
 		return eventPerRecipient(base, e.Recipients, to)
@@ -111,7 +121,8 @@ func toAPIEvents(r state.Record, to []string) []api.Event {
 	case *event.Warned:
 		return eventPerRecipient(base, e.Recipients, to)
 	case *event.Edited:
-		base.By, base.Reason = e.By, e.Reason
+		base.By = e.By
+		base.Reason = e.Reason
 		if e.Removal {
 			base.Event = event.KindRemoved.String()
 		}
@@ -137,27 +148,42 @@ func toAPIEvents(r state.Record, to []string) []api.Event {
 func operatorEvent(base api.Event, e event.Event, to []string) api.Event {
 	switch e := e.(type) {
 	case *event.Held:
-		base.By, base.Reason = e.By, e.Reason
+		base.By = e.By
+		base.Reason = e.Reason
 	case *event.Released:
-		base.By, base.Reason = e.By, e.Reason
+		base.By = e.By
+		base.Reason = e.Reason
 	case *event.Resumed:
-		base.By, base.Reason = e.By, e.Reason
+		base.By = e.By
+		base.Reason = e.Reason
 	case *event.EntrySet:
-		base.By, base.Reason, base.Entry = e.By, e.Reason, &api.SharedEntry{Key: e.Key, Value: e.Value, Until: optionalTime(e.Until)}
+		base.By = e.By
+		base.Reason = e.Reason
+		base.Entry = &api.SharedEntry{Key: e.Key, Value: e.Value, Until: optionalTime(e.Until)}
 	case *event.EntryDeleted:
-		base.By, base.Reason, base.Entry = e.By, e.Reason, &api.SharedEntry{Key: e.Key}
+		base.By = e.By
+		base.Reason = e.Reason
+		base.Entry = &api.SharedEntry{Key: e.Key}
 	case *event.Retried:
-		base.By, base.Due = e.By, optionalTime(e.Due)
+		base.By = e.By
+		base.Due = optionalTime(e.Due)
 	case *event.Removed:
-		base.By, base.Reason = e.By, e.Reason
+		base.By = e.By
+		base.Reason = e.Reason
 	case *event.Bounced:
-		base.By, base.Reason = e.By, e.Reason
+		base.By = e.By
+		base.Reason = e.Reason
 	case *event.Dismissed:
-		base.By, base.Reason = e.By, e.Reason
+		base.By = e.By
+		base.Reason = e.Reason
 	case *event.Resent:
-		base.By, base.Reason, base.ResentAs = e.By, e.Reason, e.CopyID
+		base.By = e.By
+		base.Reason = e.Reason
+		base.ResentAs = e.CopyID
 	case *event.Rerouted:
-		base.By, base.Reason, base.Hosts = e.By, e.Reason, e.Hosts
+		base.By = e.By
+		base.Reason = e.Reason
+		base.Hosts = e.Hosts
 	case *event.Expanded:
 		base.Recipient = recipientAddress(to, e.Recipient)
 		base.AttemptDetails = &api.AttemptDetails{Router: e.Router}
@@ -198,7 +224,8 @@ func recipientAddress(to []string, n uint32) string {
 
 // withAttempt returns base with the details of a delivery attempt filled in.
 func withAttempt(base api.Event, a event.Attempt, kind event.ErrorKind) api.Event {
-	base.Node, base.Attempt = a.Node, a.Number
+	base.Node = a.Node
+	base.Attempt = a.Number
 	base.AttemptDetails = &api.AttemptDetails{
 		Router: a.Router, Transport: a.Transport, Host: a.Host, IP: a.IP, TLS: a.TLS,
 		Reply: formatReply(a.Reply), DurationMS: a.Duration.Milliseconds(), Error: kind.String(),
@@ -234,7 +261,9 @@ func acceptanceDetails(e *event.Accepted) *api.Acceptance {
 		b.Header = append(b.Header, edit.Lines()...)
 	}
 	b.PolicyActions = toAPIPolicyActions(e, b.To)
-	b.Owner, b.Application, b.Tags = e.Owner().String(), e.Application.Name, MessageTags(e)
+	b.Owner = e.Owner().String()
+	b.Application = e.Application.Name
+	b.Tags = MessageTags(e)
 	if e.Trace.TraceID != [16]byte{} {
 		b.Trace = hex.EncodeToString(e.Trace.TraceID[:])
 	}

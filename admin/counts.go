@@ -108,7 +108,8 @@ func (s *Server) outcomes(ctx context.Context, q *api.OutcomesRequest) (*api.Out
 	if q.Since != nil {
 		from = q.Since.Time
 	}
-	from, until = from.Truncate(time.Hour), until.Truncate(time.Hour)
+	from = from.Truncate(time.Hour)
+	until = until.Truncate(time.Hour)
 	switch {
 	case until.Before(from):
 		return nil, invalidArgumentf("the end time (until) is earlier than the start time (since)")

@@ -61,7 +61,8 @@ func (s *Server) streamChronologically(ctx context.Context, id mail.MessageID, r
 		server: s, request: req, send: send, sent: map[string]bool{}, senders: map[mail.MessageID]mail.Address{}, startedAt: time.Now(),
 		recipients: recipientCache{server: s},
 	}
-	if c.rejections = s.newRejectionEvents(ctx, req, send); req.Rejections {
+	c.rejections = s.newRejectionEvents(ctx, req, send)
+	if req.Rejections {
 		return c.rejections.streamRejections(ctx, req.Follow)
 	}
 	var follow recordFollower
@@ -177,7 +178,8 @@ func (s *eventStream) scanHistories(ctx context.Context, f func([]state.Record) 
 	}
 	scope := s.server.callerScope(ctx)
 	return s.server.queue.EachAvailableHistory(ctx, span, func(h *query.History) error {
-		accepted, last := h.Records[0].At, h.Records[len(h.Records)-1].At
+		accepted := h.Records[0].At
+		last := h.Records[len(h.Records)-1].At
 		if last.Before(span.Since) || (until != nil && !accepted.Before(until.Time)) || !search.InScope(scope, h.Accepted()) {
 			return nil
 		}
@@ -190,10 +192,11 @@ func (s *eventStream) scanHistories(ctx context.Context, f func([]state.Record) 
 // each message again.
 func (s *eventStream) push(ctx context.Context, history []state.Record) {
 	history = s.server.messageView(ctx, history, nil).History
-	if len(history) == 0 || s.request.Sender != "" && !s.matchesSender(ctx, history[0]) {
+	if len(history) == 0 || (s.request.Sender != "" && !s.matchesSender(ctx, history[0])) {
 		return
 	}
-	to, all := historyRecipients(history[:1]), historyRecipients(history)
+	to := historyRecipients(history[:1])
+	all := historyRecipients(history)
 	for _, r := range history {
 		if k := r.Event.Kind(); k == event.KindExpanded || k == event.KindEdited {
 			to = all
@@ -227,7 +230,8 @@ func (s *eventStream) findMessages(ctx context.Context) (ids []mail.MessageID, m
 				missing = append(missing, reason)
 			}
 		}
-		if cursor = found.Cursor; cursor == "" || ctx.Err() != nil {
+		cursor = found.Cursor
+		if cursor == "" || ctx.Err() != nil {
 			slices.Reverse(ids)
 			return ids, missing, ctx.Err()
 		}
@@ -257,7 +261,7 @@ func foldAddress(text string) string {
 func (s *eventStream) sendBefore(ctx context.Context, end time.Time) error {
 	for len(s.pending) > 0 && (end.IsZero() || s.pending[0].At.Before(end)) {
 		r := heap.Pop(&s.pending).(pendingRecord)
-		if since := s.request.Since; since != nil && r.At.Before(since.Time) || s.request.Until != nil && !r.At.Before(s.request.Until.Time) {
+		if since := s.request.Since; (since != nil && r.At.Before(since.Time)) || (s.request.Until != nil && !r.At.Before(s.request.Until.Time)) {
 			continue
 		}
 		if err := s.rejections.sendBefore(ctx, r.At); err != nil {

@@ -131,7 +131,8 @@ func (s *Server) visitQueued(ctx context.Context, selected query.Selection, f fu
 	return s.queue.EachSelected(ctx, selected, func(_ uint16, page []*state.Message) error {
 		for _, m := range page {
 			var recipients []string
-			if m = s.messageView(ctx, nil, m).Message; m == nil {
+			m = s.messageView(ctx, nil, m).Message
+			if m == nil {
 				continue
 			}
 			for i := range m.Recipients {

@@ -38,7 +38,8 @@ func (f *recordFollower) start(ctx context.Context, s *Server) {
 		}
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		f.err, f.done = err, true
+		f.err = err
+		f.done = true
 		f.signal()
 	})
 }
@@ -56,7 +57,9 @@ func (f *recordFollower) signal() {
 func (f *recordFollower) next(ctx context.Context) ([]state.Record, error) {
 	for {
 		f.mu.Lock()
-		records, done, err := f.records, f.done, f.err
+		records := f.records
+		done := f.done
+		err := f.err
 		f.records = nil
 		f.mu.Unlock()
 		if len(records) > 0 || done {

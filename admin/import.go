@@ -84,7 +84,8 @@ func (s *Server) importMessage(ctx context.Context, q *api.ImportRequest) (*api.
 	a.ID = id
 	var hold event.Held
 	if held, ok := events[len(events)-1].(*event.Held); ok && len(held.Recipients) == 0 {
-		hold, events = *held, events[:len(events)-1]
+		hold = *held
+		events = events[:len(events)-1]
 	}
 	err = s.queue.Import(ctx, a, events[1:], hold)
 	if errors.Is(err, queue.ErrRefused) {

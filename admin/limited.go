@@ -80,10 +80,12 @@ func requireOwnMessage[Q, A any](f unaryFunc[Q, A], id func(*Q) mail.MessageID) 
 
 // searchOwn is searchMessages for a limited caller.
 func (s *Server) searchOwn(ctx context.Context, q *api.SearchRequest) (out *api.Search, err error) {
-	if q.Cursor, err = s.cursors.unseal(q.Cursor); err != nil {
+	q.Cursor, err = s.cursors.unseal(q.Cursor)
+	if err != nil {
 		return nil, err
 	}
-	if out, err = s.searchMessages(ctx, q); err != nil {
+	out, err = s.searchMessages(ctx, q)
+	if err != nil {
 		return nil, err
 	}
 	if n := len(out.Messages); n == 0 || out.Cursor != string(out.Messages[n-1].ID) {
@@ -94,10 +96,12 @@ func (s *Server) searchOwn(ctx context.Context, q *api.SearchRequest) (out *api.
 
 // listOwn is listMessages for a limited caller.
 func (s *Server) listOwn(ctx context.Context, q *api.ListRequest) (out *api.ListResponse, err error) {
-	if q.Cursor, err = s.cursors.unseal(q.Cursor); err != nil {
+	q.Cursor, err = s.cursors.unseal(q.Cursor)
+	if err != nil {
 		return nil, err
 	}
-	if out, err = s.listMessages(ctx, q); err != nil {
+	out, err = s.listMessages(ctx, q)
+	if err != nil {
 		return nil, err
 	}
 	if n := len(out.Messages); n == 0 || out.Cursor != string(out.Messages[n-1].ID) {

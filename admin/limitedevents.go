@@ -73,13 +73,16 @@ const maxSkipTime = 10 * time.Second
 
 // eventPageOwn is eventPage for a limited caller.
 func (s *Server) eventPageOwn(ctx context.Context, q *api.EventPageRequest) (page *api.EventPage, err error) {
-	if q.Cursor, err = s.cursors.unseal(q.Cursor); err != nil {
+	q.Cursor, err = s.cursors.unseal(q.Cursor)
+	if err != nil {
 		return nil, err
 	}
-	owners, start := ownerCache{server: s}, time.Now()
+	owners := ownerCache{server: s}
+	start := time.Now()
 	deadline := start.Add(min(time.Duration(q.WaitSeconds)*time.Second, maxEventWait))
 	for {
-		if page, err = s.eventPage(ctx, q); err != nil {
+		page, err = s.eventPage(ctx, q)
+		if err != nil {
 			return nil, err
 		}
 		all := page.Events
@@ -94,10 +97,11 @@ func (s *Server) eventPageOwn(ctx context.Context, q *api.EventPageRequest) (pag
 			}
 		}
 		skipping := page.More && page.Cursor != q.Cursor && time.Since(start) < maxSkipTime
-		if len(page.Events)+len(page.Missing) > 0 || !skipping && !time.Now().Before(deadline) {
+		if len(page.Events)+len(page.Missing) > 0 || (!skipping && !time.Now().Before(deadline)) {
 			page.Cursor = s.cursors.seal(page.Cursor)
 			return page, nil
 		}
-		q.Cursor, q.WaitSeconds = page.Cursor, int((max(time.Until(deadline), 0)+time.Second-1)/time.Second)
+		q.Cursor = page.Cursor
+		q.WaitSeconds = int((max(time.Until(deadline), 0) + time.Second - 1) / time.Second)
 	}
 }

@@ -159,7 +159,10 @@ func (s *Server) skipEntry(ctx context.Context, q *api.SkipRequest) (*api.Result
 type BackupFunc func(ctx context.Context, w io.Writer, q api.BackupRequest, progress func(api.BackupProgress)) (omitted []string, err error)
 
 // SetCAAndBackup sets the SHA-256 hash of the cluster's CA certificate and the backup function. Call it before Serve.
-func (s *Server) SetCAAndBackup(ca [32]byte, backup BackupFunc) { s.caHash, s.backup = ca, backup }
+func (s *Server) SetCAAndBackup(ca [32]byte, backup BackupFunc) {
+	s.caHash = ca
+	s.backup = backup
+}
 
 // streamBackup streams a backup of the queue to the client, with progress reports.
 func (s *Server) streamBackup(ctx context.Context, q *connect.Request[api.BackupRequest], out *connect.ServerStream[api.BackupPart]) error {

@@ -74,12 +74,14 @@ func (s *Server) authorize(next http.Handler, conns *connTracker) http.Handler {
 	guard := func(h http.Handler) http.Handler {
 		return goroutine.RecoverHandler(func() *slog.Logger { return s.log }, api.LimitBody(h))
 	}
-	unlimited, limited := guard(next), guard(s.limitedHandler())
+	unlimited := guard(next)
+	limited := guard(s.limitedHandler())
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		p := procedureAt(r.URL.Path)
 		principal := s.authenticate(r)
 		required := p.role
-		h, ctx := unlimited, context.WithValue(r.Context(), peerKey{}, principal.name)
+		h := unlimited
+		ctx := context.WithValue(r.Context(), peerKey{}, principal.name)
 		ctx = context.WithValue(ctx, callerKey{}, principal)
 		if !principal.HasRole(string(required)) {
 			applications := principal.Applications(string(required))
@@ -91,7 +93,8 @@ func (s *Server) authorize(next http.Handler, conns *connTracker) http.Handler {
 				s.writeError(w, r, failedPreconditionf("access that is limited to applications needs format version %d; ask a cluster administrator to finish the upgrade", control.LimitedAccessVersion))
 				return
 			}
-			h, ctx = limited, withScope(ctx, applications)
+			h = limited
+			ctx = withScope(ctx, applications)
 		}
 		if s.node.Restricted() && !p.allowedOnWitness {
 			s.writeError(w, r, failedPreconditionf("%s: %w", s.node.Name(), cluster.ErrRestricted))

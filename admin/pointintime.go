@@ -68,7 +68,8 @@ func (s *Server) showAt(ctx context.Context, id mail.MessageID, records []state.
 	out := &api.ShowResponse{History: []api.Event{}}
 	m, _ := state.MessageAt(records, at)
 	view := s.messageView(ctx, records, m)
-	records, m = view.History, view.Message
+	records = view.History
+	m = view.Message
 	out.Recipients = RecipientStates(slices.DeleteFunc(slices.Clone(records), func(r state.Record) bool { return r.At.After(at) }), m, at)
 	if m != nil {
 		out.Message = new(messageAt(query.PastState{Message: m, Records: records}, at))
@@ -87,18 +88,23 @@ func (s *Server) showAt(ctx context.Context, id mail.MessageID, records []state.
 func messageAt(previous query.PastState, at time.Time) api.Message {
 	out := toAPIMessage(previous.Message, at)
 	for i := range previous.Recipients {
-		r, w := &previous.Recipients[i], &api.WaitReason{}
+		r := &previous.Recipients[i]
+		w := &api.WaitReason{}
 		switch {
 		case r.Phase == state.InFlight:
 			w.Kind = "answer"
 		case r.Phase != state.Pending || previous.Held:
 			continue
 		case r.Due.After(at) && r.Tries == 0 && r.Due.Equal(previous.Accepted.Due):
-			w.Kind, w.Until = "date", optionalTime(r.Due)
+			w.Kind = "date"
+			w.Until = optionalTime(r.Due)
 		case r.Due.After(at):
-			w.Kind, w.Until, w.Reason = "time", optionalTime(r.Due), lastDeferralReason(previous.Records, uint32(i), at)
+			w.Kind = "time"
+			w.Until = optionalTime(r.Due)
+			w.Reason = lastDeferralReason(previous.Records, uint32(i), at)
 		default:
-			w.Kind, w.Reason = "sweep", describeNextAttempt(previous.Records, uint32(i), at)
+			w.Kind = "sweep"
+			w.Reason = describeNextAttempt(previous.Records, uint32(i), at)
 		}
 		out.Recipients[i].WaitReason = w
 	}

@@ -38,7 +38,10 @@ func (s *Server) listPublic(ctx context.Context, q *api.ListRequest) (*api.ListR
 	}
 	for i := range list.Messages {
 		m := &list.Messages[i]
-		m.HeaderID, m.Subject, m.Client, m.Owner = "", "", "", ""
+		m.HeaderID = ""
+		m.Subject = ""
+		m.Client = ""
+		m.Owner = ""
 		for j := range m.Recipients {
 			m.Recipients[j].PolicyActions = nil
 		}

@@ -51,7 +51,8 @@ func (s *Server) warnOfOlderNodes(result *api.Result, hosts []string) {
 
 // rerouteDomain sets a domain's routing override, or removes it if the request has no hosts.
 func (s *Server) rerouteDomain(ctx context.Context, q *api.Reroute) (*api.Result, error) {
-	by, domain := actorName(ctx, q.By), mail.Fold(q.Domain)
+	by := actorName(ctx, q.By)
+	domain := mail.Fold(q.Domain)
 	a, err := mail.ParseAddress("postmaster@" + domain)
 	switch {
 	case by == "":

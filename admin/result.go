@@ -50,7 +50,7 @@ func isDryRun(request any) bool {
 func mayTakeEffect(err error) bool {
 	uncertainErrors := []error{group.ErrUnknownOutcome, intake.ErrCommitUnknown, kv.ErrLocalOnly, context.DeadlineExceeded, context.Canceled}
 	return slices.ContainsFunc(uncertainErrors, func(target error) bool { return errors.Is(err, target) }) ||
-		errors.Is(err, wire.ErrUnreachable) && !errors.Is(err, rpc.ErrNoMethod)
+		(errors.Is(err, wire.ErrUnreachable) && !errors.Is(err, rpc.ErrNoMethod))
 }
 
 // outcomeUnknownError returns the error that tells a client that a change may take effect despite err.
@@ -95,7 +95,8 @@ func partialResult(result *api.Result, err error) (*api.Result, error) {
 	if err == nil || result.Changed == 0 || result.DryRun {
 		return result, err
 	}
-	result.Error, result.OutcomeUnknown = errorText(err), result.OutcomeUnknown || mayTakeEffect(err)
+	result.Error = errorText(err)
+	result.OutcomeUnknown = result.OutcomeUnknown || mayTakeEffect(err)
 	result.LegacyNotes = append(result.LegacyNotes, result.Error)
 	return result, nil
 }

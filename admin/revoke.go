@@ -66,7 +66,7 @@ func (s *Server) storeRevocation(ctx context.Context, r revocation, by string) e
 	for range maxUpdateAttempts {
 		list, before := s.revocations()
 		list = slices.DeleteFunc(list, func(old revocation) bool {
-			return old.Name == r.Name || old.Allowed && s.node.Now().Sub(old.At) > maxSessionOverrun
+			return old.Name == r.Name || (old.Allowed && s.node.Now().Sub(old.At) > maxSessionOverrun)
 		})
 		if len(list) >= maxRevocations {
 			return failedPreconditionf("%d names are blocked already; delete their accounts, then run quorumta cluster access allow for each", len(list))
@@ -128,14 +128,16 @@ func (s *Server) revokeAccess(ctx context.Context, q *api.RevokeRequest) (*api.R
 	if err := s.syncMap(ctx); err != nil {
 		return nil, err
 	}
-	m, by, done := s.node.Map(), actorName(ctx, q.By), &api.Result{}
+	m := s.node.Map()
+	by := actorName(ctx, q.By)
+	done := &api.Result{}
 	user := s.findWebUser(ctx, q.Name)
 	canBlock := user != NoWebUser && m.FormatVersion >= revocationFormatVersion
 	if user != NoWebUser && !canBlock {
 		done.RemainingAccess = []string{"web UI logins and sessions, until the upgrade is finished: remove the name from web.roles and web.teams, or run quorumta cluster upgrade finish and repeat this command"}
 	}
 	switch {
-	case m.HasAccess(q.Name) || !canBlock && !q.Ensure: // without a certificate or token, this fails
+	case m.HasAccess(q.Name) || (!canBlock && !q.Ensure): // without a certificate or token, this fails
 		if err := s.node.Revoke(ctx, q.Name, by); err != nil {
 			return nil, asPreconditionError(withRemaining(err, done.RemainingAccess))
 		}

@@ -350,11 +350,13 @@ func (s *Server) sendEvents(ctx context.Context, q *api.EventsRequest, send func
 	var streamErr error
 	err := s.queue.EachRecord(ctx, id, q.Follow, func(r state.Record) bool {
 		var visible *visibleRecord
-		if visible, streamErr = cache.lookup(ctx, r); visible == nil {
+		visible, streamErr = cache.lookup(ctx, r)
+		if visible == nil {
 			return streamErr == nil
 		}
 		for _, e := range visibleEvents(ctx, visible.Record, visible.to) {
-			if streamErr = send(&e); streamErr != nil {
+			streamErr = send(&e)
+			if streamErr != nil {
 				return false
 			}
 		}

@@ -101,7 +101,8 @@ func (s *Server) LocalSites(name string) *api.Sites {
 			out.Throttles = append(out.Throttles, api.Throttle{Details: json.RawMessage(entry.Value), At: api.Time{Time: entry.At}, Until: optionalTime(entry.Until)})
 		}
 	}
-	out.WarmUps, out.Reroutes = s.warmUps(name, out.Sites), s.reroutes(name)
+	out.WarmUps = s.warmUps(name, out.Sites)
+	out.Reroutes = s.reroutes(name)
 	return out
 }
 

@@ -32,7 +32,8 @@ func (s *Server) Replication() *api.Status {
 	for _, sh := range s.node.Status() {
 		shard := s.toAPIShard(sh)
 		if wanted, ok := m.Shard(sh.ID); ok {
-			shard.AssignedNodes, shard.Retiring = nodeNames(wanted.Replicas), wanted.Retiring
+			shard.AssignedNodes = nodeNames(wanted.Replicas)
+			shard.Retiring = wanted.Retiring
 		}
 		out.Shards = append(out.Shards, shard)
 	}
@@ -51,7 +52,9 @@ func (s *Server) status(ctx context.Context, _ *struct{}) (*api.Status, error) {
 	s.addInterventions(ctx, out)
 	out.Encryption = s.encryptionStatus()
 	if s.configurations.List != nil {
-		out.Configurations, out.Unconfirmed, out.Outdated = s.configurations.List(), s.configurations.Unconfirmed(), s.configurations.Outdated()
+		out.Configurations = s.configurations.List()
+		out.Unconfirmed = s.configurations.Unconfirmed()
+		out.Outdated = s.configurations.Outdated()
 	}
 	explainRollbacks(out)
 	var remote []int // indexes of shards without a local replica

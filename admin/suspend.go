@@ -143,12 +143,14 @@ func (s *Server) checkSuspension(ctx context.Context, subject, name string) stri
 	hasName := func(address string) bool {
 		return mail.Fold(address) == name || strings.HasSuffix(mail.Fold(address), "@"+name)
 	}
-	matches, term := func(search.Result) bool { return true }, syntax.Term{Kind: syntax.Kind(subject), Text: name}
+	matches := func(search.Result) bool { return true }
+	term := syntax.Term{Kind: syntax.Kind(subject), Text: name}
 	switch subject {
 	case "sender":
 		term.Kind, matches = syntax.From, func(m search.Result) bool { return hasName(m.From) }
 	case "domain":
-		term.Kind, matches = syntax.To, func(m search.Result) bool { return slices.ContainsFunc(m.To, hasName) }
+		term.Kind = syntax.To
+		matches = func(m search.Result) bool { return slices.ContainsFunc(m.To, hasName) }
 	}
 	return s.checkName(ctx, subject, term, matches, ", so the suspension may have no effect")
 }
@@ -189,7 +191,8 @@ func subjectFlag(subject string) string {
 // resetDestination clears the adaptive throttling and the backoff of the destinations with a name, and counts both
 // in done.
 func (s *Server) resetDestination(ctx context.Context, name, by, reason string, result *api.Result) error {
-	list, hosts := s.LocalSites(name), map[string]bool{name: true}
+	list := s.LocalSites(name)
+	hosts := map[string]bool{name: true}
 	if host, _, err := net.SplitHostPort(name); err == nil && !strings.Contains(name, " ") {
 		hosts[host] = true // failures are tracked by host name
 	}

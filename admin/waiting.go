@@ -83,7 +83,8 @@ func (s *Server) addInterventions(ctx context.Context, status *api.Status) {
 	if s.sites.All == nil || s.node.Restricted() {
 		return
 	}
-	status.Suspensions, status.Reroutes = s.suspensions(func(string, string) bool { return true }), s.reroutes("")
+	status.Suspensions = s.suspensions(func(string, string) bool { return true })
+	status.Reroutes = s.reroutes("")
 	if len(status.Suspensions) == 0 && !slices.ContainsFunc(status.Problems, api.Alert.IsAboutSite) {
 		return
 	}

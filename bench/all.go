@@ -126,7 +126,8 @@ func (c *peersCmd) allPlans(ctx context.Context, installRoot string, setup *thro
 	rest := c.shortPlan(selectKinds(throughput.PeerNames()...), "")
 	rest.Workloads = otherWorkloads()
 	equal := c.shortPlan(selectKinds("postfix"), "equal load")
-	equal.Share, equal.Reference = equalShare, "postfix"
+	equal.Share = equalShare
+	equal.Reference = "postfix"
 	deferring := c.shortPlan(selectKinds("postfix"), "")
 	deferring.Workloads[0].DeferredPercent = deferredPercent
 	logins, err := c.loginPlan(ctx, installRoot, setup.SubmissionSetup)
@@ -154,9 +155,11 @@ func (c *peersCmd) loginPlan(ctx context.Context, installRoot string, setup *thr
 // shortPlan returns a plan for the full-load cell, labeled with. Its durations are short enough for all plans
 // to finish within an hour.
 func (c *peersCmd) shortPlan(kinds []harness.SubjectKind, selectKinds string) throughput.Plan {
-	p, workload := c.plan(), fullLoad()
+	p := c.plan()
+	workload := fullLoad()
 	workload.Variant = selectKinds
-	p.Kinds, p.Workloads = kinds, []throughput.Workload{workload}
+	p.Kinds = kinds
+	p.Workloads = []throughput.Workload{workload}
 	p.WarmUp, p.Duration, p.Drain = 2*time.Second, 4*time.Second, 15*time.Second
 	return p
 }
@@ -168,7 +171,8 @@ func (c *peersCmd) builds(editConfig func([]byte) []byte) []harness.SubjectKind 
 		o = c.optionsFor(3, editConfig)
 	}
 	kinds := []harness.SubjectKind{harness.QuorumtaKind(currentSubject, o)}
-	if o.Binary = c.Older; o.Binary != "" {
+	o.Binary = c.Older
+	if o.Binary != "" {
 		kinds = append(kinds, harness.QuorumtaKind(olderSubject, o))
 	}
 	return kinds

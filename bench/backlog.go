@@ -108,7 +108,8 @@ func (c *backlogCmd) fill(ctx context.Context, t *harness.Trial) error {
 	if r.Acknowledged != c.Count {
 		return fmt.Errorf("only %d of %d messages were acknowledged: %v", r.Acknowledged, c.Count, r.Rejections[:min(3, len(r.Rejections))])
 	}
-	first, last := 0, 0
+	first := 0
+	last := 0
 	for _, at := range times {
 		if at.Sub(r.Started) < c.Window {
 			first++

@@ -73,7 +73,8 @@ func (c *costCmd) measureFeatures(ctx context.Context) error {
 		o.Cluster = c.options(nodes)
 		table, err := throughput.MeasureFeatures(ctx, o)
 		tables = append(tables, table)
-		if err = errors.Join(err, table.Print(os.Stdout), writeReport(c.Out, tables)); err != nil {
+		err = errors.Join(err, table.Print(os.Stdout), writeReport(c.Out, tables))
+		if err != nil {
 			return err
 		}
 	}

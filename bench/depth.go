@@ -61,7 +61,8 @@ func (c *depthCmd) Run(ctx context.Context) error {
 	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(w, "queued\tmethod\tfilled/s\taccept/s\tvs. empty\trelay/s\tvs. empty\tdot p50 ms\tp99\tcount s\tlist s\tmemory MB\tdisk MB\t")
 	empty := report.Levels[0].Result
-	accept, relay := benchreport.Series{Name: "accepted/s", Dots: true}, benchreport.Series{Name: "relayed/s", Dots: true}
+	accept := benchreport.Series{Name: "accepted/s", Dots: true}
+	relay := benchreport.Series{Name: "relayed/s", Dots: true}
 	for _, l := range report.Levels {
 		r := l.Result
 		fmt.Fprintf(w, "%d\t%s\t%.0f\t%.0f\t%.0f %%\t%.0f\t%.0f %%\t%.1f\t%.1f\t%.2f\t%.2f\t%d\t%d\t\n", l.Queued, l.FillMethod, l.FillRate,

@@ -218,13 +218,16 @@ func printBehaviorResults(w io.Writer, results []hopBehaviorResult) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(t, "next hop\tsubject\tarrived\tseconds\tlimit\tover limit\trefusals\tconnections")
 	for _, r := range results {
-		seconds, limit, over := fmt.Sprintf("%.1f", r.Seconds), "-", "-"
+		seconds := fmt.Sprintf("%.1f", r.Seconds)
+		limit := "-"
+		over := "-"
 		if r.LimitSeconds > 0 {
 			limit = fmt.Sprintf("%.1f", r.LimitSeconds)
 			over = fmt.Sprintf("%.0f%%", 100*(r.Seconds/r.LimitSeconds-1))
 		}
 		if r.Arrived < r.Messages {
-			seconds, over = "over "+seconds, "unknown"
+			seconds = "over " + seconds
+			over = "unknown"
 		}
 		fmt.Fprintf(t, "%s\t%s\t%d of %d\t%s\t%s\t%s\t%d\t%d\n", r.Habit, r.Subject, r.Arrived, r.Messages, seconds, limit, over, r.Refusals, r.Connections)
 	}

@@ -36,7 +36,8 @@ func (l *liveTraffic) relayAlone(ctx context.Context, d time.Duration, share flo
 	if err != nil {
 		return err
 	}
-	l.relayRate, l.offeredRate = fast, fast*share
+	l.relayRate = fast
+	l.offeredRate = fast * share
 	rate, r, err := l.run(ctx, d, l.offeredRate)
 	if err != nil {
 		return err
@@ -48,7 +49,8 @@ func (l *liveTraffic) relayAlone(ctx context.Context, d time.Duration, share flo
 
 // run sends mail for the duration d and returns the rate at which it reached the next hop.
 func (l *liveTraffic) run(ctx context.Context, d time.Duration, rate float64) (float64, load.Report, error) {
-	before, start := l.hop.Stats().Recipients, time.Now()
+	before := l.hop.Stats().Recipients
+	start := time.Now()
 	r, err := l.trial.Load(ctx, load.Options{
 		Sessions: l.sessions, Size: l.size, Rate: rate, Duration: d, Domains: []string{liveDomain},
 	})
@@ -98,7 +100,8 @@ func (l *liveTraffic) measureDrain(ctx context.Context, d time.Duration, total i
 			return err
 		}
 	}
-	before, start := drained(), time.Now()
+	before := drained()
+	start := time.Now()
 	if err := timeutil.SleepErr(ctx, d); err != nil {
 		return err
 	}
@@ -109,7 +112,8 @@ func (l *liveTraffic) measureDrain(ctx context.Context, d time.Duration, total i
 	}
 	fmt.Printf("new mail at %.0f/s: all %d arrived, after p50 %v, p99 %v, max %v; backlog left: %d\n", l.everydayRate, len(delays),
 		delays[(len(delays)-1)/2], delays[(len(delays)*99-1)/100], delays[len(delays)-1], total-drained())
-	before, start = drained(), time.Now()
+	before = drained()
+	start = time.Now()
 	rate, r, err := l.run(ctx, d, l.offeredRate)
 	if err != nil {
 		return err

@@ -110,7 +110,8 @@ func (l *jsonLinesFile) create(path string) error {
 	if err != nil {
 		return fmt.Errorf("opening the records file: %w", err)
 	}
-	l.f, l.b = f, bufio.NewWriterSize(f, 256<<10)
+	l.f = f
+	l.b = bufio.NewWriterSize(f, 256<<10)
 	l.e = json.NewEncoder(l.b)
 	return nil
 }

@@ -138,7 +138,8 @@ func (c *memoryCmd) greet(ctx context.Context, address string) (net.Conn, error)
 		err = exchange(conn, "EHLO idle.example\r\n", "250")
 	}
 	if err == nil && c.TLS {
-		if err = exchange(conn, "STARTTLS\r\n", "220"); err == nil {
+		err = exchange(conn, "STARTTLS\r\n", "220")
+		if err == nil {
 			// The node's certificate is self-signed, and its identity is irrelevant here.
 			conn = tls.Client(conn, &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS13})
 			err = exchange(conn, "EHLO idle.example\r\n", "250")

@@ -67,7 +67,9 @@ func (c *peersCmd) Run(ctx context.Context) error {
 		return c.runDisks(ctx, installRoot)
 	}
 	p := c.plan()
-	p.HopRefuses, p.Share, p.Reference = c.Held, c.Share, c.Of
+	p.HopRefuses = c.Held
+	p.Share = c.Share
+	p.Reference = c.Of
 	p.Kinds = append(append(c.kinds(), throughput.BaselineKind(c.Held)), c.install(ctx, installRoot)...)
 	if err := c.traceDurability(ctx, p.Kinds); err != nil {
 		return err

@@ -32,7 +32,8 @@ const encryptedSuffix = "-encrypted"
 
 // Run measures clusters end to end.
 func (c *relayCmd) Run(ctx context.Context) error {
-	p, newKind := c.plan(), harness.QuorumtaKind
+	p := c.plan()
+	newKind := harness.QuorumtaKind
 	if c.ZoneDelay > 0 {
 		if len(c.Nodes) != 1 || c.Floor {
 			return errors.New("--zone-delay requires one cluster size, and cannot be combined with --floor")
@@ -55,19 +56,22 @@ func (c *relayCmd) Run(ctx context.Context) error {
 	defer remove()
 	var bases []string
 	for _, n := range c.Nodes {
-		name, o := fmt.Sprintf("quorumta-%d", n), c.options(n)
+		name := fmt.Sprintf("quorumta-%d", n)
+		o := c.options(n)
 		p.Kinds = append(p.Kinds, newKind(name, o))
 		if c.Encryption {
 			encrypted := withSetting(o, func(string) string { return "encryption: {key_file: " + strconv.Quote(keyFile) + "}" })
 			p.Kinds = append(p.Kinds, newKind(name+encryptedSuffix, encrypted))
 		}
-		if o.Binary = c.Against; c.Against != "" {
+		o.Binary = c.Against
+		if c.Against != "" {
 			bases = append(bases, fmt.Sprintf("other-%d", n))
 			p.Kinds = append(p.Kinds, newKind(bases[len(bases)-1], o))
 		}
 	}
 	if c.Floor {
-		p.Kinds, bases = append(p.Kinds, throughput.BaselineKind(false)), append(bases, "floor")
+		p.Kinds = append(p.Kinds, throughput.BaselineKind(false))
+		bases = append(bases, "floor")
 	}
 	return c.compareWithTable(ctx, func(r throughput.Report) error {
 		if err := throughput.PrintMedians(os.Stdout, r.Medians, bases...); err != nil || !c.Encryption {

@@ -37,7 +37,8 @@ type scaleCmd struct {
 func (c *scaleCmd) Run(ctx context.Context) error {
 	report := costReport{Command: strings.Join(os.Args[1:], " "), Started: time.Now().UTC(), Machine: measure.ThisHost()}
 	var err error
-	if report.Reports, err = c.measure(ctx); len(report.Reports) == 0 {
+	report.Reports, err = c.measure(ctx)
+	if len(report.Reports) == 0 {
 		return err
 	}
 	return errors.Join(err, printScale(report.Reports), writeReport(c.Out, report), c.drawCPU(report.Reports))
@@ -100,7 +101,8 @@ func (c *scaleCmd) options(nodes int, setup *throughput.SubmissionSetup) through
 		Idle:     c.Idle, NoSyncs: c.NoSyncs, NoAllocations: true,
 	}
 	if c.Rate > 0 {
-		o.Workload.Rate, o.Workload.Sessions = c.Rate, 50
+		o.Workload.Rate = c.Rate
+		o.Workload.Sessions = 50
 	}
 	if c.Login {
 		o.Work.Dial = setup.Dial
@@ -121,9 +123,12 @@ func printScale(reports []throughput.CostReport) error {
 	for _, r := range reports {
 		var top throughput.NodeCost
 		for _, n := range r.Nodes {
-			top.CPU, top.Sent, top.Syncs = max(top.CPU, n.CPU), max(top.Sent, n.Sent), max(top.Syncs, n.Syncs)
+			top.CPU = max(top.CPU, n.CPU)
+			top.Sent = max(top.Sent, n.Sent)
+			top.Syncs = max(top.Syncs, n.Syncs)
 		}
-		syncs, kilobytes := "-\t-", float64(r.Result.Workload.Size)/1000
+		syncs := "-\t-"
+		kilobytes := float64(r.Result.Workload.Size) / 1000
 		if r.Sum.Syncs > 0 {
 			syncs = fmt.Sprintf("%.2f\t%.2f", r.Sum.Syncs, top.Syncs)
 		}
@@ -136,7 +141,8 @@ func printScale(reports []throughput.CostReport) error {
 
 // drawCPU plots the CPU time per message in the first round.
 func (c *scaleCmd) drawCPU(reports []throughput.CostReport) error {
-	sum, each := report.Series{Name: "all nodes", Dots: true}, report.Series{Name: "each node", Dots: true}
+	sum := report.Series{Name: "all nodes", Dots: true}
+	each := report.Series{Name: "each node", Dots: true}
 	for _, r := range reports {
 		if nodes := float64(len(r.Nodes)); r.Result.Round == 1 {
 			sum.Points = append(sum.Points, report.Point{X: nodes, Y: r.Sum.CPU})

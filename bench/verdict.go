@@ -95,7 +95,8 @@ func waitForRecipients(ctx context.Context, s *sink.Sink, recipients int64, idle
 			return
 		}
 		if now != seen {
-			seen, progress = now, time.Now()
+			seen = now
+			progress = time.Now()
 		}
 		select {
 		case <-tick.C:

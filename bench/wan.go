@@ -38,6 +38,7 @@ func (c *wanCmd) Run(ctx context.Context) (err error) {
 		delays[k.Name] = d
 		p.Kinds = append(p.Kinds, k)
 	}
-	p.FollowUpShare, p.Reference = c.Share, slices.Min(c.Delays).String()
+	p.FollowUpShare = c.Share
+	p.Reference = slices.Min(c.Delays).String()
 	return c.compareWithTable(ctx, func(r throughput.Report) error { return faults.PrintWANResults(os.Stdout, r.Medians, delays) }, p)
 }

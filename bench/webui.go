@@ -82,14 +82,16 @@ func (c *webUICmd) measurePages(ctx context.Context, nodes []*harness.Node) erro
 	fmt.Fprintln(w, "page\tbytes\tincomplete\tmedian ms\tp95 ms\tworst ms\t")
 	for _, page := range c.Pages {
 		var latencies []time.Duration
-		size, missing := 0, 0
+		size := 0
+		missing := 0
 		for n := range c.Rounds {
 			start := time.Now()
 			text, err := browsers[n%len(nodes)].Get(ctx, page)
 			if err != nil {
 				return err
 			}
-			latencies, size = append(latencies, time.Since(start)), max(size, len(text))
+			latencies = append(latencies, time.Since(start))
+			size = max(size, len(text))
 			if strings.Contains(text, "Counting queued mail") {
 				missing++
 			}

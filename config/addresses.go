@@ -89,7 +89,7 @@ func addressesConflict(a, b string) bool {
 	}
 	isWildcard := func(host string) bool {
 		addr, err := netip.ParseAddr(host)
-		return host == "" || err == nil && addr.IsUnspecified()
+		return host == "" || (err == nil && addr.IsUnspecified())
 	}
 	return host == otherHost || isWildcard(host) || isWildcard(otherHost)
 }

@@ -56,7 +56,7 @@ func (c *checker) checkFile(path, name string) {
 // hasCertificate reports whether a certificate with the given name is configured. The empty name refers to the
 // tls section.
 func (f *File) hasCertificate(name string) bool {
-	return name == "" && f.TLS.Cert != "" || f.ACME.HasCertificate(name) || slices.ContainsFunc(f.Certificates, func(x Certificate) bool { return x.Name == name })
+	return (name == "" && f.TLS.Cert != "") || f.ACME.HasCertificate(name) || slices.ContainsFunc(f.Certificates, func(x Certificate) bool { return x.Name == name })
 }
 
 // checkCertificateFile is checkFile for a certificate or key that a running node has in memory.

@@ -73,7 +73,7 @@ func (l *Lookup) ResolvePaths(dir string) { schema.ResolvePaths(l, dir) }
 
 // IsPath tells package schema that a connection string is a path only for SQLite.
 func (s *SQLLookup) IsPath(key, value string) bool {
-	return key != "dsn" || s.Driver == "sqlite" && !strings.HasPrefix(value, "file:")
+	return key != "dsn" || (s.Driver == "sqlite" && !strings.HasPrefix(value, "file:"))
 }
 
 // Check validates the lookup and reports errors to c.

@@ -55,10 +55,12 @@ func marshalPart(keys *schema.Schema, n *yaml.Node) (p *Part, err error) {
 			p.FileSetID = n.Content[i+1].Value
 		}
 	}
-	if p.originalText, err = MarshalYAML(n); err != nil {
+	p.originalText, err = MarshalYAML(n)
+	if err != nil {
 		return nil, err
 	}
-	if p.Text, err = marshalLegacy(keys, n); err != nil {
+	p.Text, err = marshalLegacy(keys, n)
+	if err != nil {
 		return nil, err
 	}
 	var reparsed yaml.Node

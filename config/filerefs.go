@@ -65,7 +65,8 @@ func (n FileRef) Files() ([]string, error) {
 		names = []string{"."}
 	case n.Kind != schema.Directory: // other kinds have no files
 	case n.Pattern != "":
-		if _, err = os.ReadDir(n.Path); err == nil { // Glob ignores errors
+		_, err = os.ReadDir(n.Path)
+		if err == nil { // Glob ignores errors
 			names, err = fs.Glob(dir, n.Pattern)
 		}
 	default:
@@ -190,7 +191,11 @@ func newFileRef(v schema.Value, shape policy.Shape) FileRef {
 		return n
 	}
 	dir, prefix := filepath.Split(shape.Constants[0])
-	n.ConfiguredPath, n.Kind, n.Optional, n.Table, n.Pattern = filepath.Clean(dir), schema.Directory, true, shape.Table, globEscaper.Replace(prefix)
+	n.ConfiguredPath = filepath.Clean(dir)
+	n.Kind = schema.Directory
+	n.Optional = true
+	n.Table = shape.Table
+	n.Pattern = globEscaper.Replace(prefix)
 	for _, text := range shape.Constants[1:] {
 		n.Pattern += "*" + globEscaper.Replace(text)
 	}

@@ -12,7 +12,8 @@ import (
 func (c *checker) checkHeaderEdits() {
 	names := map[string]bool{}
 	for i := range c.file.HeaderEdits {
-		e, path := &c.file.HeaderEdits[i], "header_edits["+strconv.Itoa(i)+"]"
+		e := &c.file.HeaderEdits[i]
+		path := "header_edits[" + strconv.Itoa(i) + "]"
 		c.checkUniqueName(path, e.Name, names)
 		c.checkCondition(path+".if", e.If, e.VariableGroups()...)
 		c.checkTransportNames(path, e.Transports)

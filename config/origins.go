@@ -32,7 +32,8 @@ func (p Part) originsByPosition() map[[2]int]string {
 
 // record walks the source tree and its re-parsed copy in parallel.
 func (o *origins) record(d *strict.Decoder, from, to *yaml.Node) {
-	at, target := d.PositionOf(from), new(strict.Decoder).PositionOf(to)
+	at := d.PositionOf(from)
+	target := new(strict.Decoder).PositionOf(to)
 	file := at.File
 	if file == "" {
 		file = d.File
@@ -52,7 +53,8 @@ func (o *origins) record(d *strict.Decoder, from, to *yaml.Node) {
 // column is 0 or no value starts there.
 func (p Part) Origin(line, column int) (location string, ok bool) {
 	all := p.originsByPosition()
-	if location, ok = all[[2]int{line, column}]; !ok {
+	location, ok = all[[2]int{line, column}]
+	if !ok {
 		location, ok = all[[2]int{line, 0}]
 	}
 	return location, ok

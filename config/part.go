@@ -78,7 +78,8 @@ func SplitCached(store *memo.Store, path string, text []byte) (node, shared Part
 	if err != nil {
 		return node, shared, err
 	}
-	if node, err = encodePart(keys, d, nodeKeys); err != nil {
+	node, err = encodePart(keys, d, nodeKeys)
+	if err != nil {
 		return node, shared, err
 	}
 	node.shareable = filterMapping(sharedKeys, keys.IsNodeSpecific)

@@ -121,7 +121,8 @@ func DecodeLeniently(text []byte, path, node string) (*File, error) {
 	if f == nil {
 		return nil, d.Errors.Sorted()
 	}
-	if f.path = absolute; node != "" {
+	f.path = absolute
+	if node != "" {
 		f.Node = node
 	}
 	f.resolvePaths(Options{})

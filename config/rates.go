@@ -45,7 +45,8 @@ func (c *checker) checkRates() {
 	names := map[string]bool{}
 	for i := range c.file.Rates {
 		r := &c.file.Rates[i]
-		path, groups := "rates["+strconv.Itoa(i)+"]", RateVariableGroups(r)
+		path := "rates[" + strconv.Itoa(i) + "]"
+		groups := RateVariableGroups(r)
 		c.checkUniqueName(path, r.Name, names)
 		if len(r.Limits()) == 0 {
 			c.errorAt(path, "this entry in \"rates\" sets no limit", "set messages, recipients, bytes, connections, failed_logins or failures, as in messages: 100/1h")

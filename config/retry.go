@@ -20,7 +20,7 @@ func (c *checker) checkRetries() {
 
 // checkWarnAfter verifies that the ages for delay warnings are positive and strictly ascending.
 func (c *checker) checkWarnAfter(path string, ages []value.Duration) {
-	if !slices.IsSorted(ages) || len(slices.Compact(slices.Clone(ages))) < len(ages) || len(ages) > 0 && ages[0] <= 0 {
+	if !slices.IsSorted(ages) || len(slices.Compact(slices.Clone(ages))) < len(ages) || (len(ages) > 0 && ages[0] <= 0) {
 		c.errorAt(path, "warn_after must list positive durations in ascending order", "for example: [4h, 8h, 1d]")
 	}
 }

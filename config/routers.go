@@ -67,12 +67,13 @@ func (c *checker) checkRouters() {
 		c.errorAt("routers", "no routers are defined, so no mail can be delivered", "add {name: internet, mx: {}} or {name: smarthost, hosts: [smtp.isp.example:587]}")
 	}
 	for i := range c.file.Routers {
-		r, path := &c.file.Routers[i], "routers["+strconv.Itoa(i)+"]"
+		r := &c.file.Routers[i]
+		path := "routers[" + strconv.Itoa(i) + "]"
 		c.checkUniqueName(path, r.Name, names)
 		c.checkCondition(path+".if", r.If, RouterConditionGroups()...)
 		c.checkRouterTLS(path, r)
 		c.checkJournal(path+".journal", r.Journal, RouterVariableGroups()...)
-		if n := r.countKinds(); n > 1 || n == 0 && r.Journal == "" {
+		if n := r.countKinds(); n > 1 || (n == 0 && r.Journal == "") {
 			c.errorAt(path, "a router requires exactly one of \"hosts\", \"mx\", \"upstreams\", \"accept\", \"redirect\" and \"copy\"", "for example: hosts: [mail1.example:25], or mx: {}")
 		}
 		c.checkRouterTransport(path, r)

@@ -59,14 +59,20 @@ func (f *File) InlineSecrets() (all []InlineSecret) {
 		case schema.SecretInDSN:
 			found = HasPassword(text)
 		case schema.SecretInURL:
-			found, s.Description = HasPassword(text), "a secret"
+			found = HasPassword(text)
+			s.Description = "a secret"
 		case schema.SecretByName:
-			found, s.Description = literal && yieldsSecret(v) && !tableReference.MatchString(text), "a secret"
+			found = literal && yieldsSecret(v) && !tableReference.MatchString(text)
+			s.Description = "a secret"
 		case schema.SecretHash:
-			found, s.Description, s.Indirect = literal && !strings.Contains(text, "env.") && !tableReference.MatchString(text), "a password hash", true
+			found = literal && !strings.Contains(text, "env.") && !tableReference.MatchString(text)
+			s.Description = "a password hash"
+			s.Indirect = true
 		default:
 			table, inline := strings.CutSuffix(v.Path, ".pairs")
-			found, s.Description, s.Indirect = inline && literal && slices.Contains(secretTables, table), "a table of passwords", true
+			found = inline && literal && slices.Contains(secretTables, table)
+			s.Description = "a table of passwords"
+			s.Indirect = true
 		}
 		if !found {
 			return

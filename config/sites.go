@@ -64,7 +64,7 @@ func (c *checker) checkSiteReplies(path string, list []value.SiteReply) {
 		if (r.Action == "connections") != (r.To > 0) {
 			c.errorAt(at+".to", `"do: connections" requires a positive number in "to"; other actions must not set "to"`, "for example: do: connections, to: 2")
 		}
-		if known := slices.ContainsFunc(c.file.Pools, func(p AddressPool) bool { return p.Name == r.Pool }); (r.Action == "pool") != (r.Pool != "") || r.Pool != "" && !known {
+		if known := slices.ContainsFunc(c.file.Pools, func(p AddressPool) bool { return p.Name == r.Pool }); (r.Action == "pool") != (r.Pool != "") || (r.Pool != "" && !known) {
 			c.errorAt(at+".pool", `"do: pool" requires "pool" to name an entry in "pools"; other actions must not set "pool"`, "for example: do: pool, pool: NAME")
 		}
 		if (r.Action == "slow") != (r.Factor > 0) || r.Factor >= 1 {

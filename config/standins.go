@@ -79,7 +79,8 @@ func (f *File) useStandIns(s *StandIns) {
 		if path := "lookups[" + strconv.Itoa(i) + "].sql.dsn"; f.HasStandIn(path) || f.HasStandIn(path+"_file") {
 			dsn := map[string]string{"postgres": "host=unchecked.invalid", "mysql": "/unchecked", "sqlite": ":memory:"}[l.SQL.Driver]
 			if l.SQL.DSN == "" || l.SQL.DSNFile == "" { // otherwise, leave the conflict to be reported
-				l.SQL.DSN, l.SQL.DSNFile = dsn, ""
+				l.SQL.DSN = dsn
+				l.SQL.DSNFile = ""
 			}
 		}
 	}

@@ -23,7 +23,7 @@ type Transport struct {
 }
 
 // NeedsHosts reports whether the transport delivers to next-hop hosts that a router supplies.
-func (t *Transport) NeedsHosts() bool { return t.SMTP != nil || t.LMTP != nil && t.LMTP.Socket == "" }
+func (t *Transport) NeedsHosts() bool { return t.SMTP != nil || (t.LMTP != nil && t.LMTP.Socket == "") }
 
 // MaxRecipients returns the maximum number of recipients per delivery, or 0 for no limit.
 func (t *Transport) MaxRecipients() int {

@@ -23,7 +23,8 @@ func (r *Router) UpstreamRouter(i int) *Router {
 // checkUpstreams validates each upstream as if it were a router with hosts.
 func (c *checker) checkUpstreams(path string, r *Router) {
 	for i, upstream := range r.Upstreams {
-		at, upstreamRouter := path+".upstreams["+strconv.Itoa(i)+"]", r.UpstreamRouter(i)
+		at := path + ".upstreams[" + strconv.Itoa(i) + "]"
+		upstreamRouter := r.UpstreamRouter(i)
 		if slices.ContainsFunc(slices.Concat(upstream.Hosts...), HasExpression) {
 			c.errorAt(at+".hosts", "the hosts of an upstream cannot contain expressions", "define a separate router with an \"if\" condition for each case")
 		} else {

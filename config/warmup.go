@@ -22,8 +22,10 @@ func (p *AddressPool) checkWarmUp(c transportChecker) {
 		if a.WarmUp == nil {
 			continue
 		}
-		path, w := "addresses["+strconv.Itoa(i)+"].warm_up", strict.WithDefaults(*a.WarmUp)
-		switch warmingUpCount++; {
+		path := "addresses[" + strconv.Itoa(i) + "].warm_up"
+		w := strict.WithDefaults(*a.WarmUp)
+		warmingUpCount++
+		switch {
 		case w.FirstDay >= w.Until:
 			c.AddError(path+".first_day", "\"first_day\" must be at least 1 and less than \"until\"", "for example: first_day: 50, until: 100000")
 		case warmingUpCount == len(p.Addresses):

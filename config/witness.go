@@ -34,7 +34,7 @@ func (p Part) ForWitness() (Part, error) {
 	}
 	kept := filterMapping(all, func(name string) bool {
 		hasSecret := slices.ContainsFunc(secrets, func(s InlineSecret) bool { return strings.HasPrefix(s.Key, name) })
-		return name == "keep" || slices.Contains(witnessSections, name) && !hasSecret
+		return name == "keep" || (slices.Contains(witnessSections, name) && !hasSecret)
 	})
 	for i := 0; i+1 < len(kept.Content); i += 2 {
 		if kept.Content[i].Value == "keep" { // its other keys can refer to nets and lists

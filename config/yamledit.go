@@ -52,7 +52,8 @@ func AppendEntry(text []byte, key, entry string) ([]byte, error) {
 			return fmt.Errorf("%s is not a list", key)
 		}
 		n, err := parseMapping([]byte(entry))
-		list.Style, list.Content = 0, append(list.Content, n)
+		list.Style = 0
+		list.Content = append(list.Content, n)
 		return err
 	})
 }
@@ -108,7 +109,8 @@ func findSectionLines(lines [][]byte, key string) (begin, end int, err error) {
 		if root.Content[i].Value != key {
 			continue
 		}
-		if begin = min(root.Content[i].Line-1, end); i+2 < len(root.Content) {
+		begin = min(root.Content[i].Line-1, end)
+		if i+2 < len(root.Content) {
 			end = min(root.Content[i+2].Line-1, end)
 		}
 		break

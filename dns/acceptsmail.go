@@ -90,7 +90,8 @@ func (l *DNSBLs) Lookup(ctx context.Context, zone, key string) (string, error) {
 	var counts listingCodes
 	if filtered {
 		var err error
-		if counts, err = parseListingCodes(codeFilter); err != nil {
+		counts, err = parseListingCodes(codeFilter)
+		if err != nil {
 			return "", fmt.Errorf("DNSBL %s: %w", zone, err)
 		}
 	}

@@ -87,7 +87,8 @@ type cache struct {
 // each prefetch.
 func newCache(maxBytes int, lookup queryFunc, onPrefetch func()) *cache {
 	c := &cache{maxBytes: maxBytes, resolve: lookup, onPrefetch: onPrefetch, slots: make(chan struct{}, maxFlights), prefetchSlots: make(chan struct{}, maxPrefetches)}
-	c.entries, c.flights = map[question]*entry{}, map[question]*flight{}
+	c.entries = map[question]*entry{}
+	c.flights = map[question]*flight{}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
 }
@@ -217,7 +218,7 @@ func (c *cache) startLocked(q question, isPrefetch bool) *flight {
 
 // storeResultLocked caches the result of a query. A failed prefetch leaves the existing entry in place.
 func (c *cache) storeResultLocked(q question, f *flight) {
-	if f.ttl <= 0 || isContextError(f.err) || f.prefetch && errors.Is(f.err, ErrTemporary) {
+	if f.ttl <= 0 || isContextError(f.err) || (f.prefetch && errors.Is(f.err, ErrTemporary)) {
 		return
 	}
 	c.putLocked(q, &entry{answer: f.answer, until: time.Now().Add(f.ttl)})
@@ -263,9 +264,11 @@ func (c *cache) victimLocked() (victim question, until time.Time) {
 	sampled := 0
 	for candidate, old := range c.entries { // map order is random
 		if sampled == 0 || old.until.Before(until) {
-			victim, until = candidate, old.until
+			victim = candidate
+			until = old.until
 		}
-		if sampled++; sampled == 8 {
+		sampled++
+		if sampled == 8 {
 			break
 		}
 	}

@@ -18,7 +18,8 @@ func (r *Resolver) DialContext(ctx context.Context, network, address string) (ne
 	var d net.Dialer
 	for _, addr := range addrs {
 		var conn net.Conn
-		if conn, err = d.DialContext(ctx, network, net.JoinHostPort(addr.String(), port)); err == nil {
+		conn, err = d.DialContext(ctx, network, net.JoinHostPort(addr.String(), port))
+		if err == nil {
 			return conn, nil
 		}
 	}

@@ -28,7 +28,8 @@ func parseOctets(text string) (octets [4][][2]int, err error) {
 	for i := range octets {
 		part := text
 		if inside, rest, ok := strings.Cut(text, "]"); ok && strings.HasPrefix(text, "[") {
-			part, text = inside[1:], strings.TrimPrefix(rest, ".")
+			part = inside[1:]
+			text = strings.TrimPrefix(rest, ".")
 		} else {
 			part, text, _ = strings.Cut(text, ".")
 		}
@@ -39,7 +40,8 @@ func parseOctets(text string) (octets [4][][2]int, err error) {
 			}
 			var r [2]int
 			for j, number := range []string{from, to} {
-				if r[j], err = strconv.Atoi(strings.TrimSpace(number)); err != nil || r[j] < 0 || r[j] > 255 {
+				r[j], err = strconv.Atoi(strings.TrimSpace(number))
+				if err != nil || r[j] < 0 || r[j] > 255 {
 					return octets, strconv.ErrRange
 				}
 			}
@@ -63,7 +65,7 @@ func (c listingCodes) matches(ip netip.Addr) bool {
 		for i, ranges := range octets {
 			in := false
 			for _, r := range ranges {
-				in = in || int(bytes[i]) >= r[0] && int(bytes[i]) <= r[1]
+				in = in || (int(bytes[i]) >= r[0] && int(bytes[i]) <= r[1])
 			}
 			matched = matched && in
 		}

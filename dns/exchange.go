@@ -22,7 +22,8 @@ var errCaseMismatch = errors.New("the DNS response changed the letter case of th
 // response. trusted reports whether that server's AD bit can be trusted.
 func (r *Resolver) queryServers(ctx context.Context, s *Settings, q question) (m *dns.Msg, trusted bool, err error) {
 	var errs []error
-	servers, opts := s.servers.current(time.Now()), s.currentQueryOptions()
+	servers := s.servers.current(time.Now())
+	opts := s.currentQueryOptions()
 	ordered := s.order.arrange(servers, opts.rotate, time.Now())
 	for try := range opts.tries {
 		errs = errs[:0]
@@ -30,7 +31,8 @@ func (r *Resolver) queryServers(ctx context.Context, s *Settings, q question) (m
 			m, err := r.queryServer(ctx, opts.timeout, server, q, try > 0)
 			if errors.Is(err, errCaseMismatch) { // the random port and ID still protect the query
 				server.ignoresCase = true
-				if m, err = r.queryServer(ctx, opts.timeout, server, q, try > 0); err == nil {
+				m, err = r.queryServer(ctx, opts.timeout, server, q, try > 0)
+				if err == nil {
 					s.order.recordIgnoresCase(server, time.Now())
 				}
 			}
@@ -89,7 +91,7 @@ func (r *Resolver) exchangeWithFallback(ctx context.Context, timeout time.Durati
 	m.Id = dns.Id()
 	reply, err := r.exchange(ctx, timeout, to, "udp", m)
 	mismatch := errors.Is(err, errCaseMismatch)
-	if err == nil && reply.Truncated || mismatch {
+	if (err == nil && reply.Truncated) || mismatch {
 		m.Id = dns.Id()
 		reply, err = r.exchange(ctx, timeout, to, "tcp", m)
 	}
@@ -150,7 +152,8 @@ func (r *Resolver) exchange(ctx context.Context, timeout time.Duration, to serve
 		if err != nil {
 			return nil, timeoutOr(ctx, err)
 		}
-		if err = checkReply(reply, m, network); errors.Is(err, errCaseMismatch) && to.ignoresCase {
+		err = checkReply(reply, m, network)
+		if errors.Is(err, errCaseMismatch) && to.ignoresCase {
 			err = nil
 		}
 		if err == nil || network == "tcp" || errors.Is(err, errCaseMismatch) {
@@ -180,7 +183,8 @@ func checkReply(reply, m *dns.Msg, network string) error {
 	if len(reply.Question) != 1 {
 		return errors.New("the DNS response is malformed: its question section must have exactly one entry")
 	}
-	is, want := reply.Question[0], m.Question[0]
+	is := reply.Question[0]
+	want := m.Question[0]
 	switch {
 	case is.Qtype != want.Qtype || is.Qclass != want.Qclass || !strings.EqualFold(is.Name, want.Name):
 		return errors.New("the DNS response does not match the query")

@@ -19,7 +19,8 @@ func toFQDN(name string) (string, error) {
 			continue
 		}
 		var err error
-		if ascii, err = idna.Lookup.ToASCII(ascii); err != nil {
+		ascii, err = idna.Lookup.ToASCII(ascii)
+		if err != nil {
 			return "", fmt.Errorf("%w: %q is not a valid domain name", ErrNotFound, name)
 		}
 		break

@@ -38,7 +38,9 @@ func (r *Resolver) lookup(ctx context.Context, q question) answer {
 // 3.2.3: the AD bit covers all answer records and the proof of nonexistence).
 func (r *Resolver) query(ctx context.Context, q question) answer {
 	s := r.settings.Load()
-	ttl, name, secure := maxTTL, q.name, true
+	ttl := maxTTL
+	name := q.name
+	secure := true
 	for range maxCNAMEChain {
 		found, err := r.resolveStep(ctx, s, question{name, q.qtype})
 		if isContextError(err) {
@@ -104,7 +106,8 @@ func (r *Resolver) resolveStep(ctx context.Context, s *Settings, q question) (st
 	// A negative answer applies to a CNAME target only if it carries the SOA record of that name's zone.
 	// Otherwise the target is queried separately.
 	if found.lastName == q.name || hasEnclosingSOA(message, found.lastName) {
-		found.err, found.ttl = ErrNoData, min(found.ttl, negativeTTL(message))
+		found.err = ErrNoData
+		found.ttl = min(found.ttl, negativeTTL(message))
 		if message.Rcode == dns.RcodeNameError {
 			found.err = ErrNotFound
 		}
@@ -116,7 +119,8 @@ func (r *Resolver) resolveStep(ctx context.Context, s *Settings, q question) (st
 // and the lowest TTL. It stops at a name for which foreign is false, that is, one in a local zone. end is ""
 // if the chain is too long.
 func followCNAMEs(answers []dns.RR, q question, external func(string) bool) (records []dns.RR, end string, ttl time.Duration) {
-	ttl, end = maxTTL, q.name
+	ttl = maxTTL
+	end = q.name
 	for range maxCNAMEChain {
 		next := ""
 		for _, record := range answers {

@@ -22,7 +22,8 @@ type Record struct {
 // NewRecord returns the record with the given fields.
 func NewRecord(name, kind, value string) Record {
 	r := Record{Name: Canonical(name), Type: kind, Value: value}
-	if r.Line = r.Name + ". IN " + kind + " " + value; kind == "TXT" {
+	r.Line = r.Name + ". IN " + kind + " " + value
+	if kind == "TXT" {
 		r.Line = TXTLine(name, value)
 	}
 	return r

@@ -43,7 +43,8 @@ type Settings struct {
 func LoadSettings(o Options) (*Settings, error) {
 	s := &Settings{options: queryOptions{timeout: o.Timeout, tries: o.Tries}}
 	var err error
-	if s.zones, err = readZones(o.Zones); err != nil {
+	s.zones, err = readZones(o.Zones)
+	if err != nil {
 		return nil, err
 	}
 	s.system.open(o)

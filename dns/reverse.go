@@ -63,7 +63,7 @@ func reverseLookupError(addr netip.Addr, err error) error {
 // resolvesTo reports whether addr is one of the addresses of name.
 func (r *Resolver) resolvesTo(ctx context.Context, name string, addr netip.Addr) (bool, error) {
 	for _, known := range literalAddrs(name) {
-		if known == addr || known.IsLoopback() && addr.IsLoopback() {
+		if known == addr || (known.IsLoopback() && addr.IsLoopback()) {
 			return true, nil
 		}
 	}

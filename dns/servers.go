@@ -70,7 +70,8 @@ func (s *servers) open(o Options) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("cannot find the system's DNS servers (%w); list them in dns.servers", err)
 	}
-	s.stamp, s.checkedAt = stamp, time.Now()
+	s.stamp = stamp
+	s.checkedAt = time.Now()
 	s.list, s.options, err = readServers(s.path, s.trust)
 	return err
 }
@@ -86,7 +87,8 @@ func (s *servers) currentQueryOptions() queryOptions {
 // previous list stays in use.
 func (s *servers) current(now time.Time) []server {
 	s.mu.Lock()
-	list, stale := s.list, s.path != "" && now.Sub(s.checkedAt) >= resolvConfPoll
+	list := s.list
+	stale := s.path != "" && now.Sub(s.checkedAt) >= resolvConfPoll
 	if stale {
 		s.checkedAt = now // other callers use the old list meanwhile
 	}
@@ -110,7 +112,9 @@ func (s *servers) current(now time.Time) []server {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.list, s.options, s.stamp = fresh, opts, stamp
+	s.list = fresh
+	s.options = opts
+	s.stamp = stamp
 	return fresh
 }
 
@@ -125,7 +129,7 @@ func preferTrusted(list []server) []server {
 
 // newServer returns the server at addr, marked as trusted if the trust setting covers it.
 func newServer(addr netip.AddrPort, trust Trust) server {
-	trusted := trust == TrustAll || trust == TrustLoopback && addr.Addr().Unmap().IsLoopback()
+	trusted := trust == TrustAll || (trust == TrustLoopback && addr.Addr().Unmap().IsLoopback())
 	return server{address: addr.String(), trusted: trusted}
 }
 

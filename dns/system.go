@@ -27,7 +27,8 @@ func (r *Resolver) LookupConfigured(ctx context.Context, name string) (HostResul
 	if strings.HasSuffix(name, ".") || literalAddrs(name) != nil {
 		return r.search(ctx, name, []string{name})
 	}
-	system, now := &r.settings.Load().system, time.Now()
+	system := &r.settings.Load().system
+	now := time.Now()
 	order := system.order.current(now)
 	inFile := func() HostResult {
 		key, _ := toFQDN(name)
@@ -60,7 +61,8 @@ func (r *Resolver) search(ctx context.Context, configuredName string, names []st
 		if err == nil {
 			return HostResult{Name: Canonical(name), Addrs: addrs}, nil
 		}
-		if last = err; !isNegative(err) {
+		last = err
+		if !isNegative(err) {
 			lookupErr = cmp.Or(lookupErr, err)
 		}
 	}
@@ -178,7 +180,8 @@ type systemText[T any] struct {
 
 // open sets the file's path and parser, and loads it.
 func (f *systemFile[T]) open(path string, read func([]byte) T, now time.Time) {
-	f.path, f.parse = path, read
+	f.path = path
+	f.parse = read
 	f.cached.Store(f.load(now))
 }
 

@@ -55,7 +55,7 @@ func isCredibleNegative(m *dns.Msg, name string) bool {
 	if hasEnclosingSOA(m, name) {
 		return true
 	}
-	if len(m.Answer) > 0 || !m.RecursionAvailable && !m.Authoritative {
+	if len(m.Answer) > 0 || (!m.RecursionAvailable && !m.Authoritative) {
 		return false
 	}
 	if m.Rcode == dns.RcodeNameError {

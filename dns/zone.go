@@ -66,7 +66,8 @@ func readZone(o Zone) (*zone, error) {
 	parser.SetDefaultTTL(uint32(maxTTL / time.Second))
 	count := 0
 	for record, ok := parser.Next(); ok; record, ok = parser.Next() {
-		if count++; count > maxZoneRecords {
+		count++
+		if count > maxZoneRecords {
 			return nil, fmt.Errorf("%s has more than %d records", o.File, maxZoneRecords)
 		}
 		if err := z.add(record); err != nil {

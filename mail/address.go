@@ -106,7 +106,7 @@ func isHostName(domain string) bool {
 	last := byte('.')
 	for i := range len(domain) {
 		c := domain[i]
-		if (c < 'a' || c > 'z') && (c < '0' || c > '9') && (c != '.' && c != '-' || last == '.' || last == '-') {
+		if (c < 'a' || c > 'z') && (c < '0' || c > '9') && ((c != '.' && c != '-') || last == '.' || last == '-') {
 			return false
 		}
 		last = c

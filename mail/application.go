@@ -55,7 +55,7 @@ const maxApplicationNameLen = 63
 func ValidApplicationName(name string) bool {
 	for i, c := range []byte(name) {
 		inner := i > 0 && i < len(name)-1
-		if (c < 'a' || c > 'z') && (c < '0' || c > '9') && (!inner || c != '.' && c != '-') {
+		if (c < 'a' || c > 'z') && (c < '0' || c > '9') && (!inner || (c != '.' && c != '-')) {
 			return false
 		}
 	}
@@ -65,7 +65,8 @@ func ValidApplicationName(name string) bool {
 // ParseApplication parses the text form of an application, in any letter case. The empty string is an error.
 func ParseApplication(text string) (Application, error) {
 	kind, name, hasKind := strings.Cut(strings.TrimSpace(text), ":")
-	switch kind = strings.ToLower(kind); {
+	kind = strings.ToLower(kind)
+	switch {
 	case !hasKind && ValidApplicationName(kind):
 		return NamedApplication(kind), nil
 	case kind == "login" && FoldLogin(name) != "" && utf8.ValidString(name) && !strings.ContainsFunc(name, unicode.IsControl):
@@ -96,7 +97,8 @@ func (a Application) MarshalText() ([]byte, error) { return []byte(a.String()), 
 
 // UnmarshalText implements encoding.TextUnmarshaler. Empty text is the zero value.
 func (a *Application) UnmarshalText(text []byte) (err error) {
-	if *a = (Application{}); len(text) > 0 {
+	*a = (Application{})
+	if len(text) > 0 {
 		*a, err = ParseApplication(string(text))
 	}
 	return err

@@ -40,7 +40,7 @@ func RelayDomains(hostname string) []string {
 
 // dropInvisible is a strings.Map function that removes invisible formatting characters.
 func dropInvisible(r rune) rune {
-	if r > unicode.MaxASCII && unicode.In(r, unicode.Cf, unicode.Variation_Selector) || r == '\u034f' {
+	if (r > unicode.MaxASCII && unicode.In(r, unicode.Cf, unicode.Variation_Selector)) || r == '\u034f' {
 		return -1
 	}
 	return r

@@ -76,7 +76,7 @@ func isPlainASCII[T string | []byte](text T) bool {
 		text = text[8:]
 	}
 	for i := range len(text) {
-		if c := text[i]; c < ' ' && c != '\n' && c != '\t' || c >= 0x7f {
+		if c := text[i]; (c < ' ' && c != '\n' && c != '\t') || c >= 0x7f {
 			return false
 		}
 	}

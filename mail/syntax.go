@@ -82,7 +82,8 @@ func cutLocalPart(s string) (local, rest string, err error) {
 	if at < 0 {
 		at = len(s)
 	}
-	local, rest = s[:at], s[at:]
+	local = s[:at]
+	rest = s[at:]
 	if local == "" || strings.ContainsFunc(local, func(r rune) bool { return r != '.' && !isAtext(r) }) {
 		return "", "", badAddress("the local part is missing or must be quoted")
 	}

@@ -54,16 +54,18 @@ func (r *Result) ForwardRouters(name string, cond Expression, domain string, pat
 	var files []Expression
 	for _, a := range Accounts() {
 		text, err := textfile.Read(path(a))
-		if !FileMayExist(path(a)) || err == nil && strings.TrimSpace(string(text)) == "" {
+		if !FileMayExist(path(a)) || (err == nil && strings.TrimSpace(string(text)) == "") {
 			continue
 		}
 		if err != nil || filterOrCommand.Match(text) {
 			waiting = append(waiting, a.Name)
 		} else {
-			plain, files = append(plain, a.Name), append(files, Member(Text(a.Name).Text+": "+Text(":include:"+path(a)).Text))
+			plain = append(plain, a.Name)
+			files = append(files, Member(Text(a.Name).Text+": "+Text(":include:"+path(a)).Text))
 		}
 	}
-	outcome, reason = Partial, "no account currently has a forward file; files created later are not read"
+	outcome = Partial
+	reason = "no account currently has a forward file; files created later are not read"
 	if len(plain) > 0 {
 		data := "{" + commaSeparated(files) + "}[rcpt.local.lowerAscii()]"
 		rows = append(rows, Mapping{}.With("name", name).WithCondition(And(cond, LocalPartIn(plain))).With("redirect", Mapping{}.With("data", data).With("qualify_domain", domain)))
@@ -72,7 +74,8 @@ func (r *Result) ForwardRouters(name string, cond Expression, domain string, pat
 	if len(waiting) > 0 {
 		data := Text(":defer: 451 4.3.5 The recipient's mail filter has not been migrated yet").Text
 		rows = append(rows, Mapping{}.With("name", name+"_waits").WithCondition(And(cond, LocalPartIn(waiting))).With("redirect", Mapping{}.With("data", data)))
-		outcome, reason = Stricter, "mail for "+strings.Join(waiting, ", ")+" is deferred (451) until you edit the router "+name+"_waits, because their forward files contain filters or commands, or are unreadable"
+		outcome = Stricter
+		reason = "mail for " + strings.Join(waiting, ", ") + " is deferred (451) until you edit the router " + name + "_waits, because their forward files contain filters or commands, or are unreadable"
 	}
 	return rows, outcome, reason
 }

@@ -57,7 +57,7 @@ func (r *Result) nextHops(transport string) (hosts []string, mx bool) {
 	for _, router := range r.Routers {
 		own, _ := router.Get("transport").(string)
 		uses := cmp.Or(own, "smtp") == transport
-		mx = mx || uses && router.Get("mx") != nil
+		mx = mx || (uses && router.Get("mx") != nil)
 		primary, _ := router.Get("hosts").([]string)
 		fallback, _ := router.Get("fallback").([]string)
 		for _, host := range slices.Concat(primary, fallback) {

@@ -41,7 +41,8 @@ func (d Database) Query(query string) (Mapping, error) {
 			return nil, errors.New("the SQL query has an unquoted placeholder or an unclosed quote")
 		}
 		b.WriteString(query[:at] + d.parameterize(query[at:at+1], text, &args))
-		if query = rest; rest != "" && unicode.IsLetter(rune(rest[0])) { // unlike a closing quote, a parameter needs a space after it
+		query = rest
+		if rest != "" && unicode.IsLetter(rune(rest[0])) { // unlike a closing quote, a parameter needs a space after it
 			b.WriteByte(' ')
 		}
 	}
@@ -62,7 +63,8 @@ func (d Database) parameterize(quote, text string, args *[]string) string {
 			if at < 0 {
 				at = len(text)
 			}
-			parts, text = append(parts, quote+text[:at]+quote), text[at:]
+			parts = append(parts, quote+text[:at]+quote)
+			text = text[at:]
 			continue
 		}
 		*args = append(*args, placeholderArgs[rune(text[0])])
@@ -70,7 +72,8 @@ func (d Database) parameterize(quote, text string, args *[]string) string {
 		if d.Driver == "postgres" {
 			parameter = "$" + strconv.Itoa(len(*args))
 		}
-		parts, text = append(parts, parameter), text[1:]
+		parts = append(parts, parameter)
+		text = text[1:]
 	}
 	switch {
 	case len(parts) == 0:
@@ -92,7 +95,8 @@ func (d Database) dsn() string {
 	case "postgres":
 		dbURL := url.URL{Scheme: "postgres", User: url.UserPassword(d.User, d.Password), Host: d.Host, Path: "/" + d.Name}
 		if isSocket {
-			dbURL.Host, dbURL.RawQuery = "", url.Values{"host": {d.Host}}.Encode()
+			dbURL.Host = ""
+			dbURL.RawQuery = url.Values{"host": {d.Host}}.Encode()
 		}
 		return dbURL.String()
 	}
@@ -140,7 +144,8 @@ func (r *Result) ExtractLDAPPasswords(prefix string) map[string]string {
 		for i, k := range search {
 			if password, ok := k.Value.(string); ok && k.Name == "password" {
 				path := fmt.Sprintf("%s.%s.password", prefix, lookup.Get("name"))
-				files[path], search[i] = password, Key{"password_file", path}
+				files[path] = password
+				search[i] = Key{"password_file", path}
 				r.AddEntry(ReportEntry{File: path, Option: "password", Outcome: Partial, Reason: "the LDAP bind password was written to this file; copy it to every node"})
 			}
 		}

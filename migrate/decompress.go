@@ -23,8 +23,10 @@ func decompress(f *bufio.Reader) (text io.Reader, release func(), err error) {
 		text = bzip2.NewReader(f)
 	case bytes.HasPrefix(head, []byte("\x28\xb5\x2f\xfd")):
 		var d *zstd.Decoder
-		if d, err = zstd.NewReader(f, zstd.WithDecoderConcurrency(1)); err == nil {
-			text, release = d, d.Close
+		d, err = zstd.NewReader(f, zstd.WithDecoderConcurrency(1))
+		if err == nil {
+			text = d
+			release = d.Close
 		}
 	case bytes.HasPrefix(head, []byte("\xfd7zXZ\x00")):
 		text, err = xz.NewReader(f)

@@ -29,7 +29,8 @@ var (
 func parseEximClient(text string) LogClient {
 	from := LogClient{TLS: strings.Contains(text, " X=")}
 	if h := eximHost.FindStringSubmatch(text); h != nil {
-		if from.Name, from.Helo, from.IP = h[1], h[2], h[3]; from.Helo == "" {
+		from.Name, from.Helo, from.IP = h[1], h[2], h[3]
+		if from.Helo == "" {
 			from.Helo = from.Name // Exim omits the HELO name if it equals the host name
 		}
 	}
@@ -57,7 +58,8 @@ func (r *logParser) parseExim(text, line string) error {
 		if s := eximSize.FindStringSubmatch(rest); s != nil {
 			m.Size, _ = strconv.ParseInt(s[1], 10, 64)
 		}
-		m.hasSender, m.complete = true, true
+		m.hasSender = true
+		m.complete = true
 		return nil
 	}
 	to := eximTo.FindStringSubmatch(x[3])
@@ -66,7 +68,8 @@ func (r *logParser) parseExim(text, line string) error {
 	}
 	d := LogRecipient{To: strings.TrimSuffix(to[1], ":"), Original: to[3], Failed: x[2] == "**", Deferred: x[2] == "=="}
 	if h := eximHost.FindStringSubmatch(x[3]); h != nil {
-		if d.Host, d.Port = h[1], h[4]; d.Host == "" {
+		d.Host, d.Port = h[1], h[4]
+		if d.Host == "" {
 			d.Host = h[3]
 		}
 	}
@@ -87,7 +90,8 @@ func (r *logParser) parseEximRejection(text, line string) error {
 	}
 	e := LogEnvelope{LogClient: parseEximClient(text), Sender: x[1]}
 	if x[3] == "MAIL" {
-		e.Sender, x[4] = x[4], ""
+		e.Sender = x[4]
+		x[4] = ""
 	}
 	return r.emitRejection(line, e, x[4], strings.TrimSpace(code+x[5]))
 }

@@ -51,7 +51,8 @@ func (r *Result) Explain() {
 	values := map[string]string{} // by key path
 	for i := range r.Report {
 		l := &r.Report[i]
-		row, own := namedRow.FindStringSubmatch(l.Reason), rules[ReportEntry{File: l.File, Line: l.Line}]
+		row := namedRow.FindStringSubmatch(l.Reason)
+		own := rules[ReportEntry{File: l.File, Line: l.Line}]
 		section, key, _ := strings.Cut(l.Reason, "[].")
 		owners := named["the "+strings.TrimSuffix(section, "s")+" "+l.Parent]
 		if l.Outcome != Converted {
@@ -140,7 +141,7 @@ func withoutSecrets(row Mapping) Mapping {
 				masked[j] = withoutSecrets(rows[j])
 			}
 			display[i].Value = masked
-		} else if k.Name == "password" || k.Name == "dsn" || k.Name == "user" && row.Get("password") != nil {
+		} else if k.Name == "password" || k.Name == "dsn" || (k.Name == "user" && row.Get("password") != nil) {
 			display[i].Value = maskedValue
 		}
 	}

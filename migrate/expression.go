@@ -198,7 +198,8 @@ func TestString(e Expression, known func(string) bool, build func(Expression) Ex
 	if e.conditional == nil {
 		return build(e)
 	}
-	then, otherwise := TestString(e.conditional[1], known, build), TestString(e.conditional[2], known, build)
+	then := TestString(e.conditional[1], known, build)
+	otherwise := TestString(e.conditional[2], known, build)
 	return Or(And(e.conditional[0], then), And(Not(e.conditional[0]), otherwise))
 }
 

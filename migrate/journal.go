@@ -17,7 +17,8 @@ func (r *logParser) parseJournalLine(line string) (done bool, err error) {
 		r.entry.text = value
 	case line == "":
 		e := r.entry
-		if r.entry = (journalEntry{}); e.text != "" {
+		r.entry = (journalEntry{})
+		if e.text != "" {
 			err = r.dispatch(e.program, e.text, e.text)
 		}
 	default:

@@ -221,7 +221,10 @@ func (r *logParser) emitDelivery(line string, m *loggedMessage, x LogRecipient) 
 		r.visitor.UnknownSender++
 		return nil
 	}
-	x.File, x.Line, x.Program, x.LogEnvelope = r.file, line, r.mta, m.LogEnvelope
+	x.File = r.file
+	x.Line = line
+	x.Program = r.mta
+	x.LogEnvelope = m.LogEnvelope
 	if x.Original == "" {
 		x.Original = x.To
 	}

@@ -47,7 +47,8 @@ func (r *logParser) parsePostfix(service, program, text, line string) error {
 	if x == nil || x[1] == "NOQUEUE" {
 		return nil
 	}
-	if text = x[2]; text == "removed" {
+	text = x[2]
+	if text == "removed" {
 		return r.finishMessage(x[1])
 	}
 	switch fields := parseLogFields(text); program {
@@ -55,14 +56,16 @@ func (r *logParser) parsePostfix(service, program, text, line string) error {
 		if c := postfixClient.FindStringSubmatch(text); c != nil {
 			m := r.trackMessage(x[1])
 			// This line does not record TLS. Assume it, since accepted mail met any TLS requirement.
-			m.LogClient, m.complete = LogClient{IP: c[2], Name: postfixClientName(c[1]), Login: fields["sasl_username"], Service: service, TLS: true}, true
+			m.LogClient = LogClient{IP: c[2], Name: postfixClientName(c[1]), Login: fields["sasl_username"], Service: service, TLS: true}
+			m.complete = true
 		}
 	case "pickup":
 		r.trackMessage(x[1]).complete = true
 	case "qmgr":
 		if from, ok := fields["from"]; ok {
 			m := r.trackMessage(x[1])
-			m.Sender, m.hasSender = from, true
+			m.Sender = from
+			m.hasSender = true
 			m.Size, _ = strconv.ParseInt(fields["size"], 10, 64)
 		}
 	case "smtp", "lmtp", "local", "virtual", "pipe", "error", "discard":
@@ -77,7 +80,8 @@ func (r *logParser) parsePostfix(service, program, text, line string) error {
 
 // parsePostfixRejection reports the rejection in x, a match of postfixRejection, to the visitor.
 func (r *logParser) parsePostfixRejection(service string, x []string, line string) error {
-	reply, rest := x[4], ""
+	reply := x[4]
+	rest := ""
 	for _, first := range []string{"; from=<", "; proto=", "; to=<"} {
 		if i := strings.LastIndex(reply, first); i >= 0 {
 			reply, rest = reply[:i], reply[i+2:]+rest
@@ -93,16 +97,18 @@ func (r *logParser) parsePostfixRejection(service string, x []string, line strin
 
 // parsePostfixDelivery fills in the status and next hop of a delivery attempt and reports it to the visitor.
 func (r *logParser) parsePostfixDelivery(m *loggedMessage, x LogRecipient, fields map[string]string, reason, line string) error {
-	x.Failed, x.Deferred = fields["status"] == "bounced", fields["status"] == "deferred"
+	x.Failed = fields["status"] == "bounced"
+	x.Deferred = fields["status"] == "deferred"
 	x.Unroutable = x.Unroutable && x.Failed
 	if h := postfixRelay.FindStringSubmatch(fields["relay"]); h != nil {
 		if _, err := netip.ParseAddr(h[2]); err == nil { // otherwise it is a socket path
-			x.Host, x.Port = h[1], h[3]
+			x.Host = h[1]
+			x.Port = h[3]
 		}
 	}
 	// A forwarded message has its own queue ID and log lines. A message for which no host was found has no
 	// next hop to report.
-	if strings.HasPrefix(reason, "forwarded as ") || x.Failed && !x.Unroutable && fields["relay"] == "none" {
+	if strings.HasPrefix(reason, "forwarded as ") || (x.Failed && !x.Unroutable && fields["relay"] == "none") {
 		m.complete = false
 		return nil
 	}

@@ -85,7 +85,8 @@ func (p Probe) Header() []string {
 // UnfoldHeaderFields returns the unfolded fields of a header as values for OutboundMessage.Header.
 func UnfoldHeaderFields(header string) (fields []string) {
 	for field := range strings.Lines(strings.NewReplacer("\r\n ", " ", "\r\n\t", " ", "\n ", " ", "\n\t", " ").Replace(header)) {
-		if field = strings.Join(strings.Fields(field), " "); field != "" && !strings.HasPrefix(strings.ToLower(field), "received:") {
+		field = strings.Join(strings.Fields(field), " ")
+		if field != "" && !strings.HasPrefix(strings.ToLower(field), "received:") {
 			fields = append(fields, field)
 		}
 	}
@@ -104,7 +105,7 @@ func (f *OutboundMessage) Difference(other *OutboundMessage) (before, after stri
 	if a, b := missingFrom(other.Recipients, f.Recipients), missingFrom(f.Recipients, other.Recipients); f.Recipients != nil && a+b != "" {
 		return "addressed to " + cmp.Or(a, "no other recipient"), "addressed to " + cmp.Or(b, "no other recipient")
 	}
-	if a, b := missingFrom(other.Header, f.Header), missingFrom(f.Header, other.Header); a != "" || f.Complete && b != "" {
+	if a, b := missingFrom(other.Header, f.Header), missingFrom(f.Header, other.Header); a != "" || (f.Complete && b != "") {
 		if name, _, _ := strings.Cut(a, ":"); !f.Complete {
 			b = missingFrom(f.Header, slices.DeleteFunc(slices.Clone(other.Header), func(field string) bool { return !strings.HasPrefix(field, name+":") }))
 		}

@@ -109,7 +109,8 @@ func shortenMiddle(text string, limit int) string {
 		return text
 	}
 	keep := limit - len(gap)
-	head, tail := text[:keep-keep/3], text[len(text)-keep/3:]
+	head := text[:keep-keep/3]
+	tail := text[len(text)-keep/3:]
 	if i := strings.LastIndexByte(head, ' '); i > 0 {
 		head = head[:i]
 	}
@@ -134,7 +135,7 @@ func (r Report) Sorted() Report {
 		key := ReportEntry{File: l.File, Line: l.Line, Option: l.Option}
 		same, exists := first[key]
 		switch {
-		case !exists || l.Outcome != Converted && sorted[same].Outcome != Converted:
+		case !exists || (l.Outcome != Converted && sorted[same].Outcome != Converted):
 			first[key] = len(sorted)
 			sorted = append(sorted, l)
 		case sorted[same].Outcome == Converted && l.Outcome != Converted:
@@ -167,11 +168,12 @@ func mergeCipherLines(list Report) Report {
 	var names []string
 	var first ReportEntry
 	rest := slices.DeleteFunc(slices.Clone(list), func(l ReportEntry) bool {
-		if !cipherSetting.MatchString(l.Option) || l.Outcome == Converted && !strings.HasPrefix(l.Reason, NotNeededPrefix) {
+		if !cipherSetting.MatchString(l.Option) || (l.Outcome == Converted && !strings.HasPrefix(l.Reason, NotNeededPrefix)) {
 			return false
 		}
 		name, _, _ := strings.Cut(l.Option, " ")
-		if names = append(names, name); len(names) == 1 {
+		names = append(names, name)
+		if len(names) == 1 {
 			first = l
 		}
 		return true

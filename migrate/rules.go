@@ -123,7 +123,8 @@ type NameAllocator map[string]int
 func (n NameAllocator) Reserve(preferred string) string {
 	name := preferred
 	for i := n[preferred] + 1; n[name] > 0; i++ {
-		name, n[preferred] = fmt.Sprintf("%s%d", preferred, i), i
+		name = fmt.Sprintf("%s%d", preferred, i)
+		n[preferred] = i
 	}
 	n[name] = 1
 	return name
@@ -132,7 +133,7 @@ func (n NameAllocator) Reserve(preferred string) string {
 // Identifier converts text to a valid identifier of the policy language.
 func Identifier(text string) string {
 	name := strings.Trim(strings.Map(func(r rune) rune {
-		if r >= 'a' && r <= 'z' || r >= '0' && r <= '9' || r == '_' {
+		if (r >= 'a' && r <= 'z') || (r >= '0' && r <= '9') || r == '_' {
 			return r
 		}
 		return '_'

@@ -27,7 +27,8 @@ func (r *logParser) parseSendmail(text, line string) error {
 	relay := sendmailRelay.FindStringSubmatch(text)
 	from := LogClient{TLS: true} // TLS is logged on a separate line, so assume it
 	if relay != nil && relay[2] != "" {
-		from.IP, from.Name = relay[2], strings.TrimSuffix(relay[1], ".")
+		from.IP = relay[2]
+		from.Name = strings.TrimSuffix(relay[1], ".")
 	}
 	fields := parseLogFields(text)
 	if no := sendmailRejection.FindStringSubmatch(text); no != nil {
@@ -37,7 +38,8 @@ func (r *logParser) parseSendmail(text, line string) error {
 		}
 		switch no[1] {
 		case "mail":
-			e.Sender, no[2] = no[2], ""
+			e.Sender = no[2]
+			no[2] = ""
 		case "relay":
 			no[2] = ""
 		}
@@ -45,7 +47,8 @@ func (r *logParser) parseSendmail(text, line string) error {
 	}
 	if sender, ok := fields["from"]; ok {
 		m := r.trackMessage(x[1])
-		m.LogEnvelope, m.hasSender = LogEnvelope{LogClient: from, Sender: sender}, true
+		m.LogEnvelope = LogEnvelope{LogClient: from, Sender: sender}
+		m.hasSender = true
 		m.Size, _ = strconv.ParseInt(fields["size"], 10, 64)
 		return nil
 	}

@@ -58,7 +58,8 @@ func (s *ProbeSubjects) addNetwork(word string) bool {
 	}
 	net, err := netip.ParsePrefix(word)
 	if addr, parseErr := netip.ParseAddr(word); parseErr == nil {
-		net, err = netip.PrefixFrom(addr, addr.BitLen()), nil
+		net = netip.PrefixFrom(addr, addr.BitLen())
+		err = nil
 	}
 	if err == nil && !net.Addr().Is4In6() {
 		s.Networks = append(s.Networks, net.Masked())
@@ -101,7 +102,8 @@ func (s ProbeSubjects) Probes() []Probe {
 	if len(s.Listeners) == 0 {
 		return nil
 	}
-	domains, addresses := distinct(append(slices.Clone(s.Domains), outsideDomain)), s.addresses()
+	domains := distinct(append(slices.Clone(s.Domains), outsideDomain))
+	addresses := s.addresses()
 	targets := []string{outsideRecipient, "root@" + domains[0]}
 	// Many servers exempt postmaster from their rules, so it would hide their effect.
 	if i := slices.IndexFunc(s.Addresses, func(a string) bool { return !strings.HasPrefix(a, "postmaster@") }); i >= 0 {
@@ -109,7 +111,8 @@ func (s ProbeSubjects) Probes() []Probe {
 	}
 	outside := Probe{Listener: s.Listeners[0], Client: netip.MustParseAddr(outsideClient), Name: outsideHost, Helo: outsideHost, Sender: cmp.Or(s.Sender, outsideSender)}
 	inside := outside
-	inside.Client, inside.Name = netip.MustParseAddr("127.0.0.1"), "localhost"
+	inside.Client = netip.MustParseAddr("127.0.0.1")
+	inside.Name = "localhost"
 	var all []Probe
 	add := func(p Probe, change func(*Probe), recipients ...string) {
 		change(&p)
@@ -132,7 +135,11 @@ func (s ProbeSubjects) Probes() []Probe {
 	}
 	for _, listener := range s.Authenticating {
 		for _, sender := range append(targets[1:len(targets):len(targets)], outsideSender) {
-			add(outside, func(p *Probe) { p.Listener, p.Login, p.Sender = listener, targets[len(targets)-1], sender }, targets...)
+			add(outside, func(p *Probe) {
+				p.Listener = listener
+				p.Login = targets[len(targets)-1]
+				p.Sender = sender
+			}, targets...)
 		}
 	}
 	for _, client := range s.clients() {
@@ -168,7 +175,7 @@ func (s ProbeSubjects) clients() (all []netip.Addr) {
 		}
 		last, _ := netip.AddrFromSlice(bytes)
 		for _, addr := range []netip.Addr{last, last.Next()} {
-			if addr.IsGlobalUnicast() && !thisNetwork.Contains(addr) || addr.IsLoopback() {
+			if (addr.IsGlobalUnicast() && !thisNetwork.Contains(addr)) || addr.IsLoopback() {
 				all = append(all, addr)
 			}
 		}
@@ -181,7 +188,8 @@ func distinct[T comparable](list []T) (all []T) {
 	seen := map[T]bool{}
 	for _, v := range list {
 		if !seen[v] {
-			seen[v], all = true, append(all, v)
+			seen[v] = true
+			all = append(all, v)
 		}
 	}
 	return all

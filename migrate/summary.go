@@ -33,18 +33,23 @@ func isMinor(l ReportEntry) bool { return l.Outcome != Converted && !isDecision(
 // The verdict has the most urgent outcome in the report.
 func (r *Result) headerEntries(check CheckResult) Report {
 	lines := r.Report.Sorted()
-	decisions, minor := len(lines.matching(isDecision)), len(lines.matching(isMinor))
+	decisions := len(lines.matching(isDecision))
+	minor := len(lines.matching(isMinor))
 	verdict := ReportEntry{Option: "Verdict", Outcome: Converted, Reason: "ready; every setting was converted, and only the differences in every import remain"}
 	checked := ReportEntry{Option: "Check", Outcome: Converted, Reason: "passed"}
 	switch {
 	case decisions > 0:
-		verdict.Outcome, verdict.Reason = lines[0].Outcome, fmt.Sprintf("not ready; decisions to make before you switch: %d", decisions)
+		verdict.Outcome = lines[0].Outcome
+		verdict.Reason = fmt.Sprintf("not ready; decisions to make before you switch: %d", decisions)
 	case minor > 0:
-		verdict.Outcome, verdict.Reason = Partial, fmt.Sprintf("ready, with differences to review: %d", minor)
+		verdict.Outcome = Partial
+		verdict.Reason = fmt.Sprintf("ready, with differences to review: %d", minor)
 	}
 	if !check.Passed {
-		verdict.Outcome, verdict.Reason = Stricter, fmt.Sprintf("not ready; fix the errors of quorumta check. Other decisions to make before you switch: %d", decisions)
-		checked.Outcome, checked.Reason = Stricter, "failed"
+		verdict.Outcome = Stricter
+		verdict.Reason = fmt.Sprintf("not ready; fix the errors of quorumta check. Other decisions to make before you switch: %d", decisions)
+		checked.Outcome = Stricter
+		checked.Reason = "failed"
 	}
 	checked.Reason = strings.Join(append([]string{checked.Reason}, check.Output...), "\n")
 	return Report{verdict, {Option: "Parser", Outcome: Converted, Reason: cmp.Or(r.Parser, BuiltInParser)}, checked}
@@ -96,12 +101,14 @@ func (r *Result) ReportTableWarnings(check CheckResult, unusable []string, name 
 	}
 	for _, text := range slices.Concat(unusable, check.Output) {
 		m := tableWarning.FindStringSubmatch(text)
-		if m == nil || m[1] == name && !decisions[text] {
+		if m == nil || (m[1] == name && !decisions[text]) {
 			continue
 		}
 		l := ReportEntry{File: m[1], Option: "entry of " + filepath.Base(m[1]), Outcome: Partial, Reason: m[3]}
-		if l.Line, _ = strconv.Atoi(m[2]); decisions[text] {
-			l.Outcome, l.Reason = Rerouted, l.Reason+"; mail that the entry matched may be accepted, rejected or routed differently"
+		l.Line, _ = strconv.Atoi(m[2])
+		if decisions[text] {
+			l.Outcome = Rerouted
+			l.Reason = l.Reason + "; mail that the entry matched may be accepted, rejected or routed differently"
 		}
 		r.AddEntry(l)
 	}

@@ -61,7 +61,8 @@ func (r *Result) DropPlaceholders(node string, isOpenRelay func(text string) boo
 			same := l.Line == line.Line && l.Option == line.Option
 			within := l.Line > line.Line && l.Parent != "" && (i+1 == len(all) || l.Line < sourceLine(all[i+1], l.Line+1)) // a later line of its statement
 			if l.PlaceholderCause != "" && l.File == line.File && (same || within) {
-				l.Outcome, l.Reason = MorePermissive, l.PlaceholderCause+OmittedAndAcceptedSuffix
+				l.Outcome = MorePermissive
+				l.Reason = l.PlaceholderCause + OmittedAndAcceptedSuffix
 			}
 		}
 	}
@@ -93,9 +94,11 @@ func locateRow(text string, line int) rowPosition {
 	item := "  - "
 	for i, l := range strings.Split(text, "\n") {
 		if m := sectionStart.FindStringSubmatch(l); m != nil {
-			at, item = rowPosition{m[1], -1}, "  - "
+			at = rowPosition{m[1], -1}
+			item = "  - "
 		} else if m := stageStart.FindStringSubmatch(l); m != nil && (at.section == "policy" || item != "  - ") {
-			at, item = rowPosition{m[1], -1}, "    - "
+			at = rowPosition{m[1], -1}
+			item = "    - "
 		} else if strings.HasPrefix(l, item) {
 			at.row++
 		}
@@ -122,19 +125,22 @@ func (r *Result) removeFaultyRow(at rowPosition, f ValidationError, omit bool) b
 		return changed
 	}
 	row := (*rows)[at.row]
-	do, cause := row.Get("do"), "this version does not support the converted rule ("+f.Message+")"
+	do := row.Get("do")
+	cause := "this version does not support the converted rule (" + f.Message + ")"
 	switch {
 	case row.Get("reply") == placeholderReply && row.Get("if") == nil:
 		return false
 	case do == "accept":
 		r.reportRemoved(row, Stricter, cause+"; it is omitted, so later rules decide on the mail that it permitted")
-	case at.section != "rcpt" || omit || do == nil && row.Get("verdict") == nil:
+	case at.section != "rcpt" || omit || (do == nil && row.Get("verdict") == nil):
 		r.reportRemoved(row, MorePermissive, cause+"; it is omitted, so mail that it blocked may be accepted")
 	default:
 		extended := Mapping{row[0]}
 		if line, ok := row.Get("").(ReportEntry); ok {
 			extended = extended.WithSource(line)
-			line.Outcome, line.Reason, line.PlaceholderCause = Stricter, cause+DeferredSuffix+" until you edit the rule", cause
+			line.Outcome = Stricter
+			line.Reason = cause + DeferredSuffix + " until you edit the rule"
+			line.PlaceholderCause = cause
 			r.AddEntry(line)
 		}
 		if row.Get("reply") != placeholderReply { // a placeholder that still fails must have an invalid condition
@@ -153,6 +159,7 @@ func (r *Result) reportRemoved(row Mapping, outcome Outcome, reason string) {
 	if !ok {
 		return
 	}
-	line.Outcome, line.Reason = outcome, reason
+	line.Outcome = outcome
+	line.Reason = reason
 	r.AddEntry(line)
 }

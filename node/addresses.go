@@ -31,14 +31,15 @@ type lookupFunc func(ctx context.Context, network, host string) ([]netip.Addr, e
 // listenAddressWarnings warns if cluster.listen differs from the address that other nodes connect to.
 // Unresolvable names are assumed to match.
 func listenAddressWarnings(f *config.File, lookup lookupFunc) []string {
-	listen, advertised := f.Cluster.Listen, f.Cluster.Members[f.Node]
+	listen := f.Cluster.Listen
+	advertised := f.Cluster.Members[f.Node]
 	host, port, err := net.SplitHostPort(listen)
 	if resolvesToOwnLoopback(host) {
 		return []string{fmt.Sprintf("%s resolves to %s on this machine (see /etc/hosts), where other nodes cannot reach it; set cluster.listen to %q, and remove the name from admin.listen too",
 			host, debianHostAddress, ":"+port)}
 	}
 	advertisedHost, advertisedPort, splitErr := net.SplitHostPort(advertised)
-	if err != nil || splitErr != nil || port == advertisedPort && hostsOverlap(host, advertisedHost, lookup) {
+	if err != nil || splitErr != nil || (port == advertisedPort && hostsOverlap(host, advertisedHost, lookup)) {
 		return nil
 	}
 	return []string{fmt.Sprintf("the node listens on %s (cluster.listen), but other nodes connect to %s (cluster.members.%s) and cannot reach it without port forwarding; use the same address in both, or remove cluster.listen",
@@ -61,7 +62,7 @@ func resolvesToOwnLoopback(host string) bool {
 
 // hostsOverlap reports whether a socket bound to listen may be reachable at the host other.
 func hostsOverlap(listen, other string, lookup lookupFunc) bool {
-	if ip, err := netip.ParseAddr(listen); listen == "" || listen == other || err == nil && ip.IsUnspecified() {
+	if ip, err := netip.ParseAddr(listen); listen == "" || listen == other || (err == nil && ip.IsUnspecified()) {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), resolveTimeout)

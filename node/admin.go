@@ -6,7 +6,8 @@ import (
 
 // serveAdmin serves the admin API until ctx ends. It calls listening once its socket and port are open.
 func (n *node) serveAdmin(ctx context.Context, listening func()) error {
-	n.adminOptions.Guard, n.adminOptions.Listening = n.connectionGuard(), listening
+	n.adminOptions.Guard = n.connectionGuard()
+	n.adminOptions.Listening = listening
 	return n.admin.Serve(ctx, n.adminOptions)
 }
 

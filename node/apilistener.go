@@ -110,7 +110,8 @@ func openAPIListener(o apiListenerOptions) (*apiListener, error) {
 	}
 	p := &apiListener{o: o, keys: keyFile, requestLimit: clientlimit.NewLimit(0)}
 	if l := a.Listener(); l.TLSMode() != "off" {
-		if p.tls = o.TLS(l); p.tls == nil {
+		p.tls = o.TLS(l)
+		if p.tls == nil {
 			return nil, o.File.ErrorAt("api", "the API port needs a TLS certificate; configure one, or set api.tls to \"off\" if a proxy terminates TLS")
 		}
 	}
@@ -120,20 +121,25 @@ func openAPIListener(o apiListenerOptions) (*apiListener, error) {
 		ProviderProfiles: o.Providers, FailedLogins: o.Lockouts, Log: o.Log, Meter: o.Meter, SpoolDir: filepath.Join(o.File.DataDir, "spool"),
 		KeyChecked: o.OnKeyChecked,
 	}
-	s.Acquire, s.Tracer, s.Propagator = p.requestLimit.Acquire, o.Tracer, o.Propagator
+	s.Acquire = p.requestLimit.Acquire
+	s.Tracer = o.Tracer
+	s.Propagator = o.Propagator
 	s.KeyRefused = o.Admin.RecordRefusedKey
 	if net := a.Webhooks.Allow; net != "" {
 		s.Webhooks.Allowed = func(a netip.Addr) bool { return o.Env().InNetwork(a, net) }
 	}
 	if a.Webhooks.CA != "" {
-		if s.Webhooks.Roots, err = textfile.LoadRoots(a.Webhooks.CA); err != nil {
+		s.Webhooks.Roots, err = textfile.LoadRoots(a.Webhooks.CA)
+		if err != nil {
 			return nil, fmt.Errorf("api.webhooks.ca: %w", err)
 		}
 	}
-	if p.server, err = sendapi.New(s); err != nil {
+	p.server, err = sendapi.New(s)
+	if err != nil {
 		return nil, err
 	}
-	if p.listener, err = newSocketOpener(o.File)(a.Listen); err != nil {
+	p.listener, err = newSocketOpener(o.File)(a.Listen)
+	if err != nil {
 		return nil, fmt.Errorf("cannot listen on the API port: %w", err)
 	}
 	p.limitedListener = clientlimit.Listen(p.listener, clientlimit.Options{Name: "api", Guard: o.Guard})

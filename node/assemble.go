@@ -94,7 +94,8 @@ func (n *node) wire() error {
 	n.wireWithdrawal()
 	n.wireFloating()
 	var err error
-	if n.readiness, err = readiness.New(n.observeReadiness, n.telemetry.Meter("node")); err != nil {
+	n.readiness, err = readiness.New(n.observeReadiness, n.telemetry.Meter("node"))
+	if err != nil {
 		return err
 	}
 	n.telemetry.SetCaughtUp(readiness.NewCatchUp(n.startConfig.Node, n.readiness.Err, n.admin.Replication).Err)
@@ -133,7 +134,8 @@ func (n *node) wireDelivery() error {
 	failures := n.wireFailureTable()
 	callListeners.Handle(n.cluster, func(context.Context, struct{}) ([]netip.AddrPort, error) { return n.loopGuard.LocalAddresses() })
 	var err error
-	if n.outboundTLS, err = newOutboundTLS(n.queue, n.log, n.telemetry.Meter("delivery")); err != nil {
+	n.outboundTLS, err = newOutboundTLS(n.queue, n.log, n.telemetry.Meter("delivery"))
+	if err != nil {
 		return err
 	}
 	if err := n.wireTokens(); err != nil {
@@ -145,10 +147,12 @@ func (n *node) wireDelivery() error {
 	}
 	n.memoryOptions.Log = n.log
 	n.memoryOptions.Meter = n.telemetry.Meter("memory")
-	if n.memoryGauge, err = pressure.NewMemoryMonitor(n.memoryOptions); err != nil {
+	n.memoryGauge, err = pressure.NewMemoryMonitor(n.memoryOptions)
+	if err != nil {
 		return err
 	}
-	if n.descriptorGauge, err = pressure.NewFileMonitor(n.log, n.telemetry.Meter("files")); err != nil {
+	n.descriptorGauge, err = pressure.NewFileMonitor(n.log, n.telemetry.Meter("files"))
+	if err != nil {
 		return err
 	}
 	n.delivery, err = delivery.New(delivery.Options{
@@ -238,7 +242,8 @@ func (n *node) wireSMTP() error {
 	if err != nil {
 		return err
 	}
-	if n.filterMeters, err = filter.NewMeters(n.telemetry.Meter("filter")); err != nil {
+	n.filterMeters, err = filter.NewMeters(n.telemetry.Meter("filter"))
+	if err != nil {
 		return err
 	}
 	n.filterMeters.Watch(rules.Inspection.Filters)
@@ -276,11 +281,13 @@ func (n *node) wireSMTP() error {
 	if err := n.wireACME(); err != nil {
 		return err
 	}
-	if n.listenerCerts, err = certs.LoadListeners(f, n.acmeCerts, n.log); err != nil {
+	n.listenerCerts, err = certs.LoadListeners(f, n.acmeCerts, n.log)
+	if err != nil {
 		return err
 	}
 	o.Listeners = n.smtpListeners(f, listeners)
-	if n.smtp, err = smtp.New(o); err != nil {
+	n.smtp, err = smtp.New(o)
+	if err != nil {
 		return err
 	}
 	if err := n.registerOpenRelayMetric(); err != nil {

@@ -36,7 +36,8 @@ func lastCertificate(path string) (ca *x509.Certificate) {
 	text, _ := textfile.ReadPEM(path)
 	for {
 		var b *pem.Block
-		if b, text = pem.Decode(text); b == nil {
+		b, text = pem.Decode(text)
+		if b == nil {
 			return ca
 		}
 		if cert, err := x509.ParseCertificate(b.Bytes); err == nil {

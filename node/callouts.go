@@ -57,7 +57,8 @@ func (b *ruleBuilder) newStandaloneCallouts(f *config.File, x *builtRules) (*cal
 // address.
 func (b *ruleBuilder) newCallouts(f *config.File, hops verify.Options, memberAt func(netip.AddrPort) (string, bool)) (*callouts, error) {
 	var err error
-	if hops.MXRouter, err = newMXRoutes(f, route.Options{Resolver: b.resolver, MemberAt: memberAt}); err != nil {
+	hops.MXRouter, err = newMXRoutes(f, route.Options{Resolver: b.resolver, MemberAt: memberAt})
+	if err != nil {
 		return nil, err
 	}
 	return &callouts{hops: verify.New(hops), services: filter.NewPolicyClient()}, nil

@@ -230,7 +230,8 @@ func checkFile(ctx context.Context, o CheckOptions, w io.Writer, running func() 
 	}
 	if !o.NoSecrets && len(configErrs) == 0 {
 		unusablePaths, fatal := sandbox.UnusablePaths(ctx, f, compile.FileRefs(f))
-		if write(&r.Warnings, unusablePaths...); fatal {
+		write(&r.Warnings, unusablePaths...)
+		if fatal {
 			return r, ErrPrinted
 		}
 	}
@@ -257,7 +258,8 @@ func arePreexistingErrors(configErrs strict.ConfigErrors, running *config.File) 
 func loadForCheck(o CheckOptions) (f *config.File, cleanup func(), err error) {
 	cleanup = func() {}
 	if !o.NoSecrets {
-		if f, err = readConfig(o.Path, config.Options{Node: o.Node, Memo: o.memo}); err != nil {
+		f, err = readConfig(o.Path, config.Options{Node: o.Node, Memo: o.memo})
+		if err != nil {
 			return nil, cleanup, err
 		}
 		return f, cleanup, compile.Check(f)

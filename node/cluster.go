@@ -248,10 +248,12 @@ func joinTemplate(f, running *config.File, shared []byte) (_ *setup.ConfigTempla
 	}
 	_, domain, _ := strings.Cut(f.Hostname, ".")
 	p := &setup.ConfigTemplate{Domain: domain, Shared: string(shared), Mode: uint32(mode), ManagedBy: running.Cluster.ManagedBy, TLS: tlsForJoin(running)}
-	if p.Services, err = joinServices(f.Path(), f.Node); err != nil {
+	p.Services, err = joinServices(f.Path(), f.Node)
+	if err != nil {
 		return nil, err
 	}
-	if p.Encryption, err = encryptionSection(f.Path()); err != nil {
+	p.Encryption, err = encryptionSection(f.Path())
+	if err != nil {
 		return nil, err
 	}
 	if f.Cluster.Heartbeat != 0 {

@@ -28,7 +28,8 @@ type clusterTLS struct {
 // CA.
 func (n *node) openCredentials() (c clusterTLS, err error) {
 	f := n.startConfig
-	if c.credentials, err = pki.OpenKeyring(f.DataDir, f.Cluster.TLS.CA, f.Cluster.TLS.CAKey); errors.Is(err, pki.ErrCredentialsDamaged) {
+	c.credentials, err = pki.OpenKeyring(f.DataDir, f.Cluster.TLS.CA, f.Cluster.TLS.CAKey)
+	if errors.Is(err, pki.ErrCredentialsDamaged) {
 		n.log.Error("stored cluster credentials are damaged; using the certificate from cluster.tls (issue a new one if other nodes reject it)", "error", err)
 	} else if err != nil {
 		return c, err
@@ -45,10 +46,12 @@ func (n *node) openCredentials() (c clusterTLS, err error) {
 	if err := n.registerNodeExpiryMetric(); err != nil {
 		return c, err
 	}
-	if c.mutual, err = n.clusterCert.MutualTLSConfig(f.Cluster.TLS.CA); err != nil {
+	c.mutual, err = n.clusterCert.MutualTLSConfig(f.Cluster.TLS.CA)
+	if err != nil {
 		return c, err
 	}
-	if c.ca, err = pki.ReadCertificate(f.Cluster.TLS.CA); err != nil {
+	c.ca, err = pki.ReadCertificate(f.Cluster.TLS.CA)
+	if err != nil {
 		return c, err
 	}
 	n.caFingerprint = sha256.Sum256(c.ca)

@@ -84,7 +84,8 @@ func (fd *dryRunResult) checkRules(f *config.File, tables *compile.TableCache) {
 		defer built.discard()
 		fd.tables = built.tables
 		var p smtp.Policy
-		if p, err = compilePolicy(f); err == nil {
+		p, err = compilePolicy(f)
+		if err == nil {
 			p.Clients.Fingerprint = func() (string, bool) {
 				tables, ok := built.tables.Fingerprint()
 				return f.Fingerprint() + tables, ok

@@ -91,6 +91,8 @@ func (n *node) restrictJoinTemplate(p *setup.ConfigTemplate) error {
 	if err == nil {
 		shared, err = shared.ForWitness()
 	}
-	p.Shared, p.Listeners, p.Services = string(shared.Text), nil, nil
+	p.Shared = string(shared.Text)
+	p.Listeners = nil
+	p.Services = nil
 	return err
 }

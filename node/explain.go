@@ -54,7 +54,8 @@ func queryShardLeader[T any](ctx context.Context, n *node, id mail.MessageID, ti
 	all, ok := local(ctx, id)
 	if leader := n.cluster.Leader(id.Shard()); !ok && leader != "" && leader != n.startConfig.Node {
 		var err error
-		if all, err = method.Call(ctx, n.cluster.Call, leader, id); err != nil {
+		all, err = method.Call(ctx, n.cluster.Call, leader, id)
+		if err != nil {
 			n.log.DebugContext(ctx, "failed to ask the shard leader why a message is waiting", "id", id, "leader", leader, "error", err)
 		}
 	}

@@ -75,14 +75,16 @@ func (n *node) replayLatest(ctx context.Context, p *rollout.Proposal, deadline t
 		return nil, err
 	}
 	o.Changes = slices.Concat(c.Changes, p.Local)
-	if o.Current, err = n.newLimitedPreviewConfig(c.Running, lookup.NewBudget(impactQueries)); err != nil {
+	o.Current, err = n.newLimitedPreviewConfig(c.Running, lookup.NewBudget(impactQueries))
+	if err != nil {
 		return nil, fmt.Errorf("cannot load the current configuration: %w", err)
 	}
 	defer o.Current.Close()
 	if time.Now().After(deadline) {
 		return nil, api.ErrImpactTimeout
 	}
-	if o.Proposed, err = n.newLimitedPreviewConfig(c.Other, lookup.NewBudget(impactQueries)); err != nil {
+	o.Proposed, err = n.newLimitedPreviewConfig(c.Other, lookup.NewBudget(impactQueries))
+	if err != nil {
 		return nil, err
 	}
 	defer o.Proposed.Close()

@@ -36,10 +36,12 @@ func toSMTPListener(f *config.File, l *value.Listener) smtp.Listener {
 		AllowServerAuth: f.TLS.AllowServerAuth,
 	}
 	if r := l.FutureRelease; r != nil {
-		x.MaxHold, x.HoldFrom = time.Duration(r.Max), r.From
+		x.MaxHold = time.Duration(r.Max)
+		x.HoldFrom = r.From
 	}
 	if r := l.DeliverBy; r != nil {
-		x.DeliverByFrom, x.MinDeliverBy = r.From, time.Duration(r.Min)
+		x.DeliverByFrom = r.From
+		x.MinDeliverBy = time.Duration(r.Min)
 	}
 	return x
 }
@@ -51,23 +53,28 @@ func (n *node) buildInboundPolicy(f *config.File, listeners *listenerSet) (smtp.
 	if err != nil {
 		return p, err
 	}
-	if err = counters.AddLimits(&p, f, n.counters); err != nil {
+	err = counters.AddLimits(&p, f, n.counters)
+	if err != nil {
 		return p, err
 	}
 	p.Rcpt = listeners.acceptLocalPrograms(p.Rcpt)
-	if p.Inspection, err = buildInspection(f, n.resolver, n.queue.Now, n.log); err != nil {
+	p.Inspection, err = buildInspection(f, n.resolver, n.queue.Now, n.log)
+	if err != nil {
 		return p, err
 	}
 	p.Inspection.Routers = func() smtp.Routers { return n.routers.Load() }
-	p.ClientNames, p.Sources = compile.UsesClientName(f), newPolicySources(n.resolver, p.Rewrites, n.routers.Load, n.callouts, n.log)
-	p.Sources.RateUsage, p.Sources.TablesChangedSince = p.Rates.CurrentCount, n.tables.MayHaveChangedSince
+	p.ClientNames = compile.UsesClientName(f)
+	p.Sources = newPolicySources(n.resolver, p.Rewrites, n.routers.Load, n.callouts, n.log)
+	p.Sources.RateUsage = p.Rates.CurrentCount
+	p.Sources.TablesChangedSince = n.tables.MayHaveChangedSince
 	return p, nil
 }
 
 // buildInspection builds the filters, recorded headers and sender authentication of f. Sender authentication
 // is enabled only if the configuration uses it.
 func buildInspection(f *config.File, resolver *dns.Resolver, now func() time.Time, log *slog.Logger) (l smtp.Inspection, err error) {
-	if l.Filters, err = compile.Filters(f, log); err != nil {
+	l.Filters, err = compile.Filters(f, log)
+	if err != nil {
 		return l, err
 	}
 	l.StoredFields = compile.ReferencedHeaders(f)
@@ -75,7 +82,8 @@ func buildInspection(f *config.File, resolver *dns.Resolver, now func() time.Tim
 	if wanted == "" {
 		wanted = "false"
 	}
-	if l.AddAuthResultsIf, err = f.Env().Condition(wanted, config.AuthResultsVariableGroups()...); err != nil {
+	l.AddAuthResultsIf, err = f.Env().Condition(wanted, config.AuthResultsVariableGroups()...)
+	if err != nil {
 		return l, fmt.Errorf("policy.authentication_results: %w", err)
 	}
 	if f.Policy.Results != "" || compile.UsesSenderAuth(f) {

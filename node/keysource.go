@@ -57,7 +57,8 @@ func (n *node) reloadKeys(f *config.File, result *api.ReloadResponse) {
 	}
 	n.records.Audit.Submit(keysLoadedAuditRecord(before, after))
 	if !slices.Contains(result.Keys, "encryption") {
-		result.Changed, result.Keys = result.Changed+1, append(result.Keys, "encryption")
+		result.Changed++
+		result.Keys = append(result.Keys, "encryption")
 	}
 }
 

@@ -57,7 +57,8 @@ func (n *node) smtpListeners(f *config.File, set *listenerSet) (all []smtp.Liste
 	certs := n.listenerCerts.WithACME(f.ACME)
 	for _, l := range set.all() {
 		listener := toSMTPListener(n.startConfig, &l) // changing the host name needs a restart
-		listener.TLSConfig, listener.ClientCAs = certs.ListenerConfig(&l), certs.ClientCAs
+		listener.TLSConfig = certs.ListenerConfig(&l)
+		listener.ClientCAs = certs.ClientCAs
 		all = append(all, listener)
 	}
 	return append(all, apiSMTPListeners(n.startConfig)...)

@@ -33,7 +33,8 @@ type nodeLog struct {
 
 // openLog opens the log output and starts telemetry.
 func openLog(ctx context.Context, o logOptions) (*nodeLog, error) {
-	l, f := &nodeLog{}, o.File
+	l := &nodeLog{}
+	f := o.File
 	t := telemetry.Options{
 		Service: "quorumta", Version: o.Version, Node: f.Node,
 		LogFormat: f.Log.Format, LogLevel: o.Level, LogPriorityPrefix: logsink.NeedsPriority(f.Log.To),
@@ -48,7 +49,8 @@ func openLog(ctx context.Context, o logOptions) (*nodeLog, error) {
 		}
 	}
 	var err error
-	if l.sink, err = logsink.Open(f.Log.To, logsink.Options{Host: f.Hostname, Tagged: l.mailLog != nil}); err != nil {
+	l.sink, err = logsink.Open(f.Log.To, logsink.Options{Host: f.Hostname, Tagged: l.mailLog != nil})
+	if err != nil {
 		return nil, err
 	}
 	if l.sink != nil {

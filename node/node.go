@@ -47,7 +47,8 @@ func runNode(ctx context.Context, n *node, reload <-chan os.Signal) error {
 	f := n.startConfig
 	n.configured = make(chan struct{})
 	n.listeners.Store(newListenerSet(f))
-	n.listenersChanged, n.drainRequested = make(chan struct{}, 1), make(chan struct{}, 1)
+	n.listenersChanged = make(chan struct{}, 1)
+	n.drainRequested = make(chan struct{}, 1)
 	n.minLogLevel.Set(logLevel(f.Log.Level))
 	var err error
 	n.logOutput, err = openLog(ctx, logOptions{
@@ -57,7 +58,8 @@ func runNode(ctx context.Context, n *node, reload <-chan os.Signal) error {
 		return err
 	}
 	t := n.logOutput.Telemetry
-	n.telemetry, n.log = t, t.Log()
+	n.telemetry = t
+	n.log = t.Log()
 	t.Install()
 	defer func() {
 		shutdownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), telemetryFlushTimeout)

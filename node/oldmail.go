@@ -106,7 +106,8 @@ func (s *oldMailScanner) list(ctx context.Context) []alert.OldMail {
 
 // isCurrent reports whether another scan would have the result of the last.
 func (s *oldMailScanner) isCurrent(ledShards []uint16) bool {
-	n, last := s.node, s.last
+	n := s.node
+	last := s.last
 	if last == nil || last.config != n.runningConfig.Load() || !slices.Equal(last.ledShards, ledShards) || !n.queue.Now().Before(last.expires) {
 		return false
 	}

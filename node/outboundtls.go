@@ -38,8 +38,9 @@ type outboundTLS struct {
 func newOutboundTLS(q *queue.Queue, log *slog.Logger, meter metric.Meter) (*outboundTLS, error) {
 	s := &outboundTLS{queue: q, log: log, reports: tlsrpt.NewReporter()}
 	var err error
-	if s.sessions, err = meter.Int64Counter("quorumta_delivery_tls_sessions_total",
-		metric.WithDescription("Outbound sessions with MX hosts. The result is ok or a TLS failure type from RFC 8460; by policy, result")); err != nil {
+	s.sessions, err = meter.Int64Counter("quorumta_delivery_tls_sessions_total",
+		metric.WithDescription("Outbound sessions with MX hosts. The result is ok or a TLS failure type from RFC 8460; by policy, result"))
+	if err != nil {
 		return nil, err
 	}
 	s.sts = mtasts.New(mtasts.Options{TXT: s.lookupTXT, Dial: s.dial, Shared: stsCache{q}, Log: log})

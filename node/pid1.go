@@ -22,7 +22,9 @@ func RunAsInitIfPID1() {
 	}
 	child := exec.Command(program, os.Args[1:]...)
 	child.Args[0] = os.Args[0]
-	child.Stdin, child.Stdout, child.Stderr = os.Stdin, os.Stdout, os.Stderr
+	child.Stdin = os.Stdin
+	child.Stdout = os.Stdout
+	child.Stderr = os.Stderr
 	if child.Start() != nil {
 		return
 	}
@@ -51,9 +53,11 @@ func reapChildren(child int) (status int, exited bool) {
 		case err != nil || pid <= 0:
 			return status, exited
 		case pid == child && s.Signaled():
-			status, exited = 128+int(s.Signal()), true
+			status = 128 + int(s.Signal())
+			exited = true
 		case pid == child:
-			status, exited = s.ExitStatus(), true
+			status = s.ExitStatus()
+			exited = true
 		}
 	}
 }

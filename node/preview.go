@@ -66,12 +66,15 @@ func (n *node) runPreview(ctx context.Context, text []byte, o preview.Options) (
 	if err != nil {
 		return nil, err
 	}
-	if o.Current, o.Proposed, o.Changes, err = n.compileForReplay(text); err != nil {
+	o.Current, o.Proposed, o.Changes, err = n.compileForReplay(text)
+	if err != nil {
 		return nil, err
 	}
 	defer o.Current.Close()
 	defer o.Proposed.Close()
-	o.Queue, o.Rejections, o.Earlier = n.queue, n.records.Rejections, n.earlierConfigs(n.pushes.LocalStatus().Digest, nil)
+	o.Queue = n.queue
+	o.Rejections = n.records.Rejections
+	o.Earlier = n.earlierConfigs(n.pushes.LocalStatus().Digest, nil)
 	f, err := preview.Replay(ctx, o)
 	if err != nil {
 		return nil, err
@@ -87,10 +90,12 @@ func (n *node) compileForReplay(text []byte) (running, other *preview.Configurat
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	if running, err = n.newPreviewConfig(c.Running); err != nil {
+	running, err = n.newPreviewConfig(c.Running)
+	if err != nil {
 		return nil, nil, nil, fmt.Errorf("cannot load this node's current configuration: %w", err)
 	}
-	if other, err = n.newPreviewConfig(c.Other); err != nil {
+	other, err = n.newPreviewConfig(c.Other)
+	if err != nil {
 		running.Close()
 		return nil, nil, nil, err
 	}

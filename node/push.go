@@ -99,7 +99,7 @@ func (n *node) countUnreachable(hosts []string, since time.Time) int {
 // rejectsSession reports whether a failure is one of authentication or TLS, or a permanent error in the greeting.
 func rejectsSession(failure site.Failure) bool {
 	kind := failure.Kind
-	return kind == event.ErrorAuth || kind == event.ErrorTLS || kind == event.ErrorTLSRequired || kind == event.ErrorGreeting && failure.Reply.Permanent()
+	return kind == event.ErrorAuth || kind == event.ErrorTLS || kind == event.ErrorTLSRequired || (kind == event.ErrorGreeting && failure.Reply.Permanent())
 }
 
 // countWaiting returns how many deliveries wait for destinations that began to fail after the given time, at one

@@ -59,7 +59,8 @@ func (n *node) reload(trigger reload.Trigger, text []byte) error {
 		needRestart = append(needRestart, "certificates")
 	}
 	if n.listeners.Load().needsRestart {
-		reloadable, needRestart = slices.DeleteFunc(reloadable, func(key string) bool { return key == "listeners" }), append(needRestart, "listeners")
+		reloadable = slices.DeleteFunc(reloadable, func(key string) bool { return key == "listeners" })
+		needRestart = append(needRestart, "listeners")
 	}
 	level := logLevel(f.Log.Level)
 	n.minLogLevel.Set(min(level, n.minLogLevel.Level())) // so that this reload is still logged
@@ -176,8 +177,8 @@ func (n *node) applyConfig(f *config.File) error {
 // switchesFile reports whether the change to key only names another file of API keys or web UI passwords, as every
 // push of a directory does. A reload applies that.
 func switchesFile(key string, before, after *config.File) bool {
-	return key == "api.keys" && before.API.Keys != "" && after.API.Keys != "" ||
-		key == "web.passwords" && before.Web.Passwords != "" && after.Web.Passwords != ""
+	return (key == "api.keys" && before.API.Keys != "" && after.API.Keys != "") ||
+		(key == "web.passwords" && before.Web.Passwords != "" && after.Web.Passwords != "")
 }
 
 // changedKeys returns the keys in which two configurations differ, such as "nets" or "keep.history".
@@ -190,7 +191,8 @@ func changedKeys(a, b *config.File) []string {
 func diffFields(a, b reflect.Value, prefix string) []string {
 	var keys []string
 	for field, value := range a.Fields() {
-		tag, other := field.Tag.Get("yaml"), b.FieldByIndex(field.Index)
+		tag := field.Tag.Get("yaml")
+		other := b.FieldByIndex(field.Index)
 		if tag == "" || reflect.DeepEqual(value.Interface(), other.Interface()) {
 			continue
 		}

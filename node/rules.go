@@ -61,23 +61,28 @@ func (b *ruleBuilder) build(f *config.File, env buildEnv) (x builtRules, err err
 	if err := compile.CheckFIPS(f); err != nil {
 		return x, err
 	}
-	if x.dnsSettings, err = compile.DNS(f); err != nil {
+	x.dnsSettings, err = compile.DNS(f)
+	if err != nil {
 		return x, err
 	}
 	if b.resolver == nil {
-		if b.resolver, err = dns.New(x.dnsSettings, 0, env.meter("dns")); err != nil {
+		b.resolver, err = dns.New(x.dnsSettings, 0, env.meter("dns"))
+		if err != nil {
 			return x, err
 		}
 	}
 	if b.tables == nil {
-		if b.tables, err = compile.NewTableCache(env.meter("lookup")); err != nil {
+		b.tables, err = compile.NewTableCache(env.meter("lookup"))
+		if err != nil {
 			return x, err
 		}
 	}
-	if x.tables, err = b.tables.Open(f); err != nil {
+	x.tables, err = b.tables.Open(f)
+	if err != nil {
 		return x, err
 	}
-	if err = b.compileInto(&x, f, env); err != nil {
+	err = b.compileInto(&x, f, env)
+	if err != nil {
 		x.discard()
 	}
 	return x, err
@@ -90,34 +95,42 @@ func (b *ruleBuilder) compileInto(x *builtRules, f *config.File, env buildEnv) (
 		b.aliases = compile.NewAliasFileCache(env.log, f.Memo())
 	}
 	if b.logins == nil {
-		if b.logins, err = compile.NewLogins(env.log, env.meter("login"), smtp.ClientAddr); err != nil {
+		b.logins, err = compile.NewLogins(env.log, env.meter("login"), smtp.ClientAddr)
+		if err != nil {
 			return err
 		}
 	}
-	if x.logins, err = b.logins.Open(f); err != nil {
+	x.logins, err = b.logins.Open(f)
+	if err != nil {
 		return err
 	}
-	if x.Router, err = compile.Routers(f, route.Options{Resolver: b.resolver, MemberAt: env.memberAt, Files: b.aliases, TablesChangedSince: b.tables.MayHaveChangedSince}, x.tables.Tables, env.log); err != nil {
+	x.Router, err = compile.Routers(f, route.Options{Resolver: b.resolver, MemberAt: env.memberAt, Files: b.aliases, TablesChangedSince: b.tables.MayHaveChangedSince}, x.tables.Tables, env.log)
+	if err != nil {
 		return err
 	}
-	if x.Transports, err = compile.Transports(f); err != nil {
+	x.Transports, err = compile.Transports(f)
+	if err != nil {
 		return err
 	}
 	x.TransportUsesVars, x.Profiles = compile.UsesRuleVariables(f), f.ProviderProfiles()
-	if x.Retry, err = compile.Retry(f); err != nil {
+	x.Retry, err = compile.Retry(f)
+	if err != nil {
 		return err
 	}
-	if x.SiteLimits, err = compile.Sites(f, env.log); err != nil {
+	x.SiteLimits, err = compile.Sites(f, env.log)
+	if err != nil {
 		return err
 	}
 	if b.keys == nil {
 		b.keys = compile.NewSigningKeyCache(env.log)
 	}
-	if x.Outgoing, err = compile.Outgoing(f, b.keys, compile.ARCKeyLookup(b.resolver)); err != nil {
+	x.Outgoing, err = compile.Outgoing(f, b.keys, compile.ARCKeyLookup(b.resolver))
+	if err != nil {
 		return err
 	}
 	x.Warnings, x.Freeze = compile.DelayWarnings(f.DSN.WarnAfter), freezeSettings(f)
-	if x.DSN, err = compile.DSN(f, env.log); err != nil {
+	x.DSN, err = compile.DSN(f, env.log)
+	if err != nil {
 		return err
 	}
 	x.DSN.IsSigned = x.Outgoing.SignsDSN
@@ -132,13 +145,15 @@ func (n *node) installDeliveryRules(f *config.File) (delivery.Rules, error) {
 	if err != nil {
 		return delivery.Rules{}, err
 	}
-	if x.OnResult, err = counters.FailureCounter(f, n.counters); err != nil {
+	x.OnResult, err = counters.FailureCounter(f, n.counters)
+	if err != nil {
 		x.discard()
 		return delivery.Rules{}, err
 	}
 	n.preloadAliases(f)
 	n.attachClientCertificates(f, x.Transports)
-	x.DSN.Hostname, x.DSN.Postmaster = n.startConfig.Hostname, mail.Address(n.startConfig.Postmaster) // changing these needs a restart
+	x.DSN.Hostname = n.startConfig.Hostname
+	x.DSN.Postmaster = mail.Address(n.startConfig.Postmaster) // changing these needs a restart
 	x.DSN.Now = n.queue.Now
 	x.TLS = n.outboundTLS.Checker(n.resolver)
 	n.outboundTLS.Configure(f, n.resolver)
@@ -164,7 +179,8 @@ func (n *node) installDeliveryRules(f *config.File) (delivery.Rules, error) {
 // while the old rules still handle mail; a starting node does not.
 func (n *node) preloadAliases(f *config.File) {
 	for _, path := range aliasFiles(f) {
-		if n.aliases.Preload(path); n.loadedConfig != nil {
+		n.aliases.Preload(path)
+		if n.loadedConfig != nil {
 			_, _ = n.aliases.Table(path) // lookups report the error
 		}
 	}
@@ -204,14 +220,17 @@ func smtpLimits(f *config.File) smtp.Limits {
 func compilePolicy(f *config.File) (smtp.Policy, error) {
 	p := smtp.Policy{Env: f.Env(), TrustedTraceNetwork: trustedNetwork(f)}
 	var err error
-	if p.ReturnPaths, err = compile.ReturnPaths(f); err != nil {
+	p.ReturnPaths, err = compile.ReturnPaths(f)
+	if err != nil {
 		return p, err
 	}
-	if p.Rewrites, err = compile.Rewrites(f); err != nil {
+	p.Rewrites, err = compile.Rewrites(f)
+	if err != nil {
 		return p, err
 	}
 	if f.Keep.Subjects != "" && !f.Cluster.Witness {
-		if p.RecordSubjectIf, err = f.Env().Condition(f.Keep.Subjects, config.SubjectVariableGroups()...); err != nil {
+		p.RecordSubjectIf, err = f.Env().Condition(f.Keep.Subjects, config.SubjectVariableGroups()...)
+		if err != nil {
 			return p, fmt.Errorf("keep.subjects: %w", err)
 		}
 	}

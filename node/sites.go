@@ -128,7 +128,8 @@ func (l *destinationLister) listNotable(keys []string, limit int) (list []api.Si
 		}
 		return strings.Compare(a.site.Key(), b.site.Key())
 	})
-	added, problems := 0, 0
+	added := 0
+	problems := 0
 	for _, c := range troubled {
 		if problems == limit || (added >= limit && c.weight == 0) {
 			break
@@ -173,10 +174,13 @@ func (l *destinationLister) describe(destination *site.Site, stale bool) api.Sit
 		x.BackoffUntil = &api.Time{Time: s.BackoffUntil}
 	}
 	if !s.BackoffUntil.IsZero() || !s.Since.IsZero() {
-		x.FailingSince, x.Reason = &api.Time{Time: s.Since}, explain.FormatFailure(s.Failure.Host, s.Failure.Reply)
+		x.FailingSince = &api.Time{Time: s.Since}
+		x.Reason = explain.FormatFailure(s.Failure.Host, s.Failure.Reply)
 	}
-	x.Recent, x.Hang = toAPIOutcomes(&s), toAPIHang(s.Hangs)
-	x.Recent.Stale, x.Recent.Configured = stale, destination.HasConfiguredHosts()
+	x.Recent = toAPIOutcomes(&s)
+	x.Hang = toAPIHang(s.Hangs)
+	x.Recent.Stale = stale
+	x.Recent.Configured = destination.HasConfiguredHosts()
 	x.Recent.Listed = l.listed[netutil.NextHopKey(s.Key)]
 	_, x.Recent.Refusing = destination.Refusal()
 	return x
@@ -187,7 +191,8 @@ func toAPIHang(all []site.Hang) *api.SiteHang {
 	if len(all) == 0 {
 		return nil
 	}
-	first, last := all[0], all[len(all)-1]
+	first := all[0]
+	last := all[len(all)-1]
 	return &api.SiteHang{Host: last.Failure.Host, Error: last.Failure.Kind.String(), Sessions: len(all), Since: api.Time{Time: first.Since}, NoticedAt: api.Time{Time: last.NoticedAt}}
 }
 

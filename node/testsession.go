@@ -56,7 +56,8 @@ func (s *TestSession) Run(ctx context.Context, in *bufio.Reader, out io.Writer) 
 	if err := nodecounters.AddLimits(&p, f, counters); err != nil {
 		return err
 	}
-	if p.Inspection, err = buildInspection(f, m.resolver, time.Now, env.log); err != nil {
+	p.Inspection, err = buildInspection(f, m.resolver, time.Now, env.log)
+	if err != nil {
 		return err
 	}
 	p.Inspection.Routers = func() smtp.Routers { return built.Router }
@@ -112,7 +113,10 @@ func traceSources(s policy.Sources, printf func(string, ...any)) policy.Sources 
 		}
 		printf("lookup: %s: %v", desc, resp)
 	}
-	accepts, listed, rejection, service := s.AcceptsMail, s.DNSBL, s.Rejection, s.PolicyService
+	accepts := s.AcceptsMail
+	listed := s.DNSBL
+	rejection := s.Rejection
+	service := s.PolicyService
 	s.AcceptsMail = func(ctx context.Context, domain string) (bool, error) {
 		accepts, err := accepts(ctx, domain)
 		logLookup("does "+domain+" accept mail", accepts, err)

@@ -124,7 +124,7 @@ func chownNodeFiles(f *config.File, runAs runas.User) error {
 	dir := filepath.Dir(f.Path())
 	for _, target := range []string{dir, f.DataDir} {
 		if _, err := os.Stat(filepath.Join(target, setup.FirstStartFile)); err == nil {
-			if inside, err := filepath.Rel(dir, f.DataDir); target == dir || err == nil && filepath.IsLocal(inside) {
+			if inside, err := filepath.Rel(dir, f.DataDir); target == dir || (err == nil && filepath.IsLocal(inside)) {
 				if err := runAs.Chown(dir); err != nil {
 					return err
 				}

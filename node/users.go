@@ -19,7 +19,8 @@ const (
 // login methods, and some have no web UI.
 func (r *webServices) registerUserLookup(o webOptions) {
 	local := func(name string) admin.WebUser {
-		web, user := &o.File.Web, admin.NoWebUser
+		web := &o.File.Web
+		user := admin.NoWebUser
 		if web.Listen != "" && (len(web.Logins) > 0 || web.OpenID != nil) {
 			user = admin.PossibleWebUser
 		}
@@ -37,7 +38,8 @@ func (r *webServices) registerUserLookup(o webOptions) {
 	o.Admin.SetWebUsers(func(ctx context.Context, name string) admin.WebUser {
 		ctx, cancel := context.WithTimeout(ctx, userLookupTimeout)
 		defer cancel()
-		user, responses := local(name), callOthers(ctx, o.Cluster, callWebUser, name)
+		user := local(name)
+		responses := callOthers(ctx, o.Cluster, callWebUser, name)
 		if len(responses) < len(o.Cluster.Nodes())-1 {
 			user = max(user, admin.PossibleWebUser)
 		}

@@ -171,7 +171,8 @@ func (n *node) wireValidator() (err error) {
 		n.pushes.validator.RecordStart(n.pushes.selection, n.log)
 	}
 	g := n.pushes.validator
-	if n.tables, err = compile.NewTableCache(n.telemetry.Meter("lookup")); err != nil {
+	n.tables, err = compile.NewTableCache(n.telemetry.Meter("lookup"))
+	if err != nil {
 		return err
 	}
 	n.tables.SetValidator(g.Admit, g.RejectsTable)

@@ -114,7 +114,8 @@ type downSince map[string]time.Time
 // is a notice.
 func (d downSince) alerts(nodes []health.NodeStatus, shards []health.ShardStatus, now time.Time) (all []api.Alert) {
 	var dead, alive []string
-	expected, leaving := map[string]bool{}, map[string]bool{}
+	expected := map[string]bool{}
+	leaving := map[string]bool{}
 	for _, n := range nodes {
 		if n.Alive {
 			alive = append(alive, n.Name)
@@ -134,9 +135,11 @@ func (d downSince) alerts(nodes []health.NodeStatus, shards []health.ShardStatus
 		a := api.Alert{Name: "QuorumtaNodeDown", Summary: "Node " + name + " is gone", Subject: name, DocAnchor: "a-node-is-down"}
 		switch spare := len(alive) - quorum; {
 		case spare < 0 && slices.ContainsFunc(shards, hasLiveLeader):
-			a.Critical, a.Action = true, "At least half of the nodes are down, but some shards still have a leader. Run quorumta cluster status to see which shards lack one. "+alert.StartAdvice
+			a.Critical = true
+			a.Action = "At least half of the nodes are down, but some shards still have a leader. Run quorumta cluster status to see which shards lack one. " + alert.StartAdvice
 		case spare < 0:
-			a.Critical, a.Action = true, "The remaining nodes have no quorum, so clients receive temporary failures (4xx) unless they may use a fallback queue. "+alert.StartAdvice
+			a.Critical = true
+			a.Action = "The remaining nodes have no quorum, so clients receive temporary failures (4xx) unless they may use a fallback queue. " + alert.StartAdvice
 		case slices.ContainsFunc(shards, func(s health.ShardStatus) bool { return !slices.Contains(alive, s.Leader) }):
 			a.Action = "Some shards have no leader, so their mail is not being delivered. Run quorumta cluster status to see which. " + alert.StartAdvice
 		case leaving[name]:
@@ -156,12 +159,14 @@ func (d downSince) alerts(nodes []health.NodeStatus, shards []health.ShardStatus
 
 // hasNoSpareVoter reports whether the shard needs all of its live voters for a quorum.
 func hasNoSpareVoter(s health.ShardStatus, alive []string) bool {
-	voters, up := 0, 0
+	voters := 0
+	up := 0
 	for _, r := range s.Replicas {
 		if !r.Voter {
 			continue
 		}
-		if voters++; slices.Contains(alive, r.Node) {
+		voters++
+		if slices.Contains(alive, r.Node) {
 			up++
 		}
 	}

@@ -112,7 +112,8 @@ func newWebServices(o webOptions) (*webServices, error) {
 	}
 	var err error
 	if path := o.File.Web.Passwords; path != "" {
-		if r.passwords, err = auth.OpenPasswordFile(path); err != nil {
+		r.passwords, err = auth.OpenPasswordFile(path)
+		if err != nil {
 			return nil, o.File.ErrorAt("web.passwords", err.Error())
 		}
 	}
@@ -217,7 +218,7 @@ func webURL(f *config.File) string {
 		return strings.TrimSuffix(f.Web.URL, "/")
 	}
 	host, port, _ := net.SplitHostPort(f.Web.Listen) // already validated
-	if ip, err := netip.ParseAddr(host); host == "" || err == nil && ip.IsUnspecified() {
+	if ip, err := netip.ParseAddr(host); host == "" || (err == nil && ip.IsUnspecified()) {
 		host = f.Hostname
 	}
 	scheme := "https"
@@ -241,7 +242,8 @@ func webTLSConfig(o webOptions) (*tls.Config, error) {
 		return nil, fmt.Errorf("cannot load the cluster CA for the web UI: %w", err)
 	}
 	base := o.TLS.Clone()
-	base.ClientAuth, base.ClientCAs = tls.VerifyClientCertIfGiven, first
+	base.ClientAuth = tls.VerifyClientCertIfGiven
+	base.ClientCAs = first
 	base.NextProtos = []string{"h2", "http/1.1"}
 	config := base.Clone()
 	config.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
@@ -284,7 +286,8 @@ func newAuthenticator(o webOptions, keys *auth.Keys, passwords *auth.PasswordFil
 		}
 	}
 	if f.OpenID != nil {
-		if authenticator.OpenID, err = newOpenIDProvider(f); err != nil {
+		authenticator.OpenID, err = newOpenIDProvider(f)
+		if err != nil {
 			return nil, o.File.ErrorAt("web.openid", err.Error())
 		}
 	}
@@ -373,7 +376,7 @@ func hasAccessSince(m control.Map, administrator string, since time.Time) bool {
 	if kind == "certificate" && m.Restricted(name) {
 		return false
 	}
-	if _, member := m.Member(name); !named || member || kind != "certificate" && kind != "token" {
+	if _, member := m.Member(name); !named || member || (kind != "certificate" && kind != "token") {
 		return true
 	}
 	if kind == "certificate" && name == control.FirstAdministrator {

@@ -45,7 +45,8 @@ func (e *webhookElection) shouldPost() bool {
 			alive = append(alive, n.Name)
 		}
 	}
-	e.isElected, e.checkedAt = substitutesForLeader(e.node.Name(), e.node.Leader(first), alive, e.hasPort), time.Now()
+	e.isElected = substitutesForLeader(e.node.Name(), e.node.Leader(first), alive, e.hasPort)
+	e.checkedAt = time.Now()
 	return e.isElected
 }
 
@@ -69,5 +70,5 @@ func (e *webhookElection) hasPort(member string) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), portQueryTimeout)
 	defer cancel()
 	has, err := callHasAPIPort.Call(ctx, e.node.Call, member, struct{}{})
-	return has || err != nil && !errors.Is(err, rpc.ErrNoMethod)
+	return has || (err != nil && !errors.Is(err, rpc.ErrNoMethod))
 }

@@ -47,12 +47,19 @@ var argumentActions = map[string]func(a *Action, rest string){
 	"bcc":      func(a *Action, rest string) { a.Bcc = rest },
 	"filter":   func(a *Action, rest string) { a.NextHop = rest },
 	"info":     func(a *Action, rest string) { a.LogText = rest },
-	"warn":     func(a *Action, rest string) { a.LogText, a.Warn = rest, true },
+	"warn": func(a *Action, rest string) {
+		a.LogText = rest
+		a.Warn = true
+	},
 	"defer_if_permit": func(a *Action, rest string) {
-		a.Verdict, a.IfLaterVerdict, a.Reply = "defer", "accept", newAccessReply(0, replyClassByVerdict["defer"], rest)
+		a.Verdict = "defer"
+		a.IfLaterVerdict = "accept"
+		a.Reply = newAccessReply(0, replyClassByVerdict["defer"], rest)
 	},
 	"defer_if_reject": func(a *Action, rest string) {
-		a.Verdict, a.IfLaterVerdict, a.Reply = "defer", "reject", newAccessReply(0, replyClassByVerdict["defer"], rest)
+		a.Verdict = "defer"
+		a.IfLaterVerdict = "reject"
+		a.Reply = newAccessReply(0, replyClassByVerdict["defer"], rest)
 	},
 }
 
@@ -68,20 +75,23 @@ var enhancedCodePattern = regexp.MustCompile(`^([245]\.\d{1,3}\.\d{1,3})(?:[ :]+
 // parseAccessAction parses a single-line action. An error describes the expected syntax.
 func parseAccessAction(text string) (a Action, err error) {
 	text = strings.TrimSpace(text)
-	if text == "" || text[0] == '#' || len(text) != 3 && strings.Trim(text, "0123456789") == "" {
+	if text == "" || text[0] == '#' || (len(text) != 3 && strings.Trim(text, "0123456789") == "") {
 		return a, nil // an all-numeric result means OK; POP-before-SMTP programs write these
 	}
 	word, rest, _ := strings.Cut(text, " ")
-	word, rest = strings.ToLower(strings.TrimSuffix(word, ",")), strings.TrimSpace(rest)
+	word = strings.ToLower(strings.TrimSuffix(word, ","))
+	rest = strings.TrimSpace(rest)
 	if do, ok := accessVerdicts[word]; ok {
-		if a.Verdict = do; do == "reject" || do == "defer" {
+		a.Verdict = do
+		if do == "reject" || do == "defer" {
 			a.Reply = newAccessReply(0, replyClassByVerdict[do], rest)
 		}
 		return a, nil
 	}
 	if setArgument := argumentActions[word]; setArgument != nil {
 		var a Action // this escapes to the heap; using the result variable would allocate on every call
-		if setArgument(&a, rest); rest == "" && a.Verdict == "" && a.LogText == "" && word != "info" && word != "warn" {
+		setArgument(&a, rest)
+		if rest == "" && a.Verdict == "" && a.LogText == "" && word != "info" && word != "warn" {
 			return Action{}, fmt.Errorf("action %q has a missing or invalid argument: %s", text, actionUsage[word])
 		}
 		return a, nil
@@ -90,7 +100,8 @@ func parseAccessAction(text string) (a Action, err error) {
 		a.Restrictions = strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || r == ',' })
 		return a, nil
 	}
-	replyText, code := text, ""
+	replyText := text
+	code := ""
 	if len(text) > len("error:") && strings.EqualFold(text[:len("error:")], "error:") {
 		replyText, code = parseSendmailError(text[len("error:"):])
 	}
@@ -116,7 +127,8 @@ var replyClassByVerdict = map[string]string{"reject": "5", "defer": "4"}
 // and the enhanced code. The reply may be quoted.
 func parseSendmailError(text string) (replyText, code string) {
 	if before, after, ok := strings.Cut(text, ":"); ok && enhancedCodePattern.MatchString(strings.TrimSpace(before)) {
-		code, text = strings.TrimSpace(before), after
+		code = strings.TrimSpace(before)
+		text = after
 	}
 	return strings.TrimSpace(strings.Trim(strings.TrimSpace(text), `"`)), code
 }
@@ -127,7 +139,8 @@ func parseRejection(text string) (verdict string, reply mail.Reply, ok bool) {
 	if m == nil {
 		return "", reply, false
 	}
-	if verdict = "reject"; m[1][0] == '4' {
+	verdict = "reject"
+	if m[1][0] == '4' {
 		verdict = "defer"
 	}
 	code := int(m[1][0]-'0')*100 + int(m[1][1]-'0')*10 + int(m[1][2]-'0')
@@ -139,7 +152,8 @@ func parseRejection(text string) (verdict string, reply mail.Reply, ok bool) {
 func newAccessReply(code int, class, text string) mail.Reply {
 	reply := mail.Reply{Code: code, Text: text}
 	if m := enhancedCodePattern.FindStringSubmatch(text); m != nil {
-		reply.Enhanced, reply.Text = class+m[1][1:], m[2]
+		reply.Enhanced = class + m[1][1:]
+		reply.Text = m[2]
 	}
 	return reply
 }

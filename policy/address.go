@@ -24,7 +24,8 @@ type AddressInput struct {
 // forFastPath returns the facts for the fast path, with the address in Rcpt, where fastStringAccessor expects
 // it.
 func (f *AddressInput) forFastPath() *Input {
-	if f.fastPathInput = (Input{}); f.Input != nil {
+	f.fastPathInput = (Input{})
+	if f.Input != nil {
 		f.fastPathInput = *f.Input
 	}
 	f.fastPathInput.Rcpt = f.Address

@@ -86,7 +86,8 @@ func (qc *QueryCache) SetContext(ctx context.Context) (previous context.Context)
 	if qc == nil {
 		return nil
 	}
-	previous, qc.ctx = qc.ctx, ctx
+	previous = qc.ctx
+	qc.ctx = ctx
 	return previous
 }
 
@@ -116,7 +117,8 @@ var errCircular = errors.New("circular dependency: a router's expression depends
 // resolve runs q with a timeout, caches the result and adds it to the trace.
 func (qc *QueryCache) resolve(q query, a *resolver) {
 	if qc.results == nil { // most transactions make no slow query
-		qc.results, qc.timedOut = map[query]queryResult{}, map[query]error{}
+		qc.results = map[query]queryResult{}
+		qc.timedOut = map[query]error{}
 	}
 	if qc.offline != nil {
 		qc.results[q] = qc.offlineResult(q, a)

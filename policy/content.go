@@ -78,7 +78,8 @@ func ContentOf(open func() (io.Reader, error)) *Content {
 	read := func() (*parts.Summary, error) {
 		if summary == nil && err == nil {
 			var content io.Reader
-			if content, err = open(); err == nil {
+			content, err = open()
+			if err == nil {
 				summary, err = parts.Read(content)
 			}
 		}
@@ -214,7 +215,8 @@ func resultValue(x queryResult) ref.Val { return x.value }
 
 // resolveVariable runs a query about the message, its sender or recipient, a policy service or a rate limit.
 func (r *resolver) resolveVariable(ctx context.Context, q query) (ref.Val, error) {
-	s, c := &r.queries.sources, r.input.Content
+	s := &r.queries.sources
+	c := r.input.Content
 	if c == nil {
 		c = &Content{}
 	}

@@ -14,18 +14,21 @@ const suggestionPrefix = "; did you mean "
 // nameHint returns a hint for the unknown dotted name path, such as the closest known name or the members of
 // its group. roots lists the usable first components. standalone reports that the name is the whole expression.
 func nameHint(path, known, roots []string, standalone bool) (hint string, suggests bool) {
-	name, group := strings.Join(path[:min(nameDepth(path[0]), len(path))], "."), path[0]
+	name := strings.Join(path[:min(nameDepth(path[0]), len(path))], ".")
+	group := path[0]
 	if suggestion := suggestGroup(path, known, roots); suggestion != "" {
 		return suggestionPrefix + suggestion + "?", true
 	}
-	nearest, distance := "", 3
+	nearest := ""
+	distance := 3
 	var members []string
 	for _, k := range known {
 		if len(path) > 1 && !strings.Contains(k, ".") {
 			continue
 		}
 		if d := textutil.EditDistance(name, k); d < distance {
-			nearest, distance = k, d
+			nearest = k
+			distance = d
 		}
 		if member, ok := strings.CutPrefix(k, group+"."); ok {
 			members = append(members, quoteName(member))

@@ -105,7 +105,8 @@ func New(n Names) (*Env, error) {
 		hostname: n.Hostname, lookupType: cel.ObjectType("lookup", traits.ContainerType),
 	}
 	e.retained.shared = memo.CacheOf[expressionKey, checkedExpression](cmp.Or(n.Memo, &memo.Store{}))
-	netType, listType := cel.ObjectType("net", traits.ContainerType), cel.ObjectType("names", traits.ContainerType)
+	netType := cel.ObjectType("net", traits.ContainerType)
+	listType := cel.ObjectType("names", traits.ContainerType)
 	named, names, err := e.declareNames(n, netType, listType)
 	if err != nil {
 		return nil, err
@@ -139,7 +140,8 @@ func New(n Names) (*Env, error) {
 		{&e.conditions, slices.Concat(inputVariables, lazyVariables, filterAndRateVariables(n))}, {&e.messages, messageVariables}, {&e.reports, reportVariables},
 		{&e.sites, siteVariables}, {&e.addresses, addressVariables()},
 	} {
-		if *s.into, err = e.newScope(base, names, s.variables); err != nil {
+		*s.into, err = e.newScope(base, names, s.variables)
+		if err != nil {
 			return nil, err
 		}
 		s.into.declarations = declarationsOf(s.into.names, n)
@@ -210,7 +212,8 @@ func (e *Env) newScope(base *cel.Env, names []string, variables []variable) (sco
 	}
 	s.names = append(s.names, "hostname", "hostnames", "zone")
 	var err error
-	if s.env, err = base.Extend(options...); err != nil {
+	s.env, err = base.Extend(options...)
+	if err != nil {
 		return scope{}, fmt.Errorf("internal error: cannot initialize the expression language: %w", err)
 	}
 	return s, nil

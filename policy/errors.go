@@ -27,7 +27,8 @@ func (l CompileErrors) Error() string {
 func compileErrorsOf(expr string, issues *cel.Issues) CompileErrors {
 	var errs CompileErrors
 	for _, e := range issues.Errors() {
-		line, column := max(e.Location.Line(), 1), max(e.Location.Column(), 0)
+		line := max(e.Location.Line(), 1)
+		column := max(e.Location.Column(), 0)
 		if strings.HasPrefix(e.Message, "Syntax error: ") || strings.HasPrefix(e.Message, "reserved identifier") {
 			return CompileErrors{CompileError(diagnoseSyntax(expr, line, column))}
 		}

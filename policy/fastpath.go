@@ -37,7 +37,8 @@ func (e *Env) compileFastCondition(x ast.Expr) fastBool {
 			}
 		}
 	case operators.Equals, operators.NotEquals:
-		one, other := e.compileFastText(args[0]), e.compileFastText(args[1])
+		one := e.compileFastText(args[0])
+		other := e.compileFastText(args[1])
 		if one != nil && other != nil {
 			return func(f *Input) (bool, bool) {
 				a, ok1 := one(f)
@@ -99,7 +100,7 @@ func (e *Env) compileFastJunction(args []ast.Expr, shortCircuit bool) fastBool {
 	all := true
 	for _, arg := range args {
 		part := e.compileFastCondition(arg)
-		if part == nil || !all && readsHeader(arg) { // an earlier operand may make reading it unnecessary
+		if part == nil || (!all && readsHeader(arg)) { // an earlier operand may make reading it unnecessary
 			all = false
 			continue
 		}
@@ -134,7 +135,8 @@ func readsHeader(x ast.Expr) (reads bool) {
 
 // compileFastCompare compiles a comparison of two integers.
 func (e *Env) compileFastCompare(operator string, args []ast.Expr) fastBool {
-	left, right := e.compileFastNumber(args[0]), e.compileFastNumber(args[1])
+	left := e.compileFastNumber(args[0])
+	right := e.compileFastNumber(args[1])
 	if left == nil || right == nil {
 		return nil
 	}
@@ -175,7 +177,8 @@ func (e *Env) compileFastSearch(call ast.CallExpr, search func(text, substr stri
 	if !call.IsMemberFunction() || len(call.Args()) != 1 {
 		return nil
 	}
-	text, substr := e.compileFastText(call.Target()), e.compileFastText(call.Args()[0])
+	text := e.compileFastText(call.Target())
+	substr := e.compileFastText(call.Args()[0])
 	if text == nil || substr == nil {
 		return nil
 	}

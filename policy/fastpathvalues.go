@@ -130,7 +130,8 @@ func (e *Env) compileFastCall(call ast.CallExpr) fastText {
 			return nil
 		}
 		of := strings.TrimPrefix(target.AsIdent(), "lookups.")
-		table, key := e.lookups[of], e.compileFastText(call.Args()[0])
+		table := e.lookups[of]
+		key := e.compileFastText(call.Args()[0])
 		if table != nil && key != nil {
 			return func(f *Input) (string, bool) {
 				x, ok := fastLookup(f, table, query{kind: name, source: of}, key)
@@ -161,7 +162,8 @@ func fastHeaderAccessor(name string) fastText {
 // fails.
 func fastLookup(f *Input, b *binding[Table], q query, key fastText) (x queryResult, ok bool) {
 	table := b.value.Load()
-	if q.key, ok = key(f); !ok || table == nil || (*table).MayBlock() {
+	q.key, ok = key(f)
+	if !ok || table == nil || (*table).MayBlock() {
 		return queryResult{}, false
 	}
 	if q.key == "" {

@@ -103,7 +103,8 @@ func (a *Analysis) expandTest(result bool) (cases []assumption) {
 	for _, m := range a.set.members {
 		c := assumption{{a, true, a.set.variable, m, isPlainName(m.text)}}
 		if at := strings.LastIndexByte(m.text, '@'); at > 0 && !m.isSuffix && isWholeAddress(a.set.variable) {
-			local, domain := m.text[:at], m.text[at+1:]
+			local := m.text[:at]
+			domain := m.text[at+1:]
 			c = append(c, premise{a, true, a.set.variable + ".domain", setMember{text: domain}, isPlainName(domain)})
 			if isPlainName(local) {
 				c = append(c, premise{a, true, a.set.variable + ".local", setMember{text: local}, true})
@@ -126,7 +127,8 @@ func (c assumption) decide(test *Analysis) Truth {
 
 // decide returns the result of a test if the premise holds.
 func (p *premise) decide(test *Analysis) Truth {
-	own, set := p.test.set, test.set
+	own := p.test.set
+	set := test.set
 	switch {
 	case p.test.Text == test.Text:
 		return truthOf(p.isTrue)

@@ -204,7 +204,8 @@ func (f *Input) AssignApplication(name string) bool {
 	if name == "" || f.ApplicationAssigned {
 		return false
 	}
-	f.Application, f.ApplicationAssigned = mail.NamedApplication(name), true
+	f.Application = mail.NamedApplication(name)
+	f.ApplicationAssigned = true
 	return true
 }
 
@@ -226,7 +227,8 @@ func (f *Input) history() (list []map[string]string) {
 	address := f.Rcpt
 	address.Local = f.Prefix + address.Local + f.Suffix
 	for _, a := range f.Ancestors {
-		list, address = append(list, map[string]string{"address": address.String(), "router": a.Router}), a.Address
+		list = append(list, map[string]string{"address": address.String(), "router": a.Router})
+		address = a.Address
 	}
 	return append(list, map[string]string{"address": address.String(), "router": ""})
 }
@@ -247,7 +249,8 @@ func (f *activation) header() any {
 	fields := map[string]string{}
 	if f.Header != nil {
 		var err error
-		if fields, err = f.Header(); err != nil {
+		fields, err = f.Header()
+		if err != nil {
 			return types.WrapErr(err)
 		}
 	}

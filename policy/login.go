@@ -27,7 +27,8 @@ func (e *Env) LoginText(expr string) (*LoginText, error) {
 		variables = append(variables, cel.Variable(name, cel.StringType))
 	}
 	var err error
-	if s.env, err = s.env.Extend(variables...); err != nil {
+	s.env, err = s.env.Extend(variables...)
+	if err != nil {
 		return nil, err
 	}
 	s.names = slices.Concat(s.names, loginNames)
@@ -48,9 +49,11 @@ type loginActivation Input
 
 // ResolveName implements interpreter.Activation.
 func (f *loginActivation) ResolveName(name string) (any, bool) {
-	local, domain := f.Login, ""
+	local := f.Login
+	domain := ""
 	if at := strings.LastIndexByte(f.Login, '@'); at >= 0 {
-		local, domain = f.Login[:at], f.Login[at+1:]
+		local = f.Login[:at]
+		domain = f.Login[at+1:]
 	}
 	switch name {
 	case "login":

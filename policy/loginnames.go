@@ -64,11 +64,12 @@ func isClientLogin(e ast.Expr) bool {
 // whether it did. A comparison with "" only tests whether the client has authenticated, and is left alone.
 func rewriteLoginComparison(ctx *cel.OptimizerContext, e ast.Expr) bool {
 	call := e.AsCall()
-	login, other := call.Args()[0], call.Args()[1]
+	login := call.Args()[0]
+	other := call.Args()[1]
 	if !isClientLogin(login) && call.FunctionName() != operators.In {
 		login, other = other, login
 	}
-	if !isClientLogin(login) || other.Kind() == ast.LiteralKind && other.AsLiteral() == types.String("") {
+	if !isClientLogin(login) || (other.Kind() == ast.LiteralKind && other.AsLiteral() == types.String("")) {
 		return false
 	}
 	if other.Kind() != ast.IdentKind || !strings.HasPrefix(other.AsIdent(), "lists.") {

@@ -33,7 +33,8 @@ func tableFunctions(table *cel.Type) []cel.EnvOption {
 	for _, kind := range []string{queryFind, queryGet} {
 		var plain, marked []cel.FunctionOpt
 		for name, key := range keys {
-			two, three := []*cel.Type{table, key}, []*cel.Type{table, key, cel.StringType}
+			two := []*cel.Type{table, key}
+			three := []*cel.Type{table, key, cel.StringType}
 			id := "table_" + kind + "_" + name
 			plain = append(plain,
 				cel.MemberOverload(id, two, cel.StringType, cel.BinaryBinding(func(t, key ref.Val) ref.Val { return lookupOrEmpty(kind, taint.Unmark, t, key) })),
@@ -80,7 +81,8 @@ func lookupOrDefault(kind string, transform func(string) string, args []ref.Val)
 func (v *tableValue) find(kind string, key ref.Val) (x queryResult, unknown ref.Val) {
 	if list, ok := key.(traits.Lister); ok {
 		for it := list.Iterator(); it.HasNext() == types.True; {
-			if x, unknown = v.find(kind, it.Next()); x.matched || x.err != nil || unknown != nil {
+			x, unknown = v.find(kind, it.Next())
+			if x.matched || x.err != nil || unknown != nil {
 				break
 			}
 		}

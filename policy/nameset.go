@@ -24,7 +24,8 @@ func newStaticNameSet(entries []string) staticNameSet {
 		entry = strings.TrimSpace(entry)
 		set := s.exact
 		if rest := strings.TrimPrefix(entry, "*"); strings.HasPrefix(rest, ".") {
-			entry, set = rest[1:], s.parentDomains
+			entry = rest[1:]
+			set = s.parentDomains
 		}
 		set[mail.Fold(entry)] = struct{}{}
 	}

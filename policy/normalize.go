@@ -32,7 +32,7 @@ func (normalizer) Optimize(ctx *cel.OptimizerContext, a *ast.AST) *ast.AST {
 		if rewriteLookup(ctx, call) {
 			rewriteLoginKeys(ctx, call.Args()[0])
 			splitKeyList(ctx, a, e, func(e ast.Expr) bool {
-				return needsLookup(e) || e.Kind() == ast.IdentKind && e.AsIdent() == clientLoginsVariable
+				return needsLookup(e) || (e.Kind() == ast.IdentKind && e.AsIdent() == clientLoginsVariable)
 			})
 			return
 		}
@@ -42,8 +42,9 @@ func (normalizer) Optimize(ctx *cel.OptimizerContext, a *ast.AST) *ast.AST {
 		if rewriteLoginComparison(ctx, e) {
 			return
 		}
-		left, right := call.Args()[0], call.Args()[1]
-		if !needsNormalizing(left) && !needsNormalizing(right) || call.FunctionName() == operators.In && !needsNormalizing(right) && right.Kind() != ast.ListKind {
+		left := call.Args()[0]
+		right := call.Args()[1]
+		if (!needsNormalizing(left) && !needsNormalizing(right)) || (call.FunctionName() == operators.In && !needsNormalizing(right) && right.Kind() != ast.ListKind) {
 			return // named lists normalize their keys themselves
 		}
 		normalizeOperand(ctx, left)

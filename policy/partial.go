@@ -129,7 +129,8 @@ func (p PartialEvaluator) evalTextNode(e ast.Expr, info *ast.SourceInfo) (values
 		for i, possible := range []bool{canBeTrue, canBeFalse} {
 			if possible {
 				more, all := p.evalTextNode(args[1+i], info)
-				values, complete = append(values, more...), complete && all
+				values = append(values, more...)
+				complete = complete && all
 			}
 		}
 		return values, complete
@@ -163,7 +164,8 @@ func (p PartialEvaluator) lookupText(table string, call ast.CallExpr, info *ast.
 	}
 	if p.isKnown(args[0]) {
 		var value string
-		if value, complete = p.evalKnownText("lookups.`" + table + "`." + call.FunctionName() + "(" + key + ")"); value != "" {
+		value, complete = p.evalKnownText("lookups.`" + table + "`." + call.FunctionName() + "(" + key + ")")
+		if value != "" {
 			return []string{value}, true
 		}
 	} else {
@@ -213,7 +215,8 @@ func (p PartialEvaluator) isKnown(e ast.Expr) bool {
 		operand := e.AsSelect().Operand()
 		return slices.Contains(p.KnownVariables, operand.AsIdent()+"."+e.AsSelect().FieldName()) || p.isKnown(operand)
 	case ast.CallKind:
-		if parts = slices.Clone(e.AsCall().Args()); e.AsCall().IsMemberFunction() {
+		parts = slices.Clone(e.AsCall().Args())
+		if e.AsCall().IsMemberFunction() {
 			parts = append(parts, e.AsCall().Target())
 		}
 		if slices.Contains(loopMacros, e.AsCall().FunctionName()) && len(parts) > 0 {

@@ -123,7 +123,9 @@ func (in RecordedInput) Get(name string) (text string, recorded bool) {
 // UTF-8.
 func escapeInput(text string) string {
 	valid := utf8.ValidString(text)
-	special := func(c byte) bool { return c < ' ' || c == '%' || c == '&' || c == '=' || c >= utf8.RuneSelf && !valid }
+	special := func(c byte) bool {
+		return c < ' ' || c == '%' || c == '&' || c == '=' || (c >= utf8.RuneSelf && !valid)
+	}
 	var b []byte
 	for i := range len(text) {
 		switch c := text[i]; {
@@ -178,7 +180,7 @@ func (qc *QueryCache) AddResults(in RecordedInput, limit int) RecordedInput {
 	for _, completed := range all {
 		q := completed.key
 		x := qc.results[q]
-		if x.err != nil || !q.isExternal() && q.kind != queryRcptRejection {
+		if x.err != nil || (!q.isExternal() && q.kind != queryRcptRejection) {
 			continue
 		}
 		text := x.text
@@ -230,7 +232,8 @@ func (r *resolver) recordedResult(q query) (x queryResult, found bool) {
 		x.value = types.Bool(text == "true")
 	case queryLongestLine:
 		n, err := strconv.Atoi(text)
-		x.value, x.err = types.Int(n), err
+		x.value = types.Int(n)
+		x.err = err
 	case queryFields, queryAttachedFields, queryDKIM:
 		var list []string
 		err := json.Unmarshal([]byte(text), &list)

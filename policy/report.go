@@ -36,7 +36,7 @@ func (f *ReportInput) IsBulk() bool {
 	}
 	precedence := strings.ToLower(strings.TrimSpace(f.Header["precedence"]))
 	auto := strings.ToLower(strings.TrimSpace(f.Header["auto-submitted"]))
-	return precedence == "bulk" || precedence == "list" || precedence == "junk" || auto != "" && auto != "no"
+	return precedence == "bulk" || precedence == "list" || precedence == "junk" || (auto != "" && auto != "no")
 }
 
 // ReportCondition is a compiled expression over ReportInput, safe for concurrent

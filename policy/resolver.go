@@ -187,7 +187,7 @@ func (r *resolver) ResolveName(name string) (any, bool) {
 			return &tableValue{opaqueValue{name[len("lookups."):], r.env.lookupType}, table, r}, true
 		}
 	case r.input == nil: // the remaining cases need the policy variables
-	case name == queryClientName && r.input.ClientName == "" && (r.input.LookupClientName != nil || r.queries != nil && r.queries.sources.ClientName != nil):
+	case name == queryClientName && r.input.ClientName == "" && (r.input.LookupClientName != nil || (r.queries != nil && r.queries.sources.ClientName != nil)):
 		return r.value(query{kind: queryClientName}, resultText), true
 	case name == queryRcptKnown:
 		return r.value(r.recipientQuery(), resultIsEmpty), true
@@ -277,7 +277,8 @@ func (r *resolver) execute(ctx context.Context, q query) (x queryResult) {
 		x.text, x.err = s.Rejection(ctx, r.input)
 	case q.kind == querySenderKnown && s.Rejection != nil:
 		reversed := *r.input
-		reversed.Sender, reversed.Rcpt = mail.Address{}, r.input.Sender
+		reversed.Sender = mail.Address{}
+		reversed.Rcpt = r.input.Sender
 		x.text, x.err = s.Rejection(ctx, &reversed)
 	case q.kind == queryAcceptsMail && s.AcceptsMail != nil:
 		x.matched, x.err = s.AcceptsMail(ctx, q.key)

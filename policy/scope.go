@@ -96,7 +96,9 @@ const policyOnlySuffix = " is available only in policy rules"
 // arguments can be skipped.
 func (w *nameChecker) checkCall(e ast.Expr, localNames []string) (done bool) {
 	call := e.AsCall()
-	name, target, message := call.FunctionName(), e, ""
+	name := call.FunctionName()
+	target := e
+	message := ""
 	switch {
 	case name == operators.Subtract:
 		var path []string
@@ -106,17 +108,20 @@ func (w *nameChecker) checkCall(e ast.Expr, localNames []string) (done bool) {
 		if (name == "dnsbl" || name == "policy_service") && w.queriesForbidden() {
 			message = name + policyOnlySuffix
 		} else if name == "policy_service" {
-			if message = checkServiceAddress(call.Args()); message != "" {
+			message = checkServiceAddress(call.Args())
+			if message != "" {
 				target = call.Args()[0]
 			}
 		}
 	case w.isQualifiedCall(call):
-		if target = call.Target(); name == "takes_mail" && w.queriesForbidden() {
+		target = call.Target()
+		if name == "takes_mail" && w.queriesForbidden() {
 			message = "dns.takes_mail" + policyOnlySuffix
 		}
 	default:
 		var path []string
-		if path, target = splitDottedName(call.Target()); target != nil && !slices.Contains(localNames, path[0]) {
+		path, target = splitDottedName(call.Target())
+		if target != nil && !slices.Contains(localNames, path[0]) {
 			message = describeCallError(path, name, len(call.Args()), w.AllNames)
 		}
 		if message == "" {
@@ -140,7 +145,7 @@ func checkServiceAddress(args []ast.Expr) string {
 	}
 	text, ok := args[0].AsLiteral().(types.String)
 	servers := strings.FieldsFunc(string(text), func(r rune) bool { return r == ' ' || r == ',' })
-	if !ok || len(servers) > 0 && !slices.ContainsFunc(servers, func(s string) bool { return !serviceAddressPattern.MatchString(s) }) {
+	if !ok || (len(servers) > 0 && !slices.ContainsFunc(servers, func(s string) bool { return !serviceAddressPattern.MatchString(s) })) {
 		return ""
 	}
 	return fmt.Sprintf(`expected a policy service address such as "127.0.0.1:10023" or "/run/service.sock", got %q`, string(text))
@@ -174,7 +179,7 @@ func splitDottedName(e ast.Expr) (path []string, root ast.Expr) {
 func (w *nameChecker) checkName(root ast.Expr, path []string) {
 	name := strings.TrimPrefix(strings.Join(path[:min(nameDepth(path[0]), len(path))], "."), ".")
 	group, _, _ := strings.Cut(name, ".")
-	known := slices.Contains(w.AllNames, name) || slices.Contains(w.AllNames, group) && (group == "header" || group == "vars")
+	known := slices.Contains(w.AllNames, name) || (slices.Contains(w.AllNames, group) && (group == "header" || group == "vars"))
 	message := ""
 	switch {
 	case known && (slices.Contains(policyOnlyNames, name) || group == "rates") && w.queriesForbidden():
@@ -186,7 +191,8 @@ func (w *nameChecker) checkName(root ast.Expr, path []string) {
 	default:
 		hint, suggests := nameHint(path, w.AllNames, w.availableRoots(), root.ID() == w.rootID)
 		d := w.diagnostic(root, "unknown name "+name+hint)
-		d.UnknownName, d.HasSuggestion = name, suggests
+		d.UnknownName = name
+		d.HasSuggestion = suggests
 		w.diagnostics = append(w.diagnostics, d)
 		return
 	}

@@ -126,7 +126,8 @@ func (s *syntaxChecker) checkPunctuation(sign string, at int, before string) str
 		if len(s.openBrackets) == 0 || strings.IndexByte("([{", s.expr[s.openBrackets[len(s.openBrackets)-1]]) != strings.Index(")]}", sign) {
 			return "the " + sign + " has no matching opening bracket"
 		}
-		s.openBrackets, s.inMalformedList = s.openBrackets[:len(s.openBrackets)-1], false
+		s.openBrackets = s.openBrackets[:len(s.openBrackets)-1]
+		s.inMalformedList = false
 	case ",":
 		if s.inMalformedList {
 			return `write a list with square brackets: ["…", "…"]`
@@ -190,7 +191,8 @@ func describeBadEscape(text string) string {
 		if text[i] != '\\' {
 			continue
 		}
-		if i++; !strings.ContainsRune("abfnrtv\\?\"'`xXuU01234567", rune(text[i])) {
+		i++
+		if !strings.ContainsRune("abfnrtv\\?\"'`xXuU01234567", rune(text[i])) {
 			return `\` + text[i:i+1] + " is not a valid escape sequence: use the raw string r" + text
 		}
 	}

@@ -13,7 +13,8 @@ import (
 // have a domain.
 func ParseAddresses(text string) (list []mail.Address, err error) {
 	for one := range strings.SplitSeq(text, ",") {
-		if one = strings.TrimSpace(one); one == "" {
+		one = strings.TrimSpace(one)
+		if one == "" {
 			continue
 		}
 		a, err := taint.ParseAddress(one)

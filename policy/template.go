@@ -42,7 +42,8 @@ func (e *Env) Template(text string, groups ...string) (*Template, error) {
 			p.literal = ""
 			p.source = x.Text
 			var err error
-			if p.textPrograms, err = e.conditions.compilePrintable(x.Text, groups); err != nil {
+			p.textPrograms, err = e.conditions.compilePrintable(x.Text, groups)
+			if err != nil {
 				errs = append(errs, shiftErrors(text[:x.Offset], err.(CompileErrors))...)
 			}
 		}
@@ -105,7 +106,7 @@ func (t *Template) String() string {
 
 // IsConstant reports whether the template contains no expression.
 func (t *Template) IsConstant() bool {
-	return t == nil || len(t.parts) == 0 || len(t.parts) == 1 && t.parts[0].program == nil
+	return t == nil || len(t.parts) == 0 || (len(t.parts) == 1 && t.parts[0].program == nil)
 }
 
 // Eval expands the template, formatting each value on a single line. Errors are as for Text.Eval.

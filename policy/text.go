@@ -42,7 +42,8 @@ func (s scope) compilePrograms(kind expressionKind, expr string, groups []string
 		return textPrograms{}, err
 	}
 	t := textPrograms{fastPath: s.owner.compileFastText(x.tree.Expr())}
-	if t.program, err = s.compileProgram(x); err == nil {
+	t.program, err = s.compileProgram(x)
+	if err == nil {
 		t.markingProgram, err = s.compileProgram(x.marking)
 	}
 	return t, err

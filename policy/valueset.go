@@ -43,7 +43,8 @@ func (e *Env) valueSetOf(test ast.Expr) *valueSet {
 	if len(args) != 2 {
 		return nil
 	}
-	left, right := analysisBuilder{}.operand(args[0]), analysisBuilder{}.operand(args[1])
+	left := analysisBuilder{}.operand(args[0])
+	right := analysisBuilder{}.operand(args[1])
 	if left.Conversion+right.Conversion != "" || isMapEntry(left) || isMapEntry(right) {
 		return nil
 	}

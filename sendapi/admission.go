@@ -69,7 +69,8 @@ func (a *admission) acquireQuota(application string) (s *appQuota, cleanup func(
 	return s, func() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		if s.refCount--; s.refCount == 0 {
+		s.refCount--
+		if s.refCount == 0 {
 			delete(a.apps, application)
 		}
 	}
@@ -87,7 +88,7 @@ func (a *admission) admit(r *http.Request, application string) (cleanup func(), 
 			defer f()
 		}
 	}
-	if !isSendPath(r.URL.Path) || r.ContentLength >= 0 && r.ContentLength <= smallRequestBytes && !isCompressed(r) {
+	if !isSendPath(r.URL.Path) || (r.ContentLength >= 0 && r.ContentLength <= smallRequestBytes && !isCompressed(r)) {
 		return cleanup, nil
 	}
 	s, releaseApp := a.acquireQuota(application)
@@ -150,7 +151,8 @@ func (a *admission) spoolBody(from io.Reader, s *appQuota, to *content.SpoolFile
 	for part, n := make([]byte, smallRequestBytes), 0; ; {
 		var k int
 		k, err = from.Read(part[n:])
-		if n += k; err == nil && n < len(part) {
+		n += k
+		if err == nil && n < len(part) {
 			continue
 		}
 		if size+int64(n) > a.maxRequestBytes {
@@ -169,7 +171,8 @@ func (a *admission) spoolBody(from io.Reader, s *appQuota, to *content.SpoolFile
 		if err != nil {
 			return size, connect.NewError(connect.CodeCanceled, err)
 		}
-		if n = 0; !to.IsOnDisk() { // the spool has retained the buffer
+		n = 0
+		if !to.IsOnDisk() { // the spool has retained the buffer
 			part = make([]byte, smallRequestBytes)
 		}
 	}

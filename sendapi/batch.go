@@ -68,21 +68,25 @@ func parseBatch(q *Batch, hostname string, maxSize int64, now time.Time) (*parse
 
 // checkSizes checks that no value is missing and that the messages are within the size limits.
 func (m *parsedBatch) checkSizes(maxSize int64) error {
-	sharedHeader, attached := int64(len(m.From)+headerOverhead*(len(m.ReplyTo)+len(m.Attachments))), int64(0)
+	sharedHeader := int64(len(m.From) + headerOverhead*(len(m.ReplyTo)+len(m.Attachments)))
+	attached := int64(0)
 	for _, address := range m.ReplyTo {
 		sharedHeader += int64(len(address))
 	}
 	for i := range m.Attachments {
 		a := &m.Attachments[i]
-		sharedHeader, attached = sharedHeader+int64(len(a.Name)+len(a.Type)+len(a.ContentID)), attached+int64(len(a.Data))
+		sharedHeader = sharedHeader + int64(len(a.Name)+len(a.Type)+len(a.ContentID))
+		attached = attached + int64(len(a.Data))
 	}
 	templates := []*template{m.subject, m.text, m.html}
 	for _, name := range slices.Sorted(maps.Keys(m.headers)) {
-		sharedHeader, templates = sharedHeader+int64(len(name)), append(templates, m.headers[name])
+		sharedHeader = sharedHeader + int64(len(name))
+		templates = append(templates, m.headers[name])
 	}
 	var total, totalHeader int64
 	for i := range m.Recipients {
-		header, body := sharedHeader, attached
+		header := sharedHeader
+		body := attached
 		for _, t := range templates {
 			size, err := t.size(m.Recipients[i].Values)
 			if err != nil {
@@ -94,7 +98,9 @@ func (m *parsedBatch) checkSizes(maxSize int64) error {
 				header += size
 			}
 		}
-		m.largestBytes, total, totalHeader = max(m.largestBytes, header+body), total+header+body, totalHeader+header
+		m.largestBytes = max(m.largestBytes, header+body)
+		total = total + header + body
+		totalHeader += header
 		switch {
 		case header+body > maxSize:
 			return invalidArgumentf("recipients[%d].values: with these values the message exceeds the size limit", i)
@@ -127,7 +133,8 @@ func (m *parsedBatch) checkMessages(hostname string, now time.Time) error {
 		if size, _ := m.html.size(r.Values); size > 0 {
 			q.HTML = m.HTML
 		}
-		if _, _, err = q.prepare(hostname, now); err == nil {
+		_, _, err = q.prepare(hostname, now)
+		if err == nil {
 			err = q.setMetadata(&Client{})
 		}
 		if err != nil {
@@ -155,7 +162,8 @@ func (m *parsedBatch) withoutBodies(r *BatchRecipient) *Send {
 func (m *parsedBatch) message(i int) *Send {
 	r := &m.Recipients[i]
 	q := m.withoutBodies(r)
-	q.Text, q.HTML = m.text.expand(r.Values), m.html.expand(r.Values)
+	q.Text = m.text.expand(r.Values)
+	q.HTML = m.html.expand(r.Values)
 	if m.Key != "" { // derived from the address, so that a retry may reorder the recipients
 		mailbox, _ := parseMailbox("", r.To) // checked with the whole batch
 		q.Key = fmt.Sprintf("batch %x", sha256.Sum256([]byte(m.Key+"\x00"+mailbox.Address.String())))
@@ -167,7 +175,8 @@ func (m *parsedBatch) message(i int) *Send {
 // sends nothing.
 func CheckBatch(text []byte, hostname string, maxSize int64) error {
 	var r request[Batch]
-	if r.ReadJSON(text); r.err != nil {
+	r.ReadJSON(text)
+	if r.err != nil {
 		return r.err
 	}
 	_, err := parseBatch(&r.q, hostname, maxSize, time.Now())
@@ -236,7 +245,8 @@ func (s *Server) sendOne(ctx context.Context, batch *parsedBatch, i int) BatchRe
 	case err != nil:
 		r.Error = toFailure(err)
 	default:
-		r.ID, r.Repeated = sent.ID, sent.Repeated
+		r.ID = sent.ID
+		r.Repeated = sent.Repeated
 	}
 	return r
 }

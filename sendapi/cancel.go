@@ -27,7 +27,8 @@ func (s *Server) cancelMessage(ctx context.Context, q *Cancel) (*Cancelled, erro
 		if err != nil && !errors.Is(err, leader.ErrNotFound) {
 			return nil, err
 		}
-		if response, err = s.showMessage(ctx, &Show{ID: q.ID}); err != nil {
+		response, err = s.showMessage(ctx, &Show{ID: q.ID})
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -43,7 +44,8 @@ func (s *Server) cancelMessage(ctx context.Context, q *Cancel) (*Cancelled, erro
 // possiblyDelivered returns the sorted recipients that received the message or may have, because an attempt is
 // in doubt or unfinished.
 func possiblyDelivered(history []Event) []string {
-	received, inDoubt := map[string]bool{}, map[string]bool{}
+	received := map[string]bool{}
+	inDoubt := map[string]bool{}
 	for _, e := range history {
 		switch e.Event.Event {
 		case "claimed", "delivered":

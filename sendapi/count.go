@@ -18,7 +18,8 @@ const (
 
 // countMessages handles MessageCount: it counts the matches of a search by tag value and state.
 func (s *Server) countMessages(ctx context.Context, q *Count) (*Counted, error) {
-	out, groups := &Counted{Groups: []Group{}, Cursor: q.Cursor}, map[string]Group{}
+	out := &Counted{Groups: []Group{}, Cursor: q.Cursor}
+	groups := map[string]Group{}
 	for start := time.Now(); ; {
 		found, err := s.o.Search(ctx, callerOf(ctx).application, api.SearchRequest{Query: q.Query, Cursor: out.Cursor, Limit: maxPageSize})
 		if err != nil {
@@ -35,7 +36,8 @@ func (s *Server) countMessages(ctx context.Context, q *Count) (*Counted, error) 
 			groups[g.Text] = g
 		}
 		out.Missing = slices.Compact(slices.Sorted(slices.Values(append(out.Missing, found.Missing...))))
-		if out.Cursor = found.Cursor; out.Cursor == "" || time.Since(start) > maxCountTime || len(groups) >= maxGroups {
+		out.Cursor = found.Cursor
+		if out.Cursor == "" || time.Since(start) > maxCountTime || len(groups) >= maxGroups {
 			break
 		}
 	}

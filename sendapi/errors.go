@@ -71,7 +71,8 @@ type jsonErrorWriter struct {
 // WriteHeader implements http.ResponseWriter.
 func (w *jsonErrorWriter) WriteHeader(status int) {
 	f, plain := plainErrors[status]
-	if w.replaced = plain && !strings.Contains(w.Header().Get("Content-Type"), "json"); w.replaced {
+	w.replaced = plain && !strings.Contains(w.Header().Get("Content-Type"), "json")
+	if w.replaced {
 		writeFailure(w.ResponseWriter, status, &f)
 		return
 	}

@@ -30,7 +30,7 @@ func linkEscaping(e escaping, text string) escaping {
 			e = verbatim
 		case c == '=' && e == inURLPath:
 			e = inURLParameter
-		case c == '&' || c == '?' || c == '/' && e == atURLStart && !strings.HasSuffix(text[:i], ":") && !strings.HasSuffix(text[:i], ":/"):
+		case c == '&' || c == '?' || (c == '/' && e == atURLStart && !strings.HasSuffix(text[:i], ":") && !strings.HasSuffix(text[:i], ":/")):
 			e = inURLPath
 		}
 	}

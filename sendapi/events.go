@@ -158,11 +158,13 @@ func (s *Server) showMessage(ctx context.Context, q *Show) (*Shown, error) {
 		return nil, err
 	}
 	view := search.NewView(history, queued, true)
-	queued, history = view.Message, view.History
+	queued = view.Message
+	history = view.History
 	if len(history) == 0 || !isSentBy(history, callerOf(ctx).application) {
 		return nil, fmt.Errorf("%w: %s", leader.ErrNotFound, id)
 	}
-	response, to := &Shown{History: []Event{}}, admin.HistoryRecipients(history)
+	response := &Shown{History: []Event{}}
+	to := admin.HistoryRecipients(history)
 	for _, r := range history {
 		response.History = append(response.History, recordEvents("", r, history, to)...)
 	}
@@ -186,7 +188,12 @@ func completedMessage(history []Event, recipients []api.RecipientState) api.Mess
 	first := history[0]
 	m := api.Message{ID: first.ID, At: first.At, State: "ended", Recipients: []api.Recipient{}}
 	if b := first.Acceptance; b != nil {
-		m.From, m.Size, m.HeaderID, m.Subject, m.Client, m.Cause = b.From, b.Size, b.HeaderID, b.Subject, b.Client, b.Cause
+		m.From = b.From
+		m.Size = b.Size
+		m.HeaderID = b.HeaderID
+		m.Subject = b.Subject
+		m.Client = b.Client
+		m.Cause = b.Cause
 	}
 	for _, e := range history {
 		m.Attempts = max(m.Attempts, e.Attempt)

@@ -82,7 +82,9 @@ func (f *follower) run(ctx context.Context) {
 	}
 	f.queues = map[mail.MessageID]*messageQueue{}
 	// Checkpoint the first events immediately, because this node may not run the follower for long.
-	lastCheckpoint, interval, idle := time.Now().Add(-checkpointInterval), idleCheckpointInterval, webhookPollInterval
+	lastCheckpoint := time.Now().Add(-checkpointInterval)
+	interval := idleCheckpointInterval
+	idle := webhookPollInterval
 	if f.name == "" {
 		idle = suppressPollInterval
 	}
@@ -96,7 +98,8 @@ func (f *follower) run(ctx context.Context) {
 		if f.checkpoint != f.saved && time.Since(lastCheckpoint) >= interval && ctx.Err() == nil {
 			lastCheckpoint = time.Now()
 			if err := f.server.storeJSON(ctx, checkpointPrefix+f.application+"/"+f.name, f.checkpoint); err == nil {
-				f.saved, interval = f.checkpoint, idleCheckpointInterval
+				f.saved = f.checkpoint
+				interval = idleCheckpointInterval
 			}
 		}
 		if !hasEvents {
@@ -110,10 +113,12 @@ func (f *follower) run(ctx context.Context) {
 // resumePosition returns the position from which another node would have to resume, before which all events
 // have been handled.
 func (f *follower) resumePosition() positions {
-	low, first := f.readPosition, f.queuesCreated
+	low := f.readPosition
+	first := f.queuesCreated
 	for _, l := range f.queues {
 		if l.number < first {
-			low, first = l.resumeFrom, l.number
+			low = l.resumeFrom
+			first = l.number
 		}
 	}
 	return low
@@ -140,7 +145,8 @@ func (f *follower) read(ctx context.Context) bool {
 		f.server.o.Log.WarnContext(ctx, "skipping webhook events: they expired from the history before they could be delivered", "application", f.application, "webhook", f.name, "error", err)
 		return true
 	}
-	if f.logReadState(ctx, err); err != nil {
+	f.logReadState(ctx, err)
+	if err != nil {
 		return false
 	}
 	for _, t := range events {

@@ -51,7 +51,7 @@ func (s *Server) checkSameContent(ctx context.Context, c *Client, id mail.Messag
 		return nil, nil
 	}
 	_, history, err := s.o.Queue.Show(ctx, id)
-	if errors.Is(err, leader.ErrNotFound) || err == nil && len(history) == 0 {
+	if errors.Is(err, leader.ErrNotFound) || (err == nil && len(history) == 0) {
 		return nil, nil
 	}
 	if err != nil {

@@ -60,7 +60,7 @@ func (f *HeaderField) Check() error {
 		return errors.New("invalid header name")
 	case reservedFields[name], strings.HasPrefix(name, "content-"), strings.HasPrefix(name, "resent-"), strings.HasPrefix(name, "arc-"):
 		return errors.New("this header is set by the relay and cannot be specified")
-	case strings.ContainsFunc(f.Value, func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }):
+	case strings.ContainsFunc(f.Value, func(r rune) bool { return (r < ' ' && r != '\t') || r == 0x7f }):
 		return errors.New("a header value must not contain line breaks or other control characters")
 	}
 	return nil

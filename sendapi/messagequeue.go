@@ -42,7 +42,8 @@ type messageQueue struct {
 // processDue handles the lanes that are due, several at a time: first those without a failure, and then
 // retries for a limited time.
 func (f *follower) processDue(ctx context.Context) {
-	now, refused := time.Now(), 0
+	now := time.Now()
+	refused := 0
 	var fresh, retries []*messageQueue
 	for _, l := range f.queues {
 		if l.rejected {
@@ -111,7 +112,8 @@ func (f *follower) processQueues(ctx context.Context, queues []*messageQueue, fu
 func (f *follower) processQueue(ctx context.Context, l *messageQueue, full bool) (response string) {
 	for len(l.events) > 0 && ctx.Err() == nil {
 		t := &l.events[0]
-		lastResponse, err := "", f.reloadHistory(ctx, l)
+		lastResponse := ""
+		err := f.reloadHistory(ctx, l)
 		if errors.Is(err, leader.ErrNotFound) { // expired from the history
 			l.events = nil
 			return response
@@ -124,7 +126,8 @@ func (f *follower) processQueue(ctx context.Context, l *messageQueue, full bool)
 		response = cmp.Or(lastResponse, response)
 		if err == nil {
 			l.removeFirst()
-			l.backoff, l.rejected = 0, false
+			l.backoff = 0
+			l.rejected = false
 			continue
 		}
 		if ctx.Err() != nil {

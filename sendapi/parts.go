@@ -36,7 +36,7 @@ func (m *MIMEMessage) body() *mimePart {
 		}
 	}
 	var texts []*mimePart
-	if m.Text != "" || m.HTML == "" && len(files) == 0 {
+	if m.Text != "" || (m.HTML == "" && len(files) == 0) {
 		texts = append(texts, newTextPart("text/plain", m.Text))
 	}
 	if m.HTML != "" {

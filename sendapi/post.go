@@ -60,7 +60,7 @@ func (o *WebhookOptions) checkAddress(_, address string, _ syscall.RawConn) erro
 	if err != nil {
 		return err
 	}
-	if a := at.Addr().Unmap(); isPublic(a) || o.Allowed != nil && o.Allowed(a) {
+	if a := at.Addr().Unmap(); isPublic(a) || (o.Allowed != nil && o.Allowed(a)) {
 		return nil
 	}
 	return errors.New("the webhook's IP address is not public; add its network to api.webhooks.allow to permit it")
@@ -100,7 +100,8 @@ func (w *webhookSender) postRecord(ctx context.Context, t appEvent) (response st
 		if !slices.Contains(w.Events, e.Event.Event) || t.isRepeatedDeferral(k) {
 			continue
 		}
-		if response, err = w.send(ctx, &e); err != nil {
+		response, err = w.send(ctx, &e)
+		if err != nil {
 			return response, err
 		}
 	}
@@ -152,7 +153,7 @@ func (w *webhookSender) sign(now time.Time, head string, body []byte) string {
 	var signatures []string
 	for _, secret := range []string{w.Secret, w.PreviousSecret} {
 		key, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(secret, secretPrefix))
-		if err != nil || len(key) == 0 || secret == w.PreviousSecret && !now.Before(w.Until) {
+		if err != nil || len(key) == 0 || (secret == w.PreviousSecret && !now.Before(w.Until)) {
 			continue
 		}
 		mac := hmac.New(sha256.New, key)

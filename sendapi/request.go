@@ -47,7 +47,8 @@ func (r *request[Q]) ReadJSON(text []byte) {
 	}
 	err := (&jsonChecker{text: text}).checkValue(reflect.TypeFor[Q]())
 	if err == nil {
-		if err = fastjson.Unmarshal(text, &r.q); err != nil { // a second pass finds the value that is at fault
+		err = fastjson.Unmarshal(text, &r.q)
+		if err != nil { // a second pass finds the value that is at fault
 			if fieldErr := (&jsonChecker{text: text, decodeLeaves: true}).checkValue(reflect.TypeFor[Q]()); fieldErr != nil {
 				err = fieldErr
 			}
@@ -90,7 +91,8 @@ type jsonChecker struct {
 
 // checkValue checks the next value against t and moves past it.
 func (c *jsonChecker) checkValue(t reflect.Type) error {
-	if c.values++; c.values > maxValues {
+	c.values++
+	if c.values > maxValues {
 		return &fieldError{problem: fmt.Sprintf("the request has more than %d values; split it into smaller requests", maxValues)}
 	}
 	if t.Kind() == reflect.Pointer {

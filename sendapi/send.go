@@ -81,8 +81,10 @@ func (s *Server) submit(ctx context.Context, q *Send, build func(hostname string
 	}
 	// A repeated request still goes through the log. The original may be about to be withdrawn
 	// because its client got an error, and only the log can decide between the two (PROTOCOL 36).
-	c.Resubmitted, c.Span = original != nil, trace.SpanContextFromContext(ctx)
-	if sent.ID, err = s.submitSMTP(c, p); err != nil || !c.Fingerprint.IsDuplicate() {
+	c.Resubmitted = original != nil
+	c.Span = trace.SpanContextFromContext(ctx)
+	sent.ID, err = s.submitSMTP(c, p)
+	if err != nil || !c.Fingerprint.IsDuplicate() {
 		return sent, err
 	}
 	if original == nil || original.ID != sent.ID { // a concurrent request came first
@@ -118,7 +120,8 @@ func (q *Send) setMetadata(c *Client) error {
 		return nil
 	}
 	var err error
-	if c.RequestHash, err = q.contentHash(); err != nil {
+	c.RequestHash, err = q.contentHash()
+	if err != nil {
 		return invalidArgumentf("%v", err)
 	}
 	c.Fingerprint = intake.IdempotencyKeyFingerprint("application "+c.Name, q.Key)
@@ -130,7 +133,8 @@ func (q *Send) buildSubmission(hostname string, maxSize int64, now time.Time) (*
 	p, err := q.buildLazySubmission(hostname, maxSize, now)
 	if err == nil && p.encode != nil {
 		err = p.encode()
-		p.encode, p.minSize = nil, 0
+		p.encode = nil
+		p.minSize = 0
 	}
 	return p, err
 }
@@ -140,7 +144,8 @@ func (q *Send) buildSubmission(hostname string, maxSize int64, now time.Time) (*
 func (q *Send) buildLazySubmission(hostname string, maxSize int64, now time.Time) (*submission, error) {
 	p, l, err := q.prepare(hostname, now)
 	if err == nil && len(q.Raw) == 0 {
-		p.encode, p.minSize = func() error { return p.encodeMessage(l, maxSize) }, len(q.Text)+len(q.HTML)
+		p.encode = func() error { return p.encodeMessage(l, maxSize) }
+		p.minSize = len(q.Text) + len(q.HTML)
 	}
 	return p, err
 }
@@ -168,12 +173,14 @@ func (q *Send) prepare(hostname string, now time.Time) (*submission, *MIMEMessag
 		ID: strings.ToLower(rand.Text()) + "@" + hostname, At: now, From: from.header,
 		Subject: q.Subject, Text: q.Text, HTML: q.HTML,
 	}
-	p, known := &submission{from: from.Address}, map[mail.Address]bool{}
+	p := &submission{from: from.Address}
+	known := map[mail.Address]bool{}
 	if q.SendAt != nil && q.SendAt.After(l.At) {
 		if q.SendAt.Sub(l.At) > MaxSendDelay {
 			return nil, nil, invalidArgumentf("send_at: must be at most %d days in the future", MaxSendDelay/(24*time.Hour))
 		}
-		l.At, p.sendAt = q.SendAt.Time, q.SendAt.Time
+		l.At = q.SendAt.Time
+		p.sendAt = q.SendAt.Time
 	}
 	for _, list := range []struct {
 		name     string
@@ -190,7 +197,8 @@ func (q *Send) prepare(hostname string, now time.Time) (*submission, *MIMEMessag
 				*list.to = append(*list.to, parsed.header)
 			}
 			if list.receives && !known[parsed.Address] {
-				p.to, known[parsed.Address] = append(p.to, parsed.recipient), true
+				p.to = append(p.to, parsed.recipient)
+				known[parsed.Address] = true
 			}
 		}
 	}
@@ -243,7 +251,8 @@ func (q *Send) addAttachmentsAndHeaders(l *MIMEMessage) error {
 		case a.ContentID != "" && ids[a.ContentID]:
 			err = errors.New("content_id: another attachment has the same ID")
 		}
-		if ids[a.ContentID] = true; err != nil {
+		ids[a.ContentID] = true
+		if err != nil {
 			return invalidArgumentf("attachments[%d].%w%s", i, err, attachmentSuffix(a.Name))
 		}
 		l.Attachments = append(l.Attachments, a)

@@ -203,7 +203,8 @@ func registerUnary[Q, A any](s *Server, mux *http.ServeMux, maxBytes int64, meth
 			err := unknownKeyError() // the key may have been revoked during a slow upload
 			if callerOf(ctx).keyValid() {
 				q.Msg.readDetached(callerOf(ctx).body)
-				if err = q.Msg.err; err == nil {
+				err = q.Msg.err
+				if err == nil {
 					a, err = f(ctx, &q.Msg.q)
 				}
 			}
@@ -357,7 +358,9 @@ func (s *Server) checkLockout(from netip.Addr, key, application string) bool {
 	if s.o.FailedLogins == nil || !from.IsValid() {
 		return false
 	}
-	now, client, name := time.Now(), clientlimit.AddrKey(from), "application "+application
+	now := time.Now()
+	client := clientlimit.AddrKey(from)
+	name := "application " + application
 	if application == "" && key != "" {
 		hash := sha256.Sum256([]byte(key))
 		s.o.FailedLogins.RecordWrongKey(client, hex.EncodeToString(hash[:8]), now)

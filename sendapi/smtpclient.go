@@ -89,7 +89,8 @@ func (c smtpClient) readReply(path string, class int) (string, error) {
 	}
 	r := mail.Reply{Code: code, Text: text}
 	if m := enhancedCodePattern.FindStringSubmatch(text); m != nil {
-		r.Enhanced, r.Text = m[1], enhancedCodePattern.ReplaceAllString(text, "")
+		r.Enhanced = m[1]
+		r.Text = enhancedCodePattern.ReplaceAllString(text, "")
 	}
 	if r.Enhanced == messageTooBig { // the size is declared with the sender, who is not at fault
 		path = ""

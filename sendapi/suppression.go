@@ -66,7 +66,8 @@ func (s *Server) listSuppressions(ctx context.Context, q *SuppressionList) (*Sup
 			out.Cursor = last
 			break
 		}
-		out.Suppressions, last = append(out.Suppressions, toSuppression(n)), address
+		out.Suppressions = append(out.Suppressions, toSuppression(n))
+		last = address
 	}
 	return out, nil
 }
@@ -79,7 +80,8 @@ func (s *Server) addSuppression(ctx context.Context, q *SuppressionAdd) (*Suppre
 	}
 	var until time.Time
 	if q.Until != nil {
-		if until = q.Until.Time; !until.After(s.now()) {
+		until = q.Until.Time
+		if !until.After(s.now()) {
 			return nil, invalidArgumentf("until: must be in the future")
 		}
 	}
@@ -88,7 +90,8 @@ func (s *Server) addSuppression(ctx context.Context, q *SuppressionAdd) (*Suppre
 
 // suppress commits a suppression of a for the application. n supplies the reason and expiry.
 func (s *Server) suppress(ctx context.Context, application string, a mail.Address, n state.Entry, eventID string) (*Suppression, error) {
-	n.Key, n.By = suppressionKey(application, a), "application "+application
+	n.Key = suppressionKey(application, a)
+	n.By = "application " + application
 	if _, known := s.o.Queue.GetEntry(n.Key); !known {
 		if err := s.checkSuppressionCount(application); err != nil {
 			return nil, err

@@ -40,8 +40,10 @@ type placeholderUse struct {
 // parseTemplate parses a field. It subtracts its placeholders from *budget, and stops as soon as
 // that is negative. The name of the field determines how values are escaped.
 func parseTemplate(field, text string, budget *int) *template {
-	t, index := &template{field: field}, map[placeholder]int{}
-	from, escape := 0, verbatim
+	t := &template{field: field}
+	index := map[placeholder]int{}
+	from := 0
+	escape := verbatim
 	if field == "html" {
 		escape = inHTML
 	}
@@ -66,12 +68,15 @@ func parseTemplate(field, text string, budget *int) *template {
 			t.uses = append(t.uses, placeholderUse{placeholder: p})
 		}
 		t.uses[index[p]].count++
-		t.texts, t.placeholders, t.literalBytes = append(t.texts, text[from:at]), append(t.placeholders, p), t.literalBytes+int64(at-from)
+		t.texts = append(t.texts, text[from:at])
+		t.placeholders = append(t.placeholders, p)
+		t.literalBytes = t.literalBytes + int64(at-from)
 		at += length
 		from = at
 		*budget--
 	}
-	t.texts, t.literalBytes = append(t.texts, text[from:]), t.literalBytes+int64(len(text)-from)
+	t.texts = append(t.texts, text[from:])
+	t.literalBytes = t.literalBytes + int64(len(text)-from)
 	return t
 }
 
@@ -91,7 +96,7 @@ func placeholderAt(text string) (name string, length int) {
 }
 
 func isNameByte(b byte) bool {
-	return 'a' <= b && b <= 'z' || 'A' <= b && b <= 'Z' || '0' <= b && b <= '9' || b == '_' || b == '.' || b == '-'
+	return ('a' <= b && b <= 'z') || ('A' <= b && b <= 'Z') || ('0' <= b && b <= '9') || b == '_' || b == '.' || b == '-'
 }
 
 // size returns the length of what expand would return, in time proportional to the values alone.

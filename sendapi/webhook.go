@@ -123,9 +123,12 @@ func (s *Server) setWebhook(ctx context.Context, q *WebhookSet) (*Webhook, error
 	if !known || q.NewSecret {
 		secret := make([]byte, 32)
 		_, _ = rand.Read(secret) // never fails (crypto/rand since Go 1.24)
-		h.PreviousSecret, h.Until, h.Secret = h.Secret, now.Add(secretOverlap), secretPrefix+base64.StdEncoding.EncodeToString(secret)
+		h.PreviousSecret = h.Secret
+		h.Until = now.Add(secretOverlap)
+		h.Secret = secretPrefix + base64.StdEncoding.EncodeToString(secret)
 	}
-	if h.URL, h.Events = q.URL, q.Events; len(h.Events) == 0 {
+	h.URL, h.Events = q.URL, q.Events
+	if len(h.Events) == 0 {
 		h.Events = defaultEvents
 	}
 	if err := s.storeHook(ctx, application, q.Name, h); err != nil {
@@ -209,7 +212,8 @@ func (s *Server) webhooksOf(application string) []Webhook {
 		p := s.loadCheckpoint(application, name)
 		webhook := Webhook{Name: name, URL: h.URL, Events: h.Events, Waiting: p.Waiting, Failure: p.Failure}
 		if !p.At.IsZero() {
-			webhook.LastResponse, webhook.At = p.LastResponse, &api.Time{Time: p.At}
+			webhook.LastResponse = p.LastResponse
+			webhook.At = &api.Time{Time: p.At}
 		}
 		all = append(all, webhook)
 	}

@@ -59,11 +59,13 @@ func Run(args []string) int {
 // run is Run with the standard streams taken from p.
 func run(ctx context.Context, args []string, p *program) int {
 	name := filepath.Base(args[0])
-	if args = args[1:]; strings.HasPrefix(name, "quorumta") {
+	args = args[1:]
+	if strings.HasPrefix(name, "quorumta") {
 		if len(args) == 0 {
 			args = []string{"help"}
 		}
-		name, args = args[0], args[1:]
+		name = args[0]
+		args = args[1:]
 	}
 	err := p.dispatch(ctx, name, args)
 	if err == nil {
@@ -91,7 +93,8 @@ func (p *program) dispatch(ctx context.Context, name string, args []string) (err
 	}
 	c := &CommandLine{}
 	if slices.Contains(commandNames, name) {
-		if c, err = ParseCommandLine(name, args); err != nil {
+		c, err = ParseCommandLine(name, args)
+		if err != nil {
 			return err
 		}
 	}
@@ -105,7 +108,8 @@ func (p *program) dispatch(ctx context.Context, name string, args []string) (err
 		_, err = fmt.Fprintln(p.stdout, "Exim version 4.96 (emulated by quorumta-client)")
 		return err
 	}
-	if p.conf, err = readConfig(); err != nil {
+	p.conf, err = readConfig()
+	if err != nil {
 		return &exitError{Status: exitConfig, Err: err}
 	}
 	switch name {
@@ -134,7 +138,8 @@ func currentAccount() Account {
 	uid := strconv.Itoa(os.Getuid())
 	u, err := user.LookupId(uid)
 	if err != nil {
-		if u, err = user.Current(); err != nil {
+		u, err = user.Current()
+		if err != nil {
 			return Account{Name: uid}
 		}
 	}

@@ -59,17 +59,20 @@ func ParseCommandLine(name string, args []string) (*CommandLine, error) {
 	case "runq":
 		c.Mode = ModeFlush
 	case "rmail":
-		c.IgnoreDots, c.uucp = true, true
+		c.IgnoreDots = true
+		c.uucp = true
 	case "exim", "exim4":
 		c.exim = true
 	}
 	for len(args) > 0 && len(args[0]) > 1 && args[0][0] == '-' {
 		word := args[0]
-		if args = args[1:]; word == "--" {
+		args = args[1:]
+		if word == "--" {
 			break
 		}
 		var err error
-		if args, err = c.parseOptionWord(word[1:], args); err != nil {
+		args, err = c.parseOptionWord(word[1:], args)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -94,10 +97,12 @@ func (c *CommandLine) parseOptionWord(word string, args []string) ([]string, err
 		case c.exim && option == 'N':
 			c.Mode = ModeIgnore
 		case c.exim && (option == 'R' || option == 'S'):
-			c.Mode, c.Detail = ModeFlush, string(option)+word
+			c.Mode = ModeFlush
+			c.Detail = string(option) + word
 			return args, nil
 		case c.exim && option == 'M':
-			c.Mode, c.Detail = ModeEximAction, word
+			c.Mode = ModeEximAction
+			c.Detail = word
 			return args, nil
 		case c.exim && option == 'E': // a message ID may follow
 			return args, nil
@@ -105,7 +110,8 @@ func (c *CommandLine) parseOptionWord(word string, args []string) ([]string, err
 			c.setFlag(option)
 		case strings.IndexByte(optionsWithAttachedValue, option) >= 0:
 			if option == 'q' && c.Mode == ModeDeliver {
-				c.Mode, c.Detail = ModeFlush, word
+				c.Mode = ModeFlush
+				c.Detail = word
 			}
 			return args, nil
 		case strings.IndexByte(optionsWithValue, option) < 0:
@@ -142,7 +148,7 @@ var eximOptionsWithArgument = map[string]bool{"A": true, "r": true, "s": true, "
 // setAttachedOption applies an option whose value is in the same argument, and returns the remaining
 // arguments.
 func (c *CommandLine) setAttachedOption(option byte, value string, args []string) ([]string, error) {
-	if c.exim && option == 'o' && len(args) > 0 && (eximOptionsWithArgument[value] || value == "B" && args[0] != "" && strings.Trim(args[0], "0123456789") == "") {
+	if c.exim && option == 'o' && len(args) > 0 && (eximOptionsWithArgument[value] || (value == "B" && args[0] != "" && strings.Trim(args[0], "0123456789") == "")) {
 		args = args[1:]
 	}
 	return args, c.setOption(option, value)
@@ -204,7 +210,7 @@ func (c *CommandLine) setNotify(value string) error {
 // setMode selects the operation given with -b.
 func (c *CommandLine) setMode(value string) error {
 	switch {
-	case value == "m" || value == "a" || value == "nq" && c.exim:
+	case value == "m" || value == "a" || (value == "nq" && c.exim):
 		c.Mode = ModeDeliver
 	case value == "s":
 		c.Mode = ModeSMTPSession
@@ -215,9 +221,11 @@ func (c *CommandLine) setMode(value string) error {
 	case value == "V":
 		c.Mode = ModeVersion
 	case strings.HasPrefix(value, "p"):
-		c.Mode, c.Detail = ModeList, value[1:]
+		c.Mode = ModeList
+		c.Detail = value[1:]
 	case value == "P":
-		c.Mode, c.Detail = ModeList, "c"
+		c.Mode = ModeList
+		c.Detail = "c"
 	case value == "d" || value == "D":
 		return exitErrorf(exitUsage, "-b%s is not supported: start the node with \"quorumta serve\" or \"systemctl start quorumta\"", value)
 	default:

@@ -88,7 +88,8 @@ func readConfig() (*clientConfig, error) {
 		c.TLS = "verify"
 	}
 	c.DropDir = cmp.Or(c.DropDir, value.DropDir)
-	c.QueueSocket, c.AdminSocket = cmp.Or(c.QueueSocket, queueSocket), cmp.Or(c.AdminSocket, adminSocket)
+	c.QueueSocket = cmp.Or(c.QueueSocket, queueSocket)
+	c.AdminSocket = cmp.Or(c.AdminSocket, adminSocket)
 	c.Domain = cmp.Or(c.Domain, mailHostname())
 	return c, nil
 }
@@ -138,7 +139,8 @@ func hasOnlyComments(path string) bool {
 		return false
 	}
 	for line := range strings.Lines(string(textfile.Decode(text))) {
-		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
+		line = strings.TrimSpace(line)
+		if line != "" && line[0] != '#' {
 			return false
 		}
 	}

@@ -145,9 +145,11 @@ func (p *program) verify(ctx context.Context, c *CommandLine) error {
 		text := "is accepted"
 		switch {
 		case r.Permanent():
-			text, worst = "is rejected: "+r.String(), exitRejected
+			text = "is rejected: " + r.String()
+			worst = exitRejected
 		case !r.Positive():
-			text, worst = "cannot be verified now: "+r.String(), max(worst, exitUnverified)
+			text = "cannot be verified now: " + r.String()
+			worst = max(worst, exitUnverified)
 		}
 		if _, err := fmt.Fprintf(p.stdout, "%s %s\n", mail.Printable(list[i]), mail.Printable(text)); err != nil {
 			return err

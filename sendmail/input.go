@@ -74,7 +74,8 @@ func (in *messageReader) readHeader() (header.Header, error) {
 			in.r = bufio.NewReader(io.MultiReader(bytes.NewReader(bytes.Clone(raw)), in.r))
 			return end(), nil
 		}
-		if size += len(line); size > submit.MaxHeaderSize/2 {
+		size += len(line)
+		if size > submit.MaxHeaderSize/2 {
 			return nil, exitErrorf(exitDataErr, "the header is larger than %d bytes", submit.MaxHeaderSize/2)
 		}
 	}
@@ -86,7 +87,8 @@ func (in *messageReader) readHeader() (header.Header, error) {
 func fromLineSender(sender, host string) string {
 	if i := strings.LastIndexByte(sender, '!'); i >= 0 {
 		path := sender[:i]
-		sender, host = sender[i+1:], path[strings.LastIndexByte(path, '!')+1:]
+		sender = sender[i+1:]
+		host = path[strings.LastIndexByte(path, '!')+1:]
 	}
 	if host == "" || strings.Contains(sender, "@") {
 		return sender
@@ -125,7 +127,8 @@ func (in *messageReader) Read(p []byte) (int, error) {
 	}
 	if !in.midLine && p[0] == '.' {
 		var err error
-		if in.done, err = in.atLineEnd(); err != nil || in.done {
+		in.done, err = in.atLineEnd()
+		if err != nil || in.done {
 			return 0, cmp.Or(err, io.EOF)
 		}
 	}
@@ -144,7 +147,8 @@ func readableLen(text []byte, atLineStart bool) int {
 		if i < 0 {
 			return len(text)
 		}
-		if at += i; text[at-1] == '\r' || text[at-1] == '\n' {
+		at += i
+		if text[at-1] == '\r' || text[at-1] == '\n' {
 			return at
 		}
 	}

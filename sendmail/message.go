@@ -42,7 +42,8 @@ func (c *CommandLine) ReadMessage(r io.Reader, caller Account, now time.Time) (*
 	if err := c.setSender(m, in.from, caller); err != nil {
 		return nil, err
 	}
-	m.To, m.Invocation = c.Recipients(), &submit.Invocation{Login: caller.Name, FullName: caller.FullName}
+	m.To = c.Recipients()
+	m.Invocation = &submit.Invocation{Login: caller.Name, FullName: caller.FullName}
 	switch {
 	case c.RecipientsFromHeader && c.exim: // Exim removes the arguments from the header's recipients
 		m.To = removeAddresses(headerRecipients(h), m.To)
@@ -50,7 +51,8 @@ func (c *CommandLine) ReadMessage(r io.Reader, caller Account, now time.Time) (*
 		m.Invocation.Arguments = c.Recipients()
 		m.To = append(m.To, headerRecipients(h)...)
 	}
-	if m.To = uniqueAddresses(m.To); len(m.To) == 0 {
+	m.To = uniqueAddresses(m.To)
+	if len(m.To) == 0 {
 		return nil, exitErrorf(exitDataErr, "no recipients found in the message header")
 	}
 	var s spillBuffer
@@ -190,7 +192,8 @@ func (s *spillBuffer) Write(p []byte) (int, error) {
 
 // content returns a reader for everything written. It remains valid until the process exits.
 func (s *spillBuffer) content() *io.SectionReader {
-	if s.kept = true; s.file != nil {
+	s.kept = true
+	if s.file != nil {
 		return s.file.Reader()
 	}
 	return io.NewSectionReader(bytes.NewReader(s.memory.Bytes()), 0, int64(s.memory.Len()))

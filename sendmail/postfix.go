@@ -38,7 +38,8 @@ func (p *program) importPostfixQueue(ctx context.Context, dir string) error {
 			dirs = append(dirs, filepath.Join(dir, name))
 		}
 	}
-	sent, remaining := 0, 0
+	sent := 0
+	remaining := 0
 	for _, dir := range dirs {
 		receives := slices.Contains([]string{"maildrop", "incoming"}, filepath.Base(dir))
 		err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
@@ -81,7 +82,7 @@ func (p *program) importPostfixQueue(ctx context.Context, dir string) error {
 func containsFiles(dir string) bool {
 	entries, _ := os.ReadDir(dir) // it need not exist
 	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
-		return e.Type().IsRegular() || e.IsDir() && containsFiles(filepath.Join(dir, e.Name()))
+		return e.Type().IsRegular() || (e.IsDir() && containsFiles(filepath.Join(dir, e.Name())))
 	})
 }
 
@@ -136,7 +137,8 @@ var errQueueFile = errors.New("incomplete or invalid Postfix queue file")
 // nextRecord returns the next record, following the pointer records that milter edits leave.
 func (f *queueFile) nextRecord() (kind byte, text []byte, err error) {
 	for {
-		if kind, err = f.in.ReadByte(); err != nil {
+		kind, err = f.in.ReadByte()
+		if err != nil {
 			return 0, nil, errQueueFile
 		}
 		length := 0
@@ -145,7 +147,8 @@ func (f *queueFile) nextRecord() (kind byte, text []byte, err error) {
 			if err != nil || shift > 28 {
 				return 0, nil, errQueueFile
 			}
-			if length |= int(b&0x7f) << shift; b < 0x80 {
+			length |= int(b&0x7f) << shift
+			if b < 0x80 {
 				break
 			}
 		}
@@ -160,7 +163,8 @@ func (f *queueFile) nextRecord() (kind byte, text []byte, err error) {
 			return kind, text, nil
 		}
 		at, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
-		if f.jumps++; err != nil || f.jumps > maxJumps {
+		f.jumps++
+		if err != nil || f.jumps > maxJumps {
 			return 0, nil, errQueueFile
 		}
 		if at > 0 {
@@ -190,7 +194,8 @@ func (f *queueFile) readEnvelope() (from string, to []string, err error) {
 		case err != nil:
 			return "", nil, err
 		case kind == recordFrom:
-			if from = string(text); from == "" {
+			from = string(text)
+			if from == "" {
 				from = "<>"
 			}
 		case kind == recordRecipient:

@@ -37,7 +37,8 @@ type queuedRecipient struct {
 func (m *queuedMessage) pendingRecipients() (to, reason []string) {
 	for _, r := range m.Recipients {
 		if r.State == "pending" || r.State == "in_flight" || r.State == "held" {
-			to, reason = append(to, r.Address), append(reason, cmp.Or(r.Reply, r.Error))
+			to = append(to, r.Address)
+			reason = append(reason, cmp.Or(r.Reply, r.Error))
 		}
 	}
 	return to, reason
@@ -90,7 +91,8 @@ func (p *program) forEachQueued(ctx context.Context, f func(*queuedMessage)) err
 		for i := range page.Messages {
 			f(&page.Messages[i])
 		}
-		if q.Cursor = page.Cursor; q.Cursor == "" {
+		q.Cursor = page.Cursor
+		if q.Cursor == "" {
 			return nil
 		}
 	}
@@ -104,10 +106,12 @@ func (p *program) listQueue(ctx context.Context, c *CommandLine) error {
 	if c.isExim() {
 		write = (*queuedMessage).writeEximEntry
 	}
-	count, size := 0, int64(0)
+	count := 0
+	size := int64(0)
 	show := func(w *queuedMessage) {
 		if to, reason := w.pendingRecipients(); len(to) > 0 {
-			count, size = count+1, size+w.Size
+			count++
+			size += w.Size
 			write(w, &b, to, reason)
 		}
 	}
@@ -189,7 +193,8 @@ func (p *program) flush(ctx context.Context, c *CommandLine) error {
 		options += c.Arguments[0]
 	}
 	if len(options) > 1 {
-		switch q.All = false; options[0] {
+		q.All = false
+		switch options[0] {
 		case 'R':
 			q.Domain = options[max(1, strings.LastIndexByte(options, '@')+1):]
 		case 'S':

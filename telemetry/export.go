@@ -82,7 +82,7 @@ var numericEnvMax = map[string]int{
 func (s envSettings) unsetInvalidNumbers() {
 	for _, name := range slices.Sorted(maps.Keys(numericEnvMax)) {
 		v := strings.TrimSpace(s.getenv(name))
-		if n, err := strconv.Atoi(v); v != "" && (err != nil || n < 1 && !strings.HasSuffix(name, "_LIMIT") || n > numericEnvMax[name]) {
+		if n, err := strconv.Atoi(v); v != "" && (err != nil || (n < 1 && !strings.HasSuffix(name, "_LIMIT")) || n > numericEnvMax[name]) {
 			s.warn(fmt.Sprintf("%s=%s: expected a number between 1 and %d; ignoring it", name, v, numericEnvMax[name]))
 			_ = os.Unsetenv(name)
 		}
@@ -123,9 +123,11 @@ func (s envSettings) propagator() propagation.TextMapPropagator {
 
 // signalProtocol returns the export protocol for a signal ("TRACES" or "METRICS"), or exportNone.
 func (s envSettings) signalProtocol(signal string) protocol {
-	wanted, none := false, false
+	wanted := false
+	none := false
 	for word := range strings.SplitSeq(s.keyword("OTEL_"+signal+"_EXPORTER"), ",") {
-		switch word = strings.TrimSpace(word); word {
+		word = strings.TrimSpace(word)
+		switch word {
 		case "": // unset, or an empty list item
 		case "otlp":
 			wanted = true

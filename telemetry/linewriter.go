@@ -188,7 +188,8 @@ func (l *lineWriter) takeLocked() []byte {
 		text = l.fullBuffers[0]
 		l.fullBuffers = slices.Delete(l.fullBuffers, 0, 1)
 	} else if len(text) > 0 {
-		l.current, l.spare = l.spare[:0], nil
+		l.current = l.spare[:0]
+		l.spare = nil
 	}
 	return text
 }

@@ -21,7 +21,7 @@ func newLog(o Options) (*slog.Logger, *lineWriter, error) {
 		out = o.LogTo
 	}
 	to := newLineWriter(out)
-	to.journal = o.LogPriorityPrefix || o.LogTo == nil && isJournalStream(os.Stderr, os.Getenv)
+	to.journal = o.LogPriorityPrefix || (o.LogTo == nil && isJournalStream(os.Stderr, os.Getenv))
 	if o.LogTo != nil {
 		to.onError = func(err error) {
 			fmt.Fprintln(os.Stderr, "quorumta: cannot write the log, so log lines are being lost:", err)
@@ -78,7 +78,8 @@ func (h handler) Handle(ctx context.Context, r slog.Record) error {
 // renameDuplicateKeys returns r with unique keys, because most JSON parsers keep only one of two equal keys.
 func (h handler) renameDuplicateKeys(r slog.Record) slog.Record {
 	var own [16]string
-	keys, duplicate := own[:0], false
+	keys := own[:0]
+	duplicate := false
 	r.Attrs(func(a slog.Attr) bool {
 		duplicate = duplicate || slices.Contains(h.usedKeys, a.Key) || slices.Contains(keys, a.Key)
 		keys = append(keys, a.Key)
@@ -109,7 +110,8 @@ func uniqueKey(key string, used []string) string {
 
 // WithAttrs implements slog.Handler.
 func (h handler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	attrs, used := slices.Clone(attrs), slices.Clone(h.usedKeys)
+	attrs = slices.Clone(attrs)
+	used := slices.Clone(h.usedKeys)
 	for i := range attrs {
 		attrs[i].Key = uniqueKey(attrs[i].Key, used)
 		used = append(used, attrs[i].Key)

@@ -54,7 +54,8 @@ func (l *logLimit) allow() (skipped int, ok bool) {
 	if l.enabled {
 		l.next = now.Add(otelLogInterval)
 	}
-	skipped, l.skipped = l.skipped, 0
+	skipped = l.skipped
+	l.skipped = 0
 	return skipped, true
 }
 
@@ -80,7 +81,8 @@ func (h otelLogHandler) Enabled(ctx context.Context, l slog.Level) bool {
 
 // Handle implements slog.Handler.
 func (h otelLogHandler) Handle(ctx context.Context, r slog.Record) error {
-	r.Level, r.Message = mapOTelLevel(r.Level), "OpenTelemetry: "+r.Message
+	r.Level = mapOTelLevel(r.Level)
+	r.Message = "OpenTelemetry: " + r.Message
 	if r.Level == slog.LevelWarn {
 		if _, ok := h.limit.allow(); !ok {
 			return nil

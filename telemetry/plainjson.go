@@ -51,10 +51,12 @@ func (h fastJSONHandler) Handle(ctx context.Context, r slog.Record) error {
 
 // WithAttrs implements slog.Handler.
 func (h fastJSONHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	h.Handler, h.encodedAttrs = h.Handler.WithAttrs(attrs), slices.Clip(h.encodedAttrs)
+	h.Handler = h.Handler.WithAttrs(attrs)
+	h.encodedAttrs = slices.Clip(h.encodedAttrs)
 	for _, a := range attrs {
 		var plain bool
-		if h.encodedAttrs, plain = appendPlain(h.encodedAttrs, a); !plain {
+		h.encodedAttrs, plain = appendPlain(h.encodedAttrs, a)
+		if !plain {
 			return h.Handler
 		}
 	}

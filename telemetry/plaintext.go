@@ -30,9 +30,11 @@ func PlaintextWarnings(getenv func(string) string) []string {
 		return nil
 	}
 	// INSECURE overrides the scheme; see applyInsecure.
-	plaintext, advice := u.Scheme == "http", "use an https:// URL in "+name
+	plaintext := u.Scheme == "http"
+	advice := "use an https:// URL in " + name
 	if flag, value := s.exporterSetting("TRACES", "INSECURE"); value != "" {
-		if plaintext = value == "true"; u.Scheme == "http" {
+		plaintext = value == "true"
+		if u.Scheme == "http" {
 			advice += " and unset " + flag
 		} else {
 			advice = "unset " + flag

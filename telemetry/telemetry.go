@@ -100,7 +100,8 @@ func Start(ctx context.Context, o Options) (*Telemetry, error) {
 	environment := envSettings{o.Getenv, func(message string) { log.Warn(message) }}
 	environment.unsetInvalidNumbers()
 	environment.addEndpointSchemes()
-	t.exports, t.propagator = environment.readExports(), environment.propagator()
+	t.exports = environment.readExports()
+	t.propagator = environment.propagator()
 	for _, warning := range InsecureWarnings(o.Getenv) {
 		log.Warn(warning)
 	}

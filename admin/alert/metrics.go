@@ -156,7 +156,8 @@ func (s series) key() string {
 func (e *evaluator) matchingSeries(c *Condition, families map[string]*dto.MetricFamily, now time.Time) []series {
 	all := findSeries(families, c.Metric, c.Where)
 	if c.Comparison == Ratio {
-		part, whole := e.recordIncrease(c.Metric+promQLSelector(c.Where), sumSeries(all), now, ratioWindow), e.recordIncrease(c.Divisor, sumSeries(findSeries(families, c.Divisor, nil)), now, ratioWindow)
+		part := e.recordIncrease(c.Metric+promQLSelector(c.Where), sumSeries(all), now, ratioWindow)
+		whole := e.recordIncrease(c.Divisor, sumSeries(findSeries(families, c.Divisor, nil)), now, ratioWindow)
 		if whole > 0 && part/whole > c.Limit {
 			return []series{{value: part / whole}}
 		}
@@ -169,7 +170,8 @@ func (e *evaluator) matchingSeries(c *Condition, families map[string]*dto.Metric
 	return slices.DeleteFunc(all, func(s series) bool {
 		divisor := 1.0
 		if c.Divisor != "" {
-			if divisor = divisors[s.key()]; divisor == 0 {
+			divisor = divisors[s.key()]
+			if divisor == 0 {
 				return true
 			}
 		}

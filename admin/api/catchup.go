@@ -14,7 +14,8 @@ func (g CatchUpGoal) Obstacle(shard Shard, node string) string {
 	if !slices.Contains(shard.AssignedNodes, node) {
 		return ""
 	}
-	own, leader := shard.ReplicaOn(node), shard.ReplicaOn(shard.Leader)
+	own := shard.ReplicaOn(node)
+	leader := shard.ReplicaOn(shard.Leader)
 	if leader.Applied == 0 {
 		return fmt.Sprintf("shard %d has no leader", shard.ID)
 	}

@@ -68,8 +68,11 @@ const SlowestClassMS = 10 << 25
 
 // AddFlow adds the recipients and rejections of o to c.
 func (c *Counts) AddFlow(o *Counts) {
-	c.Recipients, c.Delivered, c.Deferred = c.Recipients+o.Recipients, c.Delivered+o.Delivered, c.Deferred+o.Deferred
-	c.Failed, c.Rejected = c.Failed+o.Failed, c.Rejected+o.Rejected
+	c.Recipients += o.Recipients
+	c.Delivered += o.Delivered
+	c.Deferred += o.Deferred
+	c.Failed += o.Failed
+	c.Rejected += o.Rejected
 }
 
 // TopRequest requests a ranking of senders or destinations.

@@ -145,7 +145,7 @@ func CheckUTF8(text []byte) error {
 
 // escapedSurrogate returns the value of the \uXXXX escape at the start of text if it is a surrogate, and otherwise 0.
 func escapedSurrogate(text []byte) rune {
-	if len(text) < 6 || text[0] != '\\' || text[1] != 'u' || text[2] != 'd' && text[2] != 'D' {
+	if len(text) < 6 || text[0] != '\\' || text[1] != 'u' || (text[2] != 'd' && text[2] != 'D') {
 		return 0
 	}
 	n, err := strconv.ParseUint(string(text[2:6]), 16, 16)

@@ -121,9 +121,15 @@ func (d *Result) Warn(text string) { d.Warnings = append(d.Warnings, text) }
 
 // Add merges the result of another request into d.
 func (d *Result) Add(o Result) {
-	d.Matched, d.Changed, d.LegacyCount, d.UnknownCount = d.Matched+o.Matched, d.Changed+o.Changed, d.LegacyCount+o.LegacyCount, d.UnknownCount+o.UnknownCount
-	d.OutcomeUnknown, d.DryRun = d.OutcomeUnknown || o.OutcomeUnknown, d.DryRun || o.DryRun
-	d.Warnings, d.Messages, d.LegacyNotes = append(d.Warnings, o.Warnings...), append(d.Messages, o.Messages...), append(d.LegacyNotes, o.LegacyNotes...)
+	d.Matched += o.Matched
+	d.Changed += o.Changed
+	d.LegacyCount += o.LegacyCount
+	d.UnknownCount += o.UnknownCount
+	d.OutcomeUnknown = d.OutcomeUnknown || o.OutcomeUnknown
+	d.DryRun = d.DryRun || o.DryRun
+	d.Warnings = append(d.Warnings, o.Warnings...)
+	d.Messages = append(d.Messages, o.Messages...)
+	d.LegacyNotes = append(d.LegacyNotes, o.LegacyNotes...)
 	d.Partial = append(d.Partial, o.Partial[:min(len(o.Partial), maxPartial-len(d.Partial))]...)
 	d.PartialCount += o.PartialCount
 	d.IDs = append(d.IDs, o.IDs[:min(len(o.IDs), MaxListedIDs-len(d.IDs))]...)
@@ -135,7 +141,8 @@ func (d *Result) Add(o Result) {
 	for _, more := range o.Skipped {
 		i := slices.IndexFunc(d.Skipped, func(s SkipGroup) bool { return s.Reason == more.Reason })
 		if i < 0 {
-			i, d.Skipped = len(d.Skipped), append(d.Skipped, SkipGroup{Reason: more.Reason})
+			i = len(d.Skipped)
+			d.Skipped = append(d.Skipped, SkipGroup{Reason: more.Reason})
 		}
 		s := &d.Skipped[i]
 		limit := maxSkippedIDs
@@ -232,12 +239,14 @@ func callChange[Q any](ctx context.Context, c *Client, p Procedure[Q, Result], q
 		if partial, ok := errors.AsType[*partialError](err); ok {
 			d = partial.result
 		}
-		d.Error, d.OutcomeUnknown = err.Error(), errors.Is(err, ErrOutcomeUnknown)
+		d.Error = err.Error()
+		d.OutcomeUnknown = errors.Is(err, ErrOutcomeUnknown)
 		return d, err
 	}
 	d := *response
 	if d.Matched == 0 && d.LegacyCount > 0 { // an older version sends only Count, LegacyNotes and Unknown
-		d.Matched, d.Changed = d.LegacyCount, d.LegacyCount
+		d.Matched = d.LegacyCount
+		d.Changed = d.LegacyCount
 		if string(p) != string(ProcQueueBounce) {
 			d.Error = strings.Join(d.LegacyNotes, "; ")
 		}

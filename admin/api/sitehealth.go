@@ -53,8 +53,13 @@ func (x *Site) addHangs(views []Site) {
 	if at := x.Recent.DeliveredAt; at != nil && at.After(all.Since.Time) {
 		all.Since = *at
 	}
-	x.Hang, x.FailingSince, x.BackoffUntil, x.Reason = all, &all.Since, nil, all.Host+": "+NotResponding
-	x.Recent.Error, x.Recent.Stale, x.Recent.Limited = all.Error, false, false
+	x.Hang = all
+	x.FailingSince = &all.Since
+	x.BackoffUntil = nil
+	x.Reason = all.Host + ": " + NotResponding
+	x.Recent.Error = all.Error
+	x.Recent.Stale = false
+	x.Recent.Limited = false
 }
 
 // isOnlyLimited reports whether a failing destination has reported a rate limit, and may just be waiting for it to pass.

@@ -95,7 +95,7 @@ func (x *Site) State() SiteState {
 		return SiteLimiting
 	case x.BackoffUntil != nil || x.FailingSince != nil:
 		return SiteFailing
-	case r == nil || r.DeliveredAt == nil && x.LastFailure() == nil:
+	case r == nil || (r.DeliveredAt == nil && x.LastFailure() == nil):
 		return SiteUntried
 	}
 	switch last := x.LastFailure(); {
@@ -133,7 +133,7 @@ func (x *Site) LastReason() string {
 // last MinConsecutiveFailures recipients.
 func (x *Site) IsProblem() bool {
 	s := x.State()
-	return s == SiteFailing || (s == SiteRejecting || s == SiteDeferring) && x.Recent.Undelivered >= MinConsecutiveFailures
+	return s == SiteFailing || ((s == SiteRejecting || s == SiteDeferring) && x.Recent.Undelivered >= MinConsecutiveFailures)
 }
 
 // LastFailure returns the last deferral or rejection, or nil if mail has been delivered since.
@@ -166,20 +166,29 @@ func MergeSites(nodes map[string]*Sites) []Site {
 // mergeSite combines the views that several nodes have of one destination.
 func mergeSite(views []Site) Site {
 	all := views[0]
-	all.Connections, all.Limit, all.Waiting = 0, 0, 0
-	all.BackoffUntil, all.FailingSince, all.Reason, all.Recent = nil, nil, "", mergeOutcomes(views)
+	all.Connections = 0
+	all.Limit = 0
+	all.Waiting = 0
+	all.BackoffUntil = nil
+	all.FailingSince = nil
+	all.Reason = ""
+	all.Recent = mergeOutcomes(views)
 	var reasonAt time.Time
 	for i := range views {
 		x := &views[i]
-		all.Connections, all.Limit, all.Waiting = all.Connections+x.Connections, all.Limit+x.Limit, all.Waiting+x.Waiting
+		all.Connections += x.Connections
+		all.Limit += x.Limit
+		all.Waiting += x.Waiting
 		all.MailSuspended = all.MailSuspended || x.MailSuspended
-		if x.BackoffUntil == nil && x.FailingSince == nil || x.Recent != nil && x.Recent.Stale && !all.Recent.Stale {
+		if (x.BackoffUntil == nil && x.FailingSince == nil) || (x.Recent != nil && x.Recent.Stale && !all.Recent.Stale) {
 			continue
 		}
 		if x.Recent == nil && x.BackoffUntil == nil && slices.ContainsFunc(views, isConnected) {
 			continue // an older version, which does not report that its state is stale
 		}
-		all.BackoffUntil, all.FailingSince, all.Reason = earlier(all.BackoffUntil, x.BackoffUntil), earlier(all.FailingSince, x.FailingSince), cmp.Or(all.Reason, x.Reason)
+		all.BackoffUntil = earlier(all.BackoffUntil, x.BackoffUntil)
+		all.FailingSince = earlier(all.FailingSince, x.FailingSince)
+		all.Reason = cmp.Or(all.Reason, x.Reason)
 		if x.Recent != nil {
 			all.Recent.Error = cmp.Or(all.Recent.Error, x.Recent.Error)
 			all.Recent.Refusing = all.Recent.Refusing || x.Recent.Refusing
@@ -227,9 +236,11 @@ func mergeOutcomes(views []Site) *SiteOutcomes {
 			all.DeliveredAt = r.DeliveredAt
 		}
 	}
-	stale, current := false, false
+	stale := false
+	current := false
 	for i := range views {
-		x, last := &views[i], views[i].LastFailure()
+		x := &views[i]
+		last := views[i].LastFailure()
 		latest := last != nil && (all.DeliveredAt == nil || last.At.After(all.DeliveredAt.Time))
 		if x.Recent == nil {
 			current = true
@@ -246,7 +257,8 @@ func mergeOutcomes(views []Site) *SiteOutcomes {
 			stale = stale || latest || all.DeliveredAt == nil
 		case latest:
 			count, since := x.Recent.undeliveredAfter(all.DeliveredAt)
-			all.Undelivered, all.Since = all.Undelivered+count, earlier(all.Since, since)
+			all.Undelivered += count
+			all.Since = earlier(all.Since, since)
 			all.Domains = append(all.Domains, x.Recent.Domains...)
 			current = true
 		case x.BackoffUntil != nil || x.FailingSince != nil:
@@ -254,14 +266,15 @@ func mergeOutcomes(views []Site) *SiteOutcomes {
 		}
 	}
 	slices.Sort(all.Domains)
-	all.Domains, all.Stale = slices.Compact(all.Domains), stale && !current
+	all.Domains = slices.Compact(all.Domains)
+	all.Stale = stale && !current
 	return all
 }
 
 // undeliveredAfter returns how many of a node's undelivered recipients are known to have followed a delivery on
 // any node, and the time of the first. The node's last failure must be later than delivered, which may be nil.
 func (o *SiteOutcomes) undeliveredAfter(delivered *Time) (count int, since *Time) {
-	if delivered == nil || len(o.Times) == 0 || o.Since != nil && o.Since.After(delivered.Time) {
+	if delivered == nil || len(o.Times) == 0 || (o.Since != nil && o.Since.After(delivered.Time)) {
 		return o.Undelivered, o.Since
 	}
 	first := slices.IndexFunc(o.Times, func(at Time) bool { return at.After(delivered.Time) })
@@ -298,7 +311,7 @@ func similarReplies(a, b string) bool {
 
 // earlier returns the earlier of two optional times.
 func earlier(a, b *Time) *Time {
-	if a == nil || b != nil && b.Before(a.Time) {
+	if a == nil || (b != nil && b.Before(a.Time)) {
 		return b
 	}
 	return a

@@ -22,7 +22,9 @@ func (s *Status) StopImpact(node string) string {
 		return reason
 	}
 	for _, shard := range append([]Shard{s.Control}, s.Shards...) {
-		voters, remaining, hasReplica := 0, 0, false
+		voters := 0
+		remaining := 0
+		hasReplica := false
 		for _, r := range shard.Replicas {
 			if !r.Voter {
 				continue

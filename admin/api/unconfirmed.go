@@ -26,7 +26,8 @@ const applyDelay = 10 * time.Second
 func (s *Status) RolledBackAt(t time.Time) uint64 {
 	all := s.Configurations
 	for i := len(all) - 1; i > 0; i-- {
-		bad, next := &all[i-1], &all[i]
+		bad := &all[i-1]
+		next := &all[i]
 		if RolledBackBy(next.By) == "" || t.Before(bad.At.Time) || t.After(next.At.Add(applyDelay)) {
 			continue
 		}

@@ -22,13 +22,17 @@ func (t adminTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return response, err
 	}
 	probe := r.Clone(r.Context())
-	probe.Method, probe.URL.Path = http.MethodGet, "/v1/ClusterStatus" // all versions have it, and GET does not run it
-	probe.Body, probe.GetBody, probe.ContentLength = nil, nil, 0
+	probe.Method = http.MethodGet
+	probe.URL.Path = "/v1/ClusterStatus" // all versions have it, and GET does not run it
+	probe.Body = nil
+	probe.GetBody = nil
+	probe.ContentLength = 0
 	other, err := t.Transport.RoundTrip(probe)
 	if err != nil {
 		return response, nil
 	}
-	if _ = other.Body.Close(); other.StatusCode != http.StatusNotFound {
+	_ = other.Body.Close()
+	if other.StatusCode != http.StatusNotFound {
 		return response, nil
 	}
 	_ = response.Body.Close() // it is not read

@@ -14,7 +14,8 @@ type Zone struct {
 
 // LossImpact describes the effect on mail of losing the zone, in a cluster with the given number of shards.
 func (z Zone) LossImpact(shards int) string {
-	stopped, rejecting := len(z.Stopped), len(z.Rejecting)
+	stopped := len(z.Stopped)
+	rejecting := len(z.Rejecting)
 	switch {
 	case stopped == 0 && rejecting == 0:
 		return "mail keeps flowing"

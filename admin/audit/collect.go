@@ -43,7 +43,8 @@ func (t *Trail) collect(ctx context.Context, witness string) {
 		replicated = nil
 		for _, r := range list {
 			r.Node = witness // it cannot speak for another node
-			records, replicated = append(records, r.toEvent()), append(replicated, r.ID)
+			records = append(records, r.toEvent())
+			replicated = append(replicated, r.ID)
 		}
 		if t.o.Queue.AppendAudit(ctx, records, event.AuditRange{}) != nil {
 			return

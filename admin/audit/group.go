@@ -53,8 +53,11 @@ func groupKeyOf(r *Record) groupKey {
 // repeatKeyOf returns the key of the repetitions of r.
 func repeatKeyOf(r *Record) groupKey {
 	k := groupKeyOf(r)
-	if k.subject = fmt.Sprintf("%q", r.Affected); r.isRefusal() { // a user cannot multiply records by varying the request
-		k.arguments, k.reason, k.subject = "", "", "any"
+	k.subject = fmt.Sprintf("%q", r.Affected)
+	if r.isRefusal() { // a user cannot multiply records by varying the request
+		k.arguments = ""
+		k.reason = ""
+		k.subject = "any"
 	}
 	return k
 }
@@ -62,7 +65,8 @@ func repeatKeyOf(r *Record) groupKey {
 // groupForLocked returns the current group with the key. If there is none, it starts one and reports that.
 func (o *outbox) groupForLocked(k groupKey, window time.Duration) (g *group, started bool) {
 	now := time.Now()
-	if g = o.groups[k]; g != nil && now.Before(g.endsAt) {
+	g = o.groups[k]
+	if g != nil && now.Before(g.endsAt) {
 		return g, false
 	}
 	if len(o.groups) >= maxGroups {
@@ -90,9 +94,12 @@ func (o *outbox) addToGroupLocked(g *group, r Record) {
 		return
 	}
 	shared := &g.shared.record
-	shared.Until, shared.Repeats = r.At, shared.Repeats+r.Repeats
+	shared.Until = r.At
+	shared.Repeats += r.Repeats
 	if r.Repeats == 0 {
-		shared.Count, shared.Matched, shared.UnknownCount = shared.Count+r.Count, shared.Matched+r.Matched, shared.UnknownCount+r.UnknownCount
+		shared.Count += r.Count
+		shared.Matched += r.Matched
+		shared.UnknownCount += r.UnknownCount
 		shared.Skipped = maps.Clone(shared.Skipped) // a reader may have the map
 		for reason, n := range r.Skipped {
 			shared.Skipped[reason] += n // the group's key ensures that it has the same reasons
@@ -114,8 +121,10 @@ func (o *outbox) add(r Record) *entry {
 	defer o.mu.Unlock()
 	if window, ok := repeatWindows[r.Class]; ok {
 		if g, started := o.groupForLocked(repeatKeyOf(&r), window); !started {
-			if r.Repeats = 1; r.isRefusal() { // the details differ between the requests
-				r.Arguments, r.Reason = "", ""
+			r.Repeats = 1
+			if r.isRefusal() { // the details differ between the requests
+				r.Arguments = ""
+				r.Reason = ""
 			}
 			o.addToGroupLocked(g, r)
 			return nil

@@ -48,7 +48,8 @@ func (t *Trail) freeKVBytes(c Class) int {
 
 // replicateToKV is replicate for a cluster without the numbered log.
 func (t *Trail) replicateToKV(ctx context.Context) {
-	freeBytes, full := map[Class]int{}, map[Class]bool{}
+	freeBytes := map[Class]int{}
+	full := map[Class]bool{}
 	for {
 		next := t.outbox.readyEntries(1, full)
 		if len(next) == 0 {
@@ -58,8 +59,10 @@ func (t *Trail) replicateToKV(ctx context.Context) {
 		if _, known := freeBytes[r.Class]; !known {
 			freeBytes[r.Class] = t.freeKVBytes(r.Class)
 		}
-		key, value := fmt.Sprintf("%s%013d-%s", categoryPrefix(r.Class), r.At.UnixMilli(), strconv.FormatUint(r.ID, 36)), r.encode()
-		if freeBytes[r.Class] -= len(key) + len(value); freeBytes[r.Class] < 0 || len(value) > event.MaxEntryValueBytes {
+		key := fmt.Sprintf("%s%013d-%s", categoryPrefix(r.Class), r.At.UnixMilli(), strconv.FormatUint(r.ID, 36))
+		value := r.encode()
+		freeBytes[r.Class] -= len(key) + len(value)
+		if freeBytes[r.Class] < 0 || len(value) > event.MaxEntryValueBytes {
 			full[r.Class] = true
 			continue
 		}
@@ -85,7 +88,8 @@ func (t *Trail) kvRecords() (list []kvRecord) {
 		}
 		category, name, _ := strings.Cut(strings.TrimPrefix(key, kvPrefix), "/")
 		_, id, _ := strings.Cut(name, "-")
-		if n.Class = Class(category); !slices.Contains(Classes, n.Class) {
+		n.Class = Class(category)
+		if !slices.Contains(Classes, n.Class) {
 			n.Class = Admin
 		}
 		n.ID, _ = strconv.ParseUint(id, 36, 64) // every version writes a valid one

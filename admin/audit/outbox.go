@@ -72,7 +72,8 @@ func (o *outbox) load(path string) *Record {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	damaged, byID := 0, map[uint64]*entry{}
+	damaged := 0
+	byID := map[uint64]*entry{}
 	for line := range bytes.Lines(text) {
 		var r Record
 		switch {
@@ -126,8 +127,9 @@ func (o *outbox) save(rewrite bool) error {
 		e.unsaved = false
 	}
 	o.unsaved = nil
-	if rewrite = rewrite && o.outdated || len(list) > 0 && !o.appendable; rewrite {
-		list, o.outdated = o.entries, false
+	if rewrite = (rewrite && o.outdated) || (len(list) > 0 && !o.appendable); rewrite {
+		list = o.entries
+		o.outdated = false
 	}
 	var text []byte
 	for _, e := range list {
@@ -136,14 +138,15 @@ func (o *outbox) save(rewrite bool) error {
 	o.mu.Unlock()
 	var err error
 	switch {
-	case o.path == "" || !rewrite && len(text) == 0:
+	case o.path == "" || (!rewrite && len(text) == 0):
 		return nil
 	case rewrite:
 		err = fileutil.ReplaceAtomically(o.path, text)
 	default:
 		err = appendToFile(o.path, text)
 	}
-	if o.appendable = err == nil; err != nil {
+	o.appendable = err == nil
+	if err != nil {
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		o.outdated = true
@@ -184,7 +187,8 @@ func (o *outbox) remove(list ...*entry) {
 			o.counts[e.record.Class]--
 		}
 	}
-	o.entries, o.outdated = slices.DeleteFunc(o.entries, func(e *entry) bool { return e.replicated }), true
+	o.entries = slices.DeleteFunc(o.entries, func(e *entry) bool { return e.replicated })
+	o.outdated = true
 }
 
 // isReplicated reports whether an entry has been replicated.

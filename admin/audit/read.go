@@ -46,7 +46,8 @@ func (t *Trail) Each(ctx context.Context, filter Filter, f func(*Record) bool) (
 	}
 	for more := t.o.Queue.AuditLogEnabled(); more; {
 		page, err := t.o.Queue.ReadAudit(ctx, q)
-		if err = cmp.Or(err, ctx.Err()); err != nil {
+		err = cmp.Or(err, ctx.Err())
+		if err != nil {
 			missing = err.Error()
 		} else if !page.FromLeader {
 			missing = noLeaderText
@@ -58,7 +59,8 @@ func (t *Trail) Each(ctx context.Context, filter Filter, f func(*Record) bool) (
 					return missing
 				}
 			}
-			if q.At, q.ID = r.At, r.ID; filter.matches(&r) && !f(&r) {
+			q.At, q.ID = r.At, r.ID
+			if filter.matches(&r) && !f(&r) {
 				return missing
 			}
 		}
@@ -147,10 +149,12 @@ func (t *Trail) RecordsAfter(ctx context.Context, c Cursor) (list []FeedRecord, 
 	}
 	for i := range page.Entries {
 		r := FeedRecord{Record: decodeEntry(&page.Entries[i])}
-		if r.Cursor = (Cursor{page.Log.EpochOf(r.Number), r.Number}); previous > 0 {
+		r.Cursor = (Cursor{page.Log.EpochOf(r.Number), r.Number})
+		if previous > 0 {
 			r.Gap = r.Number - previous - 1
 		}
-		list, previous = append(list, r), r.Number
+		list = append(list, r)
+		previous = r.Number
 	}
 	return list, missing, nil
 }

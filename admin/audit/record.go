@@ -80,7 +80,9 @@ type Record struct {
 
 // NewDenialRecord returns a as the record of an action that the user by attempted without the required role.
 func NewDenialRecord(a Record, by, role string) Record {
-	a.Class, a.By, a.Error = Denied, by, "permission denied: this action requires the "+role+" role"
+	a.Class = Denied
+	a.By = by
+	a.Error = "permission denied: this action requires the " + role + " role"
 	return a
 }
 
@@ -89,7 +91,7 @@ const ActionConnect = "connect"
 
 // isRefusal reports whether r is about a denied request or refused credentials, whose details the client chooses.
 func (r *Record) isRefusal() bool {
-	return r.Class == Denied || r.Class == FailedLogin && r.Action == ActionConnect
+	return r.Class == Denied || (r.Class == FailedLogin && r.Action == ActionConnect)
 }
 
 // NewLossRecord returns the record of the loss of count records. count is 0 if the number is unknown.
@@ -107,7 +109,9 @@ const (
 
 // fillDefaults gives a new record its time, node and ID, and truncates it.
 func (r *Record) fillDefaults(node string, now time.Time) {
-	r.At, r.Node, r.ID = now.UTC().Truncate(time.Millisecond), node, rand.Uint64()
+	r.At = now.UTC().Truncate(time.Millisecond)
+	r.Node = node
+	r.ID = rand.Uint64()
 	if r.Class == "" {
 		r.Class = Admin
 	}
@@ -159,6 +163,8 @@ func decodeEntry(e *state.AuditEntry) Record {
 	if err := json.Unmarshal([]byte(e.Data), &r); err != nil {
 		r = NewLossRecord(1, "", "the record cannot be decoded: "+err.Error())
 	}
-	r.Number, r.At, r.ID = e.Number, e.At, e.ID
+	r.Number = e.Number
+	r.At = e.At
+	r.ID = e.ID
 	return r
 }

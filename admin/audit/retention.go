@@ -31,7 +31,10 @@ const (
 func (t *Trail) maintain(ctx context.Context) {
 	var log state.AuditLog
 	leader := false
-	_ = t.o.Queue.ViewAudit(func(r state.Reader, isLeader bool) { log, leader = state.ReadAuditLog(r), isLeader }) // not every node has a replica
+	_ = t.o.Queue.ViewAudit(func(r state.Reader, isLeader bool) {
+		log = state.ReadAuditLog(r)
+		leader = isLeader
+	}) // not every node has a replica
 	for _, c := range log.Classes {
 		if c.Class == Loss.storedNumber() {
 			t.recordLoss(c.AppendedAt)
@@ -101,7 +104,9 @@ func selectOldest(r state.Reader, class uint8, wanted func(e *state.AuditEntry, 
 		if s.Count == 0 {
 			s.Class, s.First = class, e.Number
 		}
-		s.Count, s.last, freedBytes = s.Count+1, e, freedBytes+e.Cost()
+		s.Count++
+		s.last = e
+		freedBytes += e.Cost()
 		return s.Count < maxDropped && freedBytes < maxDroppedBytes
 	})
 	return s

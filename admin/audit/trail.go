@@ -97,7 +97,8 @@ func (t *Trail) submit(r Record) *entry {
 // SubmitOnce is Submit for something that happens with every request, such as authentication by certificate. It
 // ignores repetitions for an hour.
 func (t *Trail) SubmitOnce(r Record) {
-	if r.fillDefaults(t.o.Node, t.o.Queue.Now()); t.outbox.addOnce(r) {
+	r.fillDefaults(t.o.Node, t.o.Queue.Now())
+	if t.outbox.addOnce(r) {
 		t.saveAndWake()
 	}
 }
@@ -110,7 +111,8 @@ func (t *Trail) Add(ctx context.Context, r Record) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commitWait)
 	defer cancel()
 	for e != nil {
-		if t.replicate(ctx); t.outbox.isReplicated(e) || !timeutil.Sleep(ctx, retryPause) {
+		t.replicate(ctx)
+		if t.outbox.isReplicated(e) || !timeutil.Sleep(ctx, retryPause) {
 			return
 		}
 	}

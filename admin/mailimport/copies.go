@@ -34,7 +34,8 @@ func (b *importRun) copies(id mail.MessageID) (all []messageCopy) {
 				if err != nil {
 					r.shard.addProblem(fmt.Errorf("message %s: %w", alias, err))
 				}
-				if history = append(history, r.orphans[alias]...); len(history) > 0 {
+				history = append(history, r.orphans[alias]...)
+				if len(history) > 0 {
 					c := messageCopy{source: im, replica: r, history: history}
 					c.deadRecipients, c.awaitingBounce = r.unreportedRecipients(alias)
 					isDeadLetter = isDeadLetter || len(c.deadRecipients) > 0

@@ -68,7 +68,7 @@ func (s indexRange) including(index uint64) indexRange {
 func isDataDir(path string) bool {
 	return slices.ContainsFunc([]string{"log", "state"}, func(name string) bool {
 		info, err := os.Stat(filepath.Join(path, name))
-		return err == nil && info.IsDir() || errors.Is(err, fs.ErrPermission)
+		return (err == nil && info.IsDir()) || errors.Is(err, fs.ErrPermission)
 	})
 }
 
@@ -121,7 +121,8 @@ func (d *dataDir) openDatabase(name string, slot uint16) (db *pebble.DB, err err
 	dir := filepath.Join(d.path, name)
 	defer func() {
 		if p := recover(); p != nil {
-			db, err = nil, fmt.Errorf("%v", p)
+			db = nil
+			err = fmt.Errorf("%v", p)
 		}
 		if err != nil {
 			err = fmt.Errorf("cannot open %s: %w", dir, err)
@@ -133,7 +134,8 @@ func (d *dataDir) openDatabase(name string, slot uint16) (db *pebble.DB, err err
 		EventListener: &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}}, // the reader gets an error
 	}
 	o.Levels[0].FilterPolicy = bloom.FilterPolicy(10)
-	if db, err = pebble.Open(dir, o); err == nil {
+	db, err = pebble.Open(dir, o)
+	if err == nil {
 		// Pebble takes a damaged record for the end of the MANIFEST. The WALs are checked as they are read.
 		d.addProblem(filesystem.Check(vfs.Default, dir, filesystem.Expected{Manifest: d.manifestLength(slot), WAL: 1<<64 - 1}))
 	}

@@ -96,7 +96,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // damage. Anything after the last intact chunk is a torn write, or left from the file's previous use.
 func intactWALRecords(raw []byte, number uint32) (records [][]byte, intact bool) {
 	var pending []byte
-	intact, expected := true, 0
+	intact = true
+	expected := 0
 	for at := 0; at < len(raw); {
 		position, payload, size := parseWALChunk(raw[at:], number)
 		if size == 0 {
@@ -104,18 +105,21 @@ func intactWALRecords(raw []byte, number uint32) (records [][]byte, intact bool)
 			continue
 		}
 		if padding := at%walBlockSize == 0 && at-expected < longHeader; at != expected && !padding {
-			intact, pending = false, nil
+			intact = false
+			pending = nil
 		}
 		at += size
 		expected = at
 		switch {
 		case position == wholeChunk:
-			records, pending = append(records, payload), nil
+			records = append(records, payload)
+			pending = nil
 		case position == firstChunk:
 			pending = append([]byte{}, payload...)
 		case pending == nil: // the start of this record was lost
 		case position == lastChunk:
-			records, pending = append(records, append(pending, payload...)), nil
+			records = append(records, append(pending, payload...))
+			pending = nil
 		default:
 			pending = append(pending, payload...)
 		}

@@ -281,7 +281,8 @@ func (im *importer) importOne(ctx context.Context, r *replica, id, newID mail.Me
 		err = &encryption.MissingKeyError{ID: m.accepted.Encryption.Key}
 	}
 	if err == nil && !im.o.DryRun {
-		if err = im.send(ctx, r, m, &done); err != nil && !errors.Is(err, errRejected) {
+		err = im.send(ctx, r, m, &done)
+		if err != nil && !errors.Is(err, errRejected) {
 			return fmt.Errorf("message %s: %w", id, err)
 		}
 	}

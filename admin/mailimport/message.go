@@ -127,14 +127,16 @@ func recipientOverrides(m *state.Message) (changes []event.Event) {
 // verifyContent checks a message's content against its size and digest. It sets a.Content if there are no parts.
 // Encrypted content is only read: the node that receives it has the key, and authenticates it.
 func (r *replica) verifyContent(a *event.Accepted) error {
-	hash, size := new(content.Digests).NewHash(a.Digest.Algorithm), int64(0)
+	hash := new(content.Digests).NewHash(a.Digest.Algorithm)
+	size := int64(0)
 	for n := range max(a.Parts, 1) {
 		part, err := r.part(a.ID, n)
 		if err != nil {
 			return fmt.Errorf("cannot read part %d of %d of its content: %w", n+1, max(a.Parts, 1), err)
 		}
 		_, _ = hash.Write(part) // never fails
-		if size += int64(len(part)); a.Parts == 0 {
+		size += int64(len(part))
+		if a.Parts == 0 {
 			a.Content = part
 		}
 	}

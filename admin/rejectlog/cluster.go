@@ -118,7 +118,8 @@ func (l *Log) Find(ctx context.Context, q syntax.Query, before time.Time, limit 
 	for end > 0 && end < len(list) && list[end].At.Equal(list[end-1].At) { // the next page starts before this time, so include all ties
 		end++
 	}
-	found.Rejections, found.More = list[:end], len(list) > limit
+	found.Rejections = list[:end]
+	found.More = len(list) > limit
 	return found
 }
 
@@ -155,7 +156,7 @@ func (r *Reader) ReadUntil(ctx context.Context, end time.Time, f func(*Rejection
 				first = p
 			}
 		}
-		if first == nil || !end.IsZero() && !first.next[0].At.Before(end) {
+		if first == nil || (!end.IsZero() && !first.next[0].At.Before(end)) {
 			return nil
 		}
 		if err := f(&first.next[0]); err != nil {
@@ -186,10 +187,12 @@ func (r *Reader) fillCursor(ctx context.Context, node string, alive bool) *nodeC
 		return p
 	}
 	a, err := r.log.searchNode(ctx, node, alive, searchRequest{Query: r.query, After: p.after, OldestFirst: true, Limit: pageSize})
-	if delete(r.Missing, node); err != nil {
+	delete(r.Missing, node)
+	if err != nil {
 		r.Missing[node] = err
 	}
-	p.next, p.exhausted = a.Rejections, len(a.Rejections) < pageSize
+	p.next = a.Rejections
+	p.exhausted = len(a.Rejections) < pageSize
 	if len(p.next) > 0 {
 		p.after = p.next[len(p.next)-1].At.UnixMicro()
 	}

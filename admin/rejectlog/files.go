@@ -83,7 +83,8 @@ func (f *fileSet) write(lines []byte, last int64) error {
 		if err != nil {
 			return err
 		}
-		f.current, list = next, append(list, logFile{first: first})
+		f.current = next
+		list = append(list, logFile{first: first})
 	}
 	//lint:ignore SA1019 S2 is the stored format, which released versions must still read
 	compressed := s2.Encode(nil, lines)
@@ -117,7 +118,8 @@ func (f *fileSet) prune(before int64) (err error) {
 		if e := os.Remove(f.path(list[0].first)); !errors.Is(e, os.ErrNotExist) {
 			err = errors.Join(err, e)
 		}
-		total, list = total-list[0].size, list[1:]
+		total = total - list[0].size
+		list = list[1:]
 	}
 	if len(list) == 0 {
 		f.close()
@@ -139,7 +141,8 @@ func (f *fileSet) blocks(logged logFile) (blocks [][]byte, err error) {
 		if end == blockHeaderBytes || end > int64(len(b)) || crc32.ChecksumIEEE(b[blockHeaderBytes:end]) != binary.BigEndian.Uint32(b[4:]) {
 			break
 		}
-		blocks, b = append(blocks, b[blockHeaderBytes:end]), b[end:]
+		blocks = append(blocks, b[blockHeaderBytes:end])
+		b = b[end:]
 	}
 	return blocks, err
 }

@@ -47,7 +47,8 @@ type scanner struct {
 // searchLocal searches this node's files and unwritten lines.
 func (l *Log) searchLocal(ctx context.Context, q searchRequest) (searchResponse, error) {
 	l.mu.Lock()
-	buffered, newest := l.buffered, l.newest
+	buffered := l.buffered
+	newest := l.newest
 	l.mu.Unlock()
 	list := l.files.all() // the files hold everything that is not in waiting
 	period, _ := l.o.Retention()
@@ -60,7 +61,7 @@ func (l *Log) searchLocal(ctx context.Context, q searchRequest) (searchResponse,
 	if newest > 0 { // leave newer rejections to the next search
 		f.Before = min(f.Before, newest+1)
 	}
-	if a.Disabled || !l.canMatch(q.Query) || newest > 0 && newest <= f.After {
+	if a.Disabled || !l.canMatch(q.Query) || (newest > 0 && newest <= f.After) {
 		return a, nil
 	}
 	if !q.OldestFirst {
@@ -76,7 +77,8 @@ func (l *Log) searchLocal(ctx context.Context, q searchRequest) (searchResponse,
 		}
 	}
 	if q.OldestFirst {
-		if f.searchLines(buffered); !f.isFull() {
+		f.searchLines(buffered)
+		if !f.isFull() {
 			a.Through = newest
 		}
 	}
@@ -123,7 +125,8 @@ func (s *scanner) searchFile(ctx context.Context, from *fileSet, logged logFile)
 		if err != nil || s.isFull() {
 			break
 		}
-		if s.lines, err = s2.Decode(s.lines[:cap(s.lines)], block); err == nil {
+		s.lines, err = s2.Decode(s.lines[:cap(s.lines)], block)
+		if err == nil {
 			s.searchLines(s.lines)
 			err = ctx.Err()
 		}

@@ -144,7 +144,8 @@ func (l *Log) add(r Rejection, k groupKey, allowance int) {
 	if f.summary == nil {
 		f.summary = &Rejection{Since: l.o.Now()}
 	}
-	r.Count, r.Since = f.summary.Count+1, f.summary.Since
+	r.Count = f.summary.Count + 1
+	r.Since = f.summary.Since
 	*f.summary = r
 }
 
@@ -209,7 +210,9 @@ func (l *Log) Run(ctx context.Context) error {
 // so that a search always finds them.
 func (l *Log) flush() (err error) {
 	l.mu.Lock()
-	lines, last, dropped := l.buffered, l.newest, l.droppedCount
+	lines := l.buffered
+	last := l.newest
+	dropped := l.droppedCount
 	l.droppedCount = 0
 	l.mu.Unlock()
 	if dropped > 0 {

@@ -83,7 +83,7 @@ func (r *Rejection) matchesTerm(t *syntax.Term) bool {
 		}
 		address = mail.Fold(address)
 		at := strings.LastIndexByte(address, '@')
-		return address == t.Text || at > 0 && !strings.Contains(t.Text, "@") && (syntax.IsInDomain(address[at+1:], t.Text) || address[:at] == t.Text)
+		return address == t.Text || (at > 0 && !strings.Contains(t.Text, "@") && (syntax.IsInDomain(address[at+1:], t.Text) || address[:at] == t.Text))
 	}
 	matchesName := func() bool {
 		return r.Client == t.Text || syntax.IsInDomain(mail.Fold(r.ClientName), t.Text) || syntax.IsInDomain(mail.Fold(r.Helo), t.Text)
@@ -115,7 +115,7 @@ func (r *Rejection) matchesTerm(t *syntax.Term) bool {
 		return syntax.ContainsWords(syntax.Normalize(r.Reply), t.Text)
 	case syntax.Text:
 		return syntax.ContainsWords(syntax.Normalize(r.Reply), t.Text) || syntax.ContainsWords(syntax.Normalize(r.Rule), t.Text) ||
-			t.Word != "" && r.matchesTerm(&syntax.Term{Kind: syntax.Address, Text: t.Word})
+			(t.Word != "" && r.matchesTerm(&syntax.Term{Kind: syntax.Address, Text: t.Word}))
 	case syntax.Is:
 		return t.Text == stateName(r.Discarded)
 	}

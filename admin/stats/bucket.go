@@ -74,7 +74,8 @@ func (r *Row) dropRetractions() {
 
 // Add adds the counts of other to r. For the queue length it keeps the maximum.
 func (r *Row) Add(other *Row) {
-	queue, sampled := max(r[Queue], other[Queue]), max(r[Sampled], other[Sampled])
+	queue := max(r[Queue], other[Queue])
+	sampled := max(r[Sampled], other[Sampled])
 	for i, n := range other {
 		r[i] += n
 	}
@@ -94,7 +95,8 @@ func (r *Row) Percentile(share float64) time.Duration {
 		total += n
 	}
 	for i, n := range r[latencyStart:] {
-		if cumulative += n; n > 0 && float64(cumulative) >= share*float64(total) {
+		cumulative += n
+		if n > 0 && float64(cumulative) >= share*float64(total) {
 			return minLatency << i
 		}
 	}
@@ -184,7 +186,8 @@ func (bk *bucket) encode(limit int) []byte {
 	}
 	b := binary.AppendUvarint(binary.AppendUvarint(binary.AppendUvarint([]byte{bucketFormatVersion}, bk.weight), bk.index), partial)
 	for k := range numKinds {
-		names, stored := bk.rankedNames(k), k
+		names := bk.rankedNames(k)
+		stored := k
 		if k == Owner {
 			stored = All
 		}
@@ -225,7 +228,8 @@ func decodeBucket(b []byte, wanted func(k Kind, text []byte) bool) (*bucket, err
 	if end < 1 || b[0] != bucketFormatVersion || binary.BigEndian.Uint32(b[end:]) != crc32.ChecksumIEEE(b[:end]) {
 		return nil, errDamaged
 	}
-	b, corrupt := b[1:end], false
+	b = b[1:end]
+	corrupt := false
 	next := func() uint64 {
 		n, size := binary.Uvarint(b)
 		corrupt = corrupt || size <= 0
@@ -234,7 +238,8 @@ func decodeBucket(b []byte, wanted func(k Kind, text []byte) bool) (*bucket, err
 	}
 	s := &bucket{weight: next(), index: next(), partial: next()}
 	for len(b) > 0 && !corrupt {
-		k, length := next(), next()
+		k := next()
+		length := next()
 		if k >= uint64(numKinds) || length > uint64(len(b)) {
 			return nil, errDamaged
 		}

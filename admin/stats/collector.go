@@ -140,7 +140,8 @@ func (c *Collector) countPending(flush bool) {
 	now := minuteOf(at)
 	c.mu.Lock()
 	applied := c.applied
-	c.applied, c.pendingCount = map[uint16][]entry{}, 0
+	c.applied = map[uint16][]entry{}
+	c.pendingCount = 0
 	c.mu.Unlock()
 	for shard, entries := range applied {
 		c.live.count(shard, entries, at.Unix())

@@ -193,7 +193,8 @@ func (c *counter) bucketFor(k openKey) *openBucket {
 	if s == nil {
 		s = &openBucket{id: makeID(sourceMail+strconv.Itoa(int(k.shard)), k.minute)}
 		if old := c.store.read(s.id, allRows); old != nil {
-			s.bucket, s.countedIndex = *old, old.index
+			s.bucket = *old
+			s.countedIndex = old.index
 		}
 		if c.open == nil {
 			c.open = map[openKey]*openBucket{}

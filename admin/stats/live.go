@@ -97,7 +97,7 @@ func (l *liveCounter) count(shard uint16, entries []entry, now int64) {
 	}
 	last := l.last[shard]
 	for _, e := range entries {
-		if len(e.records) == 0 || e.index <= last.index && !e.records[0].At.After(last.at) {
+		if len(e.records) == 0 || (e.index <= last.index && !e.records[0].At.After(last.at)) {
 			continue
 		}
 		for i := range e.records {
@@ -192,7 +192,8 @@ func (l *liveCounter) copyFrom(ctx context.Context, send rpc.Transport, node str
 func (l *liveCounter) total(second int64) (sum SecondCounts) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	own, copied := l.own[second], l.copied[second]
+	own := l.own[second]
+	copied := l.copied[second]
 	for source, t := range own {
 		sum = sum.combine(t.combine(copied[source], maxCount), addCounts)
 	}

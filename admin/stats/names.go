@@ -34,7 +34,8 @@ func ResolveClientNames(ctx context.Context, list []api.MailClient, resolve Name
 		if err != nil || list[i].Name != "" {
 			continue
 		}
-		if errs[i] = ctx.Err(); errs[i] == nil {
+		errs[i] = ctx.Err()
+		if errs[i] == nil {
 			lookups.Go(func() error {
 				list[i].Name, errs[i] = resolve(ctx, addr)
 				return nil

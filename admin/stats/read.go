@@ -108,7 +108,8 @@ func (c *Collector) Totals(ctx context.Context, kind Kind, span Span) (Totals, e
 	out := Totals{Since: time.Unix(60*first, 0), AsOf: now, Current: present.rows[kind], Partial: present.partial&(1<<kind) != 0}
 	if length := int64(span.Steps) * span.stepMinutes(); 2*length <= hourBucketRetentionMinutes {
 		before := sum(first - length)
-		if out.Previous = before.rows[kind]; out.Previous == nil {
+		out.Previous = before.rows[kind]
+		if out.Previous == nil {
 			out.Previous = map[string]*Row{}
 		}
 	}

@@ -20,7 +20,8 @@ func NewClientSelection(listeners, networks []string) (ClientSelection, error) {
 	for _, text := range networks {
 		network, err := netip.ParsePrefix(text)
 		if addr, addrErr := netip.ParseAddr(text); addrErr == nil {
-			network, err = netip.PrefixFrom(addr, addr.BitLen()), nil
+			network = netip.PrefixFrom(addr, addr.BitLen())
+			err = nil
 		}
 		switch {
 		case err != nil, network.Addr().Is4In6():

@@ -119,7 +119,8 @@ func (t *ClientTally) addSender(c *clientCounts, sender string) {
 		d.senders[key] = &api.ClientSender{Address: cmp.Or(sender, "<>"), Messages: 1}
 		t.senders++
 	default:
-		t.senders, d.senders = t.senders-len(d.senders)+1, nil
+		t.senders = t.senders - len(d.senders) + 1
+		d.senders = nil
 	}
 }
 

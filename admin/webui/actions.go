@@ -117,14 +117,16 @@ func recipientMatch(f url.Values) api.RecipientMatch {
 // pairs removed and added addresses as replacements.
 func parseRecipientEdit(id mail.MessageID, f url.Values) (q api.EditRequest, err error) {
 	q = api.EditRequest{ID: id, Reason: f.Get("why")}
-	before, after := uniqueLines(f.Get("before")), uniqueLines(f.Get("recipients"))
+	before := uniqueLines(f.Get("before"))
+	after := uniqueLines(f.Get("recipients"))
 	q.Drop = slices.DeleteFunc(slices.Clone(before), func(a string) bool { return slices.Contains(after, a) })
 	q.Add = slices.DeleteFunc(after, func(a string) bool { return slices.Contains(before, a) })
 	pairs := min(len(q.Drop), len(q.Add))
 	for i := range pairs {
 		q.Replace = append(q.Replace, api.Replacement{Old: q.Drop[i], New: q.Add[i]})
 	}
-	q.Drop, q.Add = q.Drop[pairs:], q.Add[pairs:]
+	q.Drop = q.Drop[pairs:]
+	q.Add = q.Add[pairs:]
 	if len(q.Replace)+len(q.Add)+len(q.Drop) == 0 {
 		return q, errors.New("the recipient list is unchanged")
 	}
@@ -134,7 +136,8 @@ func parseRecipientEdit(id mail.MessageID, f url.Values) (q api.EditRequest, err
 // uniqueLines returns the distinct nonempty lines of text, trimmed.
 func uniqueLines(text string) (all []string) {
 	for line := range strings.Lines(text) {
-		if line = strings.TrimSpace(line); line != "" && !slices.Contains(all, line) {
+		line = strings.TrimSpace(line)
+		if line != "" && !slices.Contains(all, line) {
 			all = append(all, line)
 		}
 	}
@@ -216,10 +219,12 @@ func (s *Server) previewAction(v *pageRequest) (page, error) {
 		Hidden: append(source, field{Name: "ids", Value: strings.Join(m.ids, " ")}, field{Name: "back", Value: returnURL}),
 	}
 	if len(m.ids) == 0 {
-		f.Question, f.Button = presenter.NewLine("There is nothing to ", strings.ToLower(d.verb)), ""
+		f.Question = presenter.NewLine("There is nothing to ", strings.ToLower(d.verb))
+		f.Button = ""
 		f.Effect = "The action would change no matching message."
 		if len(m.missing) > 0 {
-			f.Question, f.Effect = presenter.NewLine("No messages found to ", strings.ToLower(d.verb), ", but the search is incomplete"), "Some shards did not respond. Try again in a moment."
+			f.Question = presenter.NewLine("No messages found to ", strings.ToLower(d.verb), ", but the search is incomplete")
+			f.Effect = "Some shards did not respond. Try again in a moment."
 		}
 		return s.formPage(v, f, d.verb, "Messages"), nil
 	}
@@ -275,10 +280,12 @@ func selectionFacts(v *pageRequest, m *selection) (all []presenter.Fact) {
 		}
 	}
 	if len(m.ids) > 0 {
-		topSender, highest := "", 0
+		topSender := ""
+		highest := 0
 		for from, n := range m.senders {
-			if n > highest || n == highest && from < topSender {
-				topSender, highest = from, n
+			if n > highest || (n == highest && from < topSender) {
+				topSender = from
+				highest = n
 			}
 		}
 		text := presenter.NewLine(presenter.FormatMessageCount(uint64(len(m.ids))), " from ", presenter.Plural(uint64(len(m.senders)), "sender", "senders"))

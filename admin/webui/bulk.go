@@ -295,7 +295,8 @@ func (s *Server) runAction(v *pageRequest, action messageAction, progress *BulkP
 			defer func() { <-slots }()
 			attemptCtx, cancel := context.WithTimeout(ctx, messageTimeout)
 			defer cancel()
-			done, err := api.Result{}, errInternal
+			done := api.Result{}
+			err := errInternal
 			_ = goroutine.CatchPanic(s.o.Log, "action "+progress.Action+" on "+string(id), func() {
 				if conflictErr := checkUnchanged(attemptCtx, v, id); conflictErr != nil {
 					err = conflictErr
@@ -311,7 +312,8 @@ func (s *Server) runAction(v *pageRequest, action messageAction, progress *BulkP
 // progressPage shows the progress or result of a bulk action.
 func (s *Server) progressPage(v *pageRequest) (page, error) {
 	node := v.PathValue("node")
-	progress, err := s.BulkProgress(v.PathValue("id")), error(nil)
+	progress := s.BulkProgress(v.PathValue("id"))
+	err := error(nil)
 	if node != s.o.Node {
 		progress, err = s.o.BulkProgress(v.Context(), node, v.PathValue("id"))
 	}

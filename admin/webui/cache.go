@@ -91,11 +91,13 @@ func (e *cacheEntry) policy(p queryClass) cachePolicy {
 	t := cachePolicies[p]
 	if p == slowQuery && e.duration < quickQueryTime {
 		t.fresh = max(time.Second, pauseFactor*e.duration)
-		t.stale, t.maxWait = max(t.fresh, cachePolicies[overviewQuery].stale), max(t.maxWait, quickWait-time.Since(e.startedAt))
+		t.stale = max(t.fresh, cachePolicies[overviewQuery].stale)
+		t.maxWait = max(t.maxWait, quickWait-time.Since(e.startedAt))
 	}
 	if p == historyQuery {
 		t.fresh = max(time.Second, historyPauseFactor*e.duration)
-		t.stale, t.retention = t.fresh, t.fresh+t.retention
+		t.stale = t.fresh
+		t.retention = t.fresh + t.retention
 	}
 	return t
 }
@@ -125,10 +127,12 @@ func cachedQuery[A any](s *Server, v *pageRequest, key string, p queryClass, que
 	before, _ := r.result.(*A)
 	age := time.Since(r.computedAt)
 	if r.refreshed == nil && !time.Now().Before(r.nextRefresh) && !s.cache.closed {
-		r.refreshed, r.startedAt = make(chan struct{}), time.Now()
+		r.refreshed = make(chan struct{})
+		r.startedAt = time.Now()
 		s.cache.running.Go(func() { refreshEntry(s, v, key, p, r, query) })
 	}
-	refreshed, t := r.refreshed, r.policy(p)
+	refreshed := r.refreshed
+	t := r.policy(p)
 	s.cache.mu.Unlock()
 	staleAfter := t.stale
 	if v.isLiveUpdate() {
@@ -164,7 +168,8 @@ func refreshEntry[A any](s *Server, v *pageRequest, key string, p queryClass, r 
 	var response *A
 	_ = goroutine.CatchPanic(s.o.Log, key, func() {
 		var err error
-		if response, err = query(ctx); err != nil {
+		response, err = query(ctx)
+		if err != nil {
 			response = nil
 		}
 	})
@@ -172,7 +177,8 @@ func refreshEntry[A any](s *Server, v *pageRequest, key string, p queryClass, r 
 	s.cache.mu.Lock()
 	defer s.cache.mu.Unlock()
 	r.duration = now.Sub(r.startedAt)
-	if r.nextRefresh = now.Add(retryDelay); response != nil { // on failure, keep the previous result
+	r.nextRefresh = now.Add(retryDelay)
+	if response != nil { // on failure, keep the previous result
 		r.computedAt, r.result, r.nextRefresh = now, response, now.Add(r.policy(p).fresh)
 	}
 	close(r.refreshed)

@@ -23,14 +23,17 @@ func (s *Server) clientsPage(v *pageRequest) (page, error) {
 	p := page{name: "clients", title: "Clients", navEntry: "Senders"}
 	switch {
 	case result == nil:
-		p.live, p.reload = true, true
+		p.live = true
+		p.reload = true
 		p.data = presenter.Clients{Notes: []string{"Reading the history. The list appears here when it is ready."}}
 	case result.err != nil && !v.isLiveUpdate():
 		return page{}, result.err
 	case result.err != nil:
-		p.live, p.data = true, presenter.Clients{Notes: []string{toSentence("cannot read the history: " + result.err.Error())}}
+		p.live = true
+		p.data = presenter.Clients{Notes: []string{toSentence("cannot read the history: " + result.err.Error())}}
 	default:
-		p.live, p.data = v.isLiveUpdate(), presenter.NewClientsPage(v.clock, result.list)
+		p.live = v.isLiveUpdate()
+		p.data = presenter.NewClientsPage(v.clock, result.list)
 	}
 	return p, nil
 }

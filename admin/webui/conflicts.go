@@ -54,7 +54,7 @@ func (s *Server) conflictingSuspension(v *pageRequest, o suspensionTarget) *api.
 		}
 		for i := range sites.Suspensions {
 			other := &sites.Suspensions[i]
-			same := other.Subject == o.subject || o.subject == "site" && other.Subject == "domain"
+			same := other.Subject == o.subject || (o.subject == "site" && other.Subject == "domain")
 			if same && strings.EqualFold(other.Name, o.name) && other.At.After(openedAt) {
 				return other
 			}

@@ -52,7 +52,8 @@ func (s *Server) exportCSV(v *pageRequest) {
 		for _, missing := range found.Missing {
 			_ = out.Write([]string{"incomplete", escapeCSVCell(missing)})
 		}
-		rows, req.Cursor = rows+len(found.Messages), found.Cursor
+		rows += len(found.Messages)
+		req.Cursor = found.Cursor
 		switch {
 		case req.Cursor == "":
 			return
@@ -60,7 +61,8 @@ func (s *Server) exportCSV(v *pageRequest) {
 			_ = out.Write([]string{"incomplete", fmt.Sprintf("the export is limited to %d messages", maxExportRows)})
 			return
 		}
-		if found, err = v.api.Search(v.Context(), req); err != nil {
+		found, err = v.api.Search(v.Context(), req)
+		if err != nil {
 			_ = out.Write([]string{"incomplete", escapeCSVCell(err.Error())})
 			return
 		}
@@ -89,7 +91,8 @@ func exportRejections(v *pageRequest, out *csv.Writer, req api.SearchRequest, di
 			}
 			_ = out.Write(row)
 		}
-		if rows, req.Cursor = rows+len(records), found.Cursor; req.Cursor == "" {
+		rows, req.Cursor = rows+len(records), found.Cursor
+		if req.Cursor == "" {
 			for _, missing := range found.Missing {
 				_ = out.Write([]string{"incomplete", escapeCSVCell(missing)})
 			}

@@ -159,7 +159,11 @@ func (s *Server) renderMain(r *http.Request, at *url.URL) (part []byte, known bo
 	}
 	ctx := context.WithValue(r.Context(), mainContentKey{}, &part)
 	inner := r.Clone(ctx)
-	inner.Method, inner.URL, inner.RequestURI, inner.Form, inner.PostForm = http.MethodGet, at, at.RequestURI(), nil, nil
+	inner.Method = http.MethodGet
+	inner.URL = at
+	inner.RequestURI = at.RequestURI()
+	inner.Form = nil
+	inner.PostForm = nil
 	inner.Header.Del("Sec-Fetch-Site")
 	s.pages.ServeHTTP(discardWriter{http.Header{}}, inner)
 	return part, true

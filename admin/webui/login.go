@@ -71,7 +71,8 @@ func (s *Server) showLogin(w http.ResponseWriter, r *http.Request) {
 
 // login handles a password login and redirects to the requested page.
 func (s *Server) login(w http.ResponseWriter, r *http.Request) {
-	name, to := r.PostFormValue("name"), localPath(r.PostFormValue("to"))
+	name := r.PostFormValue("name")
+	to := localPath(r.PostFormValue("to"))
 	if err := s.o.Auth.Login(w, r, name, r.PostFormValue("password")); err != nil {
 		if s.o.Records != nil {
 			s.o.Records.RecordFailedLogin(auth.ClientAddress(r), s.o.Auth.RecordedName(name), err.Error())

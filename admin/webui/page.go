@@ -60,7 +60,8 @@ type handler func(v *pageRequest)
 // permission error.
 func (s *Server) requireRole(next handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		user, role := s.o.Auth.Authenticate(r), s.routeRoles[r.Pattern]
+		user := s.o.Auth.Authenticate(r)
+		role := s.routeRoles[r.Pattern]
 		switch admitted := s.mayRequest(audienceOf(user.Permissions), r.Pattern, r.URL); {
 		case user.IsZero():
 			s.serveUnauthenticated(w, r, user)
@@ -113,7 +114,8 @@ func (s *Server) pageHandler(f pageFunc) handler {
 		var p page
 		if goroutine.CatchPanic(s.o.Log, v.URL.Path, func() {
 			var err error
-			if p, err = f(v); err != nil {
+			p, err = f(v)
+			if err != nil {
 				p = errorPage(v, err)
 			}
 		}) != nil {

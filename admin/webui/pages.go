@@ -42,7 +42,8 @@ func (s *Server) messagesPage(v *pageRequest) (page, error) {
 		return p, err
 	case err != nil:
 		found = new(api.Search)
-		p.status, main = http.StatusBadRequest, presenter.InvalidSearchPage(toSentence(err.Error()))
+		p.status = http.StatusBadRequest
+		main = presenter.InvalidSearchPage(toSentence(err.Error()))
 		main.AddSuggestions(append(presenter.SuggestCorrected(query), presenter.SuggestSubject(query)...))
 	case query == "":
 		main = presenter.LatestMailPage(v.clock, found)
@@ -88,7 +89,8 @@ func (s *Server) searchResults(v *pageRequest, req api.SearchRequest, found *api
 		partial = &api.Search{Missing: []string{err.Error()}}
 	}
 	main.AddPartial(v.clock, req.Query, partial)
-	if req.Limit = maxShownRejections; req.Cursor == "" {
+	req.Limit = maxShownRejections
+	if req.Cursor == "" {
 		rejections, err := v.api.Rejections(v.Context(), req)
 		if err != nil {
 			rejections = &api.Rejections{Missing: []string{"rejected mail: " + err.Error()}}
@@ -109,7 +111,7 @@ const maxShownRejections = 5
 
 // isIDQuery reports whether query is the queue ID id or a Message-ID. Its only match is then opened directly.
 func isIDQuery(query string, id mail.MessageID) bool {
-	return strings.EqualFold(query, string(id)) || strings.HasPrefix(query, "<") && strings.HasSuffix(query, ">")
+	return strings.EqualFold(query, string(id)) || (strings.HasPrefix(query, "<") && strings.HasSuffix(query, ">"))
 }
 
 // messagePage shows one message's state, timeline and available actions.
@@ -166,12 +168,15 @@ func (s *Server) sitesPage(v *pageRequest) (page, error) {
 func (s *Server) sitePage(v *pageRequest) (page, error) {
 	k := presenter.SiteInput{Name: v.PathValue("name")}
 	s.recordRead(v, "view destination", k.Name) // its replies may quote addresses
-	k.Nodes, k.Backlog = s.sitesByNode(v, k.Name), s.backlog(v)
+	k.Nodes = s.sitesByNode(v, k.Name)
+	k.Backlog = s.backlog(v)
 	if _, err := netip.ParseAddr(k.Name); err != nil && !strings.ContainsAny(k.Name, " :") { // it may be a domain
 		k.Term = presenter.Term("to", k.Name)
-		k.Queued, k.Latest, k.Outcomes = s.search(v, k.Term+" is:open"), s.search(v, k.Term+" since:1d"), s.outcomes(v, k.Name)
+		k.Queued = s.search(v, k.Term+" is:open")
+		k.Latest = s.search(v, k.Term+" since:1d")
+		k.Outcomes = s.outcomes(v, k.Name)
 	}
-	if k.Term == "" || k.IsNextHop() && !hasMessages(k.Queued) && !hasMessages(k.Latest) {
+	if k.Term == "" || (k.IsNextHop() && !hasMessages(k.Queued) && !hasMessages(k.Latest)) {
 		k.UseHost(s.allSites(v))
 		k.Queued = s.search(v, k.QueuedQuery())
 	} else if hasMessages(k.Queued) {

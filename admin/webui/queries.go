@@ -161,7 +161,8 @@ func (s *Server) withLocalSuspensions(all presenter.SitesByNode, name string) pr
 		if local == nil || other == nil || other == local {
 			continue
 		}
-		other.Suspensions, other.Reroutes = slices.Clip(local.Suspensions), local.Reroutes
+		other.Suspensions = slices.Clip(local.Suspensions)
+		other.Reroutes = local.Reroutes
 		if name == "" || len(local.Sites) > 0 { // a node may not find the entries of a destination that it has not used
 			other.Throttles = local.Throttles
 		}

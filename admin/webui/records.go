@@ -58,7 +58,7 @@ func statsUnavailablePage() page {
 func (s *Server) chartsPage(v *pageRequest) (page, error) {
 	q := api.ChartRequest{Kind: v.FormValue("of"), Name: v.FormValue("name"), Period: cmp.Or(v.FormValue("last"), "day")}
 	live := q == api.ChartRequest{Period: api.PeriodLive}
-	if !live && !slices.Contains(statsPeriods, q.Period) || (q.Kind == "") != (q.Name == "") || q.Kind != "" && !slices.Contains(statsKinds, q.Kind) {
+	if (!live && !slices.Contains(statsPeriods, q.Period)) || (q.Kind == "") != (q.Name == "") || (q.Kind != "" && !slices.Contains(statsKinds, q.Kind)) {
 		return noSuchPage(), nil
 	}
 	if q.Kind != "" && !v.maySeeStats(q.Name) {
@@ -99,7 +99,8 @@ func (s *Server) sendersPage(v *pageRequest) (page, error) {
 
 // auditPage shows the audit log, filtered by day, class and search words.
 func (s *Server) auditPage(v *pageRequest) (page, error) {
-	day, q := v.FormValue("day"), api.AuditRequest{Query: strings.TrimSpace(v.FormValue("words"))}
+	day := v.FormValue("day")
+	q := api.AuditRequest{Query: strings.TrimSpace(v.FormValue("words"))}
 	if class := v.FormValue("class"); class != "" {
 		q.Classes = strings.Split(class, ",")
 	}

@@ -12,7 +12,9 @@ import (
 
 // rejectionPage shows one rejection or discard like a message.
 func (s *Server) rejectionPage(v *pageRequest) (page, error) {
-	kind, node, cursor := v.PathValue("kind"), v.PathValue("node"), v.PathValue("cursor")
+	kind := v.PathValue("kind")
+	node := v.PathValue("node")
+	cursor := v.PathValue("cursor")
 	notFound := problemPage(http.StatusNotFound, "Record not found", "It may be older than the retention period, keep.refused.")
 	if n, err := strconv.ParseInt(cursor, 10, 64); err != nil || n <= 0 || (kind != "refused" && kind != "discarded") {
 		return notFound, nil

@@ -42,7 +42,8 @@ func (s *Server) previewReroute(v *pageRequest) (page, error) {
 		Fields: []field{hosts, durationField(), reasonField(true)}, AuditNote: auditNotice(v),
 	}
 	if v.FormValue("undo") != "" {
-		f.Question, f.Button = presenter.NewLine("Restore normal routing for ", presenter.Untrusted(name), "?"), "Restore normal routing"
+		f.Question = presenter.NewLine("Restore normal routing for ", presenter.Untrusted(name), "?")
+		f.Button = "Restore normal routing"
 		f.Effect = "The routers decide again where this domain’s mail goes. This applies to new mail, and to queued mail from its next attempt."
 		f.Fields = []field{reasonField(true)}
 		f.Hidden = []field{{Name: "undo", Value: "1"}}

@@ -83,7 +83,8 @@ func selectMessages(v *pageRequest, action messageAction) (m selection, err erro
 				m.missing = append(m.missing, missing)
 			}
 		}
-		if cursor = found.Cursor; cursor == "" || m.more {
+		cursor = found.Cursor
+		if cursor == "" || m.more {
 			return m, nil
 		}
 	}
@@ -131,7 +132,8 @@ func (m *selection) add(ctx context.Context, v *pageRequest, action messageActio
 		for worker := range bulkConcurrency {
 			workers.Go(func() {
 				for i := worker; i < len(queued); i += bulkConcurrency {
-					if errs[i] = ctx.Err(); errs[i] == nil {
+					errs[i] = ctx.Err()
+					if errs[i] == nil {
 						results[i], errs[i] = action.predict(ctx, v.api, queued[i].ID, input)
 					}
 				}

@@ -107,7 +107,8 @@ func New(o Options) (*Server, error) {
 		submissions: submissionLog{byKey: map[string]*submission{}, completeSince: time.Now()},
 	}
 	var err error
-	if s.assets, err = s.openTemplates(audience{}); err != nil {
+	s.assets, err = s.openTemplates(audience{})
+	if err != nil {
 		return nil, err
 	}
 	s.lifetime, s.cancel = context.WithCancel(context.Background())

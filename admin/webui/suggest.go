@@ -21,14 +21,17 @@ const (
 // suggestQueries returns variants of a query that found nothing, with its times in the search syntax, with its
 // first address replaced by similar addresses from the history, or with a word less.
 func (s *Server) suggestQueries(v *pageRequest, query string, interpretation []string) (found []string) {
-	if found = presenter.SuggestTimes(query); found != nil {
+	found = presenter.SuggestTimes(query)
+	if found != nil {
 		return found
 	}
 	label := strings.Fields(query)
 	for i, word := range label {
-		key, typed := "", word
+		key := ""
+		typed := word
 		if k, rest, ok := strings.Cut(word, ":"); ok && (k == "to" || k == "from") {
-			key, typed = k+":", rest
+			key = k + ":"
+			typed = rest
 		}
 		name, domain, ok := strings.Cut(typed, "@")
 		if !ok || name == "" || domain == "" {

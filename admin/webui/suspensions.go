@@ -89,7 +89,7 @@ func (o suspensionTarget) pageURL() string {
 func (s *Server) previewSuspension(v *pageRequest) (page, error) {
 	o, ok := parseSuspensionTarget(v)
 	resume := v.PathValue("order") == "resume"
-	if !ok || !resume && v.PathValue("order") != "suspend" {
+	if !ok || (!resume && v.PathValue("order") != "suspend") {
 		return noSuchPage(), nil
 	}
 	f := form{
@@ -99,12 +99,15 @@ func (s *Server) previewSuspension(v *pageRequest) (page, error) {
 		AuditNote: auditNotice(v),
 	}
 	if choices := []field(nil); o.subject == "site" && !resume {
-		if choices = s.scopeChoices(v, o.name); len(choices) > 1 {
+		choices = s.scopeChoices(v, o.name)
+		if len(choices) > 1 {
 			f.Fields = append([]field{{Name: "of", Label: "Scope", Choices: choices}}, f.Fields...)
 		}
 	}
 	if resume {
-		f.Question, f.Effect, f.Button = presenter.NewLine("Resume ", o.describe(), "?"), "Delivery of the queued mail starts immediately.", "Resume "+o.describe().String()
+		f.Question = presenter.NewLine("Resume ", o.describe(), "?")
+		f.Effect = "Delivery of the queued mail starts immediately."
+		f.Button = "Resume " + o.describe().String()
 		f.Fields = []field{reasonField(false)}
 	}
 	return s.formPage(v, f, f.Question.String(), "Destinations"), nil
@@ -200,12 +203,15 @@ func (s *Server) previewStop(v *pageRequest) (page, error) {
 	for _, n := range presenter.NodeRows(v.clock, status) {
 		if n.Name == name {
 			f.Facts = []presenter.Fact{{Label: "Safe to stop?", Text: presenter.NewLine(n.Stop)}, {Label: "Leader of", Text: presenter.NewLine(n.LeaderOf)}}
-			f.Button, f.Destructive = "Stop "+name, n.Stop != "Yes"
+			f.Button = "Stop " + name
+			f.Destructive = n.Stop != "Yes"
 		}
 	}
 	if f.Button != "" && len(status.Nodes) > 1 && status.StopImpact(name) != "" {
-		f.Question, f.Button = presenter.NewLine(presenter.Untrusted(name), " cannot be stopped safely"), ""
-		f.Effect, f.AuditNote = "Stopping this node would interrupt mail flow.", presenter.NewLine("To stop it anyway, run “quorumta cluster drain --force” on the node.")
+		f.Question = presenter.NewLine(presenter.Untrusted(name), " cannot be stopped safely")
+		f.Button = ""
+		f.Effect = "Stopping this node would interrupt mail flow."
+		f.AuditNote = presenter.NewLine("To stop it anyway, run “quorumta cluster drain --force” on the node.")
 	} else if f.Button == "" {
 		return problemPage(http.StatusNotFound, "Node not found", "The cluster has no node named "+name+". The Cluster page lists all nodes."), nil
 	}

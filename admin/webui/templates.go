@@ -200,9 +200,11 @@ func withBreakOpportunities(name string) template.HTML {
 		b.WriteString(`<span dir="ltr">`)
 	}
 	for word := range strings.SplitAfterSeq(presenter.RevealHidden(name), " ") {
-		long, run := utf8.RuneCountInString(word) > maxUnbrokenRun, 0
+		long := utf8.RuneCountInString(word) > maxUnbrokenRun
+		run := 0
 		for _, r := range word {
-			if run++; long && (r == '.' || r == '@' || run > maxUnbrokenRun && r < utf8.RuneSelf) {
+			run++
+			if long && (r == '.' || r == '@' || (run > maxUnbrokenRun && r < utf8.RuneSelf)) {
 				b.WriteString("<wbr>")
 				run = 1
 			}
@@ -220,5 +222,5 @@ func withBreakOpportunities(name string) template.HTML {
 
 // isLocalLink reports whether a URL points into the web UI.
 func isLocalLink(to string) bool {
-	return strings.HasPrefix(to, "/") && !strings.HasPrefix(to, "//") || strings.HasPrefix(to, "?") || strings.HasPrefix(to, "#")
+	return (strings.HasPrefix(to, "/") && !strings.HasPrefix(to, "//")) || strings.HasPrefix(to, "?") || strings.HasPrefix(to, "#")
 }

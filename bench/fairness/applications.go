@@ -109,7 +109,8 @@ func (c *Command) runApplications(ctx context.Context) error {
 	all, err := c.measureCluster(ctx)
 	if err == nil && c.Postfix {
 		var s sharingResult
-		if s, err = c.measurePostfix(ctx); err == nil {
+		s, err = c.measurePostfix(ctx)
+		if err == nil {
 			all = append(all, s)
 		}
 	}
@@ -137,7 +138,8 @@ func clientAt(ip string) func(context.Context, string) (net.Conn, error) {
 // send runs a load and returns the time at which each message was acknowledged.
 func (r *sharedRelay) send(ctx context.Context, o load.Options) (map[string]time.Time, error) {
 	acknowledged := map[string]time.Time{}
-	o.Targets, o.Size = r.targets, 1000
+	o.Targets = r.targets
+	o.Size = 1000
 	o.OnRecord = func(x load.Record) {
 		if x.Class == load.Acknowledged {
 			acknowledged[x.ID] = x.At
@@ -170,7 +172,9 @@ func (r *sharedRelay) measure(ctx context.Context, name string, connections int)
 	var bulk map[string]time.Time
 	var bulkErr error
 	var loads sync.WaitGroup
-	before, start, nodes := r.sink.Stats().Busy, time.Now(), len(r.targets)
+	before := r.sink.Stats().Busy
+	start := time.Now()
+	nodes := len(r.targets)
 	loads.Go(func() {
 		rate := float64(connections) / r.Delay.Seconds()
 		bulk, bulkErr = r.send(ctx, load.Options{Sessions: 4 * nodes, Rate: rate, Duration: r.Duration, Dial: clientAt(bulkClient)})

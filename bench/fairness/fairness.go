@@ -166,14 +166,17 @@ func (c *Command) healthyDomains() []string {
 // measureWithUnhealthy measures throughput to the healthy destinations, without and with mail for the dead and
 // slow ones.
 func (c *Command) measureWithUnhealthy(ctx context.Context, t *harness.Trial, r *StarvationReport) (err error) {
-	if _, err = c.measureRate(ctx, t, c.Messages/10); err != nil { // warm the DNS cache
+	_, err = c.measureRate(ctx, t, c.Messages/10)
+	if err != nil { // warm the DNS cache
 		return err
 	}
-	if r.BaselineRate, err = c.measureRate(ctx, t, c.Messages); err != nil {
+	r.BaselineRate, err = c.measureRate(ctx, t, c.Messages)
+	if err != nil {
 		return err
 	}
 	unhealthyLoad := load.Options{Sessions: c.Sessions, Count: 2 * c.Beside, Size: 2000, Domains: []string{"dead." + zone, "slow." + zone}}
-	if _, err = t.Load(ctx, unhealthyLoad); err != nil {
+	_, err = t.Load(ctx, unhealthyLoad)
+	if err != nil {
 		return err
 	}
 	r.RateWithUnhealthy, err = c.measureRate(ctx, t, c.Messages)
@@ -183,7 +186,8 @@ func (c *Command) measureWithUnhealthy(ctx context.Context, t *harness.Trial, r 
 // measureRate sends count messages to healthy destinations and returns messages per second, from first submission to
 // last delivery.
 func (c *Command) measureRate(ctx context.Context, t *harness.Trial, count int64) (float64, error) {
-	before, start := t.Sink.Stats().Messages, time.Now()
+	before := t.Sink.Stats().Messages
+	start := time.Now()
 	if _, err := t.Load(ctx, load.Options{Sessions: c.Sessions, Count: count, Size: 2000, Domains: c.healthyDomains()}); err != nil {
 		return 0, err
 	}
@@ -197,7 +201,8 @@ func (c *Command) measureRate(ctx context.Context, t *harness.Trial, count int64
 
 // measureWithMailing measures the delay of single messages, without and with a bulk mailing.
 func (c *Command) measureWithMailing(ctx context.Context, t *harness.Trial, r *StarvationReport) (err error) {
-	if r.BaselineDelay, err = c.maxSingleDelay(ctx, t); err != nil {
+	r.BaselineDelay, err = c.maxSingleDelay(ctx, t)
+	if err != nil {
 		return err
 	}
 	const each = 500
@@ -206,7 +211,8 @@ func (c *Command) measureWithMailing(ctx context.Context, t *harness.Trial, r *S
 		Sessions: 4, Count: int64(max(1, c.Mailing/each)), Recipients: min(each, c.Mailing), Size: 5000,
 		Domains: []string{"mailing." + zone}, From: "mailing@bench.example",
 	}
-	if _, err = t.Load(ctx, mailing); err != nil {
+	_, err = t.Load(ctx, mailing)
+	if err != nil {
 		return err
 	}
 	r.DelayWithMailing, err = c.maxSingleDelay(ctx, t)

@@ -106,7 +106,9 @@ func (c *LimitsCommand) measureWithKill(ctx context.Context, node int) (r inboun
 	report := l.Run(ctx)
 	stop()
 	<-killed
-	r.Accepted, r.Deferred, r.Unknown = report.Acknowledged, report.Transient, report.Unknown
+	r.Accepted = report.Acknowledged
+	r.Deferred = report.Transient
+	r.Unknown = report.Unknown
 	r.Seconds = time.Since(start).Seconds()
 	return r, ctx.Err()
 }

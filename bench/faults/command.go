@@ -75,9 +75,12 @@ func (c *ZonesCommand) options(dir string) zoneOptions {
 	case "dies":
 		o.Inject = (*zoneCluster).Kill
 	case "cut":
-		o.Inject, o.ClientsPerZone = (*zoneCluster).Partition, true
+		o.Inject = (*zoneCluster).Partition
+		o.ClientsPerZone = true
 	case "rough":
-		o.Links.Jitter, o.Links.Loss, o.Links.Rate = 30*time.Millisecond, 0.01, 10e6/8
+		o.Links.Jitter = 30 * time.Millisecond
+		o.Links.Loss = 0.01
+		o.Links.Rate = 10e6 / 8
 	}
 	return o
 }

@@ -118,8 +118,10 @@ func summarizePhase(g clientGroup, name string, from, to time.Time) zonePhase {
 		}
 	}
 	gap(to)
-	p.P50, p.P99 = percentile(latencies, 50), percentile(latencies, 99)
-	p.RefusedP50, p.RefusedMax = percentile(refused, 50), percentile(refused, 100)
+	p.P50 = percentile(latencies, 50)
+	p.P99 = percentile(latencies, 99)
+	p.RefusedP50 = percentile(refused, 50)
+	p.RefusedMax = percentile(refused, 100)
 	return p
 }
 
@@ -136,7 +138,8 @@ func percentile(values []float64, hundredths int) float64 {
 func (r *zoneReport) judge(ctx context.Context, t *harness.Trial) (err error) {
 	queryCtx, cancel := context.WithTimeout(ctx, zoneQueryTimeout)
 	defer cancel()
-	if r.Differences, err = t.CountDivergentReplicas(queryCtx); err != nil {
+	r.Differences, err = t.CountDivergentReplicas(queryCtx)
+	if err != nil {
 		return err
 	}
 	r.Verdict, err = t.Judge(queryCtx)

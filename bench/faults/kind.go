@@ -59,7 +59,9 @@ func (s *WAN) launch(node string, cmd *exec.Cmd) error {
 // Kind returns a subject for a cluster on the site, with the given link properties between its nodes. Only one
 // may run at a time.
 func (s *WAN) Kind(name string, shape inject.LinkShape, o harness.QuorumtaOptions) harness.SubjectKind {
-	o.Hosts, o.Trust, o.Launch = s.hosts(), s.lab.Network.String(), s.launch
+	o.Hosts = s.hosts()
+	o.Trust = s.lab.Network.String()
+	o.Launch = s.launch
 	edit := o.Edit
 	o.Edit = func(node string, config []byte) []byte {
 		config = bytes.Replace(config, []byte("per_client: 50,"), []byte("per_client: 4000,"), 1)
@@ -85,7 +87,8 @@ type wanCluster struct {
 
 // Start implements harness.Subject. It shapes the links before starting the nodes.
 func (c *wanCluster) Start(ctx context.Context) (err error) {
-	if c.unshape, err = c.wan.lab.Shape(ctx, c.shape); err != nil {
+	c.unshape, err = c.wan.lab.Shape(ctx, c.shape)
+	if err != nil {
 		return err
 	}
 	return c.ClusterSubject.Start(ctx)

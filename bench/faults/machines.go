@@ -123,7 +123,8 @@ func restore(ctx context.Context, r *round) error {
 		if err := os.RemoveAll(r.dataDir(m)); err != nil {
 			return err
 		}
-		if m.name = "n" + strconv.Itoa(i+1); m.host != nil {
+		m.name = "n" + strconv.Itoa(i+1)
+		if m.host != nil {
 			hosts = append(hosts, m.host.Address.String())
 		}
 	}
@@ -153,7 +154,8 @@ func recoverFromOne(ctx context.Context, r *round) error {
 	if err := r.buildBacklog(ctx); err != nil {
 		return err
 	}
-	survivor, others := r.members[0], slices.Clone(r.members[1:])
+	survivor := r.members[0]
+	others := slices.Clone(r.members[1:])
 	spare := len(r.members) - r.majority()
 	for _, lost := range [][]*member{others[:spare], others[spare:]} {
 		for _, m := range lost {

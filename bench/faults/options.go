@@ -59,8 +59,11 @@ func (o Options) withDefaults() Options {
 	if o.Month {
 		usual = Options{Nodes: 5, Duration: 2 * time.Minute, Rate: 150}
 	}
-	o.Nodes, o.Duration, o.Rate = cmp.Or(o.Nodes, usual.Nodes), cmp.Or(o.Duration, usual.Duration), cmp.Or(o.Rate, usual.Rate)
-	o.SmarthostOutage, o.Repeat = cmp.Or(o.SmarthostOutage, 10*time.Minute), cmp.Or(o.Repeat, 1)
+	o.Nodes = cmp.Or(o.Nodes, usual.Nodes)
+	o.Duration = cmp.Or(o.Duration, usual.Duration)
+	o.Rate = cmp.Or(o.Rate, usual.Rate)
+	o.SmarthostOutage = cmp.Or(o.SmarthostOutage, 10*time.Minute)
+	o.Repeat = cmp.Or(o.Repeat, 1)
 	return o
 }
 

@@ -170,7 +170,8 @@ func (r *round) restartStopped(ctx context.Context, result *Result) error {
 	for _, m := range r.members {
 		err := m.WaitReady(ctx)
 		if err != nil && !m.IsRunning() && slices.Contains(r.victimNames, m.Name) && !slices.Contains(result.Restarted, m.Name) {
-			if err = start(m); err == nil {
+			err = start(m)
+			if err == nil {
 				err = m.WaitReady(ctx)
 			}
 		}
@@ -195,7 +196,8 @@ func (r *round) judge(ctx context.Context, result *Result) error {
 	r.mu.Unlock()
 	var flags []string
 	if r.o.Month { // its history is long, and its clocks are never shifted
-		flags, r.inDoubt = []string{"--since", r.startedAt.Format(time.DateTime)}, 0
+		flags = []string{"--since", r.startedAt.Format(time.DateTime)}
+		r.inDoubt = 0
 	}
 	v, err := r.trial.JudgeRecords(ctx, records, flags...)
 	if err != nil {
@@ -255,7 +257,8 @@ func (r *round) injectFault(ctx context.Context, action func() error, victims ..
 		}
 	}
 	var err error
-	if r.fault, err = newNodeFailure(ctx, r.trial, nodes...); err != nil {
+	r.fault, err = newNodeFailure(ctx, r.trial, nodes...)
+	if err != nil {
 		return err
 	}
 	r.fault.At = time.Now()
@@ -291,7 +294,8 @@ func (r *round) pickLeader(ctx context.Context) (*member, error) {
 // are fewer.
 func (r *round) pickLeaderOf(ctx context.Context, count int) (*member, error) {
 	i := r.random.IntN(len(r.members))
-	m, successor := r.members[i], r.members[(i+1)%len(r.members)]
+	m := r.members[i]
+	successor := r.members[(i+1)%len(r.members)]
 	var s harness.ClusterStatus
 	if err := r.trial.Cluster.Query(ctx, &s, "cluster", "status"); err != nil {
 		return nil, err

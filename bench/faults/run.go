@@ -23,7 +23,8 @@ func Run(ctx context.Context, o Options, logLine func(string)) (report Report, e
 	}
 	dir := o.Dir
 	if dir == "" {
-		if dir, err = os.MkdirTemp("", fmt.Sprintf("%s%d-", tempPrefix, os.Getpid())); err != nil {
+		dir, err = os.MkdirTemp("", fmt.Sprintf("%s%d-", tempPrefix, os.Getpid()))
+		if err != nil {
 			return report, err
 		}
 		defer func() {
@@ -34,7 +35,8 @@ func Run(ctx context.Context, o Options, logLine func(string)) (report Report, e
 			}
 		}()
 	}
-	if dir, err = filepath.Abs(dir); err != nil {
+	dir, err = filepath.Abs(dir)
+	if err != nil {
 		return report, err
 	}
 	s := &series{o: o, dir: dir, logLine: logLine}

@@ -101,7 +101,9 @@ func newSummaryRow(name string, results []Result) SummaryRow {
 			waits = append(waits, r.MaxWaitSeconds)
 		}
 	}
-	row.Gap, row.Failover, row.Wait = newQuantiles(gaps), newQuantiles(takeovers), newQuantiles(waits)
+	row.Gap = newQuantiles(gaps)
+	row.Failover = newQuantiles(takeovers)
+	row.Wait = newQuantiles(waits)
 	return row
 }
 

@@ -81,7 +81,8 @@ func (tb *testbed) start(ctx context.Context) error {
 	}
 	if tb.o.Login {
 		var err error
-		if tb.accounts, err = throughput.NewSubmissionSetup(tb.dir); err != nil {
+		tb.accounts, err = throughput.NewSubmissionSetup(tb.dir)
+		if err != nil {
 			return err
 		}
 		tb.dial = tb.accounts.Dial
@@ -138,10 +139,12 @@ func (tb *testbed) createNetwork(ctx context.Context, to *harness.TrialOptions) 
 		names = append(names, m.name)
 	}
 	var err error
-	if tb.lab, err = inject.NewLab(ctx, names); err != nil {
+	tb.lab, err = inject.NewLab(ctx, names)
+	if err != nil {
 		return err
 	}
-	if tb.resolver, err = inject.StartDNSServer(netip.AddrPortFrom(tb.lab.Gateway, 53).String(), tb.lab.Gateway); err != nil {
+	tb.resolver, err = inject.StartDNSServer(netip.AddrPortFrom(tb.lab.Gateway, 53).String(), tb.lab.Gateway)
+	if err != nil {
 		return err
 	}
 	for i, h := range tb.lab.Hosts {

@@ -13,7 +13,8 @@ const statusInterval = 250 * time.Millisecond
 
 // joinWitness adds the third zone's node as a witness and waits until it votes in every shard.
 func (z *zoneCluster) joinWitness(ctx context.Context) error {
-	name, host := z.wan.lab.Hosts[2].Name, z.wan.hosts()[2]
+	name := z.wan.lab.Hosts[2].Name
+	host := z.wan.hosts()[2]
 	n, err := z.trial.Cluster.Join(ctx, name, host, "--witness")
 	if err != nil {
 		return err

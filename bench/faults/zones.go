@@ -97,9 +97,11 @@ func runZoneScenario(ctx context.Context, o zoneOptions) (r zoneReport, err erro
 			return harness.AddSettings(config, append(o.Node[node], o.Config...)...)
 		}}
 	if o.Witness {
-		to.Nodes, to.Hosts = 2, to.Hosts[:2]
+		to.Nodes = 2
+		to.Hosts = to.Hosts[:2]
 	}
-	if z.trial, err = harness.StartTrial(starting, to); err != nil {
+	z.trial, err = harness.StartTrial(starting, to)
+	if err != nil {
 		return r, err
 	}
 	defer z.trial.Close()
@@ -123,7 +125,8 @@ func (o zoneOptions) sinkMode() sink.Mode {
 // run generates load, injects and heals the fault, and evaluates the results.
 func (o zoneOptions) run(ctx context.Context, z *zoneCluster) (r zoneReport, err error) {
 	if o.Rate == 0 {
-		if o.Rate, err = o.calibrateRate(ctx, z.trial); err != nil {
+		o.Rate, err = o.calibrateRate(ctx, z.trial)
+		if err != nil {
 			return r, err
 		}
 	}

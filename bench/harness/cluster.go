@@ -109,7 +109,8 @@ func planCluster(o ClusterOptions) (c *Cluster, args []string, err error) {
 		}
 		return c, args, nil
 	}
-	if c.ports, err = reservePorts(o.Nodes); err != nil {
+	c.ports, err = reservePorts(o.Nodes)
+	if err != nil {
 		return nil, nil, err
 	}
 	for i := range o.Nodes {
@@ -130,7 +131,10 @@ func (c *Cluster) add(name, host string) *Node {
 	} else {
 		port := c.ports.base + c.created + 1
 		n.ports = c.ports
-		n.Cluster, n.SMTP, n.Admin, n.Metrics = loopbackAddress(port), loopbackAddress(port+100), loopbackAddress(port+200), loopbackAddress(port+300)
+		n.Cluster = loopbackAddress(port)
+		n.SMTP = loopbackAddress(port + 100)
+		n.Admin = loopbackAddress(port + 200)
+		n.Metrics = loopbackAddress(port + 300)
 	}
 	c.Nodes = append(c.Nodes, n)
 	c.created++
@@ -171,7 +175,9 @@ func (c *Cluster) SetBinary(binary string) {
 // loopback.
 func (c *Cluster) Recreate(ctx context.Context, dir string, hosts []string) (*Cluster, error) {
 	o := c.o
-	o.Dir, o.Hosts, o.Nodes = dir, hosts, len(c.Nodes)
+	o.Dir = dir
+	o.Hosts = hosts
+	o.Nodes = len(c.Nodes)
 	return NewCluster(ctx, o)
 }
 

@@ -35,7 +35,8 @@ func (d *Daemon) Start(ctx context.Context) error {
 	defer log.Close() // the child has its own copy
 	d.group = measure.NewGroup(d.Name)
 	cmd := d.Command()
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Stdout = log
+	cmd.Stderr = log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setsid: true}
 	d.group.Wrap(cmd)
 	if err := cmd.Start(); err != nil {
@@ -65,7 +66,8 @@ func (d *Daemon) Stop() error {
 	if d.exited != nil {
 		<-d.exited
 	}
-	d.group, d.exited = nil, nil
+	d.group = nil
+	d.exited = nil
 	return err
 }
 

@@ -55,7 +55,8 @@ func (n *Node) Start() error {
 		return fmt.Errorf("open the log of %s: %w", n.Name, err)
 	}
 	cmd := exec.Command(n.binary, "serve", "--config", n.Config)
-	cmd.Stderr, cmd.Stdout = log, log
+	cmd.Stderr = log
+	cmd.Stdout = log
 	cmd.Env = append(os.Environ(), n.env...)
 	// Nodes must not outlive the benchmark.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -68,7 +69,8 @@ func (n *Node) Start() error {
 		return fmt.Errorf("start %s: %w", n.Name, err)
 	}
 	done := make(chan struct{})
-	n.cmd, n.done = cmd, done
+	n.cmd = cmd
+	n.done = done
 	go func() {
 		err := cmd.Wait()
 		_ = log.Close()

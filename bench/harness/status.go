@@ -18,9 +18,11 @@ type ClusterStatus struct {
 // IsLeadershipBalanced reports whether every shard has a leader and no node leads more than its share, given the number
 // of nodes.
 func (s ClusterStatus) IsLeadershipBalanced(nodes int) bool {
-	leaderships, maxPerNode := map[string]int{}, (len(s.Shards)+nodes-1)/nodes
+	leaderships := map[string]int{}
+	maxPerNode := (len(s.Shards) + nodes - 1) / nodes
 	for _, shard := range s.Shards {
-		if leaderships[shard.Leader]++; shard.Leader == "" || leaderships[shard.Leader] > maxPerNode {
+		leaderships[shard.Leader]++
+		if shard.Leader == "" || leaderships[shard.Leader] > maxPerNode {
 			return false
 		}
 	}

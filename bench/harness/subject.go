@@ -56,7 +56,8 @@ func (k SubjectKind) Create(dir, hop string) (s Subject, remove func(), err erro
 	}
 	remove = func() { _ = os.RemoveAll(dir) }
 	// Mail servers run some of their processes as other users.
-	if err = os.Chmod(dir, 0o755); err == nil {
+	err = os.Chmod(dir, 0o755)
+	if err == nil {
 		s, err = k.New(SubjectEnv{Dir: dir, Hop: hop})
 	}
 	if err != nil {

@@ -227,7 +227,8 @@ func (t *Trial) BusiestNode(ctx context.Context) (*Node, error) {
 			}
 		}
 		if queued > highest {
-			best, highest = n, queued
+			best = n
+			highest = queued
 		}
 	}
 	if best == nil {

@@ -78,7 +78,8 @@ const (
 
 // events returns all events of the nth message, from acceptance to completion.
 func (m *messageGenerator) events(n int) []event.Group {
-	o, at := m.info(n), m.acceptedAt(n)
+	o := m.info(n)
+	at := m.acceptedAt(n)
 	node := fmt.Sprintf("n%d", m.shard%3+1)
 	by := event.Process{Node: node, Boot: 0x5eed5eed5eed}
 	groupAfter := func(after time.Duration, e event.Event) event.Group {

@@ -150,7 +150,8 @@ func parsePacket(b []byte) (id uint32, size int, ok bool) {
 		}
 		switch kind := binary.NativeEndian.Uint16(b[2:]) & 0x3fff; {
 		case kind == attrPacket && length >= 8:
-			id, ok = binary.BigEndian.Uint32(b[4:]), true
+			id = binary.BigEndian.Uint32(b[4:])
+			ok = true
 		case kind == attrPayload && length >= 8:
 			size = int(binary.BigEndian.Uint16(b[6:]))
 		}

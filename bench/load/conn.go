@@ -59,7 +59,8 @@ func dial(ctx context.Context, o *Options, address string) (*conn, result) {
 	nc.SetDeadline(deadline)
 	code, text, err := c.readReply()
 	if err == nil && code == 220 {
-		if _, err = nc.Write([]byte("EHLO load.bench.example\r\n")); err == nil {
+		_, err = nc.Write([]byte("EHLO load.bench.example\r\n"))
+		if err == nil {
 			code, text, err = c.readEHLOReply()
 		}
 	}
@@ -92,7 +93,8 @@ func (c *conn) transact(o *Options, m message) result {
 	if _, err := m.writeTo(c.nc); err != nil {
 		return result{stage: stageData, err: fmt.Errorf("sending the content: %w", err)}
 	}
-	r.stage, r.sent = stageDot, time.Now()
+	r.stage = stageDot
+	r.sent = time.Now()
 	r.code, r.text, r.err = c.readReply()
 	return r
 }
@@ -134,7 +136,8 @@ func (c *conn) sendEnvelope(from string, to []string) result {
 	r := c.command(stageData, "DATA", "", "")
 	if r.err == nil && (len(refused) == len(to) || (first.code/100 != 2 && r.code != 354)) {
 		// The earlier refusal is more informative than the reply to DATA.
-		r.stage, r.text = first.stage, first.text
+		r.stage = first.stage
+		r.text = first.text
 		if r.code != 354 {
 			r.code = first.code
 		}
@@ -162,7 +165,8 @@ func (c *conn) abortData(r result) result {
 	}
 	code, text, err := c.readReply()
 	if code/100 == 2 {
-		code, text = 554, "accepted without recipients"
+		code = 554
+		text = "accepted without recipients"
 	}
 	return result{stage: stageRcpt, code: code, text: text, rejected: r.rejected, err: err}
 }

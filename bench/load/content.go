@@ -97,7 +97,8 @@ func (c *content) message(run string, n int64) message {
 	m.tail = "\r\n.\r\n"
 	if c.signed != nil {
 		s := c.signed[n%int64(len(c.signed))]
-		m.head, m.body = append([]byte(s.fields), m.head...), s.body
+		m.head = append([]byte(s.fields), m.head...)
+		m.body = s.body
 		return m
 	}
 	start := int(n*7919%spare) * lineLength

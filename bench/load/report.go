@@ -156,7 +156,8 @@ func (t *Tally) recordGap(from, to time.Time) {
 func (t *tally) recordRejection(address string, r result) {
 	rejection := Rejection{At: time.Now(), Target: address, Stage: r.stage, Code: r.code, Text: r.text}
 	if r.err != nil {
-		rejection.Code, rejection.Text = 0, r.err.Error()
+		rejection.Code = 0
+		rejection.Text = r.err.Error()
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -87,14 +87,21 @@ func (s *session) attempt(ctx context.Context, t *target, m message) result {
 
 // applyResult updates rec with an attempt's result and reports whether the outcome is final.
 func (s *session) applyResult(rec *Record, t *target, r result) bool {
-	rec.Refused, rec.SentAt = r.rejected, r.sent
+	rec.Refused = r.rejected
+	rec.SentAt = r.sent
 	if r.err == nil {
-		rec.Target, rec.Stage, rec.Code, rec.Reply = t.address, r.stage, r.code, r.text
+		rec.Target = t.address
+		rec.Stage = r.stage
+		rec.Code = r.code
+		rec.Reply = r.text
 	}
 	switch {
 	case r.err != nil && !r.sent.IsZero():
 		rec.Target = t.address
-		rec.Class, rec.Stage, rec.Code, rec.Reply = Unknown, r.stage, 0, r.err.Error()
+		rec.Class = Unknown
+		rec.Stage = r.stage
+		rec.Code = 0
+		rec.Reply = r.err.Error()
 		s.load.tally.recordRejection(t.address, r)
 		s.nextTarget(t, r)
 		return true
@@ -110,7 +117,9 @@ func (s *session) applyResult(rec *Record, t *target, r result) bool {
 		s.load.tally.recordRejection(t.address, r)
 		return false
 	case r.code/100 == 2 && r.stage == stageDot:
-		rec.Class, rec.QueueID, rec.Reply = Acknowledged, queueID(r.text), ""
+		rec.Class = Acknowledged
+		rec.QueueID = queueID(r.text)
+		rec.Reply = ""
 		return true
 	}
 	rec.Class = Permanent

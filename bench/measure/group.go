@@ -44,7 +44,8 @@ func NewGroup(name string) *Group {
 			continue
 		}
 		if unified || exists(filepath.Join(dir, "cpuacct.usage")) {
-			g.dir, g.unified = dir, unified
+			g.dir = dir
+			g.unified = unified
 			return g
 		}
 		_ = os.Remove(dir)
@@ -70,7 +71,8 @@ func (g *Group) Wrap(cmd *exec.Cmd) {
 	}
 	procs := filepath.Join(g.dir, "cgroup.procs")
 	args := append([]string{"sh", "-c", `echo $$ > "$0" && exec "$@"`, procs, cmd.Path}, cmd.Args[1:]...)
-	cmd.Path, cmd.Args = "/bin/sh", args
+	cmd.Path = "/bin/sh"
+	cmd.Args = args
 }
 
 // PIDs returns the group's live processes.

@@ -13,10 +13,12 @@ type axis struct {
 
 // newAxis returns an axis that covers values and ends at a round number. A linear axis starts at zero.
 func newAxis(values []float64, log bool) axis {
-	low, high := math.Inf(1), 0.0
+	low := math.Inf(1)
+	high := 0.0
 	for _, v := range values {
 		if v > 0 || !log {
-			low, high = min(low, v), max(high, v)
+			low = min(low, v)
+			high = max(high, v)
 		}
 	}
 	if high == 0 {

@@ -40,10 +40,12 @@ func (l LineChart) WriteSVG(w io.Writer) error {
 	for _, s := range l.Series {
 		names = append(names, s.Name)
 		for _, p := range s.Points {
-			xs, ys = append(xs, p.X), append(ys, p.Y)
+			xs = append(xs, p.X)
+			ys = append(ys, p.Y)
 		}
 	}
-	x, y := newAxis(xs, l.LogX), newAxis(ys, l.LogY)
+	x := newAxis(xs, l.LogX)
+	y := newAxis(ys, l.LogY)
 	p := newCanvas(l.Title, l.XLabel, l.YLabel)
 	p.grid(y)
 	for _, t := range x.ticks() {
@@ -59,7 +61,8 @@ func (l LineChart) WriteSVG(w io.Writer) error {
 	for i, s := range l.Series {
 		var path []string
 		for _, point := range s.Points {
-			px, py := marginLeft+frameWidth*x.position(point.X), marginTop+frameHeight*(1-y.position(point.Y))
+			px := marginLeft + frameWidth*x.position(point.X)
+			py := marginTop + frameHeight*(1-y.position(point.Y))
 			path = append(path, fmt.Sprintf("%.1f,%.1f", px, py))
 			if s.Dots {
 				p.add(`<circle cx="%.1f" cy="%.1f" r="3.5" fill="%s"/>`, px, py, seriesColor(i))

@@ -65,7 +65,8 @@ type previewTestbed struct {
 func (f *PreviewAccuracyCommand) Measure(ctx context.Context, dir string, out io.Writer) (all PreviewScore, err error) {
 	random := rand.New(rand.NewPCG(f.Seed, 0))
 	b := &previewTestbed{mail: generateMessages(random, f.Messages)}
-	if b.hops, err = startHops(3); err != nil {
+	b.hops, err = startHops(3)
+	if err != nil {
 		return all, err
 	}
 	defer b.hops.close()
@@ -115,7 +116,8 @@ func (tb *previewTestbed) writeConfig(r ruleConfig) (string, error) {
 	path := filepath.Join(filepath.Dir(node.Config), "new.yaml")
 	if tb.config == nil {
 		var err error
-		if tb.config, err = os.ReadFile(node.Config); err != nil {
+		tb.config, err = os.ReadFile(node.Config)
+		if err != nil {
 			return "", err
 		}
 	}
@@ -191,8 +193,10 @@ func (f *recipientOutcome) outcome() string {
 // scorePreview compares the observed outcomes with the predictions and prints the differences.
 func scorePreview(before, after outcomes, predicted map[string]previewDecision, out io.Writer) (s PreviewScore) {
 	for token := range before {
-		old, is := before.summary(token), after.summary(token)
-		wantOld, want := old, old
+		old := before.summary(token)
+		is := after.summary(token)
+		wantOld := old
+		want := old
 		d, listed := predicted[token]
 		s.Decisions++
 		switch {
@@ -201,7 +205,8 @@ func scorePreview(before, after outcomes, predicted map[string]previewDecision, 
 			continue
 		case listed:
 			s.Changed++
-			wantOld, want = d.Before.outcome(), d.After.outcome()
+			wantOld = d.Before.outcome()
+			want = d.After.outcome()
 		}
 		if old != wantOld || is != want {
 			s.Wrong++

@@ -53,8 +53,11 @@ type configEdit struct{ key, replaces, entry string }
 // randomEdits returns one edit of each kind, with random values. n makes rate limit names unique, since their
 // counters persist.
 func randomEdits(random *rand.Rand, n int, hops []string) []configEdit {
-	domain, sender, hop := pickRandom(random, testDomains), pickRandom(random, testSenders), pickRandom(random, hops)
-	do, size := pickRandom(random, []string{"reject", "defer", "hold", "discard"}), 2000+random.IntN(6000)
+	domain := pickRandom(random, testDomains)
+	sender := pickRandom(random, testSenders)
+	hop := pickRandom(random, hops)
+	do := pickRandom(random, []string{"reject", "defer", "hold", "discard"})
+	size := 2000 + random.IntN(6000)
 	row := fmt.Sprintf
 	return []configEdit{
 		{"routers", "", row(`{name: own, if: 'rcpt.domain == %q', hosts: [%q]}`, domain, hop)},
@@ -82,7 +85,8 @@ func randomEdits(random *rand.Rand, n int, hops []string) []configEdit {
 
 // withRandomEdits returns a copy of r with one to three random edits, and a description of them.
 func (r ruleConfig) withRandomEdits(random *rand.Rand, n int, hops []string) (ruleConfig, string) {
-	all, out := randomEdits(random, n, hops), maps.Clone(r)
+	all := randomEdits(random, n, hops)
+	out := maps.Clone(r)
 	var descriptions []string
 	for _, i := range random.Perm(len(all))[:1+random.IntN(3)] {
 		e := all[i]
@@ -93,7 +97,8 @@ func (r ruleConfig) withRandomEdits(random *rand.Rand, n int, hops []string) (ru
 			rows = slices.Insert(rows, 0, e.entry)
 		}
 		name, _, _ := strings.Cut(strings.TrimPrefix(e.entry, "{name: "), ",")
-		out[e.key], descriptions = rows, append(descriptions, e.key+" "+name)
+		out[e.key] = rows
+		descriptions = append(descriptions, e.key+" "+name)
 	}
 	return out, strings.Join(descriptions, ", ")
 }

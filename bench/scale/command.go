@@ -33,7 +33,8 @@ func (c *LargeCommand) Run(ctx context.Context) error {
 	}
 	if c.JSON != "" {
 		text, err := json.MarshalIndent(r, "", " ")
-		if err = cmp.Or(err, os.WriteFile(c.JSON, append(text, '\n'), 0o644)); err != nil {
+		err = cmp.Or(err, os.WriteFile(c.JSON, append(text, '\n'), 0o644))
+		if err != nil {
 			return err
 		}
 	}

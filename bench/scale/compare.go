@@ -31,7 +31,8 @@ func (c *LargeCommand) compareWithPostfix(ctx context.Context) (*mailingComparis
 		return bytes.Replace(config, []byte("recipients: 1000,"), fmt.Appendf(nil, "recipients: %d,", max(c.Postfix, 1000)), 1)
 	}})
 	result := &mailingComparison{Recipients: c.Postfix}
-	if result.Cluster, err = c.measureMailing(ctx, cluster); err != nil {
+	result.Cluster, err = c.measureMailing(ctx, cluster)
+	if err != nil {
 		return nil, err
 	}
 	result.Postfix, err = c.measureMailing(ctx, withRecipientLimit(postfix, c.Postfix))

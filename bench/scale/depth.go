@@ -86,11 +86,13 @@ func MeasureDepth(ctx context.Context, o DepthOptions) (report DepthReport, err 
 	}
 	defer hop.Close()
 	g := depthTestbed{DepthOptions: o, hop: hop}
-	if g.dir, err = os.MkdirTemp(o.Dir, "depth-"); err != nil {
+	g.dir, err = os.MkdirTemp(o.Dir, "depth-")
+	if err != nil {
 		return report, err
 	}
 	defer func() { _ = os.RemoveAll(g.dir) }()
-	if g.deadAddress, err = harness.FreeAddress(); err != nil {
+	g.deadAddress, err = harness.FreeAddress()
+	if err != nil {
 		return report, err
 	}
 	few := 0
@@ -136,7 +138,8 @@ func (tb depthTestbed) measureSentLevels(ctx context.Context, levels []int64, re
 		l := DepthLevel{Queued: level}
 		if level > queued {
 			l.FillMethod = FilledBySMTP
-			if l.FillRate, err = tb.fill(ctx, c, level-queued); err != nil {
+			l.FillRate, err = tb.fill(ctx, c, level-queued)
+			if err != nil {
 				return err
 			}
 			queued = level
@@ -182,7 +185,8 @@ func (tb depthTestbed) measureLevel(ctx context.Context, c *harness.ClusterSubje
 	for _, n := range c.Nodes {
 		l.Disk = max(l.Disk, harness.DiskUsage(filepath.Join(dir, n.Name)))
 	}
-	if l.CountSeconds, err = timeQueueCount(ctx, c, l.Queued); err != nil {
+	l.CountSeconds, err = timeQueueCount(ctx, c, l.Queued)
+	if err != nil {
 		return err
 	}
 	l.ListSeconds, err = timed(func() error {

@@ -140,7 +140,8 @@ func startHops(n int) (*hopSet, error) {
 		}
 		address := l.Addr().String()
 		s := gosmtp.NewServer(gosmtp.BackendFunc(func(*gosmtp.Conn) (gosmtp.Session, error) { return &hopSession{hopSet: h, address: address}, nil }))
-		h.addresses, h.servers = append(h.addresses, address), append(h.servers, s)
+		h.addresses = append(h.addresses, address)
+		h.servers = append(h.servers, s)
 		go func() { _ = s.Serve(l) }() // runs until close
 	}
 	return h, nil
@@ -172,7 +173,8 @@ type hopSession struct {
 
 // Mail implements gosmtp.Session.
 func (h *hopSession) Mail(from string, _ *gosmtp.MailOptions) error {
-	h.from, h.to = from, nil
+	h.from = from
+	h.to = nil
 	return nil
 }
 

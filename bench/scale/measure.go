@@ -85,7 +85,7 @@ func MeasureSearches(ctx context.Context, nodes []*harness.Node, samples []Sampl
 		slices.Sort(latencies)
 		slices.Sort(rows)
 		median := latencies[len(latencies)/2]
-		late = late || sort.timeLimit > 0 && median > sort.timeLimit
+		late = late || (sort.timeLimit > 0 && median > sort.timeLimit)
 		ms := func(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 		fmt.Fprintf(w, "%s\t%d\t%.0f\t%.0f\t%.0f\t\n", sort.name, rows[len(rows)/2], ms(median), ms(latencies[len(latencies)-1]), ms(sort.timeLimit))
 	}

@@ -90,7 +90,8 @@ func (c *backupCursor) ok() bool { return !c.failed && len(c.rest) > 0 }
 // take consumes and returns the next n bytes.
 func (c *backupCursor) take(n int) []byte {
 	if n < 0 || n > len(c.rest) {
-		c.failed, c.rest = true, nil
+		c.failed = true
+		c.rest = nil
 		return make([]byte, max(n, 0))
 	}
 	b := c.rest[:n:n]
@@ -150,7 +151,8 @@ func (c *backupCursor) takeRows() (rows []backupRow) {
 func (c *backupCursor) takePrefixed() []byte {
 	n, width := binary.Uvarint(c.rest)
 	if width <= 0 || n > uint64(len(c.rest)) {
-		c.failed, c.rest = true, nil
+		c.failed = true
+		c.rest = nil
 		return nil
 	}
 	c.take(width)

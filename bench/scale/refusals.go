@@ -104,7 +104,8 @@ func sendRejected(ctx context.Context, node string, next func() (from string, mo
 			expect(550, "")
 			expect(250, "")
 		}
-		if expect(221, "QUIT"); errors.Join(err, conn.Close()) != nil {
+		expect(221, "QUIT")
+		if errors.Join(err, conn.Close()) != nil {
 			return fmt.Errorf("trigger a rejection at %s: %w", node, err)
 		}
 	}
@@ -143,7 +144,8 @@ func timeSearch(ctx context.Context, t *harness.Trial) (time.Duration, error) {
 		if err := t.Cluster.Nodes[i%len(t.Cluster.Nodes)].Query(ctx, &found, "search", "partner.example", "is:refused"); err != nil {
 			return 0, err
 		}
-		if times = append(times, time.Since(start)); len(found.Refused.Refusals) != 1 {
+		times = append(times, time.Since(start))
+		if len(found.Refused.Refusals) != 1 {
 			return 0, errors.New("the search did not find the partner's rejection")
 		}
 	}
@@ -171,7 +173,9 @@ func (c *RejectionsCommand) measureRelayShare(ctx context.Context, t *harness.Tr
 			err = errors.Join(err, measureErr)
 		}
 		d := rates[0] - rates[1]
-		baseline, lost, squares = baseline+rates[0], lost+d, squares+d*d
+		baseline = baseline + rates[0]
+		lost += d
+		squares = squares + d*d
 	}
 	stop()
 	n := float64(c.Rounds)
@@ -185,7 +189,8 @@ func (c *RejectionsCommand) measureRate(ctx context.Context, t *harness.Trial, f
 	if flooded {
 		flooding.Go(func() error { return floodRejections(floodCtx, t, c.Count, time.Hour/time.Duration(c.Count)) })
 	}
-	start, before := time.Now(), t.Sink.Stats().Messages
+	start := time.Now()
+	before := t.Sink.Stats().Messages
 	time.Sleep(c.For)
 	rate := float64(t.Sink.Stats().Messages-before) / time.Since(start).Seconds()
 	stop()

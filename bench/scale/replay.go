@@ -42,7 +42,8 @@ func (c *ReplayCommand) Run(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	backup, now := filepath.Join(dir, "day.backup"), time.Now()
+	backup := filepath.Join(dir, "day.backup")
+	now := time.Now()
 	if err := history.Write(ctx, backup, history.Options{Messages: c.Messages, Shards: c.Nodes, From: now.Add(-24 * time.Hour), Until: now}); err != nil {
 		return err
 	}
@@ -57,7 +58,8 @@ func (c *ReplayCommand) Run(ctx context.Context) error {
 		return err
 	}
 	full, err := t.Load(ctx, load.Options{Duration: 15 * time.Second})
-	if err = errors.Join(err, t.WaitEmpty(ctx)); err != nil {
+	err = errors.Join(err, t.WaitEmpty(ctx))
+	if err != nil {
 		return err
 	}
 	elapsed, rate, err := c.previewUnderLoad(ctx, t, now, full.Rate/2)
@@ -91,9 +93,11 @@ func (c *ReplayCommand) previewUnderLoad(ctx context.Context, t *harness.Trial, 
 		sent <- err
 	}()
 	time.Sleep(2 * time.Second) // let the load reach a steady state
-	start, before := time.Now(), t.Sink.Stats().Messages
+	start := time.Now()
+	before := t.Sink.Stats().Messages
 	out, err := node.Command(ctx, "cluster", "config", "diff", path, "--since", "25h", "--until", until.Format(timeFlagLayout))
-	elapsed, relayed := time.Since(start), t.Sink.Stats().Messages-before
+	elapsed := time.Since(start)
+	relayed := t.Sink.Stats().Messages - before
 	stop()
 	fmt.Printf("%s\n", out)
 	return elapsed, float64(relayed) / elapsed.Seconds(), errors.Join(err, <-sent)

@@ -127,11 +127,13 @@ func (tb depthTestbed) waitUntilIdle(ctx context.Context, c *harness.ClusterSubj
 	start := time.Now()
 	before, err := totalCPU(c)
 	for err == nil && time.Since(start) < idleTimeout {
-		if err = timeutil.SleepErr(ctx, 2*time.Second); err != nil {
+		err = timeutil.SleepErr(ctx, 2*time.Second)
+		if err != nil {
 			break
 		}
 		var now time.Duration
-		if now, err = totalCPU(c); err == nil && (now-before).Seconds()/2 < idleCPU*float64(len(c.Nodes)) {
+		now, err = totalCPU(c)
+		if err == nil && (now-before).Seconds()/2 < idleCPU*float64(len(c.Nodes)) {
 			tb.Logf(fmt.Sprintf("the nodes are idle after %.0f s", time.Since(start).Seconds()))
 			return nil
 		}

@@ -85,7 +85,8 @@ func SampleMessages(ctx context.Context, nodes []*harness.Node, count int) ([]Sa
 			continue // the history starts later that day
 		}
 		k := f.Messages[0]
-		if k.HeaderID, err = headerID(ctx, nodes, k.ID); err != nil {
+		k.HeaderID, err = headerID(ctx, nodes, k.ID)
+		if err != nil {
 			return nil, err
 		}
 		samples = append(samples, k)

@@ -64,7 +64,8 @@ func (c *LargeCommand) runScenario(ctx context.Context, w scenario) (row scenari
 	sinkCtx, stop := context.WithCancel(ctx)
 	defer stop()
 	b.sinkCtx = sinkCtx
-	if b.backgroundHop, err = b.listen("127.0.0.1:0", sink.Mode{}); err != nil {
+	b.backgroundHop, err = b.listen("127.0.0.1:0", sink.Mode{})
+	if err != nil {
 		return row, err
 	}
 	var prepareErr error
@@ -77,7 +78,8 @@ func (c *LargeCommand) runScenario(ctx context.Context, w scenario) (row scenari
 		}
 		return config
 	}})
-	if err = errors.Join(prepareErr, err); err != nil {
+	err = errors.Join(prepareErr, err)
+	if err != nil {
 		return row, err
 	}
 	defer b.Close()
@@ -112,7 +114,8 @@ func (tb *largeTestbed) measure(ctx context.Context, w scenario, wait time.Durat
 func (tb *largeTestbed) waitDelivered(ctx context.Context, recipients int, hops ...*sink.Sink) error {
 	var got, copies int64
 	err := harness.WaitFor(ctx, "the mail to arrive", 20*time.Millisecond, func() (bool, error) {
-		got, copies = 0, 0
+		got = 0
+		copies = 0
 		for _, s := range hops {
 			stats := s.Stats()
 			got += stats.Recipients

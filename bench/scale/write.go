@@ -101,7 +101,8 @@ func (w *frameWriter) writePair(r backupRow) {
 	for _, b := range [][]byte{w.head[:], r.key, r.value} {
 		_, _ = w.digest.Write(b) // a hash never fails
 	}
-	if w.pairs++; w.pairs%pairsPerFrame == 0 {
+	w.pairs++
+	if w.pairs%pairsPerFrame == 0 {
 		w.flush()
 	}
 }

@@ -139,7 +139,8 @@ func (s *session) handleCommand(line []byte) error {
 		s.reply("250 sink.bench.example")
 	case "MAIL":
 		s.reset()
-		s.inTransaction, s.began = true, time.Now()
+		s.inTransaction = true
+		s.began = time.Now()
 		s.from = append(s.from[:0], rest...)
 		s.reply("250 2.1.0 Ok")
 	case "RCPT":
@@ -197,8 +198,11 @@ func (s *session) greet(name []byte) {
 
 // reset clears the current transaction.
 func (s *session) reset() {
-	s.inTransaction, s.headComplete, s.size = false, false, 0
-	s.to, s.head = s.to[:0], s.head[:0]
+	s.inTransaction = false
+	s.headComplete = false
+	s.size = 0
+	s.to = s.to[:0]
+	s.head = s.head[:0]
 }
 
 // rcpt handles RCPT according to the sink's mode.

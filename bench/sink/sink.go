@@ -87,7 +87,8 @@ func (s *Sink) Mode() Mode {
 // client meanwhile.
 func reopen(address string) (l net.Listener, err error) {
 	for range 200 {
-		if l, err = net.Listen("tcp", address); !errors.Is(err, syscall.EADDRINUSE) {
+		l, err = net.Listen("tcp", address)
+		if !errors.Is(err, syscall.EADDRINUSE) {
 			return l, err
 		}
 		time.Sleep(50 * time.Millisecond)

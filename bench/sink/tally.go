@@ -95,7 +95,8 @@ func (t *tally) count(id, helo string, recipients []string, bytes int64) {
 			continue
 		}
 		if !known {
-			v.first, v.helo = int64(now.Sub(t.start)), by
+			v.first = int64(now.Sub(t.start))
+			v.helo = by
 			t.stats.Recipients++
 		}
 		v.copies++

@@ -87,10 +87,12 @@ func seedIdleShard(ctx context.Context, t *harness.Trial) error {
 // judgeDisk compares the samples with the bound, and waits for usage to return to its
 // baseline. The queue must be empty.
 func (r *Report) judgeDisk(ctx context.Context, o Options, t *harness.Trial) error {
-	d, drained := &r.Disk, time.Now()
+	d := &r.Disk
+	drained := time.Now()
 	d.FinalLimit = d.Baseline + 2*r.Acknowledged*historyBytes + baselineSlack
 	for {
-		d.Final, d.Reclaimed = largestData(t.Cluster.Nodes), time.Since(drained).Seconds()
+		d.Final = largestData(t.Cluster.Nodes)
+		d.Reclaimed = time.Since(drained).Seconds()
 		if d.Final <= d.FinalLimit || time.Since(drained) > reclaimTime {
 			break
 		}
@@ -114,7 +116,8 @@ func (r *Report) judgeDisk(ctx context.Context, o Options, t *harness.Trial) err
 func (r *Report) findClosest(logKeep int64, shards int) {
 	for i, s := range r.Samples {
 		if bound := r.bound(s.At, logKeep, shards); i == 0 || s.Disk-bound > r.Disk.Closest.Disk-r.Disk.Bound {
-			r.Disk.Closest, r.Disk.Bound = s, bound
+			r.Disk.Closest = s
+			r.Disk.Bound = bound
 		}
 	}
 }
@@ -133,7 +136,8 @@ func (r *Report) bound(at time.Time, logKeep int64, shards int) int64 {
 		queue += peak
 	}
 	// The rate is steady, so the history grows in proportion to time.
-	first, last := r.Samples[0].At.Add(-sampleInterval), r.Samples[len(r.Samples)-1].At
+	first := r.Samples[0].At.Add(-sampleInterval)
+	last := r.Samples[len(r.Samples)-1].At
 	history := int64(float64(r.Acknowledged*historyBytes) * at.Sub(first).Seconds() / last.Sub(first).Seconds())
 	bound := 2*(queue+history) + 3*logKeep + fixedBytes + r.Disk.Baseline // the baseline is the ballast
 	if slices.ContainsFunc(r.Restarts, func(a NodeRestart) bool { return a.At.Before(at) && a.ReadyAt.After(since) }) {

@@ -102,7 +102,7 @@ var boundedAllocators = []string{
 	// A shard's open index segment grows to about 12 MB once that shard gets mail.
 	"/queue/search/index.(*builder).add",
 	// A buffer pool still holds the response with the previous profile.
-	"/internal/admin/api.codec.Marshal",
+	"/admin/api.codec.Marshal",
 }
 
 // isBounded reports whether a stack frame belongs to one of boundedAllocators.

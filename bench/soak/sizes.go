@@ -65,6 +65,7 @@ const maxGrowth = 1.2
 // HasLeveledOff reports whether memory and goroutine counts have leveled off. Disk usage is not checked, since the
 // history keeps growing.
 func (s ResourceSamples) HasLeveledOff() bool {
-	earlier, now := s.PeakInThird(1), s.PeakInThird(2)
+	earlier := s.PeakInThird(1)
+	now := s.PeakInThird(2)
 	return float64(now.Memory) <= maxGrowth*float64(earlier.Memory) && float64(now.Goroutines) <= maxGrowth*float64(earlier.Goroutines)
 }

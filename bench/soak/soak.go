@@ -144,7 +144,8 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	r.Restarts, err = o.runOutages(running, t)
 	stop()
 	wg.Wait()
-	if err = errors.Join(err, ctx.Err()); err != nil {
+	err = errors.Join(err, ctx.Err())
+	if err != nil {
 		return r, err
 	}
 	r.addLoadReports(reports, t.Cluster.Nodes)
@@ -161,7 +162,8 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	if err := r.judgeDisk(ctx, o, t); err != nil {
 		return r, err
 	}
-	if r.Verdict, err = t.Judge(ctx); err != nil {
+	r.Verdict, err = t.Judge(ctx)
+	if err != nil {
 		return r, err
 	}
 	comparing, cancelCompare := context.WithTimeout(ctx, compareTime)

@@ -35,7 +35,8 @@ func (r *featureRelay) call(ctx context.Context, method string, request jsonObje
 		return err
 	}
 	defer response.Body.Close()
-	if text, err = io.ReadAll(response.Body); err != nil {
+	text, err = io.ReadAll(response.Body)
+	if err != nil {
 		return err
 	}
 	if response.StatusCode != http.StatusOK {

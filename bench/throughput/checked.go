@@ -40,7 +40,8 @@ func newCheckedPostfix(r *sandbox, p harness.SubjectEnv, setup *CheckedSetup) (h
 	if err != nil {
 		return nil, err
 	}
-	s.Site, s.Checks = setup.SubmissionSetup, setup
+	s.Site = setup.SubmissionSetup
+	s.Checks = setup
 	errs := []error{s.write("dovecot.conf", "dovecot.conf"), s.write("checked-resolv.conf", "resolv.conf"), preparePostfix(r, s)}
 	for _, name := range []string{"policyd-spf.conf", "opendkim-verify.conf", "opendkim-sign.conf", "opendkim-keys", "opendkim-senders", "opendkim-hosts",
 		"opendmarc.conf", "opendmarc-ignored"} {

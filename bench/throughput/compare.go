@@ -100,7 +100,8 @@ func (p Plan) followUpWorkload(c Workload, results []Result) (Workload, bool) {
 	if p.FollowUpShare == 0 || i < 0 {
 		return c, false
 	}
-	c.Share, c.Rate = p.FollowUpShare, p.FollowUpShare*results[i].RelayRate
+	c.Share = p.FollowUpShare
+	c.Rate = p.FollowUpShare * results[i].RelayRate
 	return c, true
 }
 
@@ -146,7 +147,8 @@ func (p Plan) runOnce(ctx context.Context, k harness.SubjectKind, c Workload) (r
 // are summed, and Round is the number of rounds.
 func medianResult(rs []Result) Result {
 	m := rs[0]
-	m.Round, m.Histogram = len(rs), nil
+	m.Round = len(rs)
+	m.Histogram = nil
 	m.AcceptRate = medianOf(rs, func(r Result) float64 { return r.AcceptRate })
 	m.RelayRate = medianOf(rs, func(r Result) float64 { return r.RelayRate })
 	m.Latency.P50 = medianOf(rs, func(r Result) float64 { return r.Latency.P50 })
@@ -162,7 +164,10 @@ func medianResult(rs []Result) Result {
 		Memory:    int64(medianOf(rs, func(r Result) float64 { return float64(r.Memory()) })),
 		Processes: int(medianOf(rs, func(r Result) float64 { return float64(r.Processes()) })),
 	}}
-	m.Accepted, m.Refused, m.Delivered, m.Copies = 0, 0, 0, 0
+	m.Accepted = 0
+	m.Refused = 0
+	m.Delivered = 0
+	m.Copies = 0
 	for _, r := range rs {
 		m.Accepted += r.Accepted
 		m.Refused += r.Refused

@@ -164,7 +164,8 @@ func (s counterSampler) read(ctx context.Context) (r counterSample, err error) {
 	for _, n := range s.c.Nodes {
 		var page measure.Metrics
 		if s.allocations {
-			if page, err = readFreshMetrics(ctx, n.Metrics); err != nil {
+			page, err = readFreshMetrics(ctx, n.Metrics)
+			if err != nil {
 				return r, err
 			}
 		}
@@ -172,7 +173,8 @@ func (s counterSampler) read(ctx context.Context) (r counterSample, err error) {
 		addresses = append(addresses, n.Cluster)
 		syncs := 0
 		if s.traced {
-			if syncs, err = countSyncs(traceFile(s.dir, n.Name)); err != nil {
+			syncs, err = countSyncs(traceFile(s.dir, n.Name))
+			if err != nil {
 				return r, err
 			}
 		}

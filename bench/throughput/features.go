@@ -67,7 +67,8 @@ func featureScenarios() []featureScenario {
 	for _, s := range all {
 		for i := range s.features {
 			if f := &s.features[i]; f.size == 0 {
-				f.size, f.unit = s.size, s.unit
+				f.size = s.size
+				f.unit = s.unit
 			}
 		}
 	}
@@ -127,7 +128,8 @@ func (o FeatureOptions) measureScenario(ctx context.Context, s featureScenario, 
 	for i, f := range s.features {
 		result := &rows[i].Quorumta[level]
 		if postfix {
-			f.work, result = f.postfix, &rows[i].Postfix[level]
+			f.work = f.postfix
+			result = &rows[i].Postfix[level]
 		}
 		if f.work == nil {
 			continue

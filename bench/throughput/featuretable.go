@@ -62,7 +62,8 @@ func (t FeatureTable) Print(w io.Writer) error {
 	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(table, "INTERFACE\tFEATURE\tSIZE\tCPU\tCPU AT 10x\tGROWTH\tMB AT 10x\tPOSTFIX\tPOSTFIX AT 10x\tRATIO AT 10x")
 	for _, row := range t.Rows {
-		usual, tenfold := row.Quorumta[0], row.Quorumta[1]
+		usual := row.Quorumta[0]
+		tenfold := row.Quorumta[1]
 		memory := "-"
 		if tenfold != nil {
 			memory = fmt.Sprint(tenfold.Memory / 1_000_000)

@@ -57,7 +57,8 @@ func (h *Hop) Wait(ctx context.Context, before, want int64, stallTimeout, limit 
 		now := time.Now()
 		n := h.Stats().Recipients - before
 		if n != got {
-			last, got = now, n
+			last = now
+			got = n
 		}
 		if got >= want || now.Sub(last) > stallTimeout || now.After(deadline) {
 			return last, got

@@ -92,7 +92,8 @@ func (f *baselineRelay) Stop() error {
 	for _, g := range f.groups {
 		errs = append(errs, g.Close())
 	}
-	f.groups, f.cmds = nil, nil
+	f.groups = nil
+	f.cmds = nil
 	return errors.Join(errs...)
 }
 

@@ -66,7 +66,8 @@ func (j *appendLog) run(ctx context.Context) error {
 		for _, e := range batch {
 			buffer = append(append(buffer, e.pieces[0]...), e.pieces[1]...)
 		}
-		if size += len(buffer); size > logSize {
+		size += len(buffer)
+		if size > logSize {
 			if _, err := j.file.Seek(0, 0); err != nil {
 				return err
 			}

@@ -48,7 +48,9 @@ func mailScenario() featureScenario {
 
 // sendSMTP runs a load against the first node, and fails unless every message is acknowledged.
 func (r *featureRelay) sendSMTP(ctx context.Context, o load.Options) error {
-	o.Targets, o.Sessions, o.From = r.subject.Addresses()[:1], int(min(o.Count, featureSessions)), featureSender
+	o.Targets = r.subject.Addresses()[:1]
+	o.Sessions = int(min(o.Count, featureSessions))
+	o.From = featureSender
 	l, err := load.New(o)
 	if err != nil {
 		return err

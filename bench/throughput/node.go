@@ -51,7 +51,10 @@ func (n BaselineNode) Run(ctx context.Context) error {
 	if err != nil {
 		return errors.Join(err, links.Close())
 	}
-	defer context.AfterFunc(ctx, func() { _, _ = links.Close(), mail.Close() })()
+	defer context.AfterFunc(ctx, func() {
+		_ = links.Close()
+		_ = mail.Close()
+	})()
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	start := func(f func() error) {

@@ -60,14 +60,16 @@ func (r *featureRelay) start(ctx context.Context, postfix bool, fill featureStep
 	ctx, cancel := context.WithTimeout(ctx, featureTimeout)
 	defer cancel()
 	r.random = rand.New(rand.NewPCG(r.o.Seed, 0))
-	if r.dir, err = os.MkdirTemp(r.o.Dir, ""); err != nil {
+	r.dir, err = os.MkdirTemp(r.o.Dir, "")
+	if err != nil {
 		return err
 	}
 	r.cleanups = append(r.cleanups, func() { _ = os.RemoveAll(r.dir) })
 	if err := os.Chmod(r.dir, 0o755); err != nil { // Postfix runs as another user
 		return err
 	}
-	if r.hop, err = sink.Listen(sink.Options{Listen: "127.0.0.1:0"}); err != nil {
+	r.hop, err = sink.Listen(sink.Options{Listen: "127.0.0.1:0"})
+	if err != nil {
 		return err
 	}
 	hopCtx, stopHop := context.WithCancel(context.WithoutCancel(ctx))
@@ -87,7 +89,8 @@ func (r *featureRelay) start(ctx context.Context, postfix bool, fill featureStep
 		return err
 	}
 	if !postfix && r.o.Idle > 0 {
-		if r.idleShare, err = r.cpuShare(ctx, r.o.Idle); err != nil {
+		r.idleShare, err = r.cpuShare(ctx, r.o.Idle)
+		if err != nil {
 			return err
 		}
 	}
@@ -135,7 +138,8 @@ func (r *featureRelay) createCluster(ctx context.Context) error {
 	r.apiKey = created.Key
 	r.apiClient = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: featureSessions}}
 	r.cleanups = append(r.cleanups, r.apiClient.CloseIdleConnections)
-	if r.apiAddress, err = harness.FreeAddress(); err != nil {
+	r.apiAddress, err = harness.FreeAddress()
+	if err != nil {
 		return err
 	}
 	o.Edit = func(node string, config []byte) []byte {
@@ -155,7 +159,8 @@ func (r *featureRelay) createCluster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.subject, r.cluster = cluster, cluster
+	r.subject = cluster
+	r.cluster = cluster
 	r.cleanups = append(r.cleanups, cluster.Close)
 	config := cluster.Nodes[0].Config
 	clientConfig := filepath.Join(r.dir, "client.yaml")

@@ -104,7 +104,8 @@ func Run(ctx context.Context, name string, s harness.Subject, h *Hop, c Workload
 	if err != nil {
 		return Result{}, err
 	}
-	own, seen := measure.SelfCPU(), h.Stats()
+	own := measure.SelfCPU()
+	seen := h.Stats()
 	report, relayRate, err := sendWorkload(ctx, s, h, c, o)
 	if err != nil {
 		return Result{}, fmt.Errorf("%s: %w", name, err)

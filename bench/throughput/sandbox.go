@@ -50,7 +50,8 @@ func openSandbox(ctx context.Context, dir string, packages ...string) (*sandbox,
 		return nil, err
 	}
 	defer out.Close()
-	cmd.Stdout, cmd.Stderr = out, out
+	cmd.Stdout = out
+	cmd.Stderr = out
 	stop := context.AfterFunc(ctx, func() {
 		if cmd.Process != nil {
 			_ = cmd.Process.Kill()

@@ -46,10 +46,12 @@ func (s *CheckedSetup) Sign(from, body string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if _, err = io.WriteString(signer, from+"\r\n"+body); err != nil {
+	_, err = io.WriteString(signer, from+"\r\n"+body)
+	if err != nil {
 		return "", err
 	}
-	if err = signer.Close(); err != nil {
+	err = signer.Close()
+	if err != nil {
 		return "", err
 	}
 	return signer.Signature(), nil

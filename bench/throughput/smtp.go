@@ -143,7 +143,8 @@ func forwardMessages(ctx context.Context, hop string, in <-chan *baselineMessage
 		}
 		if nc == nil {
 			var err error
-			if nc, err = dialWithRetry(ctx, hop); err != nil {
+			nc, err = dialWithRetry(ctx, hop)
+			if err != nil {
 				return err
 			}
 			defer nc.Close()

@@ -41,7 +41,8 @@ func (c *apiKeyCmd) Run(s cli.Streams) error {
 	if err != nil {
 		return cli.UsageError{Text: c.Name + ": " + err.Error()}
 	}
-	result, text := apiKeyResult{Name: c.Name, Key: key, Line: line}, key
+	result := apiKeyResult{Name: c.Name, Key: key, Line: line}
+	text := key
 	exists, err := c.hasKey()
 	if err != nil {
 		return err
@@ -50,10 +51,12 @@ func (c *apiKeyCmd) Run(s cli.Streams) error {
 	case c.Add == "":
 		text += "\n" + line
 	case exists:
-		result, text = apiKeyResult{Name: c.Name, ChangeResult: cli.ResultIfChanged(false)}, ""
+		result = apiKeyResult{Name: c.Name, ChangeResult: cli.ResultIfChanged(false)}
+		text = ""
 		fmt.Fprintln(s.Err, cli.UnchangedPrefix, c.Add, "already has a key for", c.Name)
 	default:
-		result.ChangeResult, err = cli.ResultIfChanged(true), c.appendLine(line)
+		result.ChangeResult = cli.ResultIfChanged(true)
+		err = c.appendLine(line)
 		if err == nil && config.ReadDirectoryState(c.Add) != nil {
 			fmt.Fprintln(s.Err, "to make the key valid on all nodes, run quorumta apply", c.Add)
 		}
@@ -95,7 +98,8 @@ func (c *apiKeyCmd) appendLine(line string) error {
 		line = "\n" + line
 	}
 	_, err = f.WriteString(line + "\n")
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+	err = errors.Join(err, f.Sync(), f.Close())
+	if err != nil {
 		return fmt.Errorf("cannot add the key to the key file: %w", err)
 	}
 	return nil

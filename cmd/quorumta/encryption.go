@@ -68,13 +68,16 @@ func (c *newKeyCmd) Run(s cli.Streams) error {
 	if err != nil {
 		return err
 	}
-	result, text := newKeyResult{ID: ring.Newest().ID(), Key: key}, key
+	result := newKeyResult{ID: ring.Newest().ID(), Key: key}
+	text := key
 	if c.File != "-" {
 		line := fmt.Sprintf("%s  # %s, %s\n", key, result.ID, time.Now().UTC().Format(time.DateOnly))
 		if err := addKey(c.File, line); err != nil {
 			return fmt.Errorf("cannot add a key to %s: %w", c.File, err)
 		}
-		result.File, result.Key, result.ChangeResult = c.File, "", cli.ResultIfChanged(true)
+		result.File = c.File
+		result.Key = ""
+		result.ChangeResult = cli.ResultIfChanged(true)
 		text = fmt.Sprintf("Added key %s to %s.\nKeep a copy in a safe place: mail cannot be recovered without its key.\n"+
 			"To use the key, copy the file to every node except witnesses, name it in encryption.key_file, and reload the nodes.", result.ID, c.File)
 	}

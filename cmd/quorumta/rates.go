@@ -72,7 +72,8 @@ func describeRate(x api.RateCount) string {
 	if x.First != nil {
 		return "first seen " + x.First.UTC().Format(time.RFC3339) + ", expires " + until
 	}
-	text, unit := strconv.FormatInt(x.Used, 10), strings.ReplaceAll(x.Unit, "_", " ")
+	text := strconv.FormatInt(x.Used, 10)
+	unit := strings.ReplaceAll(x.Unit, "_", " ")
 	if x.Limit != nil {
 		text += " of " + strconv.FormatInt(*x.Limit, 10)
 	}

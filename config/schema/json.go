@@ -43,7 +43,9 @@ func (s *Schema) JSON(title string) ([]byte, error) {
 		AnyOf:       []*jsonSchema{typeSchema("string"), {Type: []string{"array"}, Items: typeSchema("string")}},
 	}
 	root := sectionSchema(s.root)
-	root.Dialect, root.Title, root.Properties["include"] = "http://json-schema.org/draft-07/schema#", title, files
+	root.Dialect = "http://json-schema.org/draft-07/schema#"
+	root.Title = title
+	root.Properties["include"] = files
 	root.Definitions = map[string]*jsonSchema{
 		"variable": {Type: []string{"string"}, Pattern: `\$\{env\.`},
 		"include":  {Type: []string{"object"}, Properties: map[string]*jsonSchema{"include": files}, AdditionalProperties: new(false)},
@@ -70,7 +72,8 @@ func sectionSchema(section *Key) *jsonSchema {
 	for _, k := range section.Keys {
 		property := valueSchema(k, k.field.Type)
 		if !k.isGroup() {
-			property.Description, property.Markdown = k.Summary(), k.Summary()
+			property.Description = k.Summary()
+			property.Markdown = k.Summary()
 		}
 		property.Default = k.jsonDefault()
 		if k.required && k.LegacyName == "" && !section.isGroup() {
@@ -79,7 +82,8 @@ func sectionSchema(section *Key) *jsonSchema {
 		s.Properties[k.Name] = property
 		if k.LegacyName != "" {
 			legacy := valueSchema(k, k.field.Type)
-			legacy.Description, legacy.Deprecated = "Legacy name of "+k.Name+".", true
+			legacy.Description = "Legacy name of " + k.Name + "."
+			legacy.Deprecated = true
 			s.Properties[k.LegacyName] = legacy
 		}
 	}
@@ -88,7 +92,8 @@ func sectionSchema(section *Key) *jsonSchema {
 
 // valueSchema returns the schema of the values of k that are decoded into the given type.
 func valueSchema(k *Key, typ reflect.Type) *jsonSchema {
-	text, variable := typeSchema("string", "number", "boolean"), definitionRef("variable") // the loader takes any scalar as text
+	text := typeSchema("string", "number", "boolean")
+	variable := definitionRef("variable") // the loader takes any scalar as text
 	switch x := reflect.New(typ).Interface().(type) {
 	case strict.Scalar:
 		return text

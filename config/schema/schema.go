@@ -224,7 +224,7 @@ func (k *Key) impliedDisplay() DisplayMode {
 	switch {
 	case isSection(typ):
 		return DisplaySection
-	case k.Secret == SecretHash || k.Form == strict.Expression && k.Secret == "":
+	case k.Secret == SecretHash || (k.Form == strict.Expression && k.Secret == ""):
 		return DisplayExpression
 	case k.Secret != "":
 		return DisplayHidden

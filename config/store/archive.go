@@ -60,9 +60,11 @@ func (a *Archive) Size() (size int64, _ error) {
 func (a *Archive) WriteTo(w io.Writer) (written int64, _ error) {
 	seen := checksumSet{}
 	for _, m := range a.sets {
-		id, text := m.ID(), m.Encode()
+		id := m.ID()
+		text := m.Encode()
 		n, err := w.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(text))), text...))
-		if written += int64(n); err != nil {
+		written += int64(n)
+		if err != nil {
 			return written, err
 		}
 		for _, i := range seen.addNew(m) {
@@ -72,7 +74,8 @@ func (a *Archive) WriteTo(w io.Writer) (written int64, _ error) {
 			}
 			n, err := io.Copy(w, f)
 			written += n
-			if err = errors.Join(err, f.Close()); err != nil {
+			err = errors.Join(err, f.Close())
+			if err != nil {
 				return written, fmt.Errorf("cannot copy %s: %w", m.Files[i].Path, err)
 			}
 		}

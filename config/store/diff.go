@@ -125,7 +125,8 @@ func isBinary(file io.ReaderAt) bool {
 // differingParts returns two texts without most of the lines that they have in common at the start and at the end.
 func differingParts(a, b *io.SectionReader) (partA, partB *io.SectionReader, err error) {
 	const blockBytes = 16 << 10
-	blockA, blockB := make([]byte, blockBytes), make([]byte, blockBytes)
+	blockA := make([]byte, blockBytes)
+	blockB := make([]byte, blockBytes)
 	isCommon := func(offsetA, offsetB int64) bool {
 		_, errA := a.ReadAt(blockA, offsetA)
 		_, errB := b.ReadAt(blockB, offsetB)
@@ -150,14 +151,17 @@ func differingParts(a, b *io.SectionReader) (partA, partB *io.SectionReader, err
 // listExtraLines writes the first lines of file that other lacks, and counts the rest. Unlike a unified diff,
 // this takes linear time.
 func listExtraLines(out *strings.Builder, sign, verb string, file, other io.ReaderAt) error {
-	seed, lacking, extraCount := maphash.MakeSeed(), map[uint64]struct{}{}, 0
+	seed := maphash.MakeSeed()
+	lacking := map[uint64]struct{}{}
+	extraCount := 0
 	err := forEachLine(file, func(line []byte) { lacking[maphash.Bytes(seed, line)] = struct{}{} })
 	err = errors.Join(err, forEachLine(other, func(line []byte) { delete(lacking, maphash.Bytes(seed, line)) }))
 	err = errors.Join(err, forEachLine(file, func(line []byte) {
 		if _, ok := lacking[maphash.Bytes(seed, line)]; !ok {
 			return
 		}
-		if extraCount++; extraCount <= maxListedLines {
+		extraCount++
+		if extraCount <= maxListedLines {
 			fmt.Fprintln(out, sign+replaceControlCharacters(string(line[:min(len(line), 1000)])))
 		}
 	}))

@@ -58,7 +58,8 @@ func OpenDirectoryOf(main string) (*Directory, error) {
 		return nil, fmt.Errorf("the directory must contain the configuration as %s: %w", MainFile, err)
 	}
 	d := &Directory{files: map[string]File{}, pushed: map[string]string{}, stale: config.ReadDirectoryState(main) == nil}
-	if d.config, err = config.DecodeLeniently(text, main, ""); err != nil {
+	d.config, err = config.DecodeLeniently(text, main, "")
+	if err != nil {
 		return nil, err
 	}
 	d.path = filepath.Dir(d.config.Path())
@@ -73,8 +74,10 @@ func (d *Directory) collect(wanted func(config.FileRef) bool) (err error) {
 	if err := RejectInlineSecrets(d.config); err != nil {
 		return err
 	}
-	d.identityKeys, d.secretTables = readIdentityKeys(d.config), findSecretTables(d.config)
-	if d.root, err = os.OpenRoot(d.path); err != nil {
+	d.identityKeys = readIdentityKeys(d.config)
+	d.secretTables = findSecretTables(d.config)
+	d.root, err = os.OpenRoot(d.path)
+	if err != nil {
 		return err
 	}
 	var errs []error
@@ -234,7 +237,8 @@ func unreadableFileError(name string, err error) error {
 // matchingFiles returns the files in the directory dir that n can name.
 func (d *Directory) matchingFiles(n config.FileRef, dir string) (names []string, err error) {
 	pattern := n.Pattern
-	if n.Path = filepath.Join(d.path, dir); n.Secret && (pattern == "*" || n.Table != "") {
+	n.Path = filepath.Join(d.path, dir)
+	if n.Secret && (pattern == "*" || n.Table != "") {
 		n.Pattern = "" // the computed part may contain slashes
 	}
 	found, err := n.Files()

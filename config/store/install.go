@@ -117,7 +117,8 @@ func (in *installation) commit() error {
 		err = in.replaceSettings(in.oldText, in.newText)
 	}
 	if err == nil && (recorded || in.RunningDigest != in.Shared.Digest || in.current.Digest != in.Shared.Digest) {
-		if err = in.reload(); err != nil {
+		err = in.reload()
+		if err != nil {
 			in.loadFailed = true
 			if failure := in.replaceSettings(in.newText, in.oldText); failure != nil {
 				return errors.Join(err, failure)

@@ -78,7 +78,7 @@ func (m *Manifest) validate() error {
 	}
 	paths := slices.Clone(m.Dirs)
 	for i, f := range m.Files {
-		if f.Size < 0 || i > 0 && f.Path <= m.Files[i-1].Path {
+		if f.Size < 0 || (i > 0 && f.Path <= m.Files[i-1].Path) {
 			return fmt.Errorf("the list of the configuration's files has an invalid entry for %q", f.Path)
 		}
 		paths = append(paths, f.Path)
@@ -102,7 +102,8 @@ func checkLimits(files []File) error {
 	}
 	var total int64
 	for _, f := range files {
-		if total += min(f.Size, maxSetBytes+1); total > maxSetBytes {
+		total += min(f.Size, maxSetBytes+1)
+		if total > maxSetBytes {
 			return fmt.Errorf("the configuration's files exceed %d MB, the limit of a push; %s", maxSetBytes/1_000_000, advice)
 		}
 	}

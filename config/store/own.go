@@ -36,7 +36,8 @@ func IsReservedPath(main, name string) bool {
 func ReferencedFiles(f *config.File) []string {
 	d := &Directory{path: filepath.Dir(f.Path()), config: f, files: map[string]File{}, identityKeys: readIdentityKeys(f)}
 	var err error
-	if d.root, err = os.OpenRoot(d.path); err != nil {
+	d.root, err = os.OpenRoot(d.path)
+	if err != nil {
 		return nil
 	}
 	defer func() { _ = d.Close() }()
@@ -58,7 +59,8 @@ type Includes struct {
 // ReadIncludes reads the files that f includes from its own directory.
 func ReadIncludes(f *config.File) (in Includes, err error) {
 	if len(f.Files()) > 1 {
-		if in.files, err = readIncluded(f); err != nil {
+		in.files, err = readIncluded(f)
+		if err != nil {
 			return in, err
 		}
 	}
@@ -189,7 +191,8 @@ func ChownReferencedToNode(main string) error {
 		return err
 	}
 	d := &Directory{files: map[string]File{}}
-	if d.root, err = os.OpenRoot(filepath.Dir(main)); err != nil {
+	d.root, err = os.OpenRoot(filepath.Dir(main))
+	if err != nil {
 		return err
 	}
 	for _, name := range ReferencedFiles(f) {

@@ -64,7 +64,8 @@ func (c *WorkingCopy) DiscardOffline() (changed bool, err error) {
 	if len(state.Sources) > 0 {
 		v.Provenance = state.Sources[len(state.Sources)-1]
 	}
-	if v.Shared, err = config.ParseSharedPart([]byte(state.Text)); err != nil {
+	v.Shared, err = config.ParseSharedPart([]byte(state.Text))
+	if err != nil {
 		return changed, err
 	}
 	return true, c.Install(v)
@@ -87,7 +88,8 @@ func (c *WorkingCopy) restoreLastGood() (changed bool, err error) {
 		return false, fmt.Errorf("the last accepted copy of %s is damaged: %w", filepath.Base(c.path), err)
 	}
 	if presentOwn, present, err := config.ReadParts(c.path); err != nil || presentOwn.Digest != nodePart.Digest || present.Digest != shared.Digest {
-		if changed, err = c.Restore(c.path, text); err != nil {
+		changed, err = c.Restore(c.path, text)
+		if err != nil {
 			return false, err
 		}
 	}

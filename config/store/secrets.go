@@ -50,7 +50,7 @@ func readIdentityKeys(f *config.File) (keys identityKeys) {
 		if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > maxKeyBytes {
 			continue
 		}
-		if text, _ := os.ReadFile(path); bytes.Contains(text, []byte(privateKeyMarker)) || len(text) > 0 && path == f.Encryption.KeyFile {
+		if text, _ := os.ReadFile(path); bytes.Contains(text, []byte(privateKeyMarker)) || (len(text) > 0 && path == f.Encryption.KeyFile) {
 			keys = append(keys, text)
 		}
 	}

@@ -17,7 +17,8 @@ import (
 
 // planSettings reads the configuration file and composes its replacement.
 func (in *installation) planSettings() (err error) {
-	if in.oldText, err = os.ReadFile(in.path); err != nil {
+	in.oldText, err = os.ReadFile(in.path)
+	if err != nil {
 		return fmt.Errorf("cannot read the configuration file: %w", err)
 	}
 	text := textfile.Decode(in.oldText)
@@ -133,7 +134,8 @@ func (in *installation) restoreIncludes() (merged []string, err error) {
 	text = config.RestoreIncludes(in.path, text, textfile.Decode(in.oldText))
 	f := in.next
 	if !bytes.Equal(text, in.newText) {
-		if f, err = config.DecodeLeniently(text, in.path, ""); err != nil {
+		f, err = config.DecodeLeniently(text, in.path, "")
+		if err != nil {
 			return nil, err
 		}
 	}

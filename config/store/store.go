@@ -190,7 +190,7 @@ func strayEntries(root *os.Root, id string, m *Manifest) (names []string) {
 			return nil // the files of an unreadable directory are found to be missing
 		}
 		inside := strings.TrimPrefix(name, id+"/")
-		if _, listed := m.Find(inside); e.IsDir() && !dirs[inside] || !e.IsDir() && !(listed && e.Type().IsRegular()) {
+		if _, listed := m.Find(inside); (e.IsDir() && !dirs[inside]) || (!e.IsDir() && !(listed && e.Type().IsRegular())) {
 			names = append(names, name)
 		}
 		return nil
@@ -280,7 +280,8 @@ func (s *FileSets) Write(id string, i int, offset int64, part []byte) error {
 
 // writeLocked copies r into the partial file at offset. If that completes the file, it verifies, syncs and renames it.
 func (s *FileSets) writeLocked(root *os.Root, id string, m *Manifest, i int, offset int64, r io.Reader) error {
-	l, partial := storedFile{id, m, m.Files[i]}, fmt.Sprint(id, partialSuffix, "/", i)
+	l := storedFile{id, m, m.Files[i]}
+	partial := fmt.Sprint(id, partialSuffix, "/", i)
 	if err := root.MkdirAll(id+partialSuffix, 0o700); err != nil {
 		return err
 	}

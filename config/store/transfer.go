@@ -65,7 +65,8 @@ func (s *FileSets) Fetch(ctx context.Context, id string, peers Peers) error {
 	}
 	m, err := s.Manifest(id)
 	if err == nil {
-		if _, err = s.Begin(m); err == nil {
+		_, err = s.Begin(m)
+		if err == nil {
 			err = s.finish(id)
 		}
 	}

@@ -79,7 +79,8 @@ func (t confinedDir) write(name string, content io.Reader, mode fs.FileMode) err
 		return err
 	}
 	for err == nil { // syncing a large file all at once would stall the Raft log on the same disk
-		if _, err = io.CopyN(f, content, maxPartBytes); err == nil {
+		_, err = io.CopyN(f, content, maxPartBytes)
+		if err == nil {
 			err = f.Sync()
 		}
 	}

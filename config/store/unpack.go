@@ -41,7 +41,8 @@ func (in *installation) planFiles() (err error) {
 		sets[in.current.FileSetID] = in.current.FileSetID // an earlier release has switched to it without unpacking it
 	}
 	in.setID = cmp.Or(in.setID, sets[in.current.FileSetID]) // a version without files keeps those in use
-	if in.manifest, err = in.store.Manifest(in.setID); err != nil {
+	in.manifest, err = in.store.Manifest(in.setID)
+	if err != nil {
 		return err
 	}
 	if in.setID == "" {

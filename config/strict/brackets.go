@@ -56,7 +56,7 @@ func (s *syntaxDiagnoser) findBracketError(message string) (SyntaxError, bool) {
 func (f *flowScanner) scanChar(text string, i int) (m SyntaxError, invalid bool, next int) {
 	c := text[i]
 	inside := len(f.open) > 0
-	begins := f.last == 0 || f.last == ':' || inside && strings.IndexByte("[{,", f.last) >= 0 || !inside && f.last == '-'
+	begins := f.last == 0 || f.last == ':' || (inside && strings.IndexByte("[{,", f.last) >= 0) || (!inside && f.last == '-')
 	switch {
 	case inside && f.last == ')' && strings.IndexByte(",:]}", c) < 0:
 		if strings.TrimSpace(text[:i]) == "" { // a new line
@@ -102,7 +102,7 @@ func (f *flowScanner) scanChar(text string, i int) (m SyntaxError, invalid bool,
 	case c == ':' && i+1 < len(text) && text[i+1] != ' ':
 		c = 'x' // part of a value, as in 127.0.0.1:25
 	}
-	if strings.IndexByte("[{,:-)", c) < 0 || c == ')' && text[i] == ')' {
+	if strings.IndexByte("[{,:-)", c) < 0 || (c == ')' && text[i] == ')') {
 		c = 'x'
 	}
 	f.last = c

@@ -124,10 +124,12 @@ func (d *Decoder) expandVariables(n *yaml.Node, path string) (string, bool) {
 	if e == nil || n.Tag == expandedTag || !strings.Contains(n.Value, "env.") {
 		return n.Value, true
 	}
-	at, form := d.PositionOf(n), e.form(path)
+	at := d.PositionOf(n)
+	form := e.form(path)
 	e.written[path] = n.Value
 	var text strings.Builder
-	rest, ok := 0, true
+	rest := 0
+	ok := true
 	for _, m := range envReference.FindAllStringSubmatchIndex(n.Value, -1) {
 		current := at
 		current.Column += m[0]
@@ -158,7 +160,8 @@ func (d *Decoder) expandVariables(n *yaml.Node, path string) (string, bool) {
 // expandReference returns the replacement for one variable reference, given its submatches, or else an error
 // message and a hint.
 func (e *Environment) expandReference(path string, form Form, m []string) (text, reason, hint string) {
-	name, hasDefault := m[1], m[2] != ""
+	name := m[1]
+	hasDefault := m[2] != ""
 	value, set := e.lookup(name)
 	if !set && !hasDefault {
 		value, set = e.lookupOrStandIn(path, name)
@@ -302,7 +305,7 @@ func replaceWord(text, old, new string) string {
 		after, _ := utf8.DecodeRuneInString(text[i+len(old):])
 		first, _ := utf8.DecodeRuneInString(old)
 		last, _ := utf8.DecodeLastRuneInString(old)
-		if isAlphanumeric(before) && isAlphanumeric(first) || isAlphanumeric(last) && isAlphanumeric(after) {
+		if (isAlphanumeric(before) && isAlphanumeric(first)) || (isAlphanumeric(last) && isAlphanumeric(after)) {
 			_, size := utf8.DecodeRuneInString(text[i:])
 			out.WriteString(text[:i+size])
 			text = text[i+size:]

@@ -308,7 +308,7 @@ func (r *includeReader) matchingFiles(n *yaml.Node, f *includedFile) []string {
 	hidden := strings.HasPrefix(filepath.Base(pattern), ".")
 	found = slices.DeleteFunc(found, func(path string) bool {
 		info, err := os.Stat(path)
-		return !hidden && strings.HasPrefix(filepath.Base(path), ".") || err == nil && info.IsDir()
+		return (!hidden && strings.HasPrefix(filepath.Base(path), ".")) || (err == nil && info.IsDir())
 	})
 	if len(found) == 0 {
 		r.explainNoMatch(n, filepath.Dir(pattern))

@@ -105,7 +105,8 @@ func (d *Decoder) addError(p Position, message, hint string, environment bool) {
 	if d.Environment.failedAt(p) {
 		return // the expansion error has already been reported
 	}
-	message, hint = d.Environment.explainEmptyVariable(p, d.Environment.redact(p, message)), d.Environment.redact(p, hint)
+	message = d.Environment.explainEmptyVariable(p, d.Environment.redact(p, message))
+	hint = d.Environment.redact(p, hint)
 	if m := shellVariable.FindStringSubmatch(message); m != nil {
 		hint = "environment variables are written as ${env." + m[1] + "}"
 	}
@@ -267,7 +268,8 @@ func (d *Decoder) forEachPair(n *yaml.Node, path string, f func(key, value *yaml
 	}
 	seen := map[string]*yaml.Node{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
-		key, value := n.Content[i], n.Content[i+1]
+		key := n.Content[i]
+		value := n.Content[i+1]
 		name := d.keyName(path, key)
 		if first := seen[name]; first != nil {
 			d.reportDuplicate(first, key, name)

@@ -32,7 +32,8 @@ func FindSyntaxError(text []byte, err error) SyntaxError {
 	message := strings.TrimPrefix(err.Error(), "yaml: ")
 	if m := yamlLine.FindStringSubmatch(err.Error()); m != nil {
 		named, _ := strconv.Atoi(m[1])
-		s.searchStart, message = max(named-2, 0), message[len(m[0])-len("yaml: "):]
+		s.searchStart = max(named-2, 0)
+		message = message[len(m[0])-len("yaml: "):]
 	}
 	s.errorLine = s.firstBadLine(err)
 	s.searchStart = min(s.searchStart, s.errorLine)
@@ -118,7 +119,8 @@ func (s *syntaxDiagnoser) findBadEscape(message string) (SyntaxError, bool) {
 		if line[i] != '\\' {
 			continue
 		}
-		if i++; !strings.ContainsRune("0abt\tnvfre \"'/\\N_LP", rune(line[i])) {
+		i++
+		if !strings.ContainsRune("0abt\tnvfre \"'/\\N_LP", rune(line[i])) {
 			return syntaxErrorAt(s.errorLine, i-1, `\`+line[i:i+1]+" is not a valid escape sequence in double quotes", `use single quotes, or write \\ for a backslash`)
 		}
 	}
@@ -236,7 +238,8 @@ func (s *syntaxDiagnoser) findIndentError(message string) (SyntaxError, bool) {
 		return SyntaxError{}, false
 	}
 	var columns []string
-	current, inList := s.textColumn(s.errorLine), false
+	current := s.textColumn(s.errorLine)
+	inList := false
 	if d := s.dashColumn(s.errorLine); d > 0 {
 		current = d
 	}

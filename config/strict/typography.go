@@ -40,7 +40,8 @@ func (s *syntaxDiagnoser) findTypographicCharacter(blamed int) (SyntaxError, boo
 		line := literalText.ReplaceAllStringFunc(s.lines[n], func(text string) string { return strings.Repeat("x", len(text)) })
 		for _, pattern := range []*lazyregexp.Regexp{openingQuote, closingQuote} {
 			if m := pattern.FindStringSubmatchIndex(line); m != nil {
-				start, end := max(m[2], m[len(m)-2]), max(m[3], m[len(m)-1])
+				start := max(m[2], m[len(m)-2])
+				end := max(m[3], m[len(m)-1])
 				return syntaxErrorAt(n, start, line[start:end]+" is not a quotation mark in YAML", quotesHint)
 			}
 		}

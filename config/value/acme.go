@@ -82,7 +82,7 @@ func (a *ACME) Check(addError func(key, message, hint string)) {
 		path := "certificates[" + strconv.Itoa(i) + "]"
 		for j, name := range x.Names {
 			host, wildcard := strings.CutPrefix(name, "*.")
-			if !qualifiedHostName.MatchString(host) || len(name) > 253 || wildcard && a.DNS == nil {
+			if !qualifiedHostName.MatchString(host) || len(name) > 253 || (wildcard && a.DNS == nil) {
 				addError(path+".names["+strconv.Itoa(j)+"]", strconv.Quote(name)+" is not a valid name for an ACME certificate", "use a fully qualified host name in lowercase (wildcards are not supported without acme.dns)")
 			}
 		}

@@ -32,7 +32,8 @@ func (a *API) Listener() *Listener {
 	if a.TLS == nil || a.TLS.Mode == "" {
 		l.TLS = &ListenerTLS{Mode: "implicit"}
 		if a.TLS != nil {
-			l.TLS.MinVersion, l.TLS.Ciphers = a.TLS.MinVersion, a.TLS.Ciphers
+			l.TLS.MinVersion = a.TLS.MinVersion
+			l.TLS.Ciphers = a.TLS.Ciphers
 		}
 	}
 	return l

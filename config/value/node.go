@@ -43,5 +43,5 @@ type Log struct {
 
 // IsPath tells package schema which destinations are files. The others are keywords or URLs.
 func (*Log) IsPath(key, value string) bool {
-	return key != "to" || strings.ContainsAny(value, "/.") && !strings.Contains(value, "://")
+	return key != "to" || (strings.ContainsAny(value, "/.") && !strings.Contains(value, "://"))
 }

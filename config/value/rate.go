@@ -121,16 +121,19 @@ func (Limit) CheckWhole(text string) error {
 func parseFailureLimit(text string) (b RateLimit, err error) {
 	share, minimum, ok := strings.Cut(text, "of")
 	if !ok { // unlimited/1h
-		if b.Max, b.Window, err = ParseRate(text); err == nil && b.Max == -1 {
+		b.Max, b.Window, err = ParseRate(text)
+		if err == nil && b.Max == -1 {
 			return b, nil
 		}
 		return RateLimit{}, failureLimitError(text)
 	}
 	number, percent := strings.CutSuffix(strings.TrimSpace(share), "%")
-	if b.Max, err = strconv.ParseInt(strings.TrimSpace(number), 10, 32); err != nil || !percent || b.Max < 0 || b.Max > 100 {
+	b.Max, err = strconv.ParseInt(strings.TrimSpace(number), 10, 32)
+	if err != nil || !percent || b.Max < 0 || b.Max > 100 {
 		return RateLimit{}, failureLimitError(text)
 	}
-	if b.MinCount, b.Window, err = ParseRate(minimum); err != nil || b.MinCount < 1 {
+	b.MinCount, b.Window, err = ParseRate(minimum)
+	if err != nil || b.MinCount < 1 {
 		return RateLimit{}, failureLimitError(text)
 	}
 	return b, nil
@@ -144,14 +147,16 @@ func failureLimitError(text string) error {
 // ParseRate parses a count and period such as "100/1h" or "50MB/1d". For "unlimited/1h" the count is -1.
 func ParseRate(text string) (count int64, per time.Duration, err error) {
 	number, window, ok := strings.Cut(text, "/")
-	number, window = strings.TrimSpace(number), strings.TrimSpace(window)
+	number = strings.TrimSpace(number)
+	window = strings.TrimSpace(window)
 	if !ok {
 		return 0, 0, fmt.Errorf("invalid rate limit %q: use the form COUNT/PERIOD, such as 100/1h", text)
 	}
 	if window != "" && window[0] >= 'a' && window[0] <= 'z' { // 100/h
 		window = "1" + window
 	}
-	if per, err = ParseDuration(window); err != nil || per < time.Second || per > maxRatePeriod {
+	per, err = ParseDuration(window)
+	if err != nil || per < time.Second || per > maxRatePeriod {
 		return 0, 0, fmt.Errorf("invalid rate limit %q: the period must be between 1s and 31d, as in 100/1h", text)
 	}
 	if number == "unlimited" {

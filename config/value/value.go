@@ -44,7 +44,8 @@ func ParseDuration(s string) (time.Duration, error) {
 		}
 		remainder := time.Duration(0)
 		if rest != "" {
-			if remainder, err = time.ParseDuration(rest); err != nil || remainder < 0 {
+			remainder, err = time.ParseDuration(rest)
+			if err != nil || remainder < 0 {
 				return 0, errDuration
 			}
 		}

@@ -64,7 +64,8 @@ func (j *job) buildManPages() error {
 // moveZshCompletion moves the zsh completion to its own staging directory, because each package format installs it in a
 // different place.
 func (j *job) moveZshCompletion(share string) error {
-	from, to := filepath.Join(share, "zsh/site-functions"), filepath.Join(j.StagingDir, "zsh")
+	from := filepath.Join(share, "zsh/site-functions")
+	to := filepath.Join(j.StagingDir, "zsh")
 	if _, err := os.Stat(from); err != nil { // the binary given by --program wrote none
 		return errors.Join(os.Mkdir(to, 0o755), os.WriteFile(filepath.Join(to, "_quorumta"), []byte("#compdef quorumta\n"), 0o644))
 	}
@@ -86,7 +87,7 @@ func (j *job) clientManPage(text []byte) ([]byte, error) {
 // compressPages replaces each section 5 and 8 man page under dir with a gzipped copy.
 func compressPages(dir string) error {
 	return filepath.WalkDir(filepath.Join(dir), func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() || !strings.HasSuffix(path, ".8") && !strings.HasSuffix(path, ".5") {
+		if err != nil || d.IsDir() || (!strings.HasSuffix(path, ".8") && !strings.HasSuffix(path, ".5")) {
 			return err
 		}
 		text, err := os.ReadFile(path)

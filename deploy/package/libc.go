@@ -23,12 +23,14 @@ func libcDependency(program, format string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	newest, name := 0, ""
+	newest := 0
+	name := ""
 	for _, s := range symbols {
 		version, ok := strings.CutPrefix(s.Version, "GLIBC_2.")
 		minor, _, _ := strings.Cut(version, ".")
 		if n, err := strconv.Atoi(minor); ok && err == nil && n >= newest {
-			newest, name = n, "2."+minor
+			newest = n
+			name = "2." + minor
 		}
 	}
 	switch {

@@ -70,16 +70,19 @@ func (j *job) run() (err error) {
 	if j.FIPS && j.Program+j.Client != "" {
 		return errors.New("--fips builds both binaries, so it cannot be combined with --program or --client")
 	}
-	if j.Root, err = j.runCommand("git", "rev-parse", "--show-toplevel"); err != nil {
+	j.Root, err = j.runCommand("git", "rev-parse", "--show-toplevel")
+	if err != nil {
 		return fmt.Errorf("run this command in a Git checkout of quorumta: %w", err)
 	}
-	if j.OutputDir, err = filepath.Abs(j.OutputDir); err != nil {
+	j.OutputDir, err = filepath.Abs(j.OutputDir)
+	if err != nil {
 		return err
 	}
 	if err := j.readGitMetadata(); err != nil {
 		return err
 	}
-	if j.StagingDir, err = os.MkdirTemp("", "package"); err != nil {
+	j.StagingDir, err = os.MkdirTemp("", "package")
+	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(j.StagingDir)) }()
@@ -121,7 +124,8 @@ func (j *job) readGitMetadata() error {
 		}
 		j.Version = tag
 	}
-	if j.Version = packageVersion(j.Version); j.FIPS {
+	j.Version = packageVersion(j.Version)
+	if j.FIPS {
 		j.Version += "+fips"
 	}
 	return nil

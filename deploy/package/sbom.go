@@ -77,7 +77,8 @@ func buildSBOM(path, name, version string, builtAt time.Time) ([]byte, error) {
 		}
 	}
 	doc := sbom{Format: "CycloneDX", Spec: "1.6", Serial: serialNumber(program.Ref, sum), Version: 1, Components: modules(info)}
-	doc.Metadata.Timestamp, doc.Metadata.Component = builtAt.UTC(), program
+	doc.Metadata.Timestamp = builtAt.UTC()
+	doc.Metadata.Component = program
 	doc.Dependencies = []dependency{{Ref: program.Ref}}
 	for _, c := range doc.Components {
 		doc.Dependencies[0].DependsOn = append(doc.Dependencies[0].DependsOn, c.Ref)

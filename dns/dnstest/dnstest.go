@@ -167,7 +167,9 @@ func (s *Servers) start(t testing.TB, program string, args ...string) {
 	t.Helper()
 	cmd := exec.Command(program, args...)
 	var output strings.Builder
-	cmd.Stdout, cmd.Stderr, cmd.Dir = &output, &output, s.dir
+	cmd.Stdout = &output
+	cmd.Stderr = &output
+	cmd.Dir = s.dir
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

@@ -23,7 +23,8 @@ type Dynamic struct {
 func StartDynamic(t testing.TB, records string) *Dynamic {
 	t.Helper()
 	testenv.RequireProgram(t, "knot", "knotd")
-	s, d := &Servers{dir: t.TempDir()}, &Dynamic{Address: testenv.ReserveAddress(t)}
+	s := &Servers{dir: t.TempDir()}
+	d := &Dynamic{Address: testenv.ReserveAddress(t)}
 	s.write(t, "root.zone", "$TTL 300\n. SOA ns.example. admin.example. 1 3600 900 86400 60\n. NS ns.example.\nns.example. A 127.0.0.1\n"+records+"\n")
 	s.write(t, "knot.conf", fmt.Sprintf("server:\n  rundir: %q\n  listen: %s@%d\n  udp-workers: 1\n  tcp-workers: 1\n  background-workers: 1\n"+
 		"log:\n  - target: stderr\n    any: warning\ndatabase:\n  storage: %[1]q\nacl:\n  - id: local\n    address: 127.0.0.0/8\n    action: update\n"+

@@ -24,7 +24,8 @@ func ServeHTTPS(t testing.TB, handler http.Handler, certificates ...tls.Certific
 	}
 	server := httptest.NewUnstartedServer(handler)
 	_ = server.Listener.Close()
-	server.Listener, server.TLS = listener, &tls.Config{Certificates: certificates}
+	server.Listener = listener
+	server.TLS = &tls.Config{Certificates: certificates}
 	server.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
 	server.StartTLS()
 	t.Cleanup(server.Close)

@@ -33,7 +33,8 @@ func ParseRing(text []byte) (*Ring, error) {
 	r := &Ring{}
 	for i, line := range bytes.Split(text, []byte("\n")) {
 		line, _, _ = bytes.Cut(line, []byte("#"))
-		if line = bytes.TrimSpace(line); len(line) == 0 {
+		line = bytes.TrimSpace(line)
+		if len(line) == 0 {
 			continue
 		}
 		material, ok := decodeKey(string(line))

@@ -94,7 +94,9 @@ func (s KeySource) runCommand(ctx context.Context) ([]byte, error) {
 	defer cancel()
 	var out limitedBuffer
 	cmd := exec.CommandContext(ctx, s.Command[0], s.Command[1:]...)
-	cmd.Dir, cmd.Stdout, cmd.WaitDelay = "/", &out, time.Second
+	cmd.Dir = "/"
+	cmd.Stdout = &out
+	cmd.WaitDelay = time.Second
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	if err := s.Start(cmd); err != nil {
 		return nil, err
@@ -121,7 +123,8 @@ type limitedBuffer struct {
 
 // Write implements io.Writer.
 func (b *limitedBuffer) Write(p []byte) (int, error) {
-	if b.exceeded = len(b.data)+len(p) > maxKeySourceBytes; b.exceeded {
+	b.exceeded = len(b.data)+len(p) > maxKeySourceBytes
+	if b.exceeded {
 		return 0, errTooLarge
 	}
 	b.data = append(b.data, p...)

@@ -105,7 +105,8 @@ func writeNew(path string, content []byte, mode fs.FileMode, owner fs.FileInfo) 
 	if mode != 0o600 {
 		err = errors.Join(err, f.Chmod(mode))
 	}
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+	err = errors.Join(err, f.Sync(), f.Close())
+	if err != nil {
 		return errors.Join(err, os.Remove(path))
 	}
 	return nil

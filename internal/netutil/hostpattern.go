@@ -31,7 +31,8 @@ func ParseHost(entry string) Host {
 	var h Host
 	if host, port, err := net.SplitHostPort(name); err == nil {
 		n, _ := strconv.ParseUint(port, 10, 16) // entries have been validated
-		name, h.Port = host, uint16(n)
+		name = host
+		h.Port = uint16(n)
 	}
 	h.Name = strings.TrimSuffix(strings.Trim(name, "[]"), ".")
 	if addr, err := netip.ParseAddr(h.Name); err == nil {

@@ -104,7 +104,8 @@ func (f *FileMonitor) Overloaded(conn net.Conn) bool {
 
 // refresh recounts the open file descriptors if the last count is stale.
 func (f *FileMonitor) refresh() {
-	now, last := int64(time.Since(f.started)), f.lastCount.Load()
+	now := int64(time.Since(f.started))
+	last := f.lastCount.Load()
 	if now-last < int64(maxReadingAge) || !f.lastCount.CompareAndSwap(last, now) {
 		return // still fresh, or another goroutine is refreshing
 	}

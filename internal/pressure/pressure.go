@@ -125,7 +125,8 @@ func (g *MemoryMonitor) Usage() float64 {
 
 // refresh takes a new reading if the last one is stale, and logs when a shortage begins or ends.
 func (g *MemoryMonitor) refresh() {
-	now, last := int64(time.Since(g.started)), g.lastRead.Load()
+	now := int64(time.Since(g.started))
+	last := g.lastRead.Load()
 	if now-last < int64(maxReadingAge) || !g.lastRead.CompareAndSwap(last, now) {
 		return // still fresh, or another goroutine is refreshing
 	}

@@ -27,7 +27,8 @@ func compress(b []byte) ([]byte, error) {
 		return nil, err
 	}
 	_, err = w.Write(b)
-	if err = errors.Join(err, w.Close()); err != nil {
+	err = errors.Join(err, w.Close())
+	if err != nil {
 		return nil, err
 	}
 	return out.Bytes(), nil

@@ -60,7 +60,8 @@ func (t *File) Write(p []byte) (written int, err error) {
 		t.streamAt(t.size).XORKeyStream(chunk, p[written:written+len(chunk)])
 		var n int
 		n, t.err = t.f.WriteAt(chunk, t.size)
-		written, t.size = written+n, t.size+int64(n)
+		written += n
+		t.size += int64(n)
 	}
 	return written, t.err
 }

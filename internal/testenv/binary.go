@@ -14,7 +14,7 @@ import (
 // ModulePath returns the path of this module, which changes when the module is published.
 func ModulePath() string {
 	type local struct{}
-	return strings.TrimSuffix(reflect.TypeFor[local]().PkgPath(), "/internal/test/testenv")
+	return strings.TrimSuffix(reflect.TypeFor[local]().PkgPath(), "/internal/testenv")
 }
 
 // Binary returns the path of the quorumta binary, as FindOrBuildBinary does. Under -short it skips the test.
@@ -31,7 +31,8 @@ func Binary(t testing.TB) string {
 // FindOrBuildBinary returns the path of the quorumta binary. QUORUMTA_BIN lets many test packages share one.
 // By default it is built in dir, which is made accessible to other users.
 func FindOrBuildBinary(dir string) (path string, err error) {
-	if path = os.Getenv("QUORUMTA_BIN"); path != "" {
+	path = os.Getenv("QUORUMTA_BIN")
+	if path != "" {
 		return path, nil
 	}
 	path = filepath.Join(dir, "quorumta")

@@ -43,7 +43,8 @@ func Checkout(t testing.TB, commit string) string {
 	if err != nil {
 		t.Fatalf("find the Git checkout: %v: %s", err, root)
 	}
-	archive, dir := filepath.Join(t.TempDir(), "source.tar"), t.TempDir()
+	archive := filepath.Join(t.TempDir(), "source.tar")
+	dir := t.TempDir()
 	if out, err := git("-C", root, "archive", "-o", archive, commit); err != nil {
 		t.Fatalf("git archive %s: %v: %s", commit, err, out)
 	}

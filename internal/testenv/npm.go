@@ -14,7 +14,8 @@ import (
 func InstallNPMPackage(t testing.TB, spec string) string {
 	t.Helper()
 	RequireProgram(t, "nodejs", "node")
-	npm, dir := RequireProgram(t, "npm", "npm"), t.TempDir()
+	npm := RequireProgram(t, "npm", "npm")
+	dir := t.TempDir()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	install := exec.CommandContext(ctx, npm, "install", "--no-audit", "--no-fund", "--ignore-scripts",

@@ -69,10 +69,12 @@ func ReservePort(t testing.TB) int {
 // port is taken, it tries another.
 func ListenUDPAndTCP(address string) (packets net.PacketConn, listener net.Listener, err error) {
 	for range 100 {
-		if packets, err = net.ListenPacket("udp", address); err != nil {
+		packets, err = net.ListenPacket("udp", address)
+		if err != nil {
 			return nil, nil, err
 		}
-		if listener, err = net.Listen("tcp", packets.LocalAddr().String()); err == nil {
+		listener, err = net.Listen("tcp", packets.LocalAddr().String())
+		if err == nil {
 			return packets, listener, nil
 		}
 		_ = packets.Close()

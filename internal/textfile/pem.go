@@ -71,7 +71,8 @@ func pemBlocks(text []byte) []*pem.Block {
 	var list []*pem.Block
 	for {
 		var b *pem.Block
-		if b, text = pem.Decode(text); b == nil {
+		b, text = pem.Decode(text)
+		if b == nil {
 			return list
 		}
 		list = append(list, b)

@@ -33,7 +33,8 @@ func ReadSystemRoots() *x509.CertPool { return new(SystemRoots).Pool() }
 // Pool returns the current certificates, which must not be modified. It honors SSL_CERT_FILE and SSL_CERT_DIR. If it
 // finds none, it returns nil, which makes package x509 use its own.
 func (r *SystemRoots) Pool() *x509.CertPool {
-	files, dirs := bundleFiles, certificateDirs
+	files := bundleFiles
+	dirs := certificateDirs
 	if file := os.Getenv("SSL_CERT_FILE"); file != "" {
 		files = []string{file}
 	}

@@ -88,14 +88,16 @@ func NormalizeUnquotedSpaces(text []byte) []byte {
 				at = len(line)
 			}
 			out = append(out, NormalizeSpaces(line[:at])...)
-			if line = line[at:]; len(line) == 0 {
+			line = line[at:]
+			if len(line) == 0 {
 				break
 			}
 			quoted := 1
-			if previous, _ := utf8.DecodeLastRune(out); line[0] == '"' || !unicode.IsLetter(previous) && !unicode.IsDigit(previous) {
+			if previous, _ := utf8.DecodeLastRune(out); line[0] == '"' || (!unicode.IsLetter(previous) && !unicode.IsDigit(previous)) {
 				quoted += 1 + bytes.IndexByte(line[1:], line[0])
 			}
-			out, line = append(out, line[:quoted]...), line[quoted:]
+			out = append(out, line[:quoted]...)
+			line = line[quoted:]
 		}
 	}
 	return out
@@ -134,7 +136,8 @@ func EncodingErrors(text []byte, commentPrefix string) []EncodingError {
 		return nil
 	}
 	var errs []EncodingError
-	lineNumber, more := 0, 0
+	lineNumber := 0
+	more := 0
 	for line := range bytes.Lines(text) {
 		lineNumber++
 		if commentPrefix != "" && bytes.HasPrefix(bytes.TrimLeft(line, " \t"), []byte(commentPrefix)) {

@@ -62,10 +62,12 @@ func decodeUTF16(raw []byte) (text []byte, ok bool) {
 	}
 	isBigEndian := raw[0] == 0xfe || raw[0] == 0
 	parts := splitEncodings(raw, isBigEndian, func(segment []byte) bool { return mayBeUTF16(segment, isBigEndian) })
-	if text, ok = decodeParts(parts); ok {
+	text, ok = decodeParts(parts)
+	if ok {
 		return text, true
 	}
-	if text, ok = decodeParts([]encodedPart{{utf16Bytes: raw}}); ok {
+	text, ok = decodeParts([]encodedPart{{utf16Bytes: raw}})
+	if ok {
 		return text, true
 	}
 	return decodeParts(splitEncodings(raw, isBigEndian, func([]byte) bool { return false }))
@@ -171,7 +173,8 @@ func mayBeUTF16(segment []byte, isBigEndian bool) bool {
 	if len(bytes.Trim(segment, "\r\n")) == 0 || domainEnd.Match(segment) {
 		return false
 	}
-	hasIndic, hasEastAsian := false, false
+	hasIndic := false
+	hasEastAsian := false
 	for i := 0; i+1 < len(segment); i += 2 {
 		r := rune(segment[i+1])<<8 | rune(segment[i])
 		if isBigEndian {

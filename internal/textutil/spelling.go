@@ -5,8 +5,11 @@ package textutil
 // EditDistance returns the number of substitutions, insertions, deletions and transpositions of characters that
 // turn one word into the other. Its cost is the product of their lengths.
 func EditDistance(one, other string) int {
-	a, b := []rune(one), []rune(other)
-	before, last, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
+	a := []rune(one)
+	b := []rune(other)
+	before := make([]int, len(b)+1)
+	last := make([]int, len(b)+1)
+	row := make([]int, len(b)+1)
 	for j := range last {
 		last[j] = j
 	}

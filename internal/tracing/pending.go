@@ -115,7 +115,8 @@ func (p *PendingSpan) Resolve(span trace.Span) {
 	}
 	defer p.lock().mu.Unlock()
 	steps := p.steps
-	p.real, p.steps = span, nil
+	p.real = span
+	p.steps = nil
 	if !span.IsRecording() {
 		return
 	}
@@ -160,7 +161,8 @@ func (p *PendingSpan) SetStatus(status codes.Code, description string) {
 	if p.real != nil {
 		p.real.SetStatus(status, description)
 	}
-	p.status, p.description = status, description
+	p.status = status
+	p.description = description
 }
 
 // End implements trace.Span. It ignores the options.

@@ -63,7 +63,7 @@ var (
 // section 3).
 func (r Recipient) MayBeRedacted() bool {
 	local := r.Address.Local
-	return redactionPattern.MatchString(local) || digestPattern.MatchString(local) && strings.ContainsAny(local, "0123456789=")
+	return redactionPattern.MatchString(local) || (digestPattern.MatchString(local) && strings.ContainsAny(local, "0123456789="))
 }
 
 // IsComplaintSubject reports whether subject marks a complaint that consists only of the attached message, as in
@@ -98,7 +98,8 @@ func Read(r io.Reader) (*Report, error) {
 		report = parsePlainBounce(top.Header, p.text)
 	}
 	if report != nil {
-		report.Reporter, report.IDs = sanitize(report.Reporter, maxReporter), queueIDs(p.returnedHeader())
+		report.Reporter = sanitize(report.Reporter, maxReporter)
+		report.IDs = queueIDs(p.returnedHeader())
 	}
 	return report, nil
 }
@@ -178,7 +179,8 @@ func queueIDs(header string) (list []mail.MessageID) {
 			continue
 		}
 		if id, err := mail.ParseMessageID(m[1]); err == nil && !slices.Contains(list, id) {
-			if list = append(list, id); len(list) == maxIDs {
+			list = append(list, id)
+			if len(list) == maxIDs {
 				break
 			}
 		}

@@ -31,14 +31,16 @@ var (
 // parsePlainBounce parses a bounce without a machine-readable part, as written by qmail, OpenSMTPD, dma and
 // older versions of Exim and Sendmail. It returns nil if the message is not a bounce.
 func parsePlainBounce(h message.Header, text string) *Report {
-	subject, bounceText := h.Get("Subject"), textWithoutReturnedMessage(text)
+	subject := h.Get("Subject")
+	bounceText := textWithoutReturnedMessage(text)
 	switch listed := h.Has("X-Failed-Recipients"); {
 	case !listed && !daemonPattern.MatchString(h.Get("From")),
 		!listed && !failurePattern.MatchString(subject) && !failurePattern.MatchString(bounceText),
 		!listed && (delayedSubject.MatchString(subject) || delayedText.MatchString(bounceText)):
 		return nil
 	}
-	report, seen := &Report{}, map[string]bool{}
+	report := &Report{}
+	seen := map[string]bool{}
 	add := func(a mail.Address, reason string) {
 		if a.IsNull() || seen[a.Key()] || len(report.Recipients) == maxRecipients {
 			return
@@ -85,12 +87,14 @@ func splitParagraphs(text string) (list []paragraph) {
 				if len(list) == maxRecipients {
 					break
 				}
-				list, line = append(list, paragraph{address: a}), line[m[1]:]
+				list = append(list, paragraph{address: a})
+				line = line[m[1]:]
 			}
 		}
 		if len(list) > 0 {
 			p := &list[len(list)-1]
-			if line = strings.TrimSpace(line); line != "" && len(p.reason) < maxParagraph {
+			line = strings.TrimSpace(line)
+			if line != "" && len(p.reason) < maxParagraph {
 				p.reason += line[:min(len(line), maxParagraph)] + " "
 			}
 		}

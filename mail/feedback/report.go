@@ -39,7 +39,8 @@ func lineEnd(text string, from int) int {
 // parseDSN parses the status part of a DSN (RFC 3464, section 2). text is the human-readable part. It returns
 // nil if no recipient failed.
 func parseDSN(status, text string) *Report {
-	report, reasons := &Report{}, map[string]string{}
+	report := &Report{}
+	reasons := map[string]string{}
 	for _, p := range splitParagraphs(text) {
 		reasons[p.address.Key()] = p.reason
 	}
@@ -63,7 +64,8 @@ func parseDSN(status, text string) *Report {
 			group[name] = value
 		}
 	}
-	if flush(); len(report.Recipients) == 0 {
+	flush()
+	if len(report.Recipients) == 0 {
 		return nil
 	}
 	return report
@@ -77,7 +79,8 @@ func parseFailure(group, reasons map[string]string) (Recipient, bool) {
 	if r.Address.IsNull() || !strings.HasPrefix(strings.ToLower(group["action"]), "fail") {
 		return r, false
 	}
-	diagnostic, status := group["diagnostic-code"], group["status"]
+	diagnostic := group["diagnostic-code"]
+	status := group["status"]
 	if kind, reply, _ := strings.Cut(diagnostic, ";"); strings.EqualFold(strings.TrimSpace(kind), "smtp") && strings.TrimSpace(reply) != "" && strings.HasPrefix(status, "5.1.") {
 		status = "" // a reply is quoted, even if it lacks a code
 	}
@@ -110,7 +113,8 @@ func parseReply(reason, status string) mail.Reply {
 	if m := replyCode.FindStringSubmatchIndex(reason); m != nil {
 		r.Code, _ = strconv.Atoi(reason[m[2]:m[3]])
 		r.Text = reason[m[1]:]
-		status, reason = "", reason[m[2]:]
+		status = ""
+		reason = reason[m[2]:]
 	}
 	// Exim writes the status 5.0.0 for all failures.
 	for _, text := range []string{status, reason} {

@@ -17,14 +17,15 @@ func (f Field) ToASCII() (downgraded Field, lossless bool) {
 	if isASCII(string(f)) || name == "" {
 		return f, isASCII(string(f))
 	}
-	value, width := f.Text(), preferredLineLen-len(name)-len(": ")
+	value := f.Text()
+	width := preferredLineLen - len(name) - len(": ")
 	lossless = true
 	switch lower := strings.ToLower(name); {
 	case lower == "content-type" || lower == "content-disposition":
 		value = downgradeParameters(value)
 	case strings.HasPrefix(lower, "list-") || strings.HasSuffix(lower, "-id") || lower == "references" || lower == "in-reply-to" || lower == "archived-at":
 		value = downgradeLinks(value, width)
-	case isAddressField(lower) || !strings.ContainsAny(value, " \t") && strings.Contains(value, "@"):
+	case isAddressField(lower) || (!strings.ContainsAny(value, " \t") && strings.Contains(value, "@")):
 		value, lossless = downgradeAddressList(value, width)
 	default:
 		value = downgradeText(value, width)
@@ -78,7 +79,8 @@ func downgradeText(value string, width int) string {
 			coded = word
 		}
 		rest := strings.TrimLeft(value[n:], whitespace)
-		between, value = value[n:len(value)-len(rest)], rest
+		between = value[n : len(value)-len(rest)]
+		value = rest
 	}
 	end()
 	return b.String() + between
@@ -91,7 +93,8 @@ func downgradeAddress(text string) (address string, ok bool) {
 		return text, true
 	}
 	a, err := mail.ParseAddress(stripComments(text, ""))
-	if a = a.ToASCII(); err != nil || !a.IsASCII() {
+	a = a.ToASCII()
+	if err != nil || !a.IsASCII() {
 		return "", false
 	}
 	return a.String(), true
@@ -105,7 +108,8 @@ func downgradeLinks(value string, width int) string {
 		start := strings.IndexByte(value, '<')
 		end := strings.IndexByte(value, '>') + 1
 		if start < 0 || end <= start {
-			start, end = len(value), len(value)
+			start = len(value)
+			end = len(value)
 		}
 		b.WriteString(downgradeText(value[:start], width-b.Len()))
 		for i := start; i < end; i++ {
@@ -127,7 +131,8 @@ func downgradeAddressList(value string, width int) (list string, lossless bool) 
 	lossless = true
 	for value != "" {
 		end := nextDelimiter(value)
-		before, width := value[:end], width-b.Len()
+		before := value[:end]
+		width := width - b.Len()
 		if !strings.HasPrefix(value[end:], "<") {
 			text, ok := downgradeMailbox(before, width)
 			lossless = lossless && ok
@@ -177,7 +182,8 @@ func downgradeMailbox(text string, width int) (downgraded string, lossless bool)
 	if len(boxes) == 0 {
 		return downgradePhrase(text, width), true
 	}
-	start, end := boxes[0].AddrStart, boxes[0].AddrEnd
+	start := boxes[0].AddrStart
+	end := boxes[0].AddrEnd
 	address, ok := downgradeAddress(text[start:end])
 	if !ok {
 		return downgradePhrase(text, width) + ":;", false

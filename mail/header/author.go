@@ -91,5 +91,5 @@ func visibleText(text string) string {
 
 // isDomainRune reports whether r can be part of a domain.
 func isDomainRune(r rune) bool {
-	return r == '.' || r == '-' || r == '_' || r >= '0' && r <= '9' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= utf8.RuneSelf
+	return r == '.' || r == '-' || r == '_' || (r >= '0' && r <= '9') || (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z') || r >= utf8.RuneSelf
 }

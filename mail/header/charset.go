@@ -158,5 +158,5 @@ func decodeUTF7(text string) string {
 
 // isBase64Char reports whether c is in the base64 alphabet, excluding padding.
 func isBase64Char(c byte) bool {
-	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '+' || c == '/'
+	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '+' || c == '/'
 }

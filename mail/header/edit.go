@@ -16,7 +16,8 @@ const maxRecordedName = 100
 // encoded. If utf8 is set, a field with an address that has no ASCII form stays in UTF-8 (RFC 6532).
 func ParseField(line string, utf8 bool) (Field, bool) {
 	name, value, ok := strings.Cut(line, ":")
-	if name = strings.Trim(name, " \t"); !ok || !IsName(name) {
+	name = strings.Trim(name, " \t")
+	if !ok || !IsName(name) {
 		return "", false
 	}
 	f := NewField(name, value)

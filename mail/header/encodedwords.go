@@ -93,7 +93,8 @@ func (r *wordRun) add(b *strings.Builder, w encodedWord) {
 	if r.isOpen && !strings.EqualFold(r.charset, w.charset) {
 		r.flush(b)
 	}
-	r.isOpen, r.charset = true, w.charset
+	r.isOpen = true
+	r.charset = w.charset
 	if !w.base64 || !r.join {
 		r.decode()
 	}
@@ -121,7 +122,8 @@ func (r *wordRun) flush(b *strings.Builder) {
 	} else {
 		b.WriteString(DecodeCharset(r.charset, string(r.octets)))
 	}
-	r.isOpen, r.octets = false, r.octets[:0]
+	r.isOpen = false
+	r.octets = r.octets[:0]
 }
 
 // appendDecodedBase64 appends the decoded text to octets. It skips invalid characters, and restarts decoding after

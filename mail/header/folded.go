@@ -62,7 +62,8 @@ func (f Field) Folded() Field {
 				break
 			}
 			b.WriteString(line[:at] + "\r\n" + blank)
-			line, from = line[at:], 0
+			line = line[at:]
+			from = 0
 		}
 		b.WriteString(line)
 	}
@@ -75,7 +76,8 @@ func foldPoint(line string, from int) (offset int, blank string) {
 	const whitespace = " \t"
 	text := strings.TrimRight(line, whitespace+"\r\n")
 	first := len(text) - len(strings.TrimLeft(text[from:], whitespace))
-	if offset = strings.LastIndexAny(text[first:min(len(text), max(first, preferredLineLen)+1)], whitespace); offset >= 0 {
+	offset = strings.LastIndexAny(text[first:min(len(text), max(first, preferredLineLen)+1)], whitespace)
+	if offset >= 0 {
 		return len(strings.TrimRight(text[:first+offset], whitespace)), ""
 	}
 	offset = strings.IndexAny(text[first:], whitespace)
@@ -87,7 +89,8 @@ func foldPoint(line string, from int) (offset int, blank string) {
 	case from > 0 && first > from && offset < maxLineLen && (offset >= 0 || len(text)-first < maxLineLen):
 		return from, "" // the first word fits on a line of its own
 	}
-	if offset = strings.LastIndexAny(text[first:maxLineLen], ",;"); offset >= 0 {
+	offset = strings.LastIndexAny(text[first:maxLineLen], ",;")
+	if offset >= 0 {
 		return first + offset + 1, " "
 	}
 	return maxLineLen, " "

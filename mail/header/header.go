@@ -44,7 +44,7 @@ func Read(r *bufio.Reader, limit int) (Header, error) {
 			return nil, ErrTooLong
 		case whole && (string(line) == "\r\n" || string(line) == "\n"):
 			return splitFields(text, fieldOffsets), nil
-		case whole && line[0] != ' ' && line[0] != '\t' || len(text) == 0:
+		case (whole && line[0] != ' ' && line[0] != '\t') || len(text) == 0:
 			fieldOffsets = append(fieldOffsets, len(text))
 		}
 		text = append(text, line...)
@@ -60,7 +60,8 @@ func splitFields(text []byte, fieldOffsets []int) Header {
 	if text[len(text)-1] != '\n' {
 		text = append(text, "\r\n"...)
 	}
-	all, h := string(text), make(Header, len(fieldOffsets))
+	all := string(text)
+	h := make(Header, len(fieldOffsets))
 	for i, at := range fieldOffsets {
 		end := len(all)
 		if i+1 < len(fieldOffsets) {

@@ -65,7 +65,8 @@ const (
 
 // step consumes one token: a quoted string, a comment, a literal or a character.
 func (s *mailboxScanner) step() {
-	start, c := s.offset, s.value[s.offset]
+	start := s.offset
+	c := s.value[s.offset]
 	s.offset++
 	switch c {
 	case ' ', '\t', '\r', '\n':
@@ -131,11 +132,15 @@ func (s *mailboxScanner) endMailbox() {
 	}
 	trailing := s.trailing
 	if trailing.end > trailing.start && !strings.Contains(s.value[trailing.start:trailing.end], "@") {
-		s.mailbox.end, trailing = trailing.end, span{}
+		s.mailbox.end = trailing.end
+		trailing = span{}
 	}
 	s.emit(s.mailbox, address)
 	s.emit(trailing, trailing)
-	s.mailbox, s.inside, s.trailing, s.state = span{}, span{}, span{}, beforeBrackets
+	s.mailbox = span{}
+	s.inside = span{}
+	s.trailing = span{}
+	s.state = beforeBrackets
 }
 
 // emit records a mailbox if its address is nonempty, and has or lacks a domain as s.domain requires.
@@ -168,7 +173,8 @@ func skipComment(s string, i int) int {
 		case '(':
 			depth++
 		case ')':
-			if depth--; depth == 0 {
+			depth--
+			if depth == 0 {
 				return i + 1
 			}
 		}

@@ -35,9 +35,13 @@ func ParseParameters(value string) (first string, list []Parameter) {
 // ParseParameters is like the function ParseParameters, but ends parameters according to s. SplitSemicolons lists a quoted
 // parameter once for each text that mail clients derive from it. Parsing takes linear time.
 func (s SplitMode) ParseParameters(value string) (first string, list []Parameter) {
-	start, stops, whitespace := 0, "; \t", " \t"
+	start := 0
+	stops := "; \t"
+	whitespace := " \t"
 	if s == SplitWords {
-		start, stops, whitespace = skipSeparators(value, 0), "; \t\r\n(", " \t\r\n"
+		start = skipSeparators(value, 0)
+		stops = "; \t\r\n("
+		whitespace = " \t\r\n"
 	}
 	at := skipUntil(value, start, stops)
 	first = strings.ToLower(value[start:at])
@@ -54,7 +58,8 @@ func (s SplitMode) ParseParameters(value string) (first string, list []Parameter
 		} else {
 			p.Text, p.end = s.parseUnquoted(value, at)
 		}
-		list, at = append(list, p), p.end
+		list = append(list, p)
+		at = p.end
 		for _, p.Text = range others {
 			list = append(list, p)
 		}
@@ -91,7 +96,7 @@ func (s SplitMode) parseUnquoted(value string, at int) (text string, end int) {
 		end = skipUntil(value, word, "; \t\r\n")
 		word = skipWhitespace(value, end)
 		stop := skipUntil(value, word, "=; \t\r\n")
-		if word == len(value) || value[word] == ';' || value[word] == '(' || stop > word && strings.HasPrefix(value[stop:], "=") {
+		if word == len(value) || value[word] == ';' || value[word] == '(' || (stop > word && strings.HasPrefix(value[stop:], "=")) {
 			return value[at:end], end
 		}
 	}
@@ -107,8 +112,10 @@ func (s SplitMode) parseQuoted(value string, at int) (text string, others []stri
 		}
 		b.WriteByte(value[end])
 	}
-	text, inside := b.String(), value[at+1:end]
-	if end = min(end+1, len(value)); s == SplitWords {
+	text = b.String()
+	inside := value[at+1 : end]
+	end = min(end+1, len(value))
+	if s == SplitWords {
 		return text, nil, end
 	}
 	// Some clients treat a backslash literally. That matters only if the result has a file name extension.
@@ -157,7 +164,8 @@ func skipWhitespace(s string, at int) int {
 // 2231.
 func downgradeParameters(value string) string {
 	_, list := ParseParameters(value)
-	byName, needsEncoding := map[string][]Parameter{}, map[string]bool{}
+	byName := map[string][]Parameter{}
+	needsEncoding := map[string]bool{}
 	for _, p := range list {
 		name := parseSegment(p).name
 		byName[name] = append(byName[name], p)
@@ -194,7 +202,7 @@ func encodeParameter(name, text string) string {
 			pieces = append(pieces, "")
 			last = &pieces[len(pieces)-1]
 		}
-		if c := text[i]; c < utf8.RuneSelf && (isLiteralInQWord(c) && strings.IndexByte(" */", c) < 0 || c == '.' || c == '_') {
+		if c := text[i]; c < utf8.RuneSelf && ((isLiteralInQWord(c) && strings.IndexByte(" */", c) < 0) || c == '.' || c == '_') {
 			*last += string(rune(c))
 		} else {
 			*last += fmt.Sprintf("%%%02X", c)

@@ -10,7 +10,8 @@ import (
 
 // FormatMailbox formats an address with an optional display name (RFC 5322, section 3.4).
 func FormatMailbox(name string, a mail.Address) string {
-	if name = formatPhrase(name); name == "" {
+	name = formatPhrase(name)
+	if name == "" {
 		return a.String()
 	}
 	return name + " <" + a.String() + ">"

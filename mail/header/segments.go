@@ -65,7 +65,8 @@ func parseSegment(p Parameter) segment {
 	s.name, s.extended = strings.CutSuffix(p.Name, "*")
 	if base, number, ok := strings.Cut(s.name, "*"); ok {
 		if n, err := strconv.Atoi(number); err == nil && n >= 0 {
-			s.name, s.number = base, n
+			s.name = base
+			s.number = n
 		}
 	}
 	return s
@@ -116,7 +117,8 @@ func joinSegments(list []segment) ParameterVariant {
 		raw.WriteString(s.text)
 		if s.extended {
 			if fields := strings.SplitN(s.text, "'", 3); i == 0 && len(fields) == 3 {
-				charset, s.text = fields[0], fields[2]
+				charset = fields[0]
+				s.text = fields[2]
 			}
 			s.text = DecodePercent(s.text)
 		}

@@ -11,7 +11,7 @@ func (f Field) HasAnyName(names []string) bool {
 	name := f.Name()
 	for _, n := range names {
 		start, matches := strings.CutSuffix(n, "*")
-		if name != "" && (strings.EqualFold(n, name) || matches && len(name) >= len(start) && strings.EqualFold(name[:len(start)], start)) {
+		if name != "" && (strings.EqualFold(n, name) || (matches && len(name) >= len(start) && strings.EqualFold(name[:len(start)], start))) {
 			return true
 		}
 	}
@@ -24,7 +24,8 @@ func CompilePattern(text string) (p *regexp.Regexp, ok bool, err error) {
 	if len(text) < 2 || text[0] != '/' || text[len(text)-1] != '/' {
 		return nil, false, nil
 	}
-	if p, err = regexp.Compile("(?i)" + text[1:len(text)-1]); err != nil {
+	p, err = regexp.Compile("(?i)" + text[1:len(text)-1])
+	if err != nil {
 		return nil, true, fmt.Errorf("%s is not a valid regular expression: %w", text, err)
 	}
 	return p, true, nil

@@ -41,11 +41,14 @@ func addressTokens(value string) string {
 		case '(':
 			i = closingIndex(value, i, '(', ')')
 		case '"', '[':
-			token, closer := byte('q'), c
+			token := byte('q')
+			closer := c
 			if c == '[' {
-				token, closer = 'l', ']'
+				token = 'l'
+				closer = ']'
 			}
-			if i = closingIndex(value, i, 0, closer); i == len(value) {
+			i = closingIndex(value, i, 0, closer)
+			if i == len(value) {
 				token = c // no list has this token
 			}
 			tokens = append(tokens, token)
@@ -62,7 +65,8 @@ func addressTokens(value string) string {
 			if hostLabel.MatchString(value[start:i]) {
 				token = 'h'
 			}
-			tokens, i = append(tokens, token), i-1
+			tokens = append(tokens, token)
+			i -= 1
 		}
 	}
 	return string(tokens)

@@ -13,7 +13,8 @@ func ValuesByName(header []byte) map[string]string {
 			break // the body follows
 		}
 		if line[0] == ' ' || line[0] == '\t' {
-			if line = strings.TrimSpace(line); last != nil && line != "" {
+			line = strings.TrimSpace(line)
+			if last != nil && line != "" {
 				if last.Len() > 0 {
 					last.WriteByte(' ')
 				}
@@ -27,7 +28,8 @@ func ValuesByName(header []byte) map[string]string {
 			continue
 		}
 		name = strings.ToLower(strings.TrimRight(name, " \t"))
-		if last = found[name]; last == nil {
+		last = found[name]
+		if last == nil {
 			last = &strings.Builder{}
 			found[name] = last
 		} else if last.Len() > 0 {

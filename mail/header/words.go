@@ -27,7 +27,8 @@ func encodeWords(text string, width int) string {
 			escaped++
 		}
 	}
-	begin, quoted := "=?"+charset+"?q?", 3*escaped <= 2*len(text) || charset != "utf-8"
+	begin := "=?" + charset + "?q?"
+	quoted := 3*escaped <= 2*len(text) || charset != "utf-8"
 	if !quoted {
 		begin = "=?" + charset + "?b?"
 	}
@@ -36,7 +37,8 @@ func encodeWords(text string, width int) string {
 	}
 	var b strings.Builder
 	for maxLen := min(width, maxWordLen); text != ""; maxLen = maxWordLen {
-		n, maxLen := 0, maxLen-len(begin)-len("?=")
+		n := 0
+		maxLen := maxLen - len(begin) - len("?=")
 		for n < len(text) {
 			_, size := utf8.DecodeRuneInString(text[n:])
 			if wordLength(text[:n+size], quoted) > maxLen {
@@ -45,7 +47,8 @@ func encodeWords(text string, width int) string {
 			n += size
 		}
 		b.WriteString(begin + encodeWordText(text[:n], quoted) + "?=")
-		if text = text[n:]; text != "" {
+		text = text[n:]
+		if text != "" {
 			b.WriteByte(' ')
 		}
 	}
@@ -54,7 +57,7 @@ func encodeWords(text string, width int) string {
 
 // isLiteralInQWord reports whether c needs no =XX escape in a Q-encoded word of a phrase.
 func isLiteralInQWord(c byte) bool {
-	return c == ' ' || c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || strings.IndexByte("!*+-/", c) >= 0
+	return c == ' ' || (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || strings.IndexByte("!*+-/", c) >= 0
 }
 
 // wordLength returns the length of text in Q encoding if quoted is set, and otherwise in base64.

@@ -42,7 +42,8 @@ func (a *archive) write(b []byte) {
 	signature := string(a.tail[:4])
 	a.isZip = signature == "PK\x03\x04" || signature == "PK\x05\x06"
 	if !a.isZip && !a.hasZipName {
-		a.notZip, a.tail = true, nil
+		a.notZip = true
+		a.tail = nil
 	}
 }
 

@@ -120,9 +120,11 @@ func (b *body) decodeQuotedPrintable(line []byte) []byte {
 			return b.decoded
 		}
 		if c, err := hex.DecodeString(string(line[1:3])); err == nil {
-			b.decoded, line = append(b.decoded, c...), line[3:]
+			b.decoded = append(b.decoded, c...)
+			line = line[3:]
 		} else {
-			b.decoded, line = append(b.decoded, '='), line[1:]
+			b.decoded = append(b.decoded, '=')
+			line = line[1:]
 		}
 	}
 }

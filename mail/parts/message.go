@@ -58,12 +58,13 @@ func (m *messageParser) Write(b []byte) (int, error) {
 	n := len(b)
 	for len(b) > 0 {
 		end := bytes.IndexByte(b, '\n') + 1
-		piece, endsLine := b[:end], end > 0
+		piece := b[:end]
+		endsLine := end > 0
 		if !endsLine {
 			piece = b
 		}
 		b = b[len(piece):]
-		if len(m.partialLine) > 0 || !endsLine && len(piece) < maxPieceBytes {
+		if len(m.partialLine) > 0 || (!endsLine && len(piece) < maxPieceBytes) {
 			m.partialLine = append(m.partialLine, piece...)
 			piece = m.partialLine
 		}
@@ -96,13 +97,15 @@ func (m *messageParser) processLine(piece []byte, endsLine bool) error {
 	m.midLine = !endsLine
 	err := m.dispatch(piece, first)
 	m.offset += int64(len(piece))
-	if m.eolLength = 0; endsLine {
+	m.eolLength = 0
+	if endsLine {
 		m.eolLength = 1
 		if len(piece) > 1 && piece[len(piece)-2] == '\r' {
 			m.eolLength = 2
 		}
 	}
-	if m.lineLength += len(piece) - m.eolLength; endsLine {
+	m.lineLength += len(piece) - m.eolLength
+	if endsLine {
 		m.recordLineLength()
 	}
 	return err
@@ -136,7 +139,8 @@ func (m *messageParser) dispatch(piece []byte, startsLine bool) error {
 	if startsLine && (string(piece) == "\r\n" || string(piece) == "\n") {
 		return m.endHeader(int64(len(piece)))
 	}
-	if m.headerText = append(m.headerText, piece...); len(m.headerText) > maxHeaderBytes {
+	m.headerText = append(m.headerText, piece...)
+	if len(m.headerText) > maxHeaderBytes {
 		return header.ErrTooLong
 	}
 	return nil
@@ -147,16 +151,19 @@ func (m *messageParser) dispatch(piece []byte, startsLine bool) error {
 func (m *messageParser) matchBoundary(line []byte) (levelIndex int, closing bool, err error) {
 	line = bytes.TrimRight(line[len("--"):], " \t\r\n")
 	for levelIndex = len(m.openLevels) - 1; levelIndex >= 0; levelIndex-- {
-		l, matched := &m.openLevels[levelIndex], false
+		l := &m.openLevels[levelIndex]
+		matched := false
 		for _, b := range l.boundaries {
 			rest, ok := bytes.CutPrefix(line, []byte(b))
-			if !ok || len(rest) > 0 && string(rest) != "--" {
+			if !ok || (len(rest) > 0 && string(rest) != "--") {
 				continue
 			}
 			if l.usedBoundary != "" && l.usedBoundary != b {
 				return -1, false, malformedErrorf("a multipart section uses two different boundaries")
 			}
-			l.usedBoundary, matched, closing = b, !l.closed, len(rest) > 0
+			l.usedBoundary = b
+			matched = !l.closed
+			closing = len(rest) > 0
 		}
 		if matched {
 			return levelIndex, closing, nil
@@ -172,7 +179,8 @@ func (m *messageParser) handleBoundary(levelIndex int, closing bool) error {
 	if err := m.closeLevels(levelIndex + 1); err != nil {
 		return err
 	}
-	l, s := &m.openLevels[levelIndex], m.summary
+	l := &m.openLevels[levelIndex]
+	s := m.summary
 	if preamble && !closing && l.partIndex == len(s.Parts)-1 && s.Parts[l.partIndex].Name == "" {
 		s.Parts = s.Parts[:l.partIndex] // the ambiguous multipart has parts, and no name or files of its own
 	}
@@ -225,7 +233,8 @@ func (m *messageParser) endHeader(line int64) error {
 		}
 		m.summary.Fields = appendFields(m.summary.Fields, h)
 	} else if s := m.summary; m.depth == 0 && len(m.openLevels[len(m.openLevels)-1].boundaries) == 0 {
-		if s.attachedBytes += len(text); s.attachedBytes <= maxAttachedHeaderBytes {
+		s.attachedBytes += len(text)
+		if s.attachedBytes <= maxAttachedHeaderBytes {
 			s.attachedFields = appendFields(s.attachedFields, h)
 		}
 	}

@@ -42,7 +42,7 @@ func parsePartInfo(h header.Header, digest bool) partInfo {
 		if strings.HasPrefix(media, "multipart/") {
 			k.addBoundaries(text, list)
 		}
-		if first && len(k.boundaries) > 0 || i == 0 && strings.Contains(media, "/") {
+		if (first && len(k.boundaries) > 0) || (i == 0 && strings.Contains(media, "/")) {
 			k.mediaType = media
 		}
 	}

@@ -22,7 +22,8 @@ type entity struct {
 // fields iterates over the fields of a header without its empty line.
 func fields(head []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
-		start, end := 0, 0
+		start := 0
+		end := 0
 		for line := range bytes.Lines(head) {
 			if end > start && line[0] != ' ' && line[0] != '\t' {
 				if !yield(head[start:end]) {
@@ -112,7 +113,8 @@ func detectWideCharset(sample []byte) string {
 	case len(sample) < 16 || bytes.IndexByte(sample, 0) < 0:
 		return ""
 	}
-	little, big := 0, 0
+	little := 0
+	big := 0
 	for i := 0; i+1 < len(sample); i += 2 {
 		switch {
 		case sample[i] != 0 && sample[i+1] == 0:

@@ -46,7 +46,8 @@ func (r *Rules) repairAuthor(f header.Field, o Origin) header.Field {
 		name, author = cutAddress(decoded, decoded, func(text string, _ int) string { return text })
 	}
 	if author.IsNull() {
-		name, author = value, r.defaultAuthor(o)
+		name = value
+		author = r.defaultAuthor(o)
 	}
 	if !o.UTF8 {
 		author = author.ToASCII()

@@ -84,7 +84,8 @@ func (s *bodySeparator) examineLine() {
 		s.atFirstLine = true
 		s.insert = "X-Mailbox-Line: "
 	default:
-		s.insert, s.inBody = "\r\n", true
+		s.insert = "\r\n"
+		s.inBody = true
 	}
 	s.started = true
 }

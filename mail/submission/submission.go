@@ -194,7 +194,7 @@ func (r *Rules) qualifyField(f header.Field, isRecipient func(local string) bool
 	if !allowUTF8 && utf8.ValidString(value) {
 		value = header.EncodeNames(value)
 	}
-	if !allowUTF8 && !isASCII(value) || hasOverlongLine(value) {
+	if (!allowUTF8 && !isASCII(value)) || hasOverlongLine(value) {
 		return f
 	}
 	return header.Field(string(f)[:strings.IndexByte(string(f), ':')+1] + value + "\r\n")

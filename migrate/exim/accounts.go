@@ -65,8 +65,10 @@ func (s scope) requiredFiles(t expansionText, perAccount bool) (migrate.Expressi
 			e = s.accountsWithFile(m)
 		default:
 			var err error
-			sample, m[0].Text = m[0].Text, strings.TrimLeft(m[0].Text, "!+ ")
-			if e, err = s.compileExists(m); err != nil {
+			sample = m[0].Text
+			m[0].Text = strings.TrimLeft(m[0].Text, "!+ ")
+			e, err = s.compileExists(m)
+			if err != nil {
 				unknown = err
 				continue
 			}

@@ -135,7 +135,8 @@ func (c *conversion) convertStatements(a *aclConfig, stage string) []migrate.Ste
 		rates := slices.DeleteFunc(slices.Clone(s.Options), func(o configOption) bool { return !isRate(o) })
 		for _, o := range append(slices.DeleteFunc(slices.Clone(s.Options), isRate), rates...) {
 			if err := b.addOption(o); err != nil {
-				b.failures, c.caveats = append(b.failures, conversionFailure{o, err}), nil
+				b.failures = append(b.failures, conversionFailure{o, err})
+				c.caveats = nil
 			}
 		}
 		more := b.finish()
@@ -203,16 +204,19 @@ func changesMail(o configOption) bool {
 // accept too permissive and a denial too strict, so an accept is omitted and a denial normally becomes a
 // deferral. It returns true if a denial is to be omitted instead.
 func (b *stepBuilder) reportUnconvertible(o configOption, reason error) (omitted bool) {
-	outcome, text := migrate.Stricter, reason.Error()
+	outcome := migrate.Stricter
+	text := reason.Error()
 	switch {
 	case b.Verb == "accept" || b.Verb == "discard":
 		text += "; the statement is omitted, so later rules decide on the mail that it matched"
 	case b.Verb == "warn":
-		if outcome, text = migrate.Omitted, text+"; the statement is omitted"; slices.ContainsFunc(b.Options, changesMail) {
+		outcome, text = migrate.Omitted, text+"; the statement is omitted"
+		if slices.ContainsFunc(b.Options, changesMail) {
 			outcome = migrate.Changed
 		}
 	case b.OmitUnsupported || b.stage == "content" || slices.ContainsFunc(harmlessConditions, func(word string) bool { return strings.Contains(o.Name+" "+o.Value, word) }):
-		outcome, omitted = migrate.MorePermissive, true
+		outcome = migrate.MorePermissive
+		omitted = true
 		text += migrate.OmittedAndAcceptedSuffix
 	default:
 		b.reportEntry(o, migrate.ReportEntry{Outcome: outcome, Reason: text + migrate.DeferredSuffix + " until you replace or remove the placeholder rule", PlaceholderCause: text})
@@ -254,7 +258,7 @@ func (b *stepBuilder) finish() []migrate.Step {
 	if b.Verb == "warn" && len(b.step.Effects) == 0 {
 		return b.extra
 	}
-	if b.skipOnError || b.Verb == "warn" && !b.cond.IsAlways() {
+	if b.skipOnError || (b.Verb == "warn" && !b.cond.IsAlways()) {
 		b.step.Effects = b.step.Effects.With("on_error", "skip")
 	}
 	if b.Verb == "require" {
@@ -262,7 +266,9 @@ func (b *stepBuilder) finish() []migrate.Step {
 	}
 	if b.beforeEndpass != nil { // a condition that fails after endpass rejects the mail
 		negated := b.step
-		negated.Action, negated.If, negated.Name = "reject", migrate.And(*b.beforeEndpass, migrate.Not(b.cond)), negated.Name+" else"
+		negated.Action = "reject"
+		negated.If = migrate.And(*b.beforeEndpass, migrate.Not(b.cond))
+		negated.Name = negated.Name + " else"
 		negated.Effects = nil
 		b.extra = append(b.extra, negated)
 		b.step.If = *b.beforeEndpass
@@ -350,13 +356,15 @@ func (b *stepBuilder) applyModifier(o configOption) (bool, error) {
 			return true, nil
 		}
 		if branchWithCode.MatchString(e.Text) && b.step.Action != "accept" { // the reply code is known only at run time
-			b.step.Verdict, b.step.Action = e, ""
+			b.step.Verdict = e
+			b.step.Action = ""
 			break
 		}
 		b.step.Reply = replyTemplate(b.step.Action, e)
 	case "endpass":
 		before := b.cond
-		b.beforeEndpass, b.cond = &before, migrate.Always()
+		b.beforeEndpass = &before
+		b.cond = migrate.Always()
 	case "delay":
 		b.setDelay(o)
 	case "add_header":

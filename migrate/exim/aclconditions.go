@@ -86,7 +86,7 @@ func (b *stepBuilder) convertGenericCondition(o configOption, s scope) (migrate.
 		return e, err
 	}
 	table, _, isList := strings.Cut(e.Text, `.split(",").exists(x, x.trim()`)
-	if !isList || !strings.HasPrefix(table, "lookups.") || !strings.HasSuffix(e.Text, "== client.login.lowerAscii())") && !strings.HasSuffix(e.Text, "== client.login)") {
+	if !isList || !strings.HasPrefix(table, "lookups.") || (!strings.HasSuffix(e.Text, "== client.login.lowerAscii())") && !strings.HasSuffix(e.Text, "== client.login)")) {
 		return e, nil
 	}
 	for _, role := range []string{"sender", "from"} {
@@ -123,11 +123,12 @@ func (b *stepBuilder) convertVerify(o configOption) (migrate.Expression, error) 
 	}
 	kind, options, _ := strings.Cut(o.Value, "/")
 	callout := strings.Contains(options, "callout")
-	b.skipOnError = b.skipOnError || callout && strings.Contains(options, "defer_ok") && b.Verb != "accept"
+	b.skipOnError = b.skipOnError || (callout && strings.Contains(options, "defer_ok") && b.Verb != "accept")
 	if strings.Contains(options, "success_on_redirect") || strings.Contains(options, "use_sender") || strings.Contains(options, "random") || strings.Contains(options, "postmaster") {
 		b.addCaveat(migrate.Stricter, "the options of the verification are not converted")
 	}
-	switch kind = strings.TrimSpace(kind); kind {
+	kind = strings.TrimSpace(kind)
+	switch kind {
 	case "recipient":
 		if callout {
 			return migrate.Member("rcpt.verified"), nil
@@ -184,7 +185,8 @@ func (b *stepBuilder) convertDNSLists(o configOption) (migrate.Expression, error
 		subject := migrate.Member("client.ip")
 		if keyed {
 			var err error
-			if subject, err = b.scope().compileString(key); err != nil {
+			subject, err = b.scope().compileString(key)
+			if err != nil {
 				return subject, err
 			}
 		}
@@ -202,12 +204,14 @@ func (b *stepBuilder) convertDNSLists(o configOption) (migrate.Expression, error
 // convertRateLimit converts the ratelimit condition to an entry in rates, and returns an empty expression.
 func (b *stepBuilder) convertRateLimit(o configOption) (migrate.Expression, error) {
 	parts := strings.Split(o.Value, "/")
-	if len(parts) < 2 || o.Not || len(b.failures) > 0 || b.Verb != "deny" && b.Verb != "drop" && b.Verb != "defer" {
+	if len(parts) < 2 || o.Not || len(b.failures) > 0 || (b.Verb != "deny" && b.Verb != "drop" && b.Verb != "defer") {
 		return migrate.Expression{}, fmt.Errorf("ratelimit = %s cannot be converted", o.Value)
 	}
-	counts, per := "messages", migrate.Member("string(client.ip)")
+	counts := "messages"
+	per := migrate.Member("string(client.ip)")
 	for _, part := range parts[2:] {
-		switch part = strings.TrimSpace(part); part {
+		part = strings.TrimSpace(part)
+		switch part {
 		case "strict", "leaky", "per_mail", "readonly", "noupdate": // these do not affect the converted rate limit
 		case "per_rcpt":
 			counts = "recipients"
@@ -218,7 +222,8 @@ func (b *stepBuilder) convertRateLimit(o configOption) (migrate.Expression, erro
 			if strings.HasPrefix(part, "per_") {
 				return per, fmt.Errorf("the ratelimit option %s cannot be converted", part)
 			}
-			if per, err = b.scope().compileString(part); err != nil {
+			per, err = b.scope().compileString(part)
+			if err != nil {
 				return per, err
 			}
 		}

@@ -21,7 +21,8 @@ func (c *conversion) convertBounces() {
 		warnings = splitList(o.Value, ':')
 		c.reportConverted(o, "dsn.warn_after")
 	}
-	dsn, full := migrate.Mapping{{Name: "warn_after", Value: warnings}}, true
+	dsn := migrate.Mapping{{Name: "warn_after", Value: warnings}}
+	full := true
 	for _, name := range []string{"bounce_return_message", "bounce_return_body"} {
 		o, set := findOption(c.file.Main, name)
 		full = full && (!set || isTrue(o.Value))

@@ -16,7 +16,7 @@ func (c *conversion) commandSettings() migrate.Mapping {
 	flag := func(name string, otherwise bool) bool {
 		o, set := findOption(c.file.Main, name)
 		c.reportConverted(o, "converted to "+commandKey)
-		return set && isTrue(o.Value) || !set && otherwise
+		return (set && isTrue(o.Value)) || (!set && otherwise)
 	}
 	senders, _ := findOption(c.file.Main, "untrusted_set_sender")
 	if senders.Value != "" && senders.Value != "*" {

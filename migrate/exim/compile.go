@@ -37,7 +37,8 @@ func (s scope) compile(t expansionText) (migrate.Expression, error) {
 	parts := make([]migrate.Expression, len(t))
 	for i, n := range t {
 		var err error
-		if parts[i], err = s.compileNode(n); err != nil {
+		parts[i], err = s.compileNode(n)
+		if err != nil {
 			return migrate.Expression{}, err
 		}
 	}
@@ -58,7 +59,8 @@ func mergeCaptures(parts []migrate.Expression) []migrate.Expression {
 			between := ""
 			if back == 2 {
 				var ok bool
-				if between, ok = list[len(list)-1].Constant(); !ok || strings.ContainsAny(between, `$"\\`) {
+				between, ok = list[len(list)-1].Constant()
+				if !ok || strings.ContainsAny(between, `$"\\`) {
 					break
 				}
 			}
@@ -228,9 +230,11 @@ func (s scope) compileOperator(n expansionNode) (migrate.Expression, error) {
 // compileBranches converts the optional {yes}{no} arguments of an item, which start at index from. They
 // default to $value and the empty string.
 func (s scope) compileBranches(n expansionNode, from int, yes scope) (then, otherwise migrate.Expression, err error) {
-	then, otherwise = yes.value, migrate.Text("")
+	then = yes.value
+	otherwise = migrate.Text("")
 	if len(n.Arguments) > from {
-		if then, err = yes.compile(n.Arguments[from]); err != nil {
+		then, err = yes.compile(n.Arguments[from])
+		if err != nil {
 			return
 		}
 	}
@@ -350,7 +354,8 @@ func (s scope) compileSubstitution(n expansionNode) (migrate.Expression, error) 
 	if !ok {
 		return subject, fmt.Errorf("${sg…} cannot be converted because its pattern is not constant")
 	}
-	if pattern, err = goPattern(pattern); err != nil {
+	pattern, err = goPattern(pattern)
+	if err != nil {
 		return subject, err
 	}
 	replacement, ok := constantText(n.Arguments[2])

@@ -38,14 +38,17 @@ func (s scope) compileBool(t expansionText) (migrate.Expression, error) {
 			return c, err
 		}
 		yes, no := s.branchScopes(n.Condition, groups)
-		then, otherwise := migrate.Always(), migrate.Never()
+		then := migrate.Always()
+		otherwise := migrate.Never()
 		if len(n.Arguments) > 0 {
-			if then, err = yes.compileBool(n.Arguments[0]); err != nil {
+			then, err = yes.compileBool(n.Arguments[0])
+			if err != nil {
 				return c, err
 			}
 		}
 		if len(n.Arguments) > 1 {
-			if otherwise, err = no.compileBool(n.Arguments[1]); err != nil {
+			otherwise, err = no.compileBool(n.Arguments[1])
+			if err != nil {
 				return c, err
 			}
 		}
@@ -78,7 +81,8 @@ func (s scope) compileCondition(c *ifCondition) (e migrate.Expression, groups fu
 				return e, nil, err
 			}
 			if captures != nil && c.Name == "and" && !inner.Negated {
-				groups, s.groups = captures, captures
+				groups = captures
+				s.groups = captures
 			}
 			if c.Name == "or" {
 				e = migrate.Or(e, one)
@@ -114,7 +118,8 @@ func (s scope) compileMatch(c *ifCondition) (e migrate.Expression, groups func(i
 	if !ok {
 		return subject, nil, fmt.Errorf("the match condition cannot be converted because its pattern is not constant")
 	}
-	if pattern, err = goPattern(pattern); err != nil {
+	pattern, err = goPattern(pattern)
+	if err != nil {
 		return subject, nil, err
 	}
 	test := pattern
@@ -320,7 +325,8 @@ func (s scope) compileMembership(c *ifCondition) (migrate.Expression, error) {
 	members, separator := unwrapSpaceSeparated(list, separator)
 	one := migrate.Member("x").Call("trim")
 	if c.Name == "inlisti" {
-		one, a = lowercaseExpr(one), lowercaseExpr(a)
+		one = lowercaseExpr(one)
+		a = lowercaseExpr(a)
 	}
 	return members.Call("split", migrate.Text(string(separator))).Call("exists", migrate.Member("x"), migrate.Relation(one, "==", a)), nil
 }

@@ -51,7 +51,7 @@ func (b *stepBuilder) applySubmission(o configOption) {
 		b.addCaveat(migrate.Changed, "no Sender header with the user's name is added")
 	}
 	s := migrate.Mapping{}.With("from", b.netMatching(b.cond))
-	if b.submission == nil || b.submission.Get("from") != nil && len(s) == 0 && !ofLogins {
+	if b.submission == nil || (b.submission.Get("from") != nil && len(s) == 0 && !ofLogins) {
 		b.submission = s
 	}
 	if from := b.submission.Get("from"); from != s.Get("from") {

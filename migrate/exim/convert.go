@@ -132,7 +132,8 @@ func convertFile(s Source, f *configFile, unused map[string]bool, canonical migr
 	c := &conversion{Source: s, file: f, skippedTransports: unused, result: &migrate.Result{}, knownVars: map[string]migrate.Expression{}, failedVars: map[string]error{}, reported: map[configLine]bool{}, fileChecks: map[string]bool{}, skippedDrivers: map[configLine]bool{}}
 	c.canonical = canonical
 	c.owners = lineOwners(f)
-	if c.result.Parser = s.Program + " -bP"; f.Fallback != "" {
+	c.result.Parser = s.Program + " -bP"
+	if f.Fallback != "" {
 		c.result.Parser = migrate.BuiltInParser + ", because " + f.Fallback
 	}
 	c.convertGeneral()
@@ -183,7 +184,10 @@ func (c *conversion) reportEntry(o configOption, l migrate.ReportEntry) {
 		o.configLine = configLine{Text: o.Name, File: c.Path, Number: 1}
 	}
 	c.reported[o.configLine] = true
-	l.File, l.Line, l.Option, l.Parent = o.File, o.Number, o.Text, c.owners[o.configLine]
+	l.File = o.File
+	l.Line = o.Number
+	l.Option = o.Text
+	l.Parent = c.owners[o.configLine]
 	c.result.AddEntry(l)
 	c.reportCaveats(o)
 }
@@ -207,7 +211,8 @@ func (c *conversion) reportConverted(o configOption, reason string) {
 	if o.File == "" {
 		return
 	}
-	if c.reportCaveats(o); !c.reported[o.configLine] {
+	c.reportCaveats(o)
+	if !c.reported[o.configLine] {
 		c.report(o, migrate.Converted, reason)
 	}
 }
@@ -291,7 +296,8 @@ func (c *conversion) convertGeneral() {
 				if !strings.HasPrefix(ca.Value, "/") {
 					break
 				}
-				if tls = tls.With("clients", ca.Value); optionName == "tls_verify_hosts" {
+				tls = tls.With("clients", ca.Value)
+				if optionName == "tls_verify_hosts" {
 					c.report(o, migrate.MorePermissive, "clients are asked for a certificate, but not required to have one; test client.certificate in policy.rcpt")
 				}
 				c.reportConverted(o, "tls.clients")

@@ -67,7 +67,8 @@ func (s scope) addQueryLookup(lookupType string, t expansionText) (q dbLookup, e
 	if err != nil {
 		return q, err
 	}
-	q.table, q.key = s.result.AddLookup(lookupType, row), key
+	q.table = s.result.AddLookup(lookupType, row)
+	q.key = key
 	return q, nil
 }
 
@@ -88,7 +89,8 @@ func (s scope) parameterizeQuery(t expansionText, flattened bool) (text string, 
 			return "", key, err
 		}
 		if _, isConstant := parts[i].Constant(); !isConstant && !slices.Contains(values, parts[i].Text) {
-			values, byText[parts[i].Text] = append(values, parts[i].Text), parts[i]
+			values = append(values, parts[i].Text)
+			byText[parts[i].Text] = parts[i]
 		}
 	}
 	placeholders := map[string]string{}
@@ -105,7 +107,8 @@ func (s scope) parameterizeQuery(t expansionText, flattened bool) (text string, 
 		}
 		return s.parameterizeQuery(flat, true)
 	case len(values) == 1:
-		key, placeholders[values[0]] = byText[values[0]], migrate.PlaceholderKey
+		key = byText[values[0]]
+		placeholders[values[0]] = migrate.PlaceholderKey
 	case len(values) == 2 && at >= 0:
 		placeholders[values[1-at]], placeholders[values[at]] = migrate.PlaceholderLocal, migrate.PlaceholderDomain
 		key = migrate.Concat(mergeAddresses([]migrate.Expression{byText[values[1-at]], migrate.Text("@"), byText[values[at]]})...)
@@ -137,7 +140,10 @@ func (s scope) sqlSettings(lookupType, query string) (row migrate.Mapping, multi
 	case m == nil:
 		return nil, false, fmt.Errorf("%s does not specify a database", option)
 	default:
-		d.Host, d.Name, d.User, d.Password = cmp.Or(m[2], m[1], "localhost"), m[3], m[4], m[5]
+		d.Host = cmp.Or(m[2], m[1], "localhost")
+		d.Name = m[3]
+		d.User = m[4]
+		d.Password = m[5]
 		if lookupType == "pgsql" { // the PostgreSQL driver expects the socket's directory
 			d.Host, _, _ = strings.Cut(d.Host, "/.s.PGSQL")
 		}
@@ -150,7 +156,8 @@ func (s scope) sqlSettings(lookupType, query string) (row migrate.Mapping, multi
 	if columns == nil {
 		return nil, false, errors.New("only SELECT queries can be converted")
 	}
-	if row, err = d.Query(query); err == nil {
+	row, err = d.Query(query)
+	if err == nil {
 		s.reportConverted(o, "the generated lookups query only the first of these databases")
 	}
 	return row, strings.ContainsAny(columns[1], ",*"), err
@@ -164,7 +171,8 @@ func (s scope) ldapSettings(query string) (row migrate.Mapping, multiColumn bool
 	}
 	base, err := url.PathUnescape(m[4])
 	filter, err2 := url.PathUnescape(m[7])
-	if err = cmp.Or(err, err2); err != nil {
+	err = cmp.Or(err, err2)
+	if err != nil {
 		return nil, false, fmt.Errorf("invalid LDAP URL: %w", err)
 	}
 	filter = strings.NewReplacer("%", "%%", migrate.PlaceholderKey, "%s", migrate.PlaceholderLocal, "%u", migrate.PlaceholderDomain, "%d").Replace(filter)

@@ -141,5 +141,6 @@ func (r *configReader) define(m macro) {
 			return
 		}
 	}
-	r.macros, r.outline = append(r.macros, m), append(r.outline, m.name+" = "+m.text)
+	r.macros = append(r.macros, m)
+	r.outline = append(r.outline, m.name+" = "+m.text)
 }

@@ -23,7 +23,8 @@ func (c *conversion) convertDKIM(d driverConfig) {
 		row = row.With("domain", domainExpr.Text)
 		s.names = map[string]migrate.Expression{"dkim_domain": domainExpr}
 		var by migrate.Expression
-		if by, err = s.compileString(selector.Value); err == nil {
+		by, err = s.compileString(selector.Value)
+		if err == nil {
 			row = row.With("selector", by.Text)
 			s.names["dkim_selector"] = by
 		}
@@ -40,13 +41,13 @@ func (c *conversion) convertDKIM(d driverConfig) {
 	// Exim signs for every client, which a rule does only if it tests the client.
 	signs := migrate.Member("client.listener").Call("matches", migrate.Text(".*"))
 	for _, e := range []migrate.Expression{domainExpr, s.names["dkim_selector"], path} { // Exim does not sign if one is empty
-		if _, isConstant := e.Constant(); !isConstant && !optional || e.Text == domainExpr.Text && !isConstant {
+		if _, isConstant := e.Constant(); (!isConstant && !optional) || (e.Text == domainExpr.Text && !isConstant) {
 			signs = migrate.And(signs, migrate.Relation(e, "!=", migrate.Text("")))
 		}
 	}
 	strict, value := c.constantOption(d, "dkim_strict")
 	if value != "" {
-		optional = optional || value != "1" && !strings.EqualFold(value, "true")
+		optional = optional || (value != "1" && !strings.EqualFold(value, "true"))
 		c.reportConverted(strict, "dkim[].optional")
 	}
 	row = append(append(row[:1:1].WithCondition(signs), row[1:]...).With("key", path.Text).With("optional", optional), c.signatureSettings(d)...)

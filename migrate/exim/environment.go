@@ -18,7 +18,7 @@ func (s scope) compileEnvironment(n expansionNode) (migrate.Expression, error) {
 	yes := s
 	yes.value = migrate.Member("env." + name)
 	then, otherwise, err := s.compileBranches(n, 1, yes)
-	if text, isConstant := otherwise.Constant(); err != nil || isConstant && text == "" && then.Text == yes.value.Text {
+	if text, isConstant := otherwise.Constant(); err != nil || (isConstant && text == "" && then.Text == yes.value.Text) {
 		return then, err
 	}
 	if _, set := os.LookupEnv(name); set {

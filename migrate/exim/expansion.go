@@ -129,7 +129,7 @@ func (p *expansionParser) parseEscape(b *strings.Builder) {
 	case 't':
 		b.WriteByte('\t')
 	default:
-		if value, _, tail, err := strconv.UnquoteChar(p.input[p.offset-1:], 0); err == nil && (c == 'x' || c >= '0' && c <= '3') {
+		if value, _, tail, err := strconv.UnquoteChar(p.input[p.offset-1:], 0); err == nil && (c == 'x' || (c >= '0' && c <= '3')) {
 			b.WriteByte(byte(value))
 			p.offset = len(p.input) - len(tail)
 			return
@@ -141,7 +141,7 @@ func (p *expansionParser) parseEscape(b *strings.Builder) {
 
 // isNameByte reports whether c can appear in a name.
 func isNameByte(c byte) bool {
-	return c == '_' || c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
+	return c == '_' || (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z')
 }
 
 // scanWord consumes and returns a name.
@@ -257,11 +257,13 @@ func (p *expansionParser) parseItem(name string) (expansionNode, error) {
 func (p *expansionParser) parseIf() (expansionNode, error) {
 	n := expansionNode{Kind: nodeIf, Name: "if"}
 	var err error
-	if n.Condition, err = p.parseCondition(); err != nil {
+	n.Condition, err = p.parseCondition()
+	if err != nil {
 		return n, err
 	}
 	rest, err := p.parseItem("if")
-	n.Arguments, n.fails = rest.Arguments, rest.fails
+	n.Arguments = rest.Arguments
+	n.fails = rest.fails
 	return n, err
 }
 

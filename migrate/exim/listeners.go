@@ -45,7 +45,8 @@ func (c *conversion) endpoints() (all []endpoint) {
 		for _, host := range c.optionItems("local_interfaces", "0.0.0.0") {
 			e := endpoint{host: host, port: cmp.Or(netutil.MailServicePort(port), port)}
 			if m := withOwnPort.FindStringSubmatch(host); m != nil {
-				e.host, e.port = m[1]+m[2], m[3]
+				e.host = m[1] + m[2]
+				e.port = m[3]
 			}
 			switch {
 			case e.host == "0.0.0.0" || e.host == "::0" || e.host == "::":
@@ -117,7 +118,8 @@ func (c *conversion) convertListeners() {
 	submission = submission.KeepingBlindCopies() // Exim keeps Bcc in mail that arrives by SMTP
 	implicit := c.optionItems("tls_on_connect_ports", "")
 	offered, set := findOption(c.file.Main, "tls_advertise_hosts")
-	hasCertificate, wanted := c.result.Sections.Get("tls") != nil, !set || offered.Value != ""
+	hasCertificate := c.result.Sections.Get("tls") != nil
+	wanted := !set || offered.Value != ""
 	if wanted && !hasCertificate {
 		c.report(offered, migrate.Changed, "tls_certificate is not set, and unlike recent Exim versions quorumta does not generate a certificate; the listeners offer no TLS until you set one in the tls section")
 	}

@@ -48,7 +48,8 @@ func splitList(s string, separator byte) []string {
 	const own = "\x00"
 	var list []string
 	for part := range strings.SplitSeq(strings.ReplaceAll(s, string([]byte{separator, separator}), own), string(separator)) {
-		if part = strings.TrimSpace(strings.ReplaceAll(part, own, string(separator))); part != "" {
+		part = strings.TrimSpace(strings.ReplaceAll(part, own, string(separator)))
+		if part != "" {
 			list = append(list, part)
 		}
 	}
@@ -77,7 +78,8 @@ func splitItems(t expansionText) (list []expansionText, separator byte) {
 			if i > 0 {
 				end()
 			}
-			if part = strings.ReplaceAll(part, own, string(separator)); strings.TrimSpace(part) != "" {
+			part = strings.ReplaceAll(part, own, string(separator))
+			if strings.TrimSpace(part) != "" {
 				current = append(current, expansionNode{Kind: nodeLiteral, Text: strings.TrimSpace(part)})
 			}
 		}
@@ -128,7 +130,8 @@ func (s scope) inlineFiles(itemType listType, list []expansionText) (all []expan
 	for _, m := range list {
 		text, _ := constantText(m)
 		path, negated := strings.CutPrefix(text, "!")
-		if path = strings.TrimSpace(path); strings.HasPrefix(path, "/") {
+		path = strings.TrimSpace(path)
+		if strings.HasPrefix(path, "/") {
 			if items, plain := readListFile(itemType, path); !plain {
 				for _, item := range items {
 					if bare, itemNegated := strings.CutPrefix(item, "!"); negated {
@@ -161,7 +164,8 @@ func (s scope) matchItems(itemType listType, subject migrate.Expression, list []
 		if m[0].Kind == nodeLiteral {
 			if bare, ok := strings.CutPrefix(m[0].Text, "!"); ok {
 				negated = true
-				if m = m[1:]; strings.TrimSpace(bare) != "" || len(m) == 0 {
+				m = m[1:]
+				if strings.TrimSpace(bare) != "" || len(m) == 0 {
 					m = append(literalText(strings.TrimSpace(bare)), m...)
 				}
 			}
@@ -212,8 +216,8 @@ func (s scope) staticItem(itemType listType, m expansionText, separator byte, na
 		if text == "" {
 			return "", true
 		}
-		special := strings.HasPrefix(text, "/") || strings.ContainsAny(text, "+^@;") && itemType != addressList || text == "*" || strings.HasPrefix(text, "+") || strings.HasPrefix(text, "^") || strings.Contains(text, ";") || text == "@" || strings.HasPrefix(text, "@[") || strings.HasPrefix(text, "@@")
-		if strings.Contains(text, "*") && (itemType != domainList || !plainItems[domainList].MatchString(text)) || itemType == hostList && !isNet(text) || itemType == addressList && !oneAddress.MatchString(text) {
+		special := strings.HasPrefix(text, "/") || (strings.ContainsAny(text, "+^@;") && itemType != addressList) || text == "*" || strings.HasPrefix(text, "+") || strings.HasPrefix(text, "^") || strings.Contains(text, ";") || text == "@" || strings.HasPrefix(text, "@[") || strings.HasPrefix(text, "@@")
+		if (strings.Contains(text, "*") && (itemType != domainList || !plainItems[domainList].MatchString(text))) || (itemType == hostList && !isNet(text)) || (itemType == addressList && !oneAddress.MatchString(text)) {
 			return "", false
 		}
 		return maskNet(text), !special
@@ -291,7 +295,7 @@ func (s scope) matchItem(itemType listType, subject migrate.Expression, m expans
 		all := e.Call("lowerAscii").Call("replaceMatches", migrate.Text(`[\s,:]+`), migrate.Text(" ")).Call("split", migrate.Text(" "))
 		return migrate.And(migrate.Relation(subject, "!=", migrate.Text("")), migrate.Relation(subject, "in", all)), nil
 	}
-	if !ok && (m[0].Kind == nodeLiteral && strings.ContainsAny(m[0].Text, "*^;/+") || slices.ContainsFunc(m, func(n expansionNode) bool { return n.Kind > nodeOperator && n.Name != "env" })) {
+	if !ok && ((m[0].Kind == nodeLiteral && strings.ContainsAny(m[0].Text, "*^;/+")) || slices.ContainsFunc(m, func(n expansionNode) bool { return n.Kind > nodeOperator && n.Name != "env" })) {
 		return e, errors.New("the list item cannot be converted because it depends on the message")
 	}
 	if !ok {
@@ -304,7 +308,9 @@ func (s scope) matchItem(itemType listType, subject migrate.Expression, m expans
 func (s scope) matchText(itemType listType, subject migrate.Expression, text string) (migrate.Expression, error) {
 	kind, path, isTable := strings.Cut(text, ";")
 	if strings.HasPrefix(text, "/") { // a file of list items
-		kind, path, isTable = "file", text, true
+		kind = "file"
+		path = text
+		isTable = true
 	}
 	switch {
 	case text == "*" && subject.Text == "sender.address": // only an empty item or a regular expression matches the null sender
@@ -355,7 +361,8 @@ func (s scope) matchText(itemType listType, subject migrate.Expression, text str
 func (s scope) matchAddress(variable, pattern string) (migrate.Expression, error) {
 	local, domain, whole := strings.Cut(pattern, "@")
 	if !whole {
-		local, domain = "*", pattern
+		local = "*"
+		domain = pattern
 	}
 	condition := migrate.Relation(migrate.Member(variable+".local"), "==", migrate.Text(local))
 	if suffix, wildcard := strings.CutPrefix(local, "*"); wildcard && suffix != "" {
@@ -385,7 +392,7 @@ func patternSubject(subject migrate.Expression) migrate.Expression {
 
 // inTable returns a condition that subject is a key in the file at path, for the lookup type how.
 func (s scope) inTable(itemType listType, subject migrate.Expression, lookupType, path string) (migrate.Expression, error) {
-	if itemType == hostList && (lookupType == "net-lsearch" || lookupType == "file") || lookupType == "net-iplsearch" {
+	if (itemType == hostList && (lookupType == "net-lsearch" || lookupType == "file")) || lookupType == "net-iplsearch" {
 		if err := s.checkKeys(lookupType, path); err != nil {
 			return subject, err
 		}
@@ -447,7 +454,8 @@ func (s scope) matchNamedList(itemType listType, subject migrate.Expression, nam
 		if err != nil {
 			return migrate.Expression{}, err
 		}
-		if s.depth++; s.depth > maxDepth {
+		s.depth++
+		if s.depth > maxDepth {
 			err = fmt.Errorf("%s %s refers to itself", listKeywords[itemType], name)
 		}
 		defer func() { s.depth-- }()

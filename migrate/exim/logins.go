@@ -35,9 +35,11 @@ func (c *conversion) convertAuthenticators() {
 			continue
 		}
 		mechanism, _ := findOption(d.Options, "public_name")
-		user, password := "auth2", "auth3"
+		user := "auth2"
+		password := "auth3"
 		if strings.EqualFold(mechanism.Value, "LOGIN") {
-			user, password = "auth1", "auth2"
+			user = "auth1"
+			password = "auth2"
 		}
 		if kind.Value != "plaintext" {
 			c.report(o, migrate.Stricter, "the SASL mechanism "+mechanism.Value+" is not converted; clients must use PLAIN or LOGIN")
@@ -126,12 +128,12 @@ func (c *conversion) withLogins(row migrate.Mapping) migrate.Mapping {
 func (c *conversion) listenerLogins(acceptsPasswords bool) (names []string) {
 	o, set := findOption(c.file.Main, "auth_advertise_hosts")
 	switch {
-	case len(c.result.Logins) == 0 || set && o.Value == "":
+	case len(c.result.Logins) == 0 || (set && o.Value == ""):
 		return nil
 	case !acceptsPasswords:
 		c.report(o, migrate.Stricter, "SMTP AUTH requires TLS, so users cannot authenticate on a listener that has no certificate")
 		return nil
-	case set && !strings.Contains(o.Value, "*") || strings.Contains(o.Value, "!*") || strings.HasPrefix(o.Value, "!"):
+	case (set && !strings.Contains(o.Value, "*")) || strings.Contains(o.Value, "!*") || strings.HasPrefix(o.Value, "!"):
 		c.report(o, migrate.MorePermissive, "SMTP AUTH is offered to clients on all networks, over TLS")
 	}
 	for _, l := range c.result.Logins {
@@ -228,7 +230,7 @@ func (s scope) convertPasswordCheck(c *ifCondition) (migrate.Mapping, string) {
 
 // isNotEmpty reports whether c only tests that a string is not empty.
 func isNotEmpty(c *ifCondition) bool {
-	return c.Name == "def" && !c.Negated || c.Name == "eq" && c.Negated && (len(c.Arguments[0]) == 0 || len(c.Arguments[1]) == 0)
+	return (c.Name == "def" && !c.Negated) || (c.Name == "eq" && c.Negated && (len(c.Arguments[0]) == 0 || len(c.Arguments[1]) == 0))
 }
 
 // convertCredentialList converts an inlist condition on an environment variable of the form "name:password

@@ -15,7 +15,8 @@ var fileLookupType = lazyregexp.New(`^((partial[0-2]?-)?(lsearch|dbm|dbmnz|cdb)(
 // addFileLookup adds a lookup for the file at path with the Exim lookup type how. method is "get" for exact
 // keys, or "find" if partial keys are tried too.
 func (c *conversion) addFileLookup(lookupType, path string, key migrate.Expression) (table migrate.Expression, method string, err error) {
-	if lookupType = strings.TrimSuffix(lookupType, ",cache=no"); !fileLookupType.MatchString(lookupType) {
+	lookupType = strings.TrimSuffix(lookupType, ",cache=no")
+	if !fileLookupType.MatchString(lookupType) {
 		return table, "", fmt.Errorf("the lookup type %s cannot be converted; add the table to the lookups section by hand", lookupType)
 	}
 	path = strings.TrimSuffix(path, ".db")
@@ -23,11 +24,13 @@ func (c *conversion) addFileLookup(lookupType, path string, key migrate.Expressi
 		return table, "", fmt.Errorf("the lookup file %q is not an absolute path", path)
 	}
 	row := migrate.Mapping{}.With("file", path)
-	forms, isAddress := []string{"domain"}, typedValue(key).Text != key.Text || strings.Contains(key.Text, `"@`)
+	forms := []string{"domain"}
+	isAddress := typedValue(key).Text != key.Text || strings.Contains(key.Text, `"@`)
 	if isAddress {
 		forms = []string{"address"}
 	}
-	wildcard, partial := strings.HasSuffix(lookupType, "wildlsearch"), strings.HasPrefix(lookupType, "partial")
+	wildcard := strings.HasSuffix(lookupType, "wildlsearch")
+	partial := strings.HasPrefix(lookupType, "partial")
 	if isAddress && (wildcard || strings.HasSuffix(lookupType, "*@")) {
 		forms = append(forms, "@domain")
 	}
@@ -40,7 +43,8 @@ func (c *conversion) addFileLookup(lookupType, path string, key migrate.Expressi
 	if hasDefaultEntry(lookupType) {
 		forms = append(forms, "*")
 	}
-	switch method = "find"; {
+	method = "find"
+	switch {
 	case lookupType == "iplsearch":
 		row = row.With("form", "nets")
 	case len(forms) > 1:
@@ -118,7 +122,8 @@ func withDefaultKey(lookupType string, key migrate.Expression) migrate.Expressio
 
 // inDirectory returns a condition that the directory at path has a file with the given name.
 func (s scope) inDirectory(path string, name migrate.Expression) migrate.Expression {
-	if path = strings.TrimSpace(path); !migrate.FileMayExist(path) {
+	path = strings.TrimSpace(path)
+	if !migrate.FileMayExist(path) {
 		return s.fileExists(path)
 	}
 	return hasExactKey(s.result.AddLookup(filepath.Base(path), migrate.Mapping{}.With("folder", path)), name)
@@ -136,7 +141,7 @@ func (s scope) compilePerDomainLookup(n expansionNode) (migrate.Expression, erro
 		return key, err
 	}
 	template := strings.ReplaceAll(path.Template(), "${rcpt.domain}", "${domain}")
-	if strings.Count(template, "${") != 1 || !strings.Contains(template, "${domain}") || !strings.HasPrefix(template, "/") || !strings.HasPrefix(n.LookupType, "lsearch") || key.Text != "rcpt.local" && key.Text != "rcpt.address" {
+	if strings.Count(template, "${") != 1 || !strings.Contains(template, "${domain}") || !strings.HasPrefix(template, "/") || !strings.HasPrefix(n.LookupType, "lsearch") || (key.Text != "rcpt.local" && key.Text != "rcpt.address") {
 		return migrate.Expression{}, fmt.Errorf("${lookup…} cannot be converted because its file name is not constant")
 	}
 	table := s.result.AddLookup(filepath.Base(filepath.Dir(template)), migrate.Mapping{}.With("file", template))
@@ -184,7 +189,7 @@ func (s scope) recognizeMXCheck(t expansionText) (migrate.Expression, bool) {
 			return migrate.Expression{}, false
 		}
 		e, err := s.compileNode(query[1])
-		if err != nil || domain != "" && e.Text != domain {
+		if err != nil || (domain != "" && e.Text != domain) {
 			return migrate.Expression{}, false
 		}
 		domain = e.Text

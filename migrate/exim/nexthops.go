@@ -53,7 +53,7 @@ func parseClientSend(value string) ([]expansionText, error) {
 		return nil, errors.New("client_send does not contain a user name and a password")
 	}
 	// PLAIN has a single item with three fields, of which the first is the authorization identity (RFC 4616).
-	if len(fields) > items && (items > 1 || len(fields) != 3 || fields[0] != nil && !reflect.DeepEqual(fields[0], fields[1])) {
+	if len(fields) > items && (items > 1 || len(fields) != 3 || (fields[0] != nil && !reflect.DeepEqual(fields[0], fields[1]))) {
 		return nil, errors.New("client_send is not of the form ^user^password; a caret or colon in either must be doubled")
 	}
 	return fields[len(fields)-2:], nil
@@ -176,15 +176,18 @@ func (c *conversion) clientCredentials() (login migrate.Mapping, user migrate.Ex
 		}
 		var fields []expansionText
 		hostScope := scope{conversion: c, names: map[string]migrate.Expression{"host": c.hostVariable()}}
-		if fields, err = parseClientSend(o.Value); err != nil {
+		fields, err = parseClientSend(o.Value)
+		if err != nil {
 			continue
 		}
 		var secret migrate.Expression
-		if user, err = hostScope.compile(fields[0]); err != nil {
+		user, err = hostScope.compile(fields[0])
+		if err != nil {
 			continue
 		}
 		condition, _ := findOption(d.Options, "client_condition")
-		if user, err = c.restrictUser(user, condition.Value); err != nil {
+		user, err = c.restrictUser(user, condition.Value)
+		if err != nil {
 			return nil, user, false, err
 		}
 		if password := fields[1]; len(password) == 1 && password[0].Name == "readfile" {
@@ -245,7 +248,8 @@ func (c *conversion) allHostsInList(value string, user migrate.Expression) (migr
 	case !isComplete:
 		return migrate.Never(), errors.New("the host list cannot be converted because it contains items other than host names")
 	}
-	h, condition := migrate.Member("h"), migrate.Never()
+	h := migrate.Member("h")
+	condition := migrate.Never()
 	if len(names) > 0 && strings.HasPrefix(names[len(names)-1], "!") {
 		condition = migrate.Always()
 	}
@@ -314,7 +318,7 @@ func (c *conversion) optionMatchesHosts(d driverConfig, option string, hosts []s
 		return false
 	}
 	names, isComplete := c.hostNames(o.Value, 0)
-	if isComplete && (len(names) == 0 || len(names) == 1 && names[0] == "*") {
+	if isComplete && (len(names) == 0 || (len(names) == 1 && names[0] == "*")) {
 		c.reportConverted(o, "routers[].tls")
 		return len(names) == 1
 	}
@@ -331,7 +335,8 @@ func (c *conversion) withTLSMode(row migrate.Mapping, d driverConfig) migrate.Ma
 	var hosts []string
 	all, _ := row.Get("hosts").([]string)
 	for _, host := range all {
-		if host = strings.ToLower(strings.Split(host, ":")[0]); !strings.ContainsAny(host, "$[/") {
+		host = strings.ToLower(strings.Split(host, ":")[0])
+		if !strings.ContainsAny(host, "$[/") {
 			hosts = append(hosts, host)
 		}
 	}
@@ -341,7 +346,9 @@ func (c *conversion) withTLSMode(row migrate.Mapping, d driverConfig) migrate.Ma
 	if sni, _ := findOption(d.Options, "tls_sni"); sni.Value == "$host" || slices.Equal(hosts, []string{strings.ToLower(sni.Value)}) {
 		c.reportConverted(sni, migrate.NotNeededPrefix+"the name of the host is always sent")
 	}
-	required, verified, avoided := c.optionMatchesHosts(d, "hosts_require_tls", hosts), c.optionMatchesHosts(d, "tls_verify_hosts", hosts), c.optionMatchesHosts(d, "hosts_avoid_tls", hosts)
+	required := c.optionMatchesHosts(d, "hosts_require_tls", hosts)
+	verified := c.optionMatchesHosts(d, "tls_verify_hosts", hosts)
+	avoided := c.optionMatchesHosts(d, "hosts_avoid_tls", hosts)
 	needsLogin, _ := findOption(d.Options, "hosts_require_auth")
 	if o, _ := findOption(d.Options, "tls_verify_hosts"); !verified && authenticates(d) && c.verifiesAnyHost(o) {
 		c.report(o, migrate.Stricter, "hosts outside this list may also need a valid certificate to receive the credentials; if one has a private CA or a self-signed certificate, add that to transports[].smtp.tls.ca")

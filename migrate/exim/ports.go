@@ -18,10 +18,12 @@ func (c *conversion) withTransportPort(row migrate.Mapping, transport string) mi
 	}
 	o, ok := findOption(c.file.Drivers["transports"][i].Options, "port")
 	if protocol, _ := findOption(c.file.Drivers["transports"][i].Options, "protocol"); !ok && protocol.Value == "smtps" {
-		o, ok = protocol, true
+		o = protocol
+		ok = true
 		o.Value = "465"
 	}
-	if o.Value = strings.ToLower(o.Value); netutil.MailServicePort(o.Value) != "" {
+	o.Value = strings.ToLower(o.Value)
+	if netutil.MailServicePort(o.Value) != "" {
 		o.Value = netutil.MailServicePort(o.Value)
 	}
 	if !ok || o.Value == "25" {

@@ -105,7 +105,8 @@ func runEximListing(program, dir string, lines []string, kind string) (listing [
 		return nil, fmt.Errorf("exim -bP failed: %w", err)
 	}
 	for line := range strings.Lines(string(out)) {
-		if line = strings.TrimSpace(line); line != "" {
+		line = strings.TrimSpace(line)
+		if line != "" {
 			listing = append(listing, line)
 		}
 	}
@@ -122,9 +123,10 @@ func locateLines(listing []string, parsed []configLine, path string) (lines []co
 		want = compact(want)
 		at.Text = text
 		if i := slices.IndexFunc(parsed, func(l configLine) bool {
-			return compact(l.Text) == want || isConcealed && strings.HasPrefix(compact(l.Text), want)
+			return compact(l.Text) == want || (isConcealed && strings.HasPrefix(compact(l.Text), want))
 		}); i >= 0 {
-			at, parsed = parsed[i], parsed[i+1:]
+			at = parsed[i]
+			parsed = parsed[i+1:]
 		}
 		lines = append(lines, at)
 	}

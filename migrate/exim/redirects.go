@@ -86,7 +86,7 @@ func (c *conversion) redirectDomain(d driverConfig) (string, error) {
 		return c.qualifyDomain(), nil
 	}
 	e, err := c.defaultScope().compileString(o.Value)
-	if err != nil || !isStatic(e) && e.Text != "rcpt.domain" {
+	if err != nil || (!isStatic(e) && e.Text != "rcpt.domain") {
 		return "", errors.New("qualify_domain cannot be converted because it is not constant")
 	}
 	c.reportConverted(o, "routers[].redirect.qualify_domain")

@@ -30,12 +30,14 @@ func (c *conversion) reportFileChecks() {
 
 // mergeRepeats folds the minor differences that recur in one file into their first entry, which lists the other lines.
 func mergeRepeats(report migrate.Report) (merged migrate.Report) {
-	first, others := map[migrate.ReportEntry]int{}, map[int][]string{}
+	first := map[migrate.ReportEntry]int{}
+	others := map[int][]string{}
 	for _, l := range report {
 		key := l
-		key.Line, key.Parent = 0, ""
+		key.Line = 0
+		key.Parent = ""
 		i, seen := first[key]
-		if !seen || l.Outcome != migrate.Omitted && l.Outcome != migrate.Partial {
+		if !seen || (l.Outcome != migrate.Omitted && l.Outcome != migrate.Partial) {
 			first[key] = len(merged)
 			merged = append(merged, l)
 		} else if merged[i].Line != l.Line {

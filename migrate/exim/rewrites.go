@@ -85,7 +85,8 @@ func (s *scope) compileRewritePattern(pattern migrate.Expression) (migrate.Expre
 	}
 	local, domain, whole := strings.Cut(text, "@")
 	if !whole {
-		local, domain = "*", text
+		local = "*"
+		domain = text
 	}
 	if strings.HasPrefix(text, "+") || strings.HasPrefix(text, "!") || strings.ContainsAny(text, ";^") {
 		return pattern, fmt.Errorf("the pattern %s cannot be converted", text)
@@ -130,7 +131,8 @@ func (c *conversion) convertRetries() {
 		}
 		if err == nil {
 			var condition migrate.Expression
-			if condition, err = c.defaultScope().matchList(domainList, migrate.Member("rcpt.domain"), t); err == nil {
+			condition, err = c.defaultScope().matchList(domainList, migrate.Member("rcpt.domain"), t)
+			if err == nil {
 				row = row.WithCondition(condition)
 			}
 		}

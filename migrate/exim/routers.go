@@ -76,7 +76,8 @@ func (c *conversion) convertRouter(d driverConfig) ([]migrate.Mapping, error) {
 		literal := migrate.Member("rcpt.domain").Call("startsWith", migrate.Text("["))
 		rows = []migrate.Mapping{migrate.Mapping{}.With("name", d.Name).WithCondition(migrate.And(literal, cond)).With("mx", migrate.Mapping{})}
 	case "manualroute":
-		if rows, err = c.convertManualRoute(d, base, cond); err != nil {
+		rows, err = c.convertManualRoute(d, base, cond)
+		if err != nil {
 			return nil, err
 		}
 	case "redirect":
@@ -205,7 +206,7 @@ func (c *conversion) applyGenericOptions(d driverConfig, row migrate.Mapping) ([
 	for _, name := range []string{"errors_to", "address_data"} {
 		if o, ok := findOption(d.Options, name); ok {
 			// A forced failure would become the null sender, whereas Exim keeps the original one.
-			if t, err := parseExpansion(o.Value); err != nil || name == "errors_to" && t.CanFail() {
+			if t, err := parseExpansion(o.Value); err != nil || (name == "errors_to" && t.CanFail()) {
 				continue
 			}
 			if e, err := s.compileString(o.Value); err == nil {
@@ -328,7 +329,8 @@ func (c *conversion) convertManualRoute(d driverConfig, base migrate.Mapping, co
 			if text == "" {
 				return nil, nil // the router always declines
 			}
-			if hops, err = c.convertRoute(text); err != nil {
+			hops, err = c.convertRoute(text)
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -344,7 +346,8 @@ func (c *conversion) convertManualRoute(d driverConfig, base migrate.Mapping, co
 	separator := byte(';')
 	value := o.Value
 	if strings.HasPrefix(value, "<") && len(value) > 1 {
-		separator, value = value[1], value[2:]
+		separator = value[1]
+		value = value[2:]
 	}
 	for i, rule := range splitList(value, separator) {
 		pattern, rest := cutField(rule)
@@ -381,7 +384,8 @@ var plainRoute = lazyregexp.New(`^"?[\w.-]+(::\d+)?(:[\w.-]+(::\d+)?)*"?(\s+(byn
 
 // convertRoute converts a host list that is followed by options to items of routers[].hosts.
 func (c *conversion) convertRoute(text string) ([]string, error) {
-	list, after := strings.TrimSpace(text), ""
+	list := strings.TrimSpace(text)
+	after := ""
 	if quoted, ok := strings.CutPrefix(list, `"`); ok {
 		list, after, _ = strings.Cut(quoted, `"`)
 	} else if !strings.Contains(list, "${") && !strings.HasPrefix(list, "<") {

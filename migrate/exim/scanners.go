@@ -28,7 +28,9 @@ func (c *conversion) addScanner(option, name, kind, otherwise string) (string, e
 	words := slices.DeleteFunc(strings.Fields(strings.Split(value, " : ")[0]), func(word string) bool { return strings.Contains(word, "=") })
 	at := strings.Join(words, ":") // "127.0.0.1 783"
 	if strings.Contains(value, "variant=rspamd") {
-		name, kind, at = "rspamd", "rspamd", "http://"+at
+		name = "rspamd"
+		kind = "rspamd"
+		at = "http://" + at
 	}
 	for _, f := range c.result.Filters {
 		if f.Get("name") == name {
@@ -60,7 +62,8 @@ func (c *conversion) scannerIsOptional(condition string) bool {
 // spamVariable returns the expression for $spam_score or another variable that the spam condition sets.
 func (c *conversion) spamVariable(variable string) (migrate.Expression, error) {
 	name, err := c.addScanner("spamd_address", "spamassassin", "spamd", "127.0.0.1 783")
-	score, found := migrate.Member("filters."+name+".score"), migrate.Member("filters."+name+".found")
+	score := migrate.Member("filters." + name + ".score")
+	found := migrate.Member("filters." + name + ".found")
 	switch {
 	case variable == "spam_score":
 		return migrate.Function("string", score), err

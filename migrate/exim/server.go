@@ -124,9 +124,11 @@ func (s *Server) Query(ctx context.Context, probes []migrate.Probe) ([]migrate.P
 	if err := r.writeConfig(ctx, dir); err != nil {
 		return nil, err
 	}
-	answers, sessions := make([]migrate.ProbeResult, len(probes)), map[migrate.Probe][]int{}
+	answers := make([]migrate.ProbeResult, len(probes))
+	sessions := map[migrate.Probe][]int{}
 	for i, p := range probes {
-		p.Sender, p.Recipient = "", ""
+		p.Sender = ""
+		p.Recipient = ""
 		sessions[p] = append(sessions[p], i)
 	}
 	for _, indexes := range sessions {
@@ -207,7 +209,9 @@ func (s *Server) withoutMXLookups() map[configLine]string {
 func (r *probeRun) runExim(ctx context.Context, input string, args ...string) string {
 	cmd := exec.CommandContext(ctx, r.program, append([]string{"-C", r.config}, args...)...)
 	var out, log strings.Builder
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(input), &out, &log
+	cmd.Stdin = strings.NewReader(input)
+	cmd.Stdout = &out
+	cmd.Stderr = &log
 	_ = cmd.Run() // the output shows any failure
 	return out.String() + log.String()
 }
@@ -286,7 +290,8 @@ func (s *Server) anyOption(section string, pattern *lazyregexp.Regexp) bool {
 
 // seenByRouters returns p without its recipient and without the fields that no router refers to.
 func (s *Server) seenByRouters(p migrate.Probe) migrate.Probe {
-	if p.Recipient = ""; !s.anyOption("routers", usesSender) {
+	p.Recipient = ""
+	if !s.anyOption("routers", usesSender) {
 		p.Sender = ""
 	}
 	if !s.anyOption("routers", usesClient) {

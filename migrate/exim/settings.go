@@ -93,7 +93,8 @@ func readConfig(path, program string) (*configFile, error) {
 	f := &configFile{Drivers: map[string][]driverConfig{}, Rows: map[string][]configLine{}, Fallback: "Exim is not installed"}
 	if program != "" {
 		var err error
-		if f.Lines, err = readWithExim(program, path); err != nil {
+		f.Lines, err = readWithExim(program, path)
+		if err != nil {
 			f.Fallback = err.Error()
 		} else {
 			f.Fallback = ""
@@ -211,7 +212,8 @@ func (r *configReader) parseLine(l configLine, depth int) error {
 		r.macros = append(r.macros, macro{m[1], text})
 		return nil
 	}
-	if l.Text = strings.TrimSpace(r.expand(l.Text)); l.Text != "" && l.Text[0] != '#' {
+	l.Text = strings.TrimSpace(r.expand(l.Text))
+	if l.Text != "" && l.Text[0] != '#' {
 		r.lines = append(r.lines, l)
 	}
 	return nil
@@ -228,7 +230,7 @@ func (r *configReader) expand(text string) string {
 // applyDirective processes .ifdef, .include and the related directives.
 func (r *configReader) applyDirective(word, argument string, l configLine, depth int) error {
 	defined := func() bool {
-		return r.expand(argument) != argument || !r.knowsBuild && builtInMacroPattern.MatchString(argument) && argument != "_HAVE_OPENSSL"
+		return r.expand(argument) != argument || (!r.knowsBuild && builtInMacroPattern.MatchString(argument) && argument != "_HAVE_OPENSSL")
 	}
 	n := len(r.skips) - 1
 	outer := n >= 0 && r.skips[n].out
@@ -311,7 +313,8 @@ func (f *configFile) parseACLLine(l configLine, syntaxError func() error) error 
 	rest := l.Text
 	if m := aclVerbPattern.FindStringSubmatch(l.Text); m != nil {
 		a.Statements = append(a.Statements, aclStatement{Verb: m[1], configLine: l})
-		if rest = l.Text[len(m[0]):]; rest == "" {
+		rest = l.Text[len(m[0]):]
+		if rest == "" {
 			return nil
 		}
 	}
@@ -338,7 +341,8 @@ func parseOption(l configLine) configOption {
 	if name == "daemon_smtp_port" {
 		name += "s"
 	}
-	if value = strings.TrimSpace(value); ok {
+	value = strings.TrimSpace(value)
+	if ok {
 		if boolean := map[string]string{"yes": "true", "true": "true", "no": "false", "false": "false"}[strings.ToLower(value)]; boolean != "" && name != "data" {
 			value = boolean
 		}

@@ -104,7 +104,8 @@ func readListFile(itemType listType, path string) (items []string, plain bool) {
 	plain = true
 	for line := range strings.Lines(string(text)) {
 		if item := strings.TrimSpace(commentPattern.ReplaceAllString(line, "")); item != "" {
-			items, plain = append(items, item), plain && plainItems[itemType].MatchString(item) && maskNet(item) == item
+			items = append(items, item)
+			plain = plain && plainItems[itemType].MatchString(item) && maskNet(item) == item
 		}
 	}
 	return items, plain

@@ -83,7 +83,8 @@ func (c *conversion) convertPipe(d driverConfig, row migrate.Mapping) migrate.Ma
 			c.report(command, migrate.Omitted, err.Error()+"; define a replacement in transports")
 			return nil
 		}
-		if p = p.With("command", words); migrate.SetIDProgram(words[:1]) != "" {
+		p = p.With("command", words)
+		if migrate.SetIDProgram(words[:1]) != "" {
 			c.report(command, migrate.Stricter, words[0]+migrate.LosesPrivilegesReason)
 		}
 		c.reportConverted(command, "transports[].pipe.command")
@@ -169,7 +170,8 @@ func (c *conversion) deliveryUser(d driverConfig) (user configOption, perAccount
 // convertAppendfile adds the settings of a Maildir or mbox transport to row, or returns nil if the path cannot
 // be converted.
 func (c *conversion) convertAppendfile(d driverConfig, row migrate.Mapping) migrate.Mapping {
-	m, kind := migrate.Mapping{}, "maildir"
+	m := migrate.Mapping{}
+	kind := "maildir"
 	location, ok := findOption(d.Options, "directory")
 	if _, isMaildir := findOption(d.Options, "maildir_format"); !ok && !isMaildir {
 		kind = "mbox"

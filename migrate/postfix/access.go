@@ -169,7 +169,7 @@ func (c *conversion) expandTableRestrictions(p *parameters, step migrate.Step, t
 // or a reply code with a text.
 func isNativeVerdict(text string) bool {
 	first, rest := splitEntry(text)
-	return slices.Contains(accessActions, strings.ToUpper(first)) || replyCode.MatchString(first) && rest != ""
+	return slices.Contains(accessActions, strings.ToUpper(first)) || (replyCode.MatchString(first) && rest != "")
 }
 
 // replyCode matches a negative SMTP reply code.
@@ -202,7 +202,7 @@ func (c *conversion) hasKey(spec, name string) bool {
 func (c *conversion) tableResults(spec string) []string {
 	spec = strings.TrimPrefix(spec, "proxy:")
 	kind, path, _ := strings.Cut(spec, ":")
-	if strings.HasPrefix(path, "{") || !slices.Contains(indexedTableTypes, kind) && !slices.Contains([]string{"cidr", "regexp", "pcre"}, kind) {
+	if strings.HasPrefix(path, "{") || (!slices.Contains(indexedTableTypes, kind) && !slices.Contains([]string{"cidr", "regexp", "pcre"}, kind)) {
 		return nil
 	}
 	var list []string
@@ -218,7 +218,8 @@ func (c *conversion) tableResults(spec string) []string {
 			}
 		}
 		if text != "" && !seen[text] && !groupReference.MatchString(text) {
-			list, seen[text] = append(list, text), true
+			list = append(list, text)
+			seen[text] = true
 		}
 	}
 	return list

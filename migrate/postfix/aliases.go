@@ -44,7 +44,9 @@ func (c *conversion) addAliasRouters(cond migrate.Expression) {
 // withAliasTransports adds pipe and file transports to the redirect r if the alias file at path delivers to
 // commands or files.
 func (c *conversion) withAliasTransports(r migrate.Mapping, path string) migrate.Mapping {
-	command, file, dir := false, false, false
+	command := false
+	file := false
+	dir := false
 	for _, l := range c.readTable(path) {
 		name, items, _ := strings.Cut(l.text, ":")
 		if strings.HasPrefix(strings.ToLower(name), "owner-") && isEnabled(c.main, "owner_request_special") {
@@ -54,8 +56,8 @@ func (c *conversion) withAliasTransports(r migrate.Mapping, path string) migrate
 			item = strings.Trim(strings.TrimSpace(item), `"`)
 			command = command || strings.HasPrefix(item, "|")
 			isPath := strings.HasPrefix(item, "/") && item != "/dev/null"
-			dir = dir || isPath && strings.HasSuffix(item, "/")
-			file = file || isPath && !strings.HasSuffix(item, "/")
+			dir = dir || (isPath && strings.HasSuffix(item, "/"))
+			file = file || (isPath && !strings.HasSuffix(item, "/"))
 		}
 	}
 	if command || file || dir {
@@ -66,9 +68,11 @@ func (c *conversion) withAliasTransports(r migrate.Mapping, path string) migrate
 		r = r.With("pipe_transport", "commands")
 	}
 	if file || dir {
-		kind, settings := "mbox", migrate.Mapping{}.With("user", "nobody") // the default value of default_privs
+		kind := "mbox"
+		settings := migrate.Mapping{}.With("user", "nobody") // the default value of default_privs
 		if !file {
-			kind, settings = "maildir", migrate.Mapping{}
+			kind = "maildir"
+			settings = migrate.Mapping{}
 		}
 		c.addTransport(migrate.Mapping{}.With("name", "files").With(kind, settings))
 		r = r.With("file_transport", "files")
@@ -99,7 +103,8 @@ func (c *conversion) aliasesNeedForwarding() bool {
 // first alias, and is then mapped and routed like new mail. local is the index of the first router for local
 // recipients, and remote that of the first one after them.
 func (c *conversion) separateForwarding(local, remote int) {
-	all, isLocal := c.result.Routers, c.isDeliveredLocally()
+	all := c.result.Routers
+	isLocal := c.isDeliveredLocally()
 	var first, nested []migrate.Mapping
 	for _, r := range all[local : local+c.aliasRouters] {
 		r = slices.Clone(r)

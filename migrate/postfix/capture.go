@@ -94,7 +94,8 @@ func (s *captureSink) receive(conn *textproto.Conn) {
 		line, err := conn.ReadLine()
 		_, address, _ := strings.Cut(line, "<")
 		address, _, _ = strings.Cut(address, ">")
-		switch reply = "250 OK"; {
+		reply = "250 OK"
+		switch {
 		case err != nil || line == "QUIT":
 			return
 		case strings.HasPrefix(line, "LHLO"):

@@ -30,7 +30,8 @@ func (c *conversion) convertContentChecks() {
 	for _, p := range c.allParameters() {
 		for _, name := range []string{"smtpd_data_restrictions", "smtpd_end_of_data_restrictions"} {
 			for _, word := range splitList(p.value(name)) {
-				if word = strings.ToLower(word); word != "reject_unauth_pipelining" && !strings.HasPrefix(word, "permit") && !strings.HasPrefix(word, "inet:") && !strings.HasPrefix(word, "unix:") {
+				word = strings.ToLower(word)
+				if word != "reject_unauth_pipelining" && !strings.HasPrefix(word, "permit") && !strings.HasPrefix(word, "inet:") && !strings.HasPrefix(word, "unix:") {
 					c.report(p, name, migrate.MorePermissive, word+" cannot be converted"+migrate.OmittedAndAcceptedSuffix)
 				}
 			}
@@ -109,7 +110,8 @@ func (c *conversion) reportNestedChecks(p *parameters, rows []headerCheck) {
 // groupByChecks groups the listeners by their value of a parameter such as header_checks.
 func (c *conversion) groupByChecks(name string) (all []*listenerGroup) {
 	for _, s := range c.services {
-		listener, p := s.options.settings["#listener"].text, c.cleanupParameters(s.options)
+		listener := s.options.settings["#listener"].text
+		p := c.cleanupParameters(s.options)
 		if s.text == "pickup" && c.SendmailSocket != "" {
 			listener = migrate.LocalListener
 		}
@@ -122,7 +124,8 @@ func (c *conversion) groupByChecks(name string) (all []*listenerGroup) {
 		}
 		i := slices.IndexFunc(all, func(g *listenerGroup) bool { return g.signature == p.value(name) })
 		if i < 0 {
-			i, all = len(all), append(all, &listenerGroup{p: p, signature: p.value(name)})
+			i = len(all)
+			all = append(all, &listenerGroup{p: p, signature: p.value(name)})
 		}
 		all[i].listeners = append(all[i].listeners, strings.Fields(listener)...)
 	}
@@ -138,7 +141,8 @@ const maxShields = 20
 func (c *conversion) addContentRule(name string, scopeCond, fields migrate.Expression, row headerCheck, earlier []headerCheck, mime bool) {
 	earlier = slices.DeleteFunc(slices.Clone(earlier), func(e headerCheck) bool { return e.endsMessage() || e.action == row.action || !e.mayMatch(row.header) })
 	is := fields.Call("exists", migrate.Member("f"), row.matches(migrate.Member("f"), earlier))
-	outcome, reason := migrate.Converted, "policy.content"
+	outcome := migrate.Converted
+	reason := "policy.content"
 	switch {
 	case row.action == "DUNNO" || row.action == "OK":
 		c.reportCheck(row, migrate.Converted, "later entries do not apply to a header that matches this one")
@@ -158,12 +162,14 @@ func (c *conversion) addContentRule(name string, scopeCond, fields migrate.Expre
 		c.reportCheck(row, migrate.MorePermissive, "only MIME header checks that match attachment file names can be converted"+migrate.OmittedAndAcceptedSuffix)
 		return
 	case strings.HasPrefix(row.header, "content-") && !row.skipsMIME():
-		outcome, reason = migrate.MorePermissive, "the rule tests only the main header, not the headers of MIME parts"
+		outcome = migrate.MorePermissive
+		reason = "the rule tests only the main header, not the headers of MIME parts"
 	}
 	rule := migrate.Mapping{}.With("name", name).WithSource(row.source).WithCondition(migrate.And(scopeCond, is))
 	switch {
 	case row.endsMessage() || row.action == "HOLD":
-		action, reply := strings.ToLower(row.action), ""
+		action := strings.ToLower(row.action)
+		reply := ""
 		if row.action == "REJECT" && row.text != "" {
 			reply = rejectionReply(groupReference.ReplaceAllString(row.text, ""))
 			action = actionForReply(reply)
@@ -172,7 +178,8 @@ func (c *conversion) addContentRule(name string, scopeCond, fields migrate.Expre
 	case (row.action == "REDIRECT" || row.action == "BCC") && !groupReference.MatchString(row.text):
 		rule = rule.With(map[string]string{"REDIRECT": "redirect", "BCC": "copy"}[row.action], row.text)
 		if others := c.overriddenByRedirect(); row.action == "REDIRECT" && others != "" {
-			outcome, reason = migrate.Rerouted, "Postfix sends such mail only to this address, but here "+others+" can still add or change recipients; exclude the address in the conditions of those routers"
+			outcome = migrate.Rerouted
+			reason = "Postfix sends such mail only to this address, but here " + others + " can still add or change recipients; exclude the address in the conditions of those routers"
 		}
 	default:
 		c.reportCheck(row, migrate.Rerouted, "this action cannot be converted; mail with a matching header is routed normally")

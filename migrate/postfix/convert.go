@@ -173,7 +173,7 @@ func (c *conversion) convertGeneral() {
 		}
 		r = r.With("tls", migrate.Mapping{}.With("cert", cert).With("key", chain[0]))
 		c.reportConverted("smtpd_tls_chain_files", "tls")
-		if len(chain) > 2 || len(chain) == 2 && cert == chain[0] {
+		if len(chain) > 2 || (len(chain) == 2 && cert == chain[0]) {
 			c.report(m, "smtpd_tls_chain_files", migrate.Changed, "only the first key and its certificate file are used; see certificates")
 		}
 	}

@@ -49,22 +49,26 @@ func (c *conversion) prependsDeliveredTo(kind string) bool {
 // the variables that describe the message's origin.
 func (c *conversion) addDeliveryHeaders() {
 	for _, t := range c.result.Transports {
-		name, kind := t.Get("name").(string), t[1].Name
+		name := t.Get("name").(string)
+		kind := t[1].Name
 		isLocal := slices.Contains([]string{"accounts", "commands", "files"}, name)
 		settings, ok := t[1].Value.(migrate.Mapping)
-		if !ok || c.transportKind(name) != "" || !isLocal && name != "maildirs" && name != "mboxes" {
+		if !ok || c.transportKind(name) != "" || (!isLocal && name != "maildirs" && name != "mboxes") {
 			continue
 		}
-		settings, delivery := slices.Clip(settings).With("original_to", c.originalRecipient().Text), "file"
+		settings = slices.Clip(settings).With("original_to", c.originalRecipient().Text)
+		delivery := "file"
 		if kind == "pipe" {
-			settings, delivery = settings.With("environment", c.commandEnvironment(name == "accounts")), "command"
+			settings = settings.With("environment", c.commandEnvironment(name == "accounts"))
+			delivery = "command"
 		}
 		if isLocal && !c.prependsDeliveredTo(delivery) {
 			settings = settings.With("delivered_to", emptyString().Text)
 		} else if isLocal && c.aliasRouters > 0 {
 			settings = settings.With("delivered_to", firstAlias(c.result.Routers).Text)
 		}
-		if t[1].Value = settings; c.rewritesRecipients {
+		t[1].Value = settings
+		if c.rewritesRecipients {
 			c.result.AddEntry(migrate.ReportEntry{File: c.Main, Line: 1, Option: "X-Original-To", Outcome: migrate.Changed,
 				Reason: "in local mailboxes, this header has the recipient after canonical mapping and masquerading, not before; check any filters that read it"})
 		}

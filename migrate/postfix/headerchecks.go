@@ -151,7 +151,8 @@ func (c *conversion) parseHeaderChecks(kind, file string, rows []logicalLine) (l
 		p, err := parsePattern(kind, row.text)
 		one := headerCheck{source: migrate.ReportEntry{File: file, Line: row.line, Option: row.text, Outcome: migrate.MorePermissive}, enclosing: slices.Clone(enclosing), header: nameMatchedBy(p)}
 		one.action, p.text = splitEntry(p.text)
-		one.action, one.pattern = strings.ToUpper(one.action), p
+		one.action = strings.ToUpper(one.action)
+		one.pattern = p
 		switch {
 		case err == nil && !slices.Contains(enclosing, pattern{}) && (p.flags == "" || p.flags == "m"):
 			list = append(list, one)
@@ -169,7 +170,8 @@ const unconvertiblePattern = "this entry, or one that it depends on, has a patte
 
 // reportCheck reports an entry of a header_checks table.
 func (c *conversion) reportCheck(h headerCheck, outcome migrate.Outcome, reason string) {
-	h.source.Outcome, h.source.Reason = outcome, reason
+	h.source.Outcome = outcome
+	h.source.Reason = reason
 	c.result.AddEntry(h.source)
 }
 
@@ -199,7 +201,8 @@ func (h headerCheck) editPatterns() (list []string) {
 		if p.flags == "m" {
 			expr = "(?m)" + expr
 		}
-		if expr = "/" + expr + "/"; p.negated {
+		expr = "/" + expr + "/"
+		if p.negated {
 			expr = "!" + expr
 		}
 		list = append(list, expr)
@@ -216,7 +219,8 @@ func (h headerCheck) editText() (text string, valid bool) {
 		return "", true
 	}
 	groups := regexp.MustCompile(h.expr).NumSubexp()
-	text, valid = h.text, true
+	text = h.text
+	valid = true
 	for _, m := range groupReference.FindAllStringSubmatch(strings.ReplaceAll(text, "$$", ""), -1) {
 		n, _ := strconv.Atoi(m[1] + m[2] + m[3])
 		valid = valid && !h.negated && n >= 1 && n <= groups
@@ -244,7 +248,8 @@ func (c *conversion) addHeaderEdits(rows []headerCheck, keys migrate.Mapping) {
 			c.reportCheck(h, migrate.Changed, "the text is not a header, or refers to a group that the pattern lacks, so the header is not changed")
 			continue
 		}
-		if c.result.Edits = append(c.result.Edits, row); h.editsHeader() && c.expectsPostfixHeader(h) {
+		c.result.Edits = append(c.result.Edits, row)
+		if h.editsHeader() && c.expectsPostfixHeader(h) {
 			c.reportCheck(h, migrate.Changed, "the pattern expects the Received header of Postfix; adapt the entry "+strconv.Quote(name)+" of header_edits")
 		}
 	}

@@ -195,10 +195,12 @@ func startInstance(c instanceConfig) (x *probeInstance, err error) {
 		return nil, errors.New("querying Postfix requires root privileges; run the command as root")
 	}
 	x = &probeInstance{instanceConfig: c, exited: make(chan struct{})}
-	if x.dir, err = os.MkdirTemp("", "quorumta-postfix-"); err != nil {
+	x.dir, err = os.MkdirTemp("", "quorumta-postfix-")
+	if err != nil {
 		return nil, err
 	}
-	if err = x.createFiles(); err == nil {
+	err = x.createFiles()
+	if err == nil {
 		x.log, err = listenForLog(x.queuePath("public/postlog"))
 	}
 	if err == nil {

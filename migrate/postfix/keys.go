@@ -33,9 +33,10 @@ func (k lookupKey) searchRounds() []lookupKey {
 	}
 	var all []lookupKey
 	for i, form := range k.forms {
-		if i == 0 || form == "*" || form != "plain" && len(all) == 1 {
+		if i == 0 || form == "*" || (form != "plain" && len(all) == 1) {
 			next := k
-			next.forms, next.partial = nil, i > 0
+			next.forms = nil
+			next.partial = i > 0
 			all = append(all, next)
 		}
 		last := &all[len(all)-1]

@@ -20,7 +20,7 @@ func (c *conversion) convertListeners() {
 			s.options = c.postscreenParameters(s)
 			c.services[i].options = s.options
 		}
-		if s.kind != "inet" || s.text != "smtpd" && !screened {
+		if s.kind != "inet" || (s.text != "smtpd" && !screened) {
 			continue
 		}
 		addresses := c.listenAddresses(s)
@@ -78,14 +78,16 @@ var listenHost = regexp.MustCompile(`^([\w.-]+|\[[\w:.%]+\])$`)
 
 // listenAddresses returns the host:port addresses that a service listens on. It omits invalid ones.
 func (c *conversion) listenAddresses(s service) []string {
-	host, port := "", s.name
+	host := ""
+	port := s.name
 	if i := strings.LastIndexByte(s.name, ':'); i >= 0 {
-		host, port = s.name[:i], s.name[i+1:]
+		host = s.name[:i]
+		port = s.name[i+1:]
 	}
 	if netutil.MailServicePort(port) != "" {
 		port = netutil.MailServicePort(port)
 	}
-	if !numberPattern.MatchString(port) || host != "" && !listenHost.MatchString(host) {
+	if !numberPattern.MatchString(port) || (host != "" && !listenHost.MatchString(host)) {
 		return nil
 	}
 	if host != "" {
@@ -202,7 +204,7 @@ func (c *conversion) withExtensions(row migrate.Mapping, p *parameters) migrate.
 	var extensions migrate.Mapping
 	others := splitList(strings.ToUpper(p.value(discard)))
 	for _, name := range []string{"DSN", "CHUNKING", "PIPELINING", "SMTPUTF8"} {
-		if slices.Contains(others, name) || name == "SMTPUTF8" && p.value("smtputf8_enable") == "no" {
+		if slices.Contains(others, name) || (name == "SMTPUTF8" && p.value("smtputf8_enable") == "no") {
 			extensions = extensions.With(name, c.netName("nobody"))
 		}
 		others = slices.DeleteFunc(others, func(word string) bool { return word == name || word == "SILENT-DISCARD" })
@@ -236,7 +238,8 @@ func (c *conversion) withClientSettings(row migrate.Mapping, p *parameters) migr
 		c.report(p, forbid+"_exclusions", migrate.Stricter, "listeners[].bare_lf allows bare line feeds from the clients in mynetworks instead")
 	}
 	c.report(p, forbid+"_exclusions", migrate.Converted, "listeners[].bare_lf")
-	if c.report(p, forbid, migrate.Converted, "listeners[].bare_lf"); p.value(forbid) != "reject" {
+	c.report(p, forbid, migrate.Converted, "listeners[].bare_lf")
+	if p.value(forbid) != "reject" {
 		c.result.ReportGeneral(c.Main, forbid, "a bare LF is accepted only from clients in mynetworks; to accept it from others, change listeners[].bare_lf")
 	}
 	if hasExclusions && p.value(forbid) == "reject" {

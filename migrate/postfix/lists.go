@@ -133,7 +133,7 @@ func (c *conversion) domainInList(l listRun, name, subject, parentForm string) m
 	of := migrate.Member(subject)
 	is := migrate.Never()
 	texts := slices.DeleteFunc(slices.Clone(l.texts), func(text string) bool { // these match nothing in Postfix
-		return strings.HasPrefix(text, "*") || strings.HasPrefix(text, ".") && parentForm != ".parents"
+		return strings.HasPrefix(text, "*") || (strings.HasPrefix(text, ".") && parentForm != ".parents")
 	})
 	if parentForm == "parents" {
 		for _, text := range texts {
@@ -145,7 +145,8 @@ func (c *conversion) domainInList(l listRun, name, subject, parentForm string) m
 	}
 	k := exactKey(subject)
 	if parentForm != "" {
-		k.exact, k.forms = false, []string{"domain", parentForm}
+		k.exact = false
+		k.forms = []string{"domain", parentForm}
 	}
 	for _, file := range l.files {
 		if parentForm == "parents" {

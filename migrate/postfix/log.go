@@ -56,7 +56,8 @@ func (l *mailLog) receive() {
 		case line == snapshotRequest:
 			l.snapshots <- all
 		case !strings.Contains(line, "overriding earlier entry"):
-			if all = append(all, line); sessionFailure.MatchString(line) {
+			all = append(all, line)
+			if sessionFailure.MatchString(line) {
 				l.markBroken()
 			}
 		}

@@ -40,10 +40,12 @@ func (c *conversion) addAccountDelivery(isLocal migrate.Expression) {
 		}
 		return
 	}
-	location, name := m.value("mail_spool_directory"), "mail_spool_directory"
+	location := m.value("mail_spool_directory")
+	name := "mail_spool_directory"
 	path := migrate.Concat(migrate.Text(strings.TrimSuffix(location, "/")+"/"), account)
 	if own := m.value("home_mailbox"); own != "" {
-		location, name = own, "home_mailbox"
+		location = own
+		name = "home_mailbox"
 		path = migrate.Concat(c.result.HomeDir(), migrate.Text("/"+strings.TrimSuffix(own, "/")))
 		c.report(m, name, migrate.Stricter, "the transport \"accounts\" writes to each user's home directory"+migrate.HiddenHomesReason)
 	}
@@ -73,7 +75,7 @@ func (c *conversion) addVirtualMailboxes() {
 	transport, _, _ := strings.Cut(m.value("virtual_transport"), ":")
 	accounts := migrate.Accounts()
 	owner := slices.IndexFunc(accounts, func(a migrate.Account) bool { return "static:"+a.UID == m.value("virtual_uid_maps") })
-	c.deliversVirtual = c.transportKind(transport) == "virtual" || !c.tableSelects("virtual").IsNever() && !c.usesDatabase("transport_maps")
+	c.deliversVirtual = c.transportKind(transport) == "virtual" || (!c.tableSelects("virtual").IsNever() && !c.usesDatabase("transport_maps"))
 	if c.transportKind(transport) == "virtual" && owner < 0 {
 		c.report(m, "virtual_uid_maps", migrate.Stricter, "virtual mailboxes are converted only for static:UID with an account that exists on this machine; create the account and import again")
 	}

@@ -59,7 +59,8 @@ func (c *conversion) convertMilters() {
 			break
 		}
 		m := add(spec, programs)
-		m.filtersLocalMail, m.listeners = true, append(m.listeners, migrate.LocalListener)
+		m.filtersLocalMail = true
+		m.listeners = append(m.listeners, migrate.LocalListener)
 	}
 	c.reportMilters(c.main, "non_smtpd_milters", "converted to filters for mail submitted through the local socket (the sendmail command)", unparsable)
 	names := migrate.NameAllocator{}
@@ -86,7 +87,8 @@ func (c *conversion) convertMilters() {
 func (c *conversion) reportMilters(p *parameters, name, reason string, unparsable []string) {
 	outcome := migrate.Converted
 	if len(unparsable) > 0 {
-		outcome, reason = migrate.MorePermissive, "these milters are omitted because their addresses are not of the form inet:HOST:PORT or unix:PATH: "+strings.Join(unparsable, ", ")
+		outcome = migrate.MorePermissive
+		reason = "these milters are omitted because their addresses are not of the form inet:HOST:PORT or unix:PATH: " + strings.Join(unparsable, ", ")
 	}
 	c.report(p, name, outcome, reason)
 }

@@ -101,7 +101,8 @@ func sameRouterSettings(a, b string) bool {
 // needsOwnRouters reports whether the security level, policy tables or limits of an SMTP transport differ from those of
 // the transport smtp.
 func (c *conversion) needsOwnRouters(transport string) bool {
-	own, standard := c.serviceParameters(transport), c.serviceParameters("smtp")
+	own := c.serviceParameters(transport)
+	standard := c.serviceParameters("smtp")
 	return securityLevel(own) != securityLevel(standard) || own.value(tlsPolicyMaps) != standard.value(tlsPolicyMaps) || c.limitsOf(transport) != c.limitsOf("smtp")
 }
 
@@ -167,7 +168,7 @@ func (c *conversion) withTransportSettings(r migrate.Mapping, transport string, 
 	c.report(p, "smtp_tls_security_level", migrate.Converted, "routers[].tls")
 	c.report(p, "smtp_use_tls", migrate.Converted, "routers[].tls")
 	c.report(p, "smtp_enforce_tls", migrate.Converted, "routers[].tls")
-	if c.needsHop || isEnabled(c.main, "smtp_sasl_auth_enable") && c.hasSeveralNextHops() {
+	if c.needsHop || (isEnabled(c.main, "smtp_sasl_auth_enable") && c.hasSeveralNextHops()) {
 		r = r.With("address_data", hop.Text)
 	}
 	return r
@@ -256,7 +257,8 @@ func (c *conversion) addOutboundRouters() {
 		transport, next, _ := strings.Cut(m.value(name), ":")
 		return cmp.Or(builtInTransports[transport], transport) + ":" + next
 	}
-	inner, outer := resolveHop("relay_transport"), resolveHop("default_transport")
+	inner := resolveHop("relay_transport")
+	outer := resolveHop("default_transport")
 	differs := inner != outer || (m.value("relay_transport") != m.value("default_transport") && c.needsOwnRouters("relay"))
 	if is := c.domainInParameter(m, "relay_domains", "rcpt.domain"); !is.IsNever() && (differs || m.value("sender_dependent_default_transport_maps") != "") {
 		c.addRoutersForTransport("relay", "relay_transport", is)

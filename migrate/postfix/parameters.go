@@ -54,7 +54,8 @@ func logicalLines(text string) []logicalLine {
 		case len(lines) > 0:
 			lines[len(lines)-1].text = strings.Join(last, " ")
 		}
-		lines, last = append(lines, logicalLine{line: i + 1}), []string{trimmed}
+		lines = append(lines, logicalLine{line: i + 1})
+		last = []string{trimmed}
 	}
 	if len(lines) > 0 {
 		lines[len(lines)-1].text = strings.Join(last, " ")
@@ -71,7 +72,8 @@ func readMain(path, hostname string) (*parameters, error) {
 	p := &parameters{settings: map[string]setting{}, hostname: hostname, configDir: filepath.Dir(path)}
 	for _, l := range logicalLines(string(text)) {
 		name, value, ok := strings.Cut(l.text, "=")
-		if name = strings.TrimSpace(name); !ok || name == "" || strings.ContainsAny(name, " \t") {
+		name = strings.TrimSpace(name)
+		if !ok || name == "" || strings.ContainsAny(name, " \t") {
 			return nil, fmt.Errorf("%s:%d: cannot parse %q: expected name = value", path, l.line, l.text)
 		}
 		p.assign(setting{name, strings.TrimSpace(value), path, l.line})
@@ -99,7 +101,8 @@ func (p *parameters) find(name string) (setting, bool) {
 
 // value returns a parameter's value with all references expanded. Keywords are in lowercase.
 func (p *parameters) value(name string) string {
-	text, known := "", false
+	text := ""
+	known := false
 	if _, set := p.settings[name]; set && p.postconf != nil {
 		text, known = p.postconf.expanded[name]
 	}
@@ -186,7 +189,7 @@ func (p *parameters) expand(text string, depth int) string {
 
 // isNameChar reports whether c can appear in a parameter name.
 func isNameChar(c byte) bool {
-	return c == '_' || c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
+	return c == '_' || (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z')
 }
 
 // closingBracket returns the index of the bracket that matches the one at index open, or -1.
@@ -198,7 +201,8 @@ func closingBracket(text string, open int) int {
 		case text[open]:
 			depth++
 		case closer:
-			if depth--; depth == 0 {
+			depth--
+			if depth == 0 {
 				return i
 			}
 		}
@@ -234,7 +238,8 @@ func (p *parameters) expandBraced(text string, depth int) string {
 		}
 		result = value != ""
 	}
-	then, otherwise := "", ""
+	then := ""
+	otherwise := ""
 	if after, ok := strings.CutPrefix(rest, "?"); ok {
 		after = strings.TrimSpace(after)
 		if strings.HasPrefix(after, "{") {
@@ -298,7 +303,8 @@ func splitList(text string) []string {
 			i++
 			continue
 		}
-		end, depth := i, 0
+		end := i
+		depth := 0
 		for ; end < len(text) && (depth > 0 || strings.IndexByte(", \t\r\n", text[end]) < 0); end++ {
 			switch text[end] {
 			case '{':
@@ -342,7 +348,7 @@ func readMaster(path string, main *parameters) ([]service, error) {
 		if len(fields) < 8 {
 			return nil, fmt.Errorf("%s:%d: a service definition needs at least 8 fields, found %d", path, l.line, len(fields))
 		}
-		s := service{setting{fields[0], fields[7], path, l.line}, fields[1], &parameters{settings: map[string]setting{}, parent: main, hostname: main.hostname, configDir: main.configDir}, fields[8:], fields[4] == "y" || fields[4] == "-" && main.value("compatibility_level") == "0", 0}
+		s := service{setting{fields[0], fields[7], path, l.line}, fields[1], &parameters{settings: map[string]setting{}, parent: main, hostname: main.hostname, configDir: main.configDir}, fields[8:], fields[4] == "y" || (fields[4] == "-" && main.value("compatibility_level") == "0"), 0}
 		s.processes, _ = strconv.Atoi(fields[6]) // "-" selects default_process_limit
 		for i := 8; i < len(fields); i++ {
 			option, ok := strings.CutPrefix(fields[i], "-o")

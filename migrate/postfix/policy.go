@@ -64,9 +64,11 @@ func (c *conversion) convertPolicy() {
 		groups[i].listeners = append(groups[i].listeners, strings.Fields(listener)...)
 	}
 	for _, g := range groups {
-		scopeCond, suffix := migrate.Always(), ""
+		scopeCond := migrate.Always()
+		suffix := ""
 		if len(groups) > 1 {
-			scopeCond, suffix = onListeners(g.listeners), " ("+strings.Join(g.listeners, ", ")+")"
+			scopeCond = onListeners(g.listeners)
+			suffix = " (" + strings.Join(g.listeners, ", ") + ")"
 		}
 		c.addGroupRules(g.p, scopeCond, suffix)
 		c.reportSharedSettings(g)
@@ -186,7 +188,7 @@ func (c *conversion) addGroupRules(p *parameters, scopeCond migrate.Expression, 
 // mayDefer reports whether a step could defer or discard an unknown recipient in one of the server's own
 // domains.
 func mayDefer(s migrate.Step) bool {
-	return s.Action == "defer" && s.Name != "relay" || s.Verdict.Text != "" && s.Verdict.Text != rcptRefusalVar
+	return (s.Action == "defer" && s.Name != "relay") || (s.Verdict.Text != "" && s.Verdict.Text != rcptRefusalVar)
 }
 
 // unlistedRecipientSteps returns the steps that reject recipients who are not in the tables of their address
@@ -223,7 +225,7 @@ func (c *conversion) unlistedRecipientSteps(p *parameters) []migrate.Step {
 func (c *conversion) routersKnowAccounts(p *parameters) bool {
 	text := p.raw("local_recipient_maps")
 	return !c.hasMailboxFallback() && p.value("transport_maps") == "" && !strings.Contains(p.value("masquerade_classes"), "envelope_recipient") &&
-		(text == "" || len(splitList(text)) == 2 && strings.Contains(text, "passwd.byname") && strings.Contains(text, "alias_maps"))
+		(text == "" || (len(splitList(text)) == 2 && strings.Contains(text, "passwd.byname") && strings.Contains(text, "alias_maps")))
 }
 
 // unlistedSenderSteps returns the step that rejects senders who are not in the tables of their address class.

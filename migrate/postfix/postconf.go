@@ -42,12 +42,14 @@ func FindPostconf() string {
 // load reads main.cf and master.cf, and returns a description of the parser. Values and defaults come from
 // postconf if possible. The built-in parser always supplies the line numbers.
 func (s Source) load() (main *parameters, services []service, parser string, err error) {
-	if main, err = readMain(s.Main, s.Hostname); err != nil {
+	main, err = readMain(s.Main, s.Hostname)
+	if err != nil {
 		return nil, nil, "", err
 	}
 	parser = migrate.BuiltInParser + ", because postconf is not installed"
 	if s.Postconf != "" {
-		if main.postconf, err = s.runPostconf(); err != nil {
+		main.postconf, err = s.runPostconf()
+		if err != nil {
 			parser = migrate.BuiltInParser + ", because postconf failed: " + err.Error()
 		} else {
 			parser = "postconf of Postfix " + main.postconf.raw["mail_version"] + ", which also supplied this machine's defaults"
@@ -55,7 +57,8 @@ func (s Source) load() (main *parameters, services []service, parser string, err
 	}
 	services = defaultServices(main, s.Main)
 	if s.Master != "" {
-		if services, err = readMaster(s.Master, main); err != nil {
+		services, err = readMaster(s.Master, main)
+		if err != nil {
 			return nil, nil, "", err
 		}
 	}
@@ -88,7 +91,8 @@ func (s Source) runPostconf() (*postconfOutput, error) {
 	for name, path := range map[string]string{"main.cf": s.Main, "master.cf": s.Master} {
 		var text []byte
 		if path != "" {
-			if text, err = textfile.Read(path); err != nil {
+			text, err = textfile.Read(path)
+			if err != nil {
 				return nil, err
 			}
 		}

@@ -70,7 +70,7 @@ func (c *conversion) dnsblScoreSteps(p *parameters, own migrate.Expression) []mi
 	c.report(p, "postscreen_dnsbl_action", migrate.Converted, "the rule screened")
 	c.report(p, "postscreen_dnsbl_threshold", migrate.Converted, "the rule screened")
 	c.report(p, "postscreen_dnsbl_sites", migrate.Converted, "the rule screened")
-	if len(sites) == 0 || action != "enforce" && action != "drop" {
+	if len(sites) == 0 || (action != "enforce" && action != "drop") {
 		return nil
 	}
 	threshold, _ := strconv.Atoi(p.value("postscreen_dnsbl_threshold"))
@@ -87,7 +87,8 @@ func (c *conversion) dnsblScoreSteps(p *parameters, own migrate.Expression) []mi
 		}
 		is := isFound(migrate.Function("dnsbl", migrate.Text(zone), migrate.Member("client.ip")))
 		sum = append(sum, fmt.Sprintf("(%s ? %d : 0)", is.Text, n))
-		if any = migrate.Or(any, is); n < threshold {
+		any = migrate.Or(any, is)
+		if n < threshold {
 			any = migrate.Always()
 		}
 	}

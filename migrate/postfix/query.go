@@ -42,9 +42,11 @@ func queryRoutes(ctx context.Context, c instanceConfig, probes []migrate.Probe) 
 		return nil, err
 	}
 	defer x.stop()
-	answers, ids := make([]migrate.ProbeResult, len(probes)), make([]string, len(probes))
+	answers := make([]migrate.ProbeResult, len(probes))
+	ids := make([]string, len(probes))
 	for i, p := range probes {
-		if answers[i], ids[i], err = x.offer(ctx, p, i); err != nil {
+		answers[i], ids[i], err = x.offer(ctx, p, i)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -84,7 +86,8 @@ func (in *probeInstance) offer(ctx context.Context, p migrate.Probe, number int)
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	address, name := p.Client.String(), cmp.Or(p.Name, "[UNAVAILABLE]")
+	address := p.Client.String()
+	name := cmp.Or(p.Name, "[UNAVAILABLE]")
 	if p.Client.Is6() {
 		address = "IPV6:" + address
 	}
@@ -202,13 +205,14 @@ func (in *probeInstance) hop(transport, recipient, status, reason string) string
 		return migrate.HopBounced
 	case command == "discard":
 		return migrate.HopDiscarded
-	case command != "smtp" && command != "lmtp" || strings.HasPrefix(reason, "unix:"):
+	case (command != "smtp" && command != "lmtp") || strings.HasPrefix(reason, "unix:"):
 		return migrate.HopLocal
 	}
 	first, _, _ := strings.Cut(strings.ReplaceAll(strings.TrimPrefix(strings.TrimSpace(reason), "inet:"), ",", " "), " ")
 	host, port, err := net.SplitHostPort(first)
 	if err != nil {
-		host, port = strings.Trim(first, "[]"), map[string]string{"smtp": "25", "lmtp": "24"}[command]
+		host = strings.Trim(first, "[]")
+		port = map[string]string{"smtp": "25", "lmtp": "24"}[command]
 	}
 	if number, err := netutil.LookupServicePort(port); err == nil {
 		port = fmt.Sprint(number)

@@ -43,7 +43,8 @@ func (c *conversion) convertRateLimits() {
 		var limits migrate.Mapping
 		var cond migrate.Expression
 		for _, p := range g.others { // the results are equal, but each service's settings need a report line
-			if limits = c.rateLimits(p); len(limits) > 0 {
+			limits = c.rateLimits(p)
+			if len(limits) > 0 {
 				cond = migrate.Not(c.isExemptFromRates(p))
 			}
 		}

@@ -18,7 +18,7 @@ func (c *conversion) expectsPostfixHeader(h headerCheck) bool {
 	}
 	name := c.main.value("mail_name")
 	if slices.ContainsFunc(h.patterns(), func(p pattern) bool {
-		return postfixClause.MatchString(p.expr) || name != "" && strings.Contains(strings.ToLower(p.expr), `\(`+strings.ToLower(name))
+		return postfixClause.MatchString(p.expr) || (name != "" && strings.Contains(strings.ToLower(p.expr), `\(`+strings.ToLower(name)))
 	}) {
 		return true
 	}

@@ -20,14 +20,16 @@ func (c *conversion) convertRestrictions(p *parameters, list, value string, dept
 	all := splitList(value)
 	dry := false
 	for i := 0; i < len(all); i++ {
-		word, argument := all[i], ""
+		word := all[i]
+		argument := ""
 		if !strings.Contains(word, ":") && !slices.Contains(splitList(p.value("smtpd_restriction_classes")), word) {
 			word = strings.ToLower(word)
 		}
 		if kind, _, isTable := strings.Cut(word, ":"); isTable && kind != "" { // a bare table takes its lookup key from the list
 			word, argument = "check_"+implicitSubject(list)+"_access", word
 		} else if strings.HasPrefix(word, "check_") || strings.HasPrefix(word, "reject_rhsbl_") || slices.Contains(takesArgument, word) {
-			if i++; i < len(all) {
+			i++
+			if i < len(all) {
 				argument = all[i]
 			}
 		}
@@ -83,7 +85,8 @@ func (c *conversion) handleUnconvertible(p *parameters, list, word string, reaso
 		line.Reason = reason.Error() + "; it is omitted, so later rules decide on the mail that it permitted"
 		return nil
 	case c.OmitUnsupported || c.preventsRelaying(p):
-		line.Outcome, line.Reason = migrate.MorePermissive, reason.Error()+migrate.OmittedAndAcceptedSuffix
+		line.Outcome = migrate.MorePermissive
+		line.Reason = reason.Error() + migrate.OmittedAndAcceptedSuffix
 		return nil
 	}
 	line.PlaceholderCause = reason.Error()
@@ -95,7 +98,8 @@ func (c *conversion) handleUnconvertible(p *parameters, list, word string, reaso
 func (c *conversion) restrictionLine(p *parameters, list, word string) migrate.ReportEntry {
 	s, _ := p.find(list)
 	if s.file == "" {
-		s.file, s.line = c.Main, 1
+		s.file = c.Main
+		s.line = 1
 	}
 	return migrate.ReportEntry{File: s.file, Line: s.line, Option: list + ": " + word, Outcome: migrate.Stricter}
 }
@@ -128,7 +132,7 @@ func actionForReply(reply string) string {
 func (c *conversion) buildReply(p *parameters, name, enhanced, text string) string {
 	code := p.value(name)
 	c.report(p, name, migrate.Converted, "used as the reply code of the corresponding rules in policy.rcpt")
-	if len(code) != 3 || code[0] != '4' && code[0] != '5' {
+	if len(code) != 3 || (code[0] != '4' && code[0] != '5') {
 		code = "450"
 	}
 	return code + " " + code[:1] + enhanced + " " + text

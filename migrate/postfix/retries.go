@@ -24,7 +24,9 @@ func (c *conversion) convertRetries() {
 	for _, name := range []string{"minimal_backoff_time", "maximal_backoff_time", "maximal_queue_lifetime", "bounce_queue_lifetime"} {
 		c.reportConverted(name, "retry")
 	}
-	first, longest, lifetime := c.timeValue("minimal_backoff_time"), c.timeValue("maximal_backoff_time"), c.timeValue("maximal_queue_lifetime")
+	first := c.timeValue("minimal_backoff_time")
+	longest := c.timeValue("maximal_backoff_time")
+	lifetime := c.timeValue("maximal_queue_lifetime")
 	rows := []migrate.Mapping{}
 	if reports := c.timeValue("bounce_queue_lifetime"); reports != lifetime {
 		rows = append(rows, migrate.Mapping{}.With("name", "reports").With("if", `sender.address == ""`).With("steps", retrySteps(first, longest, reports)))
@@ -35,7 +37,8 @@ func (c *conversion) convertRetries() {
 
 // convertBounces converts the settings for bounces, delay warnings and notices to the postmaster.
 func (c *conversion) convertBounces() {
-	m, warnings := c.main, []string{}
+	m := c.main
+	warnings := []string{}
 	if warn := c.timeValue("delay_warning_time"); strings.Trim(warn, "0smhdw") != "" {
 		warnings = append(warnings, warn)
 	}

@@ -170,7 +170,8 @@ func (c *conversion) propagateExtension(parameter, feature, variable string, to 
 	if slices.ContainsFunc(features, func(f string) bool { return f != "virtual" && f != "canonical" }) {
 		c.report(c.main, name, migrate.Rerouted, "only virtual aliases and canonical tables keep the +extension")
 	}
-	local, k := migrate.Member(variable+".local"), c.addressKey(variable)
+	local := migrate.Member(variable + ".local")
+	k := c.addressKey(variable)
 	k.noCatchAll = true
 	plain := t(k, emptyString())
 	is := migrate.And(local.Call("matches", migrate.Text("^[^+]+[+][A-Za-z0-9_.=+-]+$")), migrate.And(migrate.Not(isFound(t(exactKey(k.text.Text), emptyString()))), isFound(plain)))

@@ -88,7 +88,7 @@ func (s *server) Subjects() migrate.ProbeSubjects {
 			continue
 		}
 		all.Listeners = append(all.Listeners, x.Name)
-		if slices.Contains(x.Options, "smtpd_sasl_auth_enable = yes") || isEnabled(s.main, "smtpd_sasl_auth_enable") && !slices.Contains(x.Options, "smtpd_sasl_auth_enable = no") {
+		if slices.Contains(x.Options, "smtpd_sasl_auth_enable = yes") || (isEnabled(s.main, "smtpd_sasl_auth_enable") && !slices.Contains(x.Options, "smtpd_sasl_auth_enable = no")) {
 			all.Authenticating = append(all.Authenticating, x.Name)
 		}
 	}

@@ -30,7 +30,8 @@ func (c *conversion) databaseTable(kind, path string) (table, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	t := c.lookupTable(strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)), row)
-	if t, err = c.restrictToDomains(t, get("domain")); err != nil {
+	t, err = c.restrictToDomains(t, get("domain"))
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	format := cmp.Or(get("result_format"), get("result_filter"), "%s")
@@ -54,7 +55,8 @@ func (c *conversion) restrictToDomains(t table, domains string) (table, error) {
 		return t, err
 	}
 	return func(k lookupKey, otherwise migrate.Expression) migrate.Expression {
-		k.domain, k.forms = "", slices.DeleteFunc(slices.Clone(k.forms), func(form string) bool { return form != "address" && form != "plain" })
+		k.domain = ""
+		k.forms = slices.DeleteFunc(slices.Clone(k.forms), func(form string) bool { return form != "address" && form != "plain" })
 		if !k.exact && len(k.forms) == 0 {
 			return otherwise
 		}

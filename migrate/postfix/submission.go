@@ -30,7 +30,7 @@ func (c *conversion) withSubmission(row migrate.Mapping, p *parameters) migrate.
 	s := migrate.Mapping{}
 	hide := c.hidesClients(p)
 	allHeaders := rewritesAllHeaders(p) || isEnabled(c.cleanupParameters(p), "always_add_missing_headers")
-	all := allHeaders || hide && c.cleanupParameters(p) != c.cleanupParameters(c.main) // a dedicated cleanup service indicates a submission port
+	all := allHeaders || (hide && c.cleanupParameters(p) != c.cleanupParameters(c.main)) // a dedicated cleanup service indicates a submission port
 	if allHeaders && !rewritesAllHeaders(p) {
 		c.report(c.cleanupParameters(p), "always_add_missing_headers", migrate.Changed, "converted to listeners[].submission, which also appends myorigin to header addresses without a domain "+
 			"in mail from remote clients, so that they look like yours; to change the headers of only some clients, set submission.headers_from")
@@ -40,12 +40,15 @@ func (c *conversion) withSubmission(row migrate.Mapping, p *parameters) migrate.
 		c.report(p, "remote_header_rewrite_domain", migrate.Changed, "converted to listeners[].submission, which qualifies addresses with myorigin instead")
 	}
 	c.report(p, "remote_header_rewrite_domain", migrate.Converted, "listeners[].submission")
-	senders, recipients := appliesToTrusted(p, "reject_non_fqdn_sender"), appliesToTrusted(p, "reject_non_fqdn_recipient")
+	senders := appliesToTrusted(p, "reject_non_fqdn_sender")
+	recipients := appliesToTrusted(p, "reject_non_fqdn_recipient")
 	switch {
 	case senders != recipients && !all && !hide:
-		restriction, command := "reject_non_fqdn_sender", "RCPT TO:<root>"
+		restriction := "reject_non_fqdn_sender"
+		command := "RCPT TO:<root>"
 		if recipients {
-			restriction, command = "reject_non_fqdn_recipient", "MAIL FROM:<root>"
+			restriction = "reject_non_fqdn_recipient"
+			command = "MAIL FROM:<root>"
 		}
 		c.report(p, rewriteClients, migrate.Stricter, command+" and other addresses without a domain are rejected (501) even from mynetworks, although Postfix qualifies them, and missing headers are not added; "+
 			"listeners[].submission would do both, but is omitted because it also qualifies the addresses that "+restriction+" rejects")
@@ -114,7 +117,8 @@ func (c *conversion) rewritesHeaders() migrate.Expression {
 			clients := c.rewrittenClients(s.options).Text
 			i := slices.IndexFunc(groups, func(g *listenerGroup) bool { return g.signature == clients })
 			if i < 0 {
-				i, groups = len(groups), append(groups, &listenerGroup{p: s.options, signature: clients})
+				i = len(groups)
+				groups = append(groups, &listenerGroup{p: s.options, signature: clients})
 			}
 			groups[i].listeners = append(groups[i].listeners, listeners...)
 		}

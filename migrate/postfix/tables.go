@@ -55,9 +55,11 @@ var indexedTableTypes = []string{"hash", "btree", "lmdb", "cdb", "dbm", "sdbm", 
 func (c *conversion) convertTable(spec string) (table, error) {
 	kind, name, _ := strings.Cut(spec, ":")
 	name = strings.TrimSpace(name)
-	inline, isInline := "", false
+	inline := ""
+	isInline := false
 	if inner, rest, ok := cutBraces(name); ok && strings.TrimSpace(rest) == "" {
-		inline, isInline = inner, true
+		inline = inner
+		isInline = true
 	}
 	switch kind {
 	case "proxy":
@@ -120,7 +122,8 @@ var accountFiles = map[string]string{"passwd.byname": "/etc/passwd", "group.byna
 // lookupTable returns a table backed by an entry in lookups, which is added on first use.
 func (c *conversion) lookupTable(name string, settings migrate.Mapping) table {
 	lookup := func(k lookupKey, forms []string, otherwise migrate.Expression) migrate.Expression {
-		row, method := settings, "find"
+		row := settings
+		method := "find"
 		forms = slices.DeleteFunc(slices.Clone(forms), func(form string) bool { return k.noCatchAll && form == "@domain" })
 		switch {
 		case k.noCatchAll && len(forms) == 0:
@@ -251,7 +254,8 @@ func (c *conversion) keyMatches(k lookupKey, name string) migrate.Expression {
 		return equal(user, name)
 	}
 	local, domain, hasAt := strings.Cut(name, "@")
-	of, isAddress := k.text, k.text.Text == k.typedValue.Text+".address"
+	of := k.text
+	isAddress := k.text.Text == k.typedValue.Text+".address"
 	if isAddress {
 		of = migrate.Member(k.typedValue.Text + ".domain")
 	}
@@ -268,7 +272,7 @@ func (c *conversion) keyMatches(k lookupKey, name string) migrate.Expression {
 		return migrate.Or(equal(k.text, name), k.text.Call("startsWith", migrate.Text(name+".")))
 	case name == "<>" && isAddress:
 		return form("address", equal(k.text, ""))
-	case hasAt && (!isAddress || local == "" && k.noCatchAll):
+	case hasAt && (!isAddress || (local == "" && k.noCatchAll)):
 		return migrate.Never()
 	case hasAt && local == "":
 		return form("@domain", equal(of, domain))
@@ -326,9 +330,11 @@ func parsePattern(kind, line string) (pattern, error) {
 		return pattern{}, fmt.Errorf("the pattern table entry %q cannot be converted", line)
 	}
 	p := source
-	p.expr, p.flags = strings.ReplaceAll(p.expr, `\/`, "/"), strings.ReplaceAll(p.flags, "i", "")
+	p.expr = strings.ReplaceAll(p.expr, `\/`, "/")
+	p.flags = strings.ReplaceAll(p.flags, "i", "")
 	if kind == "pcre" && strings.Contains(p.flags, "x") {
-		p.expr, p.flags = extendedSyntax.ReplaceAllString(p.expr, "$1"), strings.ReplaceAll(p.flags, "x", "")
+		p.expr = extendedSyntax.ReplaceAllString(p.expr, "$1")
+		p.flags = strings.ReplaceAll(p.flags, "x", "")
 	}
 	if !strings.Contains(source.flags, "i") {
 		p.expr = "(?i)" + p.expr
@@ -362,7 +368,8 @@ func inlinePatternTable(kind string, list []string) (table, error) {
 	rows := make([]pattern, len(list))
 	for i, line := range list {
 		var err error
-		if rows[i], err = parsePattern(kind, line); err != nil {
+		rows[i], err = parsePattern(kind, line)
+		if err != nil {
 			return nil, err
 		} else if strings.Trim(rows[i].flags, "ms") != "" { // a key has no line breaks
 			return nil, fmt.Errorf("the flags of the pattern table entry %q cannot be converted", line)

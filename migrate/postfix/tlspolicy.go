@@ -30,12 +30,15 @@ func (c *conversion) policyLevels(value string) (list []string) {
 			line := c.resultLine(tlsPolicyMaps, spec, text)
 			switch {
 			case tlsModes[level] == "":
-				line.Outcome, line.Reason = migrate.MorePermissive, "this is not a TLS security level; smtp_tls_security_level applies instead"
+				line.Outcome = migrate.MorePermissive
+				line.Reason = "this is not a TLS security level; smtp_tls_security_level applies instead"
 			case hasUnknownResults(spec):
 				line = c.restrictionLine(c.main, tlsPolicyMaps, spec)
-				line.Outcome, line.Reason = migrate.Changed, "the entries of this table cannot be listed; those with the level fingerprint or attributes such as match become weaker, because only the host name is verified"
+				line.Outcome = migrate.Changed
+				line.Reason = "the entries of this table cannot be listed; those with the level fingerprint or attributes such as match become weaker, because only the host name is verified"
 			case attributes != "" || level == "fingerprint":
-				line.Outcome, line.Reason = migrate.Changed, "only the level is converted; certificates are verified by name, and attributes such as match are ignored"
+				line.Outcome = migrate.Changed
+				line.Reason = "only the level is converted; certificates are verified by name, and attributes such as match are ignored"
 			}
 			if line.Reason != "" {
 				c.result.AddEntry(line)

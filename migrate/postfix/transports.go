@@ -173,9 +173,10 @@ func (c *conversion) convertPipe(s service) (migrate.Mapping, bool) {
 	for _, word := range s.words {
 		name, value, ok := strings.Cut(word, "=")
 		switch {
-		case command != nil || ok && name == "argv":
+		case command != nil || (ok && name == "argv"):
 			if command == nil {
-				command, word = []string{}, value
+				command = []string{}
+				word = value
 			}
 			known := true
 			word = pipeMacro.ReplaceAllStringFunc(word, func(found string) string {
@@ -196,7 +197,8 @@ func (c *conversion) convertPipe(s service) (migrate.Mapping, bool) {
 		case name == "user":
 			p = p.With("user", value)
 		case name == "flags":
-			p, lowercase = p.With("from_line", strings.Contains(value, "F")), strings.Contains(value, "u")
+			p = p.With("from_line", strings.Contains(value, "F"))
+			lowercase = strings.Contains(value, "u")
 			if other := strings.Trim(unneededFlags.Replace(value), " "); other != "" && c.usesTransport(s.name) {
 				c.result.AddEntry(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " " + word, Outcome: migrate.Changed, Reason: "the flags " + other + " are not converted"})
 			}
@@ -222,9 +224,9 @@ func (c *conversion) tableSelects(kind string) migrate.Expression {
 	value := c.main.value("transport_maps")
 	t, err := c.convertTables(value)
 	pattern := regexp.MustCompile("^" + cmp.Or(map[string]string{"error": "(error|retry)"}[kind], kind) + "(:|$)")
-	if err != nil || !c.usesDatabase("transport_maps") && !slices.ContainsFunc(splitList(value), func(spec string) bool {
+	if err != nil || (!c.usesDatabase("transport_maps") && !slices.ContainsFunc(splitList(value), func(spec string) bool {
 		return slices.ContainsFunc(c.allResults(spec), pattern.MatchString)
-	}) {
+	})) {
 		return migrate.Never()
 	}
 	return t(c.transportKey(), emptyString()).Call("matches", migrate.Text(pattern.String()))
@@ -244,7 +246,8 @@ func (c *conversion) scanTransportTables(name string) {
 	for _, spec := range splitList(c.main.value(name)) {
 		for _, text := range c.allResults(spec) {
 			transport, next, _ := strings.Cut(text, ":")
-			kind, line := c.transportKind(transport), c.resultLine(name, spec, text)
+			kind := c.transportKind(transport)
+			line := c.resultLine(name, spec, text)
 			if kind == "lmtp" {
 				lmtp := migrate.Mapping{}
 				if socket, isUnix := strings.CutPrefix(next, "unix:"); isUnix {
@@ -253,14 +256,17 @@ func (c *conversion) scanTransportTables(name string) {
 				c.addTransport(migrate.Mapping{}.With("name", transport).With("lmtp", lmtp))
 			}
 			switch {
-			case text == ":" || text == "DUNNO" && name != "transport_maps": // the entry does not change the route
+			case text == ":" || (text == "DUNNO" && name != "transport_maps"): // the entry does not change the route
 			case transport == "":
-				line.Outcome, line.Reason = migrate.Rerouted, "an entry without a transport uses smtp, not the transport of the recipient's address class"
+				line.Outcome = migrate.Rerouted
+				line.Reason = "an entry without a transport uses smtp, not the transport of the recipient's address class"
 			case name == "transport_maps" && (transport == "local" || transport == "virtual"): // the routers handle local delivery
-			case builtInTransports[transport] == "" && !c.hasTransport(transport) || kind == "local" || kind == "virtual":
-				line.Outcome, line.Reason = migrate.Stricter, "the transport "+transport+" is not available; mail that matches such an entry is deferred until you define it in transports or change the entry"
+			case (builtInTransports[transport] == "" && !c.hasTransport(transport)) || kind == "local" || kind == "virtual":
+				line.Outcome = migrate.Stricter
+				line.Reason = "the transport " + transport + " is not available; mail that matches such an entry is deferred until you define it in transports or change the entry"
 			case kind == "smtp" && !c.isValidNextHop(next):
-				line.Outcome, line.Reason = migrate.Stricter, next+" is not a valid next hop; mail that matches this entry is deferred until you correct it"
+				line.Outcome = migrate.Stricter
+				line.Reason = next + " is not a valid next hop; mail that matches this entry is deferred until you correct it"
 			}
 			if line.Reason != "" {
 				c.result.AddEntry(line)

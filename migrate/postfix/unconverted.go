@@ -64,11 +64,13 @@ func (c *conversion) reportUnconverted() {
 		used := builtInTransports[s.name] != "" || c.usesTransport(s.name) || c.hasTransport(s.name)
 		switch {
 		case s.kind == "inet" && s.text != "smtpd":
-			line.Outcome, line.Reason = migrate.Stricter, "not converted; nothing listens on this port"
+			line.Outcome = migrate.Stricter
+			line.Reason = "not converted; nothing listens on this port"
 		case slices.Contains([]string{"smtp", "lmtp", "pipe", "error", "discard", "local", "virtual"}, s.text) && !used:
 			line.Reason = migrate.NotNeededPrefix + "no parameter or table refers to this transport"
 		case s.text == "spawn" || !slices.Contains(daemons, s.text):
-			line.Outcome, line.Reason = migrate.Omitted, "not converted; if this program is still needed, run it as a separate service"
+			line.Outcome = migrate.Omitted
+			line.Reason = "not converted; if this program is still needed, run it as a separate service"
 		default:
 			for p := s.options; p != c.main; p = p.parent { // postscreen has two sets of overrides
 				c.reportParameters(p, s.text, referenced)
@@ -124,7 +126,7 @@ func (c *conversion) reportParameters(p *parameters, program string, referenced 
 			c.report(p, name, migrate.MorePermissive, notConverted(name)+migrate.OmittedAndAcceptedSuffix)
 		case routingParameter.MatchString(name) && value != "no":
 			c.report(p, name, migrate.Rerouted, notConverted(name))
-		case operationalParameter.MatchString(name) || p.isUnused(name) || value == p.postfixDefault(name) && (p.parent == nil || value == p.inherited(name)):
+		case operationalParameter.MatchString(name) || p.isUnused(name) || (value == p.postfixDefault(name) && (p.parent == nil || value == p.inherited(name))):
 			c.report(p, name, migrate.Omitted, notConverted(name))
 		default:
 			c.report(p, name, migrate.Changed, notConverted(name)+"; check whether it affects your mail")
@@ -231,9 +233,10 @@ func (c *conversion) reportMissingMaster() {
 	path := filepath.Join(filepath.Dir(c.Main), "master.cf")
 	services, _ := readMaster(path, c.main) // nothing is known about a file that cannot be read
 	if slices.ContainsFunc(services, func(s service) bool {
-		return s.kind == "inet" && (s.name != "smtp" || s.text != "smtpd") || slices.ContainsFunc(s.options.order, func(name string) bool { return notNeeded[name] == "" })
+		return (s.kind == "inet" && (s.name != "smtp" || s.text != "smtpd")) || slices.ContainsFunc(s.options.order, func(name string) bool { return notNeeded[name] == "" })
 	}) {
-		line.Outcome, line.Reason = migrate.Changed, path+" has other listeners or overrides, but was not given; import again with both files"
+		line.Outcome = migrate.Changed
+		line.Reason = path + " has other listeners or overrides, but was not given; import again with both files"
 	}
 	c.result.AddEntry(line)
 }

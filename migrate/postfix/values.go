@@ -62,7 +62,7 @@ func (p *parameters) isValid(name string) bool {
 	case keywordLists[name] != nil:
 		return !slices.ContainsFunc(splitList(value), func(word string) bool { return !slices.Contains(keywordLists[name], word) })
 	case name == "myhostname" || name == "mydomain" || name == "myorigin":
-		return hostName.MatchString(value) || name == "myorigin" && strings.HasPrefix(value, "/")
+		return hostName.MatchString(value) || (name == "myorigin" && strings.HasPrefix(value, "/"))
 	case booleanParameter.MatchString(name):
 		return value == "yes" || value == "no"
 	case numericParameter.MatchString(name):

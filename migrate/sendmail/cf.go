@@ -35,24 +35,31 @@ var (
 // the host name are recognized, because the generated lines may override others.
 func parseCFLine(text, file string, line int, inMC bool) macroCall {
 	c := macroCall{Name: rawLineCall, Text: strings.Join(strings.Fields(text), " "), File: file, Line: line}
-	class, definition := classLine.FindStringSubmatch(text), definitionLine.FindStringSubmatch(text)
-	table, filter := tableLine.FindStringSubmatch(text), filterLine.FindStringSubmatch(text)
+	class := classLine.FindStringSubmatch(text)
+	definition := definitionLine.FindStringSubmatch(text)
+	table := tableLine.FindStringSubmatch(text)
+	filter := filterLine.FindStringSubmatch(text)
 	switch {
 	case class != nil && macroByClass[class[2]+class[3]] != "":
-		c.Name, c.Args = macroByClass[class[2]+class[3]], class[4:]
+		c.Name = macroByClass[class[2]+class[3]]
+		c.Args = class[4:]
 		if class[1] == "F" {
 			c.Name += "_FILE"
 		}
 	case inMC && !strings.HasPrefix(text, "Dj"):
 		return c
 	case definition != nil && macroByDefinition[definition[1]+definition[2]] != "":
-		c.Name, c.Args = "define", []string{macroByDefinition[definition[1]+definition[2]], definition[3]}
+		c.Name = "define"
+		c.Args = []string{macroByDefinition[definition[1]+definition[2]], definition[3]}
 	case definition != nil && definition[2] == "O DaemonPortOptions":
-		c.Name, c.Args = "DAEMON_OPTIONS", definition[3:]
+		c.Name = "DAEMON_OPTIONS"
+		c.Args = definition[3:]
 	case table != nil && featureByTable[table[1]] != "":
-		c.Name, c.Args = "FEATURE", []string{featureByTable[table[1]], table[2]}
+		c.Name = "FEATURE"
+		c.Args = []string{featureByTable[table[1]], table[2]}
 	case filter != nil:
-		c.Name, c.Args = "MAIL_FILTER", filter[1:]
+		c.Name = "MAIL_FILTER"
+		c.Args = filter[1:]
 	}
 	return c
 }
@@ -76,7 +83,8 @@ func parseCF(path, text string) []macroCall {
 		case line[0] != 'R' && line[0] != 'S':
 			calls = append(calls, parseCFLine(strings.TrimSpace(line), path, i+1, false))
 		case !hasRules:
-			hasRules, calls = true, append(calls, macroCall{Name: ruleSetsCall, Text: "rule sets", File: path, Line: i + 1})
+			hasRules = true
+			calls = append(calls, macroCall{Name: ruleSetsCall, Text: "rule sets", File: path, Line: i + 1})
 		}
 	}
 	return calls

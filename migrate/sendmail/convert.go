@@ -106,7 +106,8 @@ func (c *conversion) addImpliedCalls() {
 			implied = [][]string{{"FEATURE", "redirect"}, {"FEATURE", "use_cw_file"}, {"EXPOSED_USER", "root"}}
 		}
 		for _, words := range implied {
-			call.Name, call.Args = words[0], words[1:]
+			call.Name = words[0]
+			call.Args = words[1:]
 			all = append(all, call)
 		}
 	}

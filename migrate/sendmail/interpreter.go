@@ -48,7 +48,8 @@ func newM4Interpreter() *m4Interpreter {
 // interpretM4 returns the calls in the .mc file at path, whose content is text.
 func interpretM4(path, text string) ([]macroCall, error) {
 	p := newM4Interpreter()
-	p.inputs, p.comments = []m4Input{{text + "\n", path, 1, true}}, includesMacros.MatchString(text)
+	p.inputs = []m4Input{{text + "\n", path, 1, true}}
+	p.comments = includesMacros.MatchString(text)
 	var line strings.Builder
 	var start m4Input
 	for at := p.currentInput(); at != nil; at = p.currentInput() {
@@ -118,7 +119,8 @@ func (p *m4Interpreter) peek() byte {
 func (p *m4Interpreter) take(accepts func(c byte) bool) string {
 	var b strings.Builder
 	for in := p.currentInput(); in != nil && accepts(in.text[0]); in = p.currentInput() {
-		if b.WriteByte(in.text[0]); in.text[0] == '\n' && in.isFile {
+		b.WriteByte(in.text[0])
+		if in.text[0] == '\n' && in.isFile {
 			in.line++
 		}
 		in.text = in.text[1:]
@@ -134,7 +136,7 @@ func (p *m4Interpreter) takeByte() string {
 
 // isNameByte reports whether c can be part of a macro name.
 func isNameByte(c byte) bool {
-	return c == '_' || c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
+	return c == '_' || (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z')
 }
 
 // nextToken consumes a token and returns its output. punctuation is set for a single unquoted byte.
@@ -168,7 +170,8 @@ func (p *m4Interpreter) arguments() (args []string) {
 	if p.peek() != '(' {
 		return nil
 	}
-	if p.depth++; p.depth > maxNesting {
+	p.depth++
+	if p.depth > maxNesting {
 		p.err = errors.New("macro calls are nested too deeply")
 	}
 	defer func() { p.depth-- }()
@@ -185,7 +188,8 @@ func (p *m4Interpreter) arguments() (args []string) {
 				separator = token
 				break
 			}
-			if b.WriteString(token); punctuation {
+			b.WriteString(token)
+			if punctuation {
 				open += strings.Count(token, "(") - strings.Count(token, ")")
 			}
 		}
@@ -217,7 +221,8 @@ func (p *m4Interpreter) call(name string, at m4Input) string {
 			return ""
 		}))
 	case isSectionMacro(name):
-		p.discard, p.calls = false, append(p.calls, newCall(name, nil, at.file, at.line))
+		p.discard = false
+		p.calls = append(p.calls, newCall(name, nil, at.file, at.line))
 	case p.peek() == '(' && (publicMacro.MatchString(name) || m4BuiltInPattern.MatchString(name)):
 		p.apply(newCall(name, p.arguments(), at.file, at.line), at)
 	default:
@@ -236,7 +241,8 @@ func (p *m4Interpreter) push(at m4Input, text string) {
 // pushInput makes in the next input, unless a limit is exceeded.
 func (p *m4Interpreter) pushInput(in m4Input) {
 	p.expansions++
-	if p.expandedBytes += len(in.text); p.expansions > maxExpansions || p.expandedBytes > maxExpandedBytes {
+	p.expandedBytes += len(in.text)
+	if p.expansions > maxExpansions || p.expandedBytes > maxExpandedBytes {
 		p.err = errors.New("a macro or an included file is recursive")
 	}
 	p.inputs = append(p.inputs, in)
@@ -260,7 +266,8 @@ func (p *m4Interpreter) apply(c macroCall, at m4Input) {
 		for args = c.Args; len(args) > 5 && args[0] != args[1]; {
 			args = args[3:]
 		}
-		if args = append(slices.Clone(args), "", "", ""); len(c.Args) > 2 {
+		args = append(slices.Clone(args), "", "", "")
+		if len(c.Args) > 2 {
 			p.push(at, map[bool]string{true: args[2], false: args[3]}[args[0] == args[1]])
 		}
 		return
@@ -270,7 +277,8 @@ func (p *m4Interpreter) apply(c macroCall, at m4Input) {
 		delete(p.defined, args[0])
 	case "include", "sinclude":
 		if err := p.include(c.Arg(0), at); err != nil && c.Name == "include" {
-			c.Name, c.Args = unreadFileCall, []string{err.Error()}
+			c.Name = unreadFileCall
+			c.Args = []string{err.Error()}
 		}
 	}
 	p.calls = append(p.calls, c)
@@ -279,7 +287,8 @@ func (p *m4Interpreter) apply(c macroCall, at m4Input) {
 // include makes a file the next input. For Sendmail's macros, it applies only their effect on the syntax.
 func (p *m4Interpreter) include(path string, at m4Input) error {
 	if filepath.Base(path) == "cf.m4" {
-		p.comments, p.discard = false, false
+		p.comments = false
+		p.discard = false
 		return nil
 	}
 	if !filepath.IsAbs(path) {

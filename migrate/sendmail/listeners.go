@@ -163,7 +163,8 @@ func (c *conversion) convertMilters() {
 // addMilter adds the filter that a MAIL_FILTER or INPUT_MAIL_FILTER call defines.
 func (c *conversion) addMilter(call *macroCall) {
 	c.report(call, migrate.Converted, "filters")
-	address, onError := "", "skip"
+	address := ""
+	onError := "skip"
 	for _, f := range parseKeyValues(call.Args[1:]) {
 		kind, at, _ := strings.Cut(f[1], ":")
 		switch {
@@ -175,9 +176,10 @@ func (c *conversion) addMilter(call *macroCall) {
 				host = map[string]string{"inet": "127.0.0.1", "inet6": "::1"}[kind]
 			}
 			address = net.JoinHostPort(strings.Trim(host, "[]"), port)
-		case f[0] == "S" || f[0] == "F" && f[1] == "": // an unknown socket type sets no address, and an empty F= is the default
+		case f[0] == "S" || (f[0] == "F" && f[1] == ""): // an unknown socket type sets no address, and an empty F= is the default
 		case f[0] == "F":
-			if onError = ""; f[1] != "T" {
+			onError = ""
+			if f[1] != "T" {
 				c.report(call, migrate.Partial, "mail is deferred while the milter is down")
 			}
 		default:

@@ -16,14 +16,16 @@ var commandOrFile = lazyregexp.New(`(^|[\s,])"?[|/]`)
 func (c *conversion) convertAliases(local migrate.Expression, qualify string) {
 	names, call := c.definition("ALIAS_FILE")
 	if call == nil {
-		if names = c.settingsFile("aliases"); !migrate.FileMayExist(names) {
+		names = c.settingsFile("aliases")
+		if !migrate.FileMayExist(names) {
 			names = "/etc/aliases"
 		}
 	}
 	var files []string
 	exact := false
 	for _, file := range strings.FieldsFunc(names, func(r rune) bool { return r == ',' || r == ' ' }) {
-		if file = strings.TrimPrefix(strings.TrimPrefix(file, "hash:"), "btree:"); !strings.HasPrefix(file, "/") || !migrate.FileMayExist(file) {
+		file = strings.TrimPrefix(strings.TrimPrefix(file, "hash:"), "btree:")
+		if !strings.HasPrefix(file, "/") || !migrate.FileMayExist(file) {
 			c.report(call, migrate.Rerouted, "the aliases in "+file+" are not used, because it is not an existing file")
 			continue
 		}
@@ -66,7 +68,8 @@ func (c *conversion) convertLocalDelivery(local migrate.Expression, qualify stri
 		if value == "" {
 			continue
 		}
-		cond, keys := migrate.And(local, migrate.And(migrate.Not(isLocalUser), hub.cond)), c.convertHosts(call, hub.router)
+		cond := migrate.And(local, migrate.And(migrate.Not(isLocalUser), hub.cond))
+		keys := c.convertHosts(call, hub.router)
 		m := nextHop.FindStringSubmatch(c.expandHost(value))
 		if m == nil || !hostName.MatchString(m[2]) {
 			c.report(call, migrate.Rerouted, "the recipient keeps its domain, whereas Sendmail replaces that with "+value)

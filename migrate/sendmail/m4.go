@@ -52,7 +52,9 @@ func runM4(m4, path, text string) (*parsedConfig, error) {
 	cmd := exec.CommandContext(ctx, m4, append(args, path)...)
 	trace := &limitedText{cancel: cancel}
 	out := &limitedText{cancel: cancel}
-	cmd.Dir, cmd.Stdout, cmd.Stderr = filepath.Dir(path), out, trace
+	cmd.Dir = filepath.Dir(path)
+	cmd.Stdout = out
+	cmd.Stderr = trace
 	if err := cmd.Run(); err != nil {
 		if m := regexp.MustCompile(`(?m)^\S*m4:(.*)$`).FindStringSubmatch(trace.String()); m != nil {
 			return nil, fmt.Errorf("m4 failed: %s", m[1])
@@ -117,7 +119,7 @@ func (t *m4Tracer) addRecord(record string) {
 	line, _ := strconv.Atoi(m[2])
 	c := newCall(m[3], tracedArguments(record[len(m[0]):]), t.absolute(m[1]), line)
 	generated := t.isGenerator(m[1])
-	if _, own := t.defined[c.Name]; generated || own || !isSectionMacro(c.Name) && (c.Args == nil || !publicMacro.MatchString(c.Name)) || t.isDerived(c) {
+	if _, own := t.defined[c.Name]; generated || own || (!isSectionMacro(c.Name) && (c.Args == nil || !publicMacro.MatchString(c.Name))) || t.isDerived(c) {
 		return
 	}
 	if c.Name == "define" && len(c.Args) > 1 {
@@ -137,8 +139,8 @@ func (t *m4Tracer) isDerived(c macroCall) bool {
 	}
 	switch name := c.Arg(0); c.Name {
 	case "define":
-		return strings.HasPrefix(name, "_") || strings.Contains(name, "_MF_") || name == "MASQUERADE_NAME" && last.Name == "MASQUERADE_AS" ||
-			name == "confINPUT_MAIL_FILTERS" && last.Name == "INPUT_MAIL_FILTER"
+		return strings.HasPrefix(name, "_") || strings.Contains(name, "_MF_") || (name == "MASQUERADE_NAME" && last.Name == "MASQUERADE_AS") ||
+			(name == "confINPUT_MAIL_FILTERS" && last.Name == "INPUT_MAIL_FILTER")
 	case "include":
 		return strings.HasPrefix(name, t.macros)
 	case "MAIL_FILTER":
@@ -152,19 +154,24 @@ func tracedArguments(text string) (args []string) {
 	if len(text) < 2 || text[0] != '(' {
 		return nil
 	}
-	left, right := byte('`'), byte('\'')
+	left := byte('`')
+	right := byte('\'')
 	if text[1] == '[' { // after changequote([, ])
-		left, right = '[', ']'
+		left = '['
+		right = ']'
 	}
-	depth, start := 0, 0
+	depth := 0
+	start := 0
 	for i := 1; i < len(text) && (depth > 0 || text[i] != ')'); i++ {
 		switch {
 		case text[i] == left:
-			if depth++; depth == 1 {
+			depth++
+			if depth == 1 {
 				start = i + 1
 			}
 		case text[i] == right && depth > 0:
-			if depth--; depth == 0 {
+			depth--
+			if depth == 0 {
 				args = append(args, text[start:i])
 			}
 		}
@@ -187,7 +194,8 @@ func (t *m4Tracer) addOutput(output string) string {
 	for line := range strings.Lines(output) {
 		text := strings.TrimRight(line, "\r\n")
 		if m := syncLine.FindStringSubmatch(text); m != nil {
-			if at.line, _ = strconv.Atoi(m[1]); m[2] != "" {
+			at.line, _ = strconv.Atoi(m[1])
+			if m[2] != "" {
 				at.file = m[2]
 			}
 			continue

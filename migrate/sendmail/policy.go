@@ -131,7 +131,8 @@ func (c *conversion) addClientRules(cond migrate.Expression) {
 	result := c.findAccess("clients", "Connect:", byDomain, "[client.name, client.ip]")
 	c.applyAccess("client", cond, result)
 	for _, call := range c.callsOf("FEATURE", "dnsbl", "enhdnsbl") {
-		zone, onError := strings.TrimSuffix(call.Arg(1), "."), "skip"
+		zone := strings.TrimSuffix(call.Arg(1), ".")
+		onError := "skip"
 		if !hostName.MatchString(zone) {
 			continue
 		}
@@ -139,7 +140,8 @@ func (c *conversion) addClientRules(cond migrate.Expression) {
 		if call.Arg(0) == "enhdnsbl" && call.Arg(4) != "" {
 			listed = migrate.Never()
 			for _, reply := range call.Args[4:] {
-				if reply = strings.TrimSuffix(strings.TrimSpace(reply), "."); hostName.MatchString(reply) {
+				reply = strings.TrimSuffix(strings.TrimSpace(reply), ".")
+				if hostName.MatchString(reply) {
 					listed = migrate.Or(listed, migrate.Relation(migrate.Function("dnsbl", migrate.Text(zone+"="+reply), migrate.Member("client.ip")), "!=", migrate.Text("")))
 				} else {
 					c.report(call, migrate.MorePermissive, "the pattern "+reply+" is not converted"+migrate.OmittedAndAcceptedSuffix)
@@ -197,7 +199,8 @@ func (c *conversion) addRecipientRules(untrusted migrate.Expression) {
 	if !strings.HasSuffix(c.Path, ".cf") {
 		c.addClassFile(&relay, call, cmp.Or(file, c.settingsFile("relay-domains")))
 	}
-	relay.words, relay.files = append(relay.words, c.virtual.words...), append(relay.files, c.virtual.files...)
+	relay.words = append(relay.words, c.virtual.words...)
+	relay.files = append(relay.files, c.virtual.files...)
 	if _, domain, ok := strings.Cut(c.host, "."); ok && c.claimFeature("relay_entire_domain", "the host's domain is a relay domain") {
 		relay.words = append(relay.words, domain)
 	}

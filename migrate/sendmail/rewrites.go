@@ -29,7 +29,8 @@ func (c *conversion) convertRewrites() {
 		transports = append(transports, "accounts")
 	}
 	add := func(name string, cond, to migrate.Expression) {
-		if cond = migrate.And(cond, migrate.Not(migrate.IsBounceAuthor())); !cond.IsNever() {
+		cond = migrate.And(cond, migrate.Not(migrate.IsBounceAuthor()))
+		if !cond.IsNever() {
 			c.result.Rewrites = append(c.result.Rewrites, migrate.Mapping{}.With("name", name).WithCondition(cond).With("to", to.Text).With("in", places).With("stop", true).With("transports", transports))
 		}
 	}
@@ -44,17 +45,22 @@ func (c *conversion) convertRewrites() {
 		found := c.result.AddFileLookup(t.path, migrate.Key{Name: "find", Value: []string{"address", "plain", "@domain", "local"}}).Call("find", migrate.Member("address"))
 		add("genericstable", migrate.And(matches(generic, "address.domain"), migrate.Relation(found, "!=", migrate.Text(""))), found.Call("replace", migrate.Text("%1"), local))
 	}
-	masqueraded, exceptions, exposed := c.readClass("MASQUERADE_DOMAIN", "masqueraded"), c.readClass("MASQUERADE_EXCEPTION", "unmasqueraded"), c.readClass("EXPOSED_USER", "exposed")
-	entire, limited := c.claimFeature("masquerade_entire_domain", "masquerading also applies to subdomains"), c.claimFeature("limited_masquerade", "local domains are not masqueraded")
+	masqueraded := c.readClass("MASQUERADE_DOMAIN", "masqueraded")
+	exceptions := c.readClass("MASQUERADE_EXCEPTION", "unmasqueraded")
+	exposed := c.readClass("EXPOSED_USER", "exposed")
+	entire := c.claimFeature("masquerade_entire_domain", "masquerading also applies to subdomains")
+	limited := c.claimFeature("limited_masquerade", "local domains are not masqueraded")
 	as, call := c.definition("MASQUERADE_NAME")
-	if as = c.expandHost(as); !hostName.MatchString(as) {
+	as = c.expandHost(as)
+	if !hostName.MatchString(as) {
 		if as != "" {
 			c.report(call, migrate.Rerouted, "addresses are not masqueraded, because "+as+" is not a domain")
 		}
 		return
 	}
 	c.result.SendBouncesFrom(strings.ToLower(as))
-	if matches = c.inClass; entire {
+	matches = c.inClass
+	if entire {
 		matches = c.inClassOrBelow
 	}
 	cond := matches(masqueraded, "address.domain")

@@ -154,7 +154,7 @@ func (c *conversion) reportMailerPorts(mailertable []entry) {
 			continue
 		}
 		switch {
-		case m[1] != "" && m[1] != "25" && (smart == "" && mailer == "esmtp" || slices.ContainsFunc(mailertable, func(e entry) bool { return strings.HasPrefix(e.value, mailer+":") })):
+		case m[1] != "" && m[1] != "25" && ((smart == "" && mailer == "esmtp") || slices.ContainsFunc(mailertable, func(e entry) bool { return strings.HasPrefix(e.value, mailer+":") })):
 			c.report(call, migrate.Rerouted, "the routers mailertable and internet use port 25 instead; add the port to their hosts")
 		case !c.reported[call]:
 			c.report(call, migrate.Converted, migrate.NotNeededPrefix+"no mail uses this mailer with another port")
@@ -186,9 +186,11 @@ func (c *conversion) convertSMTPTransport() {
 // convertAuthInfo returns the auth entry for the AuthInfo entries of the authinfo table or the access database, or
 // nil if there are none.
 func (c *conversion) convertAuthInfo() migrate.Mapping {
-	t, order := c.access, byDomain
+	t := c.access
+	order := byDomain
 	if c.lastCall("FEATURE", "authinfo") != nil {
-		t, order = c.openTable("authinfo", "authinfo", migrate.Stricter, "transports[].smtp.auth"), []string{"domain"}
+		t = c.openTable("authinfo", "authinfo", migrate.Stricter, "transports[].smtp.auth")
+		order = []string{"domain"}
 	}
 	entries := slices.DeleteFunc(slices.Clone(t.entries), func(e entry) bool { return !strings.HasPrefix(strings.ToLower(e.key), "authinfo:") })
 	if len(entries) == 0 && (t.path == c.access.path || t.path == "" || migrate.FileMayExist(t.path)) {

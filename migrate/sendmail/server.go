@@ -120,7 +120,9 @@ func (s *Server) Query(ctx context.Context, probes []migrate.Probe) ([]migrate.P
 	if len(parts) != 2*len(probes) {
 		return nil, fmt.Errorf("sendmail -bt answered %d of %d probes: %.300s", len(parts)/2, len(probes), out)
 	}
-	answers, verified, start := make([]migrate.ProbeResult, len(probes)), map[string]migrate.ProbeResult{}, 0
+	answers := make([]migrate.ProbeResult, len(probes))
+	verified := map[string]migrate.ProbeResult{}
+	start := 0
 	for i, p := range probes {
 		text := string(out[start:parts[2*i+1][1]])
 		start = parts[2*i+1][1]
@@ -134,7 +136,8 @@ func (s *Server) Query(ctx context.Context, probes []migrate.Probe) ([]migrate.P
 			if _, ok := verified[p.Recipient]; !ok {
 				verified[p.Recipient] = s.verify(ctx, cf, p.Recipient)
 			}
-			a.UnknownReason, a.Reply = verified[p.Recipient].UnknownReason, verified[p.Recipient].Reply
+			a.UnknownReason = verified[p.Recipient].UnknownReason
+			a.Reply = verified[p.Recipient].Reply
 			if a.Routes == nil {
 				a.Routes = verified[p.Recipient].Routes
 			}
@@ -152,7 +155,8 @@ func (s *Server) UnobservableChanges() []string {
 // writeProbe writes the test mode commands for a probe. The last two print "Rcode" and the rewritten sender
 // of the envelope and of the header.
 func (s *Server) writeProbe(script *strings.Builder, p migrate.Probe) {
-	address, resolved := p.Client.String(), "OK"
+	address := p.Client.String()
+	resolved := "OK"
 	if p.Client.Is6() {
 		address = "IPv6:" + formatFullIPv6(p.Client)
 	}
@@ -213,7 +217,8 @@ func (s *Server) parseChecks(text string, p migrate.Probe) (a migrate.ProbeResul
 		return migrate.ProbeResult{Reply: "530 5.7.0 Authentication required"}, true
 	}
 	tried := tryResult.FindAllStringSubmatch(text, -1)
-	if a.Outbound = (&migrate.OutboundMessage{Header: []string{"From: " + tried[1][1]}}); p.Sender != "" {
+	a.Outbound = (&migrate.OutboundMessage{Header: []string{"From: " + tried[1][1]}})
+	if p.Sender != "" {
 		a.Outbound.Sender = tried[0][1]
 	}
 	for _, m := range checkResult.FindAllStringSubmatch(text, -1) {
@@ -276,7 +281,7 @@ func (s *Server) mailerPort(mailer string) (port string, remote bool) {
 	_, arguments, _ := strings.Cut(definition, "A=")
 	arguments, _, _ = strings.Cut(arguments, "\n")
 	words := strings.Fields(arguments)
-	if len(words) < 2 || words[0] != "TCP" && words[0] != "IPC" {
+	if len(words) < 2 || (words[0] != "TCP" && words[0] != "IPC") {
 		return "", false
 	}
 	return strings.Join(words[2:], ""), true

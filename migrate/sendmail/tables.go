@@ -58,7 +58,8 @@ func (c *conversion) openTable(feature, name string, outcome migrate.Outcome, re
 func (c *conversion) settingsFile(name string) string {
 	dir, call := c.definition("MAIL_SETTINGS_DIR")
 	c.report(call, migrate.Converted, "it is the default directory of the tables")
-	path, sibling := filepath.Join(cmp.Or(dir, "/etc/mail"), name), filepath.Join(filepath.Dir(c.Path), name)
+	path := filepath.Join(cmp.Or(dir, "/etc/mail"), name)
+	sibling := filepath.Join(filepath.Dir(c.Path), name)
 	if !migrate.FileMayExist(path) && migrate.FileMayExist(sibling) {
 		return sibling
 	}

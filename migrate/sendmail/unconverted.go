@@ -106,7 +106,8 @@ func (c *conversion) classify(call *macroCall, isCF bool) (migrate.Outcome, stri
 	name := call.Name
 	switch name {
 	case "define":
-		switch name = call.Arg(0); {
+		name = call.Arg(0)
+		switch {
 		case strings.HasPrefix(call.Text, "undefine"):
 			return migrate.Converted, migrate.NotNeededPrefix + "the setting is off"
 		case harmlessValue.MatchString(name + "=" + call.Arg(1)):

@@ -122,7 +122,8 @@ func (a *Service) Write(ctx context.Context, w io.Writer, settings []byte, bytes
 func (a *Service) readStored(ctx context.Context) (items string, attachment backup.Source, err error) {
 	for range maxOpenAttempts {
 		before := a.node.Map().Items
-		if items, err = encodeItems(ctx, a.node); err == nil && a.Attachment != nil {
+		items, err = encodeItems(ctx, a.node)
+		if err == nil && a.Attachment != nil {
 			attachment, err = a.Attachment(ctx)
 		}
 		if err != nil || attachment == nil || slices.EqualFunc(before, a.node.Map().Items, func(x, y control.Item) bool { return x.Number == y.Number }) {

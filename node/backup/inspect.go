@@ -150,7 +150,8 @@ func (b *File) WriteContent(ctx context.Context, id mail.MessageID, w io.Writer)
 		if err := (backupReplicas{b}).View(id.Shard(), func(r state.Reader) { text, found = state.Content(r, id, n) }); err != nil {
 			return nil, err
 		}
-		if text, err = crypter.Decrypt(key, id, n, text); err != nil || !found {
+		text, err = crypter.Decrypt(key, id, n, text)
+		if err != nil || !found {
 			return nil, fmt.Errorf("part %d of the content of message %s is missing or damaged: %w", n, id, backup.ErrDamaged)
 		}
 		return text, nil
@@ -262,10 +263,12 @@ func (b *File) Summary(ctx context.Context) (*Summary, error) {
 		return nil, err
 	}
 	out := &Summary{File: b.file.Name(), Cluster: b.Header.Cluster, CreatedAt: api.Time{Time: b.Header.CreatedAt}, Bytes: info.Size(), Shards: []ShardSummary{}, Keys: b.Header.Keys.IDs()}
-	if out.Queued, err = b.Count(ctx, api.CountRequest{}); err != nil {
+	out.Queued, err = b.Count(ctx, api.CountRequest{})
+	if err != nil {
 		return nil, err
 	}
-	if out.ItemCounts, err = setup.CountItems(b.Header.Metadata); err != nil {
+	out.ItemCounts, err = setup.CountItems(b.Header.Metadata)
+	if err != nil {
 		return nil, err
 	}
 	for _, s := range sections {
@@ -278,7 +281,8 @@ func (b *File) Summary(ctx context.Context) (*Summary, error) {
 			}
 			state.EachCompletedID(r, func(mail.MessageID) bool { shard.Completed++; return ctx.Err() == nil })
 		})
-		if err = errors.Join(err, ctx.Err()); err != nil {
+		err = errors.Join(err, ctx.Err())
+		if err != nil {
 			return nil, err
 		}
 		out.Completed += shard.Completed

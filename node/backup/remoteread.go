@@ -130,7 +130,8 @@ func (a *Service) handleRead(_ context.Context, body rpc.Raw) (rpc.Raw, error) {
 	if len(body) != exportIDBytes+8 {
 		return nil, errors.New("internal error: another node sent a backup request of the wrong length")
 	}
-	id, offset := string(body[:exportIDBytes]), int64(binary.BigEndian.Uint64(body[exportIDBytes:]))
+	id := string(body[:exportIDBytes])
+	offset := int64(binary.BigEndian.Uint64(body[exportIDBytes:]))
 	a.exports.mu.Lock()
 	l := a.exports.open[id]
 	a.exports.mu.Unlock()

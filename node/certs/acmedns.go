@@ -75,7 +75,8 @@ func (p dnsPublisher) Publish(ctx context.Context, challenges []dnsChallenge) (c
 		if p.Settings.Alias != "" {
 			r.name = dns.CanonicalName(p.Settings.Alias)
 		}
-		if r.name, err = to.resolveName(ctx, r.name); err == nil {
+		r.name, err = to.resolveName(ctx, r.name)
+		if err == nil {
 			added = append(added, r) // a failed attempt may have taken effect
 			err = to.add(ctx, r)
 		}
@@ -118,7 +119,8 @@ func (p dnsPublisher) awaitRecords(ctx context.Context, records []txtRecord) err
 
 // servesRecord reports whether a name server is known to answer with r.
 func servesRecord(ctx context.Context, server string, r txtRecord) bool {
-	client, query := dns.Client{Net: "tcp", Timeout: dnsQueryTimeout}, new(dns.Msg).SetQuestion(r.name, dns.TypeTXT)
+	client := dns.Client{Net: "tcp", Timeout: dnsQueryTimeout}
+	query := new(dns.Msg).SetQuestion(r.name, dns.TypeTXT)
 	reply, _, err := client.ExchangeContext(ctx, query, server)
 	if err != nil { // some firewalls allow only UDP
 		client.Net = "udp"

@@ -75,8 +75,11 @@ func (c *Certificate) switchFiles(certFile, keyFile string) error {
 	if !next.pair.Leaf.Equal(c.pair.Leaf) {
 		c.log.Info("certificate reloaded", "file", certFile, "expires", next.pair.Leaf.NotAfter)
 	}
-	c.certFile, c.keyFile = certFile, keyFile
-	c.pair, c.stamp, c.checkedAt = next.pair, next.stamp, next.checkedAt
+	c.certFile = certFile
+	c.keyFile = keyFile
+	c.pair = next.pair
+	c.stamp = next.stamp
+	c.checkedAt = next.checkedAt
 	return nil
 }
 
@@ -118,7 +121,8 @@ func (c *Certificate) loadIfChanged() *tls.Certificate {
 // stamps returns the stamps of the certificate and key files.
 func (c *Certificate) stamps() (stamp [2]fileutil.Stamp, err error) {
 	for i, name := range []string{c.certFile, c.keyFile} {
-		if stamp[i], err = fileutil.ReadStamp(name); err != nil {
+		stamp[i], err = fileutil.ReadStamp(name)
+		if err != nil {
 			return stamp, fmt.Errorf("cannot load the certificate: %w", err)
 		}
 	}
@@ -131,7 +135,9 @@ func (c *Certificate) loadLocked(stamp [2]fileutil.Stamp) error {
 	if err != nil {
 		return fmt.Errorf("cannot load the certificate: %w", err)
 	}
-	c.pair, c.stamp, c.checkedAt = &pair, stamp, time.Now()
+	c.pair = &pair
+	c.stamp = stamp
+	c.checkedAt = time.Now()
 	return nil
 }
 
@@ -158,7 +164,8 @@ func (c *Certificate) MutualTLSConfig(caFile string) (*tls.Config, error) {
 	config := c.serverConfig()
 	config.MinVersion = tls.VersionTLS13
 	config.ClientAuth = tls.RequireAndVerifyClientCert
-	config.ClientCAs, config.RootCAs = pool, pool
+	config.ClientCAs = pool
+	config.RootCAs = pool
 	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 		return c.Get(), nil
 	}

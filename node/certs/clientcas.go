@@ -52,7 +52,8 @@ func (c *clientCAs) current() *x509.CertPool {
 		c.log.Error("failed to reload the client CA file; still using the previous CAs", "file", c.file, "error", err)
 		return c.pool
 	}
-	c.pool, c.stamp = x509.NewCertPool(), stamp
+	c.pool = x509.NewCertPool()
+	c.stamp = stamp
 	if c.pool.AppendCertsFromPEM(text) {
 		c.log.Info("client CA file reloaded", "file", c.file)
 	} else {

@@ -51,7 +51,8 @@ func parseTSIGKey(text string) (k TSIGKey, err error) {
 	if m := oneLineKey.FindStringSubmatch(text); m != nil {
 		k = TSIGKey{algorithm: m[1], name: m[2], secret: m[3]}
 	} else {
-		names, secrets := keyName.FindAllStringSubmatch(text, -1), keySecret.FindAllStringSubmatch(text, -1)
+		names := keyName.FindAllStringSubmatch(text, -1)
+		secrets := keySecret.FindAllStringSubmatch(text, -1)
 		if len(names) != 1 || len(secrets) != 1 {
 			return TSIGKey{}, errors.New("the file must contain one TSIG key, as tsig-keygen or keymgr -t writes it, or as ALGORITHM:NAME:SECRET")
 		}
@@ -64,7 +65,8 @@ func parseTSIGKey(text string) (k TSIGKey, err error) {
 	if k.algorithm == "" {
 		k.algorithm = dns.HmacSHA256
 	}
-	k.name, k.algorithm = dns.CanonicalName(k.name), dns.CanonicalName(k.algorithm)
+	k.name = dns.CanonicalName(k.name)
+	k.algorithm = dns.CanonicalName(k.algorithm)
 	if !slices.Contains(tsigAlgorithms, k.algorithm) {
 		return TSIGKey{}, errors.New("the algorithm of the TSIG key is not supported; create a key for hmac-sha256")
 	}

@@ -94,9 +94,11 @@ func (ls Listeners) ListenerConfig(l *value.Listener) *tls.Config {
 		return nil
 	}
 	minimum := config.ListenerTLSMinimum(l)
-	presented.MinVersion, presented.CipherSuites = cmp.Or(minimum.MinVersionID(), presented.MinVersion), minimum.CipherSuiteIDs()
+	presented.MinVersion = cmp.Or(minimum.MinVersionID(), presented.MinVersion)
+	presented.CipherSuites = minimum.CipherSuiteIDs()
 	if ls.clients != nil {
-		presented.ClientAuth, presented.ClientCAs = tls.RequestClientCert, ls.clients.current()
+		presented.ClientAuth = tls.RequestClientCert
+		presented.ClientCAs = ls.clients.current()
 	}
 	return presented
 }

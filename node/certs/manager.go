@@ -164,7 +164,8 @@ func (k *ACMEManager) initialState(x value.ACMECertificate) (*certState, error) 
 	text, err := pki.ReadSecretFile(k.o.Node.Keys(), k.localPath(x.Name))
 	if err == nil {
 		var pair tls.Certificate
-		if pair, err = tls.X509KeyPair(text, text); err == nil {
+		pair, err = tls.X509KeyPair(text, text)
+		if err == nil {
 			return &certState{pair: &pair}, nil
 		}
 	}
@@ -273,7 +274,8 @@ func (k *ACMEManager) Run(ctx context.Context) error {
 		}
 		pause := acmeCheckInterval
 		if fetchFailed {
-			pause, retry = retry, min(2*retry, acmeCheckInterval)
+			pause = retry
+			retry = min(2*retry, acmeCheckInterval)
 		} else {
 			retry = minFetchRetry
 		}
@@ -359,9 +361,16 @@ func (k *ACMEManager) fetchFromCluster(ctx context.Context, name string) error {
 	}
 	k.mu.Lock()
 	h := k.states[name]
-	h.pair, h.itemNumber, h.names, h.lastErr, h.failures, h.retryAt = &pair, x.Number, x.Label, nil, 0, time.Time{}
+	h.pair = &pair
+	h.itemNumber = x.Number
+	h.names = x.Label
+	h.lastErr = nil
+	h.failures = 0
+	h.retryAt = time.Time{}
 	h.copyKey = active.ID()
-	h.isSelfSigned, h.directory, h.renewalInfo = false, directoryOf(text), renewalInfo{}
+	h.isSelfSigned = false
+	h.directory = directoryOf(text)
+	h.renewalInfo = renewalInfo{}
 	k.mu.Unlock()
 	k.o.Log.Info("ACME certificate installed", "name", name, "expires", pair.Leaf.NotAfter)
 	return pki.WriteSecretFile(k.o.Node.Keys(), k.localPath(name), text)
@@ -369,7 +378,8 @@ func (k *ACMEManager) fetchFromCluster(ctx context.Context, name string) error {
 
 // runOrder runs one order, and schedules a retry if it fails.
 func (k *ACMEManager) runOrder(ctx context.Context, settings *value.ACME, x value.ACMECertificate) {
-	before, limit := k.state(x.Name), orderTimeout
+	before := k.state(x.Name)
+	limit := orderTimeout
 	if settings.DNS != nil {
 		limit += dnsPublishTimeout + time.Duration(settings.DNS.Wait)
 	}
@@ -388,7 +398,8 @@ func (k *ACMEManager) runOrder(ctx context.Context, settings *value.ACME, x valu
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		h := k.states[x.Name]
-		if h.renewedAt = time.Now(); !h.renewalInfo.renewAt.IsZero() && !k.o.Node.Now().Before(h.renewalInfo.renewAt) {
+		h.renewedAt = time.Now()
+		if !h.renewalInfo.renewAt.IsZero() && !k.o.Node.Now().Before(h.renewalInfo.renewAt) {
 			h.advisedRenewalAt = h.renewedAt
 		}
 		return // fetchFromCluster installs it
@@ -402,8 +413,11 @@ func (k *ACMEManager) scheduleRetry(settings *value.ACME, name string, err error
 	h := k.states[name]
 	pause := retryDelay(h.failures, h.pair.Leaf.NotAfter.Sub(now), requestedDelay(err, now))
 	err = withRetryTime(err, now)
-	h.lastErr, h.failures, h.retryAt = err, h.failures+1, now.Add(pause)
-	h.blockedUntil, h.blockedBy = now.Add(requestedDelay(err, now)), settings.Directory
+	h.lastErr = err
+	h.failures++
+	h.retryAt = now.Add(pause)
+	h.blockedUntil = now.Add(requestedDelay(err, now))
+	h.blockedBy = settings.Directory
 	if k.settings != settings && k.settings != nil { // reloaded during the order
 		h.cancelBackoff(k.settings.Directory)
 		pause = max(h.retryAt.Sub(now), 0)

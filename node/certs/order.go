@@ -307,6 +307,8 @@ func (o *order) challengeFor(name, token string) (c challenge, err error) {
 		return c, err
 	}
 	key, err := x509.MarshalPKCS8PrivateKey(pair.PrivateKey)
-	c.Name, c.Certificate, c.Key = name, pair.Certificate[0], key
+	c.Name = name
+	c.Certificate = pair.Certificate[0]
+	c.Key = key
 	return c, err
 }

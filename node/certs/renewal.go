@@ -103,7 +103,9 @@ func (a renewalInfo) refresh(ctx context.Context, ca *value.ACME, leaf *x509.Cer
 		a.nextQueryAt = now.Add(renewalInfoInterval)
 	}
 	if !w.Start.Equal(a.window.Start) || !w.End.Equal(a.window.End) {
-		a.window, a.explanation, a.renewAt = w, info.Explanation, w.Start.Add(rand.N(w.End.Sub(w.Start)))
+		a.window = w
+		a.explanation = info.Explanation
+		a.renewAt = w.Start.Add(rand.N(w.End.Sub(w.Start)))
 	}
 	return a, nil
 }
@@ -163,7 +165,8 @@ func (o *order) placeReplacement(ctx context.Context, names []string) (*acme.Ord
 		if err != nil {
 			return nil, err
 		}
-		if resp, err = sendRequest(ctx, o.client.HTTPClient, http.MethodPost, directory.OrderURL, body); err != nil {
+		resp, err = sendRequest(ctx, o.client.HTTPClient, http.MethodPost, directory.OrderURL, body)
+		if err != nil {
 			return nil, err
 		}
 		var problem struct {

@@ -59,7 +59,7 @@ func retryBackoff(n int, _ *http.Request, r *http.Response) time.Duration {
 	switch {
 	case r.StatusCode == http.StatusBadRequest && n <= maxNonceRetries: // the client retries a 400 only for a bad nonce
 		return noncePause
-	case delay > maxInlineWait || n > maxFailures || r.StatusCode == http.StatusTooManyRequests && delay == 0:
+	case delay > maxInlineWait || n > maxFailures || (r.StatusCode == http.StatusTooManyRequests && delay == 0):
 		return 0
 	case delay > 0:
 		return delay

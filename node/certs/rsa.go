@@ -50,7 +50,8 @@ func (f *rsaFallback) get(original *x509.Certificate) *tls.Certificate {
 
 // loadOrCreate returns the stored pair if it is the counterpart of model, and otherwise replaces it.
 func (f *rsaFallback) loadOrCreate(original *x509.Certificate) *tls.Certificate {
-	certPath, keyPath := filepath.Join(f.dir, rsaCertFile), filepath.Join(f.dir, rsaKeyFile)
+	certPath := filepath.Join(f.dir, rsaCertFile)
+	keyPath := filepath.Join(f.dir, rsaKeyFile)
 	if stored, err := textfile.LoadKeyPair(certPath, keyPath); err == nil && isCounterpart(stored.Leaf, original) {
 		return &stored
 	}

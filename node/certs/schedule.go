@@ -110,7 +110,7 @@ func (k *ACMEManager) isOrderDue(x value.ACMECertificate, directory string, now 
 	if time.Now().Before(h.retryAt) {
 		return false
 	}
-	if h.itemNumber == 0 || h.names != namesLabel(x) || h.directory != "" && h.directory != directory {
+	if h.itemNumber == 0 || h.names != namesLabel(x) || (h.directory != "" && h.directory != directory) {
 		return true
 	}
 	leaf := h.pair.Leaf

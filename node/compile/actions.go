@@ -45,7 +45,8 @@ func (v *tableReview) unusableActions() (out []strict.Finding) {
 
 // checkAction returns an error unless the named rule can act on text. checkFilter validates the next hop of FILTER.
 func checkAction(rule, text string, checkFilter func(string) error) error {
-	if text = strings.TrimSpace(text); text == "" || text[0] == '#' {
+	text = strings.TrimSpace(text)
+	if text == "" || text[0] == '#' {
 		return errors.New("this entry has no action, so policy rule " + rule + " does nothing with the mail; add one, such as REJECT, or DUNNO for an exception")
 	}
 	action, err := policy.ParseAction(text)

@@ -29,7 +29,8 @@ func (c *tableChanges) markChanged(now time.Time) {
 // MayHaveChangedSince reports whether lookups made since the given time may have missed a change to a table file.
 // Rejected files do not count, since the old table stays in effect.
 func (d *TableCache) MayHaveChangedSince(since time.Time) bool {
-	now, c := time.Now(), &d.changes
+	now := time.Now()
+	c := &d.changes
 	c.mu.Lock()
 	due := now.Sub(c.checkedAt) >= checkInterval
 	if due {

@@ -11,7 +11,9 @@ import (
 // routers, sites and DSN rules.
 func UsesClientName(f *config.File) bool {
 	later := *f
-	later.Policy, later.Priorities, later.Keep.Subjects = config.Policy{}, nil, ""
+	later.Policy = config.Policy{}
+	later.Priorities = nil
+	later.Keep.Subjects = ""
 	return containsText(reflect.ValueOf(later), "client.name")
 }
 

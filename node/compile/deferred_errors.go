@@ -39,7 +39,8 @@ func LazyLoadErrors(f *config.File) strict.ConfigErrors {
 		path := fmt.Sprintf("transports[%d].smtp", i)
 		tlsSettings := egress.TLS{Cert: t.SMTP.TLS.Cert, Key: t.SMTP.TLS.Key, CA: t.SMTP.TLS.CA}
 		if f.HasStandIn(path+".tls.cert") || f.HasStandIn(path+".tls.key") {
-			tlsSettings.Cert, tlsSettings.Key = "", ""
+			tlsSettings.Cert = ""
+			tlsSettings.Key = ""
 		}
 		report(path+".tls", tlsSettings.Apply(&tls.Config{MinVersion: tls.VersionTLS12}))
 		for j, a := range t.SMTP.Auth {

@@ -47,7 +47,8 @@ func SettingLocations(settings []Setting) (places []string) {
 	}
 	for _, s := range settings {
 		if !skip[s.Location] {
-			places, skip[s.Location] = append(places, s.Location), true
+			places = append(places, s.Location)
+			skip[s.Location] = true
 		}
 	}
 	return places
@@ -101,10 +102,12 @@ func (v *settingValues) walk(n *yaml.Node, s Setting, id string) {
 		var names []string
 		named := map[string]bool{}
 		for i, x := range n.Content {
-			entry, index := s, "["+strconv.Itoa(i)+"]"
+			entry := s
+			index := "[" + strconv.Itoa(i) + "]"
 			if name := entryName(x); name != "" && !named[name] {
 				named[name] = true
-				names, index = append(names, name), "["+name+"]"
+				names = append(names, name)
+				index = "[" + name + "]"
 				entry.Location += index
 			}
 			v.walk(x, entry, id+index)
@@ -168,7 +171,8 @@ func ChangedSettings(before, after []byte) (changed, affected []Setting, err err
 	for _, pair := range [][2]*settingValues{{updated, old}, {old, updated}} {
 		for i := range pair[0].list {
 			if x := &pair[0].list[i]; !seen[x.Setting] && x.differsFrom(pair[1].find(x.id)) {
-				changed, seen[x.Setting] = append(changed, x.Setting), true
+				changed = append(changed, x.Setting)
+				seen[x.Setting] = true
 			}
 		}
 	}
@@ -190,7 +194,9 @@ func (v *settingValues) affectedBy(changed []Setting, seen map[Setting]bool) (af
 			continue
 		}
 		tables[m[0]] = true
-		name, qualified, indexed := m[2], m[1]+"."+m[2], m[1]+"["
+		name := m[2]
+		qualified := m[1] + "." + m[2]
+		indexed := m[1] + "["
 		for _, x := range candidates() {
 			refers := x.text == name || strings.Contains(x.text, qualified) || strings.Contains(x.text, indexed)
 			if refers && !seen[x.Setting] {

@@ -19,7 +19,8 @@ func DNS(f *config.File) (*dns.Settings, error) { return dnsSettings(f, f.DNS, d
 func PublicResolver(f *config.File) (*dns.Resolver, error) {
 	section := f.DNS
 	if servers := f.DomainCheck.Servers; len(servers) > 0 {
-		section.Servers, section.Zones = servers, nil
+		section.Servers = servers
+		section.Zones = nil
 	}
 	settings, err := dnsSettings(f, section, dns.Options{Timeout: 2 * time.Second, Tries: 2})
 	if err != nil {

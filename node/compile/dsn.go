@@ -30,33 +30,39 @@ func DSN(f *config.File, log *slog.Logger) (*dsn.Builder, error) {
 		dir = os.DirFS(d.Templates)
 	}
 	var err error
-	if b.Templates, err = dsn.NewTemplates(dir); err != nil {
+	b.Templates, err = dsn.NewTemplates(dir)
+	if err != nil {
 		return nil, f.ErrorAt("dsn.templates", err.Error())
 	}
 	if d.ReturnEdited {
 		b.Editor = &dsn.Editor{PolicyInput: recipient.PolicyVariables}
-		if b.Editor.Edits, err = HeaderEdits(f); err != nil {
+		b.Editor.Edits, err = HeaderEdits(f)
+		if err != nil {
 			return nil, err
 		}
-		if b.Editor.Rewrites, err = Rewrites(f); err != nil {
+		b.Editor.Rewrites, err = Rewrites(f)
+		if err != nil {
 			return nil, err
 		}
 	}
 	if d.WarnIf != "" {
-		if b.Rules.WarnIf, err = f.Env().ReportCondition(d.WarnIf); err != nil {
+		b.Rules.WarnIf, err = f.Env().ReportCondition(d.WarnIf)
+		if err != nil {
 			return nil, fmt.Errorf("dsn.warn_if: %w", err)
 		}
 	}
 	for _, l := range d.Language {
 		rule := dsn.Rule{Name: l.Name, Language: l.Use}
-		if rule.If, err = f.Env().ReportCondition(l.If); err != nil {
+		rule.If, err = f.Env().ReportCondition(l.If)
+		if err != nil {
 			return nil, fmt.Errorf("dsn.language rule %s: %w", l.Name, err)
 		}
 		b.Rules.Languages = append(b.Rules.Languages, rule)
 	}
 	for _, s := range d.Suppress {
 		rule := dsn.Rule{Name: s.Name}
-		if rule.If, err = f.Env().ReportCondition(s.If); err != nil {
+		rule.If, err = f.Env().ReportCondition(s.If)
+		if err != nil {
 			return nil, fmt.Errorf("dsn.suppress rule %s: %w", s.Name, err)
 		}
 		b.Rules.Suppress = append(b.Rules.Suppress, rule)

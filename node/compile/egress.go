@@ -48,24 +48,28 @@ func compileEgressExpressions(f *config.File, s *config.SMTPTransport, out *egre
 			Hosts: x.Hosts, If: c, User: x.User, PasswordFile: x.PasswordFile, TokenFile: x.TokenFile, Mechanisms: x.Mechanisms, RequiredSecurity: egress.ConnectionSecurity(x.MinSecurity), Optional: x.Optional, PerHost: x.PerHost,
 			ByHost: f.SelectsByHost(&x), FixedSecret: !config.HasExpression(x.Password),
 		}
-		if l.Templates, err = loginTemplates(f, &x); err != nil {
+		l.Templates, err = loginTemplates(f, &x)
+		if err != nil {
 			return err
 		}
 		out.Logins = append(out.Logins, l)
 	}
 	var err error
 	if s.Helo != "" {
-		if out.Helo, err = f.Env().Text(s.Helo); err != nil {
+		out.Helo, err = f.Env().Text(s.Helo)
+		if err != nil {
 			return fmt.Errorf("helo: %w", err)
 		}
 	}
 	if s.Source != "" {
-		if out.Source, err = f.Env().Text(s.Source); err != nil {
+		out.Source, err = f.Env().Text(s.Source)
+		if err != nil {
 			return fmt.Errorf("source: %w", err)
 		}
 	}
 	if s.Pool != "" {
-		if out.Pool, err = f.Env().Text(s.Pool); err != nil {
+		out.Pool, err = f.Env().Text(s.Pool)
+		if err != nil {
 			return fmt.Errorf("pool: %w", err)
 		}
 	}
@@ -80,13 +84,15 @@ func loginTemplates(f *config.File, l *config.RelayLogin) (*egress.LoginTemplate
 	}
 	var texts egress.LoginTemplates
 	var err error
-	if texts.User, err = f.Env().Template(l.User); err != nil {
+	texts.User, err = f.Env().Template(l.User)
+	if err != nil {
 		return nil, fmt.Errorf("auth.user: %w", err)
 	}
 	if l.Password == "" {
 		return &texts, nil
 	}
-	if texts.Password, err = f.Env().Template(l.Password); err != nil {
+	texts.Password, err = f.Env().Template(l.Password)
+	if err != nil {
 		return nil, fmt.Errorf("auth.password: %w", err)
 	}
 	return &texts, nil

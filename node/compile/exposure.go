@@ -56,7 +56,7 @@ func internalRouteWarnings(f *config.File) []string {
 	var out []string
 	for i := range f.Routers {
 		r := &f.Routers[i]
-		if !hasUntrustedHosts(r) || domainCondition.MatchString(r.If) && !strings.Contains(r.If, "!") {
+		if !hasUntrustedHosts(r) || (domainCondition.MatchString(r.If) && !strings.Contains(r.If, "!")) {
 			continue
 		}
 		ignore := hostOptions(f, r).Ignore

@@ -60,11 +60,16 @@ func filesNamedInTable(f *config.File, n config.FileRef) (all []config.FileRef, 
 	slices.Sort(values)
 	for _, text := range slices.Compact(values) {
 		file := n
-		file.Kind, file.Pattern, file.Table, file.ReferencedFrom = schema.File, "", "", l.File
+		file.Kind = schema.File
+		file.Pattern = ""
+		file.Table = ""
+		file.ReferencedFrom = l.File
 		name := strings.Replace(n.Pattern, "*", text, 1)
-		file.ConfiguredPath, file.Path = filepath.Join(n.ConfiguredPath, name), filepath.Join(n.Path, name)
+		file.ConfiguredPath = filepath.Join(n.ConfiguredPath, name)
+		file.Path = filepath.Join(n.Path, name)
 		if filepath.IsAbs(name) && n.ConfiguredPath == "." {
-			file.ConfiguredPath, file.Path = name, filepath.Clean(name)
+			file.ConfiguredPath = name
+			file.Path = filepath.Clean(name)
 		}
 		all = append(all, file)
 	}

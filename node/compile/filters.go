@@ -33,7 +33,8 @@ func Filters(f *config.File, log *slog.Logger) (filter.Chain, error) {
 				return nil, f.ErrorAt(path+".if", err.Error())
 			}
 			_, err = f.Env().Condition(settings.If, config.ClientVariableGroups()...)
-			n.If, n.PerRecipient = c, err != nil
+			n.If = c
+			n.PerRecipient = err != nil
 		}
 		o := filter.ServersOptions{Name: settings.Name, Addresses: settings.Servers(), Timeout: time.Duration(settings.Timeout), Log: log}
 		switch {
@@ -43,12 +44,14 @@ func Filters(f *config.File, log *slog.Logger) (filter.Chain, error) {
 			}
 			n.Filter = scanner.NewRspamd(o)
 		case settings.Spamd != nil:
-			n.Filter, n.MaxSize = scanner.NewSpamd(o), cmp.Or(n.MaxSize, defaultSpamdSize)
+			n.Filter = scanner.NewSpamd(o)
+			n.MaxSize = cmp.Or(n.MaxSize, defaultSpamdSize)
 		case settings.Clamd != nil:
 			n.Filter = scanner.NewClamd(o)
 			n.IgnoresClient = true
 		default:
-			n.Filter, n.Modifies = milter.New(o, filepath.Join(f.DataDir, "spool")), true
+			n.Filter = milter.New(o, filepath.Join(f.DataDir, "spool"))
+			n.Modifies = true
 		}
 		chain = append(chain, n)
 	}
@@ -66,7 +69,8 @@ func urlsToAddresses(o *filter.ServersOptions) error {
 		}
 		port := "80"
 		if u.Scheme == "https" {
-			port, o.TLS = "443", &tls.Config{MinVersion: tls.VersionTLS12}
+			port = "443"
+			o.TLS = &tls.Config{MinVersion: tls.VersionTLS12}
 		}
 		o.Addresses = append(o.Addresses, net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port)))
 	}

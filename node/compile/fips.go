@@ -107,7 +107,8 @@ func fipsViolations(f *config.File) (all []fipsViolation) {
 	}
 	const unused = "it is never negotiated, so remove it"
 	for i := range f.Listeners {
-		path, settings := fmt.Sprintf("listeners[%d].tls", i), config.ListenerTLSMinimum(&f.Listeners[i])
+		path := fmt.Sprintf("listeners[%d].tls", i)
+		settings := config.ListenerTLSMinimum(&f.Listeners[i])
 		if settings.MinVersion == "1.0" || settings.MinVersion == "1.1" {
 			add(path+".min", "TLS "+settings.MinVersion, unused)
 		}

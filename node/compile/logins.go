@@ -81,7 +81,8 @@ func (l *Logins) Open(f *config.File) (*OpenedLogins, error) {
 		s := &login.Source{Name: settings.Name, Timeout: time.Duration(strict.WithDefaults(settings).Timeout), Exact: settings.ExactNames}
 		b, err := l.openBackend(f, path, settings)
 		if err == nil {
-			o.next[settings.Name], s.Backend = b, b.Backend
+			o.next[settings.Name] = b
+			s.Backend = b.Backend
 			s.Senders, err = compileSenders(f, path, settings, s.Timeout)
 		}
 		if err == nil && settings.ExactNames && (settings.Password != "" || settings.LDAP != nil) {
@@ -97,7 +98,8 @@ func (l *Logins) Open(f *config.File) (*OpenedLogins, error) {
 		settings := value.Login{Name: ApplicationLoginPrefix, Senders: f.API.Senders}
 		s := &login.Source{Name: settings.Name, Backend: login.Certificate{}, Timeout: time.Duration(strict.WithDefaults(value.Login{}).Timeout)}
 		var err error
-		if s.Senders, err = compileSenders(f, "api", settings, s.Timeout); err != nil {
+		s.Senders, err = compileSenders(f, "api", settings, s.Timeout)
+		if err != nil {
 			o.Discard()
 			return nil, err
 		}
@@ -148,7 +150,8 @@ func (l *Logins) openBackend(f *config.File, path string, settings value.Login) 
 		b.Backend, err = l.passwordBackend(f, path, settings)
 		return b, err
 	}
-	settings.Senders, settings.Timeout = "", 0 // these do not affect the backend
+	settings.Senders = ""
+	settings.Timeout = 0 // these do not affect the backend
 	b.settings = settings
 	if settings.LDAP != nil && settings.LDAP.PasswordFile != "" {
 		text, err := textfile.Read(settings.LDAP.PasswordFile)

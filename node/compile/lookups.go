@@ -201,7 +201,8 @@ func (o *OpenedTables) Fingerprint() (text string, ok bool) {
 	var all strings.Builder
 	for _, key := range slices.Sorted(maps.Keys(o.next)) {
 		if t := o.next[key].table.Local; t != nil {
-			if text, ok = table.Fingerprint(t); !ok {
+			text, ok = table.Fingerprint(t)
+			if !ok {
 				return "", false
 			}
 			all.WriteString(key + "=" + text + " ")
@@ -287,7 +288,8 @@ func (d *TableCache) openTable(store *memo.Store, key string, l config.Lookup, s
 		CacheTTL: time.Duration(l.CacheTTL), NegativeTTL: time.Duration(l.NegativeTTL), Queries: d.queries,
 	}
 	t := lookup.NewTable(d.Budget.Restrict(o))
-	x.table, x.closer = &Table{Table: remoteTable{t, l.Find}, Items: t}, t
+	x.table = &Table{Table: remoteTable{t, l.Find}, Items: t}
+	x.closer = t
 	if s, ok := source.(*lookup.LDAPSource); ok && slices.ContainsFunc(l.LDAP.Attributes, lookup.HasTypedAddresses) {
 		o.Source = s.ForDelivery() // expressions see the values as they are stored
 		x.table.Items = lookup.NewTable(d.Budget.Restrict(o))

@@ -37,7 +37,8 @@ func Outgoing(f *config.File, keys *outgoing.Keys, lookup dkim.TXTLookup) (*outg
 		return nil, err
 	}
 	r := &outgoing.Rules{Rewrites: rewrites, ReturnPaths: returns}
-	if r.Edits, err = HeaderEdits(f); err != nil {
+	r.Edits, err = HeaderEdits(f)
+	if err != nil {
 		return nil, err
 	}
 	for i := range f.DKIM {
@@ -91,7 +92,8 @@ type signerExpressions struct{ condition, domain, selector, identity, key string
 // compileInto compiles the expressions into s and loads a key with a constant name. path locates the rule in
 // errors.
 func (e signerExpressions) compileInto(f *config.File, path string, s *outgoing.Signer, keys *outgoing.Keys) error {
-	s.Keys, s.Directory = keys, f.BaseDir(path+".key")
+	s.Keys = keys
+	s.Directory = f.BaseDir(path + ".key")
 	groups := outgoing.SignerVariableGroups()
 	var errs [5]error
 	s.If, errs[0] = f.Env().Condition(e.condition, groups...)
@@ -140,7 +142,7 @@ func publicLookup(f *config.File) dkim.TXTLookup {
 // stringConstant returns the value of expr if it is a simple quoted string.
 func stringConstant(expr string) (string, bool) {
 	expr = strings.TrimSpace(expr)
-	if len(expr) < 2 || expr[0] != expr[len(expr)-1] || expr[0] != '"' && expr[0] != '\'' {
+	if len(expr) < 2 || expr[0] != expr[len(expr)-1] || (expr[0] != '"' && expr[0] != '\'') {
 		return "", false
 	}
 	inside := expr[1 : len(expr)-1]

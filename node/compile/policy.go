@@ -43,16 +43,19 @@ func compileRule(env *policy.Env, r *value.Rule, groups []string) (x rules.Rule,
 		Name: r.Name, Verdict: policy.Verdict(r.Action), Reply: mail.Reply(r.Reply), DryRun: r.DryRun, SkipOnError: r.OnError == "skip", Provisional: r.Final != nil && !*r.Final,
 		PerRecipient: slices.ContainsFunc(perRecipientNames, func(name string) bool { return containsText(reflect.ValueOf(r), name) }),
 	}
-	if x.If, err = env.Condition(r.If, groups...); err != nil {
+	x.If, err = env.Condition(r.If, groups...)
+	if err != nil {
 		return x, err
 	}
 	if r.Verdict != "" {
-		if x.VerdictExpr, err = env.Text(r.Verdict, groups...); err != nil {
+		x.VerdictExpr, err = env.Text(r.Verdict, groups...)
+		if err != nil {
 			return x, fmt.Errorf("verdict: %w", err)
 		}
 	}
 	if strings.Contains(r.Reply.Text, "${") {
-		if x.ReplyText, err = env.Template(r.Reply.Text, groups...); err != nil {
+		x.ReplyText, err = env.Template(r.Reply.Text, groups...)
+		if err != nil {
 			return x, fmt.Errorf("reply: %w", err)
 		}
 	}
@@ -92,7 +95,8 @@ func compileEffects(env *policy.Env, r *value.Rule, groups []string) (e rules.Ef
 		if x.text == "" {
 			continue
 		}
-		if *x.to, err = env.Template(x.text, groups...); err != nil {
+		*x.to, err = env.Template(x.text, groups...)
+		if err != nil {
 			return e, fmt.Errorf("%s: %w", x.key, err)
 		}
 	}

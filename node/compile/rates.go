@@ -34,10 +34,12 @@ func Rates(f *config.File, counters rules.RateCounters, open *rules.ConnectionCo
 func compileRate(env *policy.Env, r *value.Rate) (x rules.Rate, err error) {
 	groups := config.RateVariableGroups(r)
 	x = rules.Rate{Name: r.Name, Verdict: policy.Verdict(r.Action), Reply: mail.Reply(r.Reply), DryRun: r.DryRun, SkipOnError: r.OnError == "skip"}
-	if x.If, err = env.Condition(r.If, groups...); err != nil {
+	x.If, err = env.Condition(r.If, groups...)
+	if err != nil {
 		return x, err
 	}
-	if x.Key, err = config.RateKey(env, r); err != nil {
+	x.Key, err = config.RateKey(env, r)
+	if err != nil {
 		return x, fmt.Errorf(`invalid "per" setting: %w`, err)
 	}
 	for _, l := range r.Limits() {
@@ -63,7 +65,8 @@ func compileRate(env *policy.Env, r *value.Rate) (x rules.Rate, err error) {
 		x.Limits = append(x.Limits, rules.RateLimit{Quantity: rules.Quantity(l.Key), BoundFor: of})
 	}
 	if strings.Contains(r.Reply.Text, "${") {
-		if x.ReplyText, err = env.Template(r.Reply.Text, groups...); err != nil {
+		x.ReplyText, err = env.Template(r.Reply.Text, groups...)
+		if err != nil {
 			return x, fmt.Errorf("reply: %w", err)
 		}
 	}
@@ -89,7 +92,8 @@ func (v *tableReview) unusableLimits() (out []strict.Finding) {
 			}
 			check := func(text string) error {
 				_, err := l.Parse(m[1] + text + m[4])
-				if err = cmp.Or(err, l.CheckWhole(m[1]+text+m[4])); err != nil {
+				err = cmp.Or(err, l.CheckWhole(m[1]+text+m[4]))
+				if err != nil {
 					return fmt.Errorf("rate limit %s cannot use this value: %w", r.Name, err)
 				}
 				return nil

@@ -25,7 +25,8 @@ type keyTable struct {
 }
 
 func newKeyTable() keyTable {
-	keys, all := config.Schema(), map[string]schema.DisplayMode{}
+	keys := config.Schema()
+	all := map[string]schema.DisplayMode{}
 	for _, k := range keys.Keys() {
 		key := strings.ReplaceAll(k.Path, "[]", "")
 		all[key] = k.Display
@@ -89,12 +90,16 @@ func keyBelow(keys keyTable, path, name string) string {
 
 // redactNode hides potential secrets under n, whose key has the given path.
 func redactNode(keys keyTable, n *yaml.Node, path string) {
-	n.HeadComment, n.LineComment, n.FootComment = "", "", ""
+	n.HeadComment = ""
+	n.LineComment = ""
+	n.FootComment = ""
 	switch n.Kind {
 	case yaml.MappingNode:
 		for i := 0; i+1 < len(n.Content); i += 2 {
 			name := n.Content[i]
-			name.HeadComment, name.LineComment, name.FootComment = "", "", ""
+			name.HeadComment = ""
+			name.LineComment = ""
+			name.FootComment = ""
 			child := keyBelow(keys, path, name.Value)
 			if name.Value == "include" { // may name files in any list
 				child = "data"
@@ -119,7 +124,9 @@ func redactNode(keys keyTable, n *yaml.Node, path string) {
 // setScalar replaces the value of a YAML scalar with a plain string, if it differs.
 func setScalar(n *yaml.Node, text string) {
 	if text != n.Value {
-		n.Value, n.Tag, n.Style = text, "!!str", 0
+		n.Value = text
+		n.Tag = "!!str"
+		n.Style = 0
 	}
 }
 
@@ -196,7 +203,8 @@ func redactLiterals(mode schema.DisplayMode, place, expression string, replace f
 	var out strings.Builder
 	done := 0
 	for _, at := range stringLiteral.FindAllStringIndex(expression, -1) {
-		before, content := expression[:at[0]], expression[at[0]+1:at[1]-1]
+		before := expression[:at[0]]
+		content := expression[at[0]+1 : at[1]-1]
 		if secret {
 			content = replace("", content)
 		} else if !isHarmless(content) && !(mode == schema.DisplayResult && isResult(before, expression[at[1]:])) {

@@ -23,7 +23,8 @@ func ReturnPaths(f *config.File) (*returnpath.Rules, error) {
 	var err error
 	if f.SRS != nil {
 		s := strict.WithDefaults(*f.SRS)
-		if r.SRSIf, err = f.Env().Condition(s.If, returnpath.OutboundVariableGroups()...); err != nil {
+		r.SRSIf, err = f.Env().Condition(s.If, returnpath.OutboundVariableGroups()...)
+		if err != nil {
 			return nil, err
 		}
 		secrets, err := readSecrets(s.Secret)
@@ -37,11 +38,13 @@ func ReturnPaths(f *config.File) (*returnpath.Rules, error) {
 	}
 	if f.BATV != nil {
 		b := strict.WithDefaults(*f.BATV)
-		if r.BATVIf, err = f.Env().Condition(b.If, returnpath.OutboundVariableGroups()...); err != nil {
+		r.BATVIf, err = f.Env().Condition(b.If, returnpath.OutboundVariableGroups()...)
+		if err != nil {
 			return nil, err
 		}
 		if b.Check != "" {
-			if r.Check, err = f.Env().Condition(b.Check, returnpath.InboundVariableGroups()...); err != nil {
+			r.Check, err = f.Env().Condition(b.Check, returnpath.InboundVariableGroups()...)
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -65,7 +68,8 @@ func readSecrets(path string) ([][]byte, error) {
 	parse := func(text []byte) ([][]byte, error) {
 		var list [][]byte
 		for line := range bytes.Lines(text) {
-			if line = bytes.TrimSpace(line); len(line) > 0 {
+			line = bytes.TrimSpace(line)
+			if len(line) > 0 {
 				list = append(list, line)
 			}
 		}

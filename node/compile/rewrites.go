@@ -16,17 +16,20 @@ func Rewrites(f *config.File) (rewrite.Rules, error) {
 	for _, r := range f.Rewrites {
 		rule := rewrite.Rule{Name: r.Name, Places: rewrite.ParsePlaces(r.In), IncludesDisplayName: r.Whole, Repeat: r.Repeat, Stop: r.Stop}
 		if len(r.Transports) > 0 { // transport-specific rules do not apply to inbound mail
-			rule.Transports, rule.Places = r.Transports, rule.Places&^rewrite.SMTP
+			rule.Transports = r.Transports
+			rule.Places = rule.Places &^ rewrite.SMTP
 			if !slices.Contains(r.In, "envelope_to") {
 				rule.Places &^= rewrite.EnvelopeTo
 			}
 		}
 		var err error
-		if rule.If, err = f.Env().AddressCondition(r.If); err != nil {
+		rule.If, err = f.Env().AddressCondition(r.If)
+		if err != nil {
 			return nil, fmt.Errorf("rewrite rule %s: %w", r.Name, err)
 		}
 		if r.To != "" {
-			if rule.To, err = f.Env().AddressText(r.To); err != nil {
+			rule.To, err = f.Env().AddressText(r.To)
+			if err != nil {
 				return nil, fmt.Errorf("rewrite rule %s: %w", r.Name, err)
 			}
 		}

@@ -172,6 +172,7 @@ func hostOptions(f *config.File, r *config.Router) route.HostOptions {
 		}
 	}
 	out.MXDomains, out.MXFail, out.FailDefer = domains(r.MX.MXDomains), domains(r.MX.MXFailDomains), domains(r.MX.FailDeferDomains)
-	out.SRV, out.Secondary = r.MX.CheckSRV, r.MX.CheckSecondaryMX
+	out.SRV = r.MX.CheckSRV
+	out.Secondary = r.MX.CheckSecondaryMX
 	return out
 }

@@ -142,7 +142,8 @@ func toAliasSyntax(text string) string {
 	if len(text) < 6 || !strings.EqualFold(text[:6], "error:") {
 		return text
 	}
-	reply, desc := route.ParseErrorReply(text[6:], "5.1.1"), ":fail:"
+	reply := route.ParseErrorReply(text[6:], "5.1.1")
+	desc := ":fail:"
 	if reply.Code < 500 {
 		desc = ":defer:"
 	}
@@ -286,7 +287,8 @@ func (d *TableCache) reportSkippedLines(ctx context.Context, w namedTable, last 
 		return
 	}
 	skipsRejects := slices.ContainsFunc(skipped, func(f table.LineError) bool { return f.Rejects })
-	switch last.skipped = skipped; {
+	last.skipped = skipped
+	switch {
 	case len(skipped) == 0:
 		log.InfoContext(ctx, "table has no more invalid lines", "table", w.name)
 	case skipsRejects:

@@ -79,7 +79,7 @@ func localTransport(f *config.File, path string, t *config.Transport) (transport
 // RunsAsOtherUsers reports whether any transport runs as a user other than node.
 func RunsAsOtherUsers(f *config.File, node runas.User) bool {
 	for _, t := range f.Transports {
-		if t.Mbox != nil && t.Mbox.User == "" || t.Pipe != nil && t.Pipe.Account != "" {
+		if (t.Mbox != nil && t.Mbox.User == "") || (t.Pipe != nil && t.Pipe.Account != "") {
 			return true // the user depends on the recipient
 		}
 		if name := transportUser(t); name != "" {
@@ -143,12 +143,14 @@ func RootMaildirTransports(f *config.File) (names []string) {
 // deliveryHeaders compiles the keys original_to and delivered_to of the transport at path.
 func deliveryHeaders(f *config.File, path, originalTo, deliveredTo string) (h local.Headers, err error) {
 	if originalTo != "" {
-		if h.OriginalTo, err = f.Env().Text(originalTo, config.RouterVariableGroups()...); err != nil {
+		h.OriginalTo, err = f.Env().Text(originalTo, config.RouterVariableGroups()...)
+		if err != nil {
 			return h, f.ErrorAt(path+".original_to", err.Error())
 		}
 	}
 	if deliveredTo != "" {
-		if h.DeliveredTo, err = f.Env().Text(deliveredTo, config.RouterVariableGroups()...); err != nil {
+		h.DeliveredTo, err = f.Env().Text(deliveredTo, config.RouterVariableGroups()...)
+		if err != nil {
 			return h, f.ErrorAt(path+".delivered_to", err.Error())
 		}
 	}
@@ -162,15 +164,18 @@ func maildirTransport(f *config.File, path string, m *value.Maildir) (transport.
 		Quota:    local.Quota{Bytes: int64(m.Quota), Messages: int64(m.QuotaMessages)},
 	}
 	var err error
-	if o.Headers, err = deliveryHeaders(f, path, m.OriginalTo, m.DeliveredTo); err != nil {
+	o.Headers, err = deliveryHeaders(f, path, m.OriginalTo, m.DeliveredTo)
+	if err != nil {
 		return nil, err
 	}
 	if m.Path != "" {
-		if o.Path, err = f.Env().Text(m.Path, config.RouterVariableGroups()...); err != nil {
+		o.Path, err = f.Env().Text(m.Path, config.RouterVariableGroups()...)
+		if err != nil {
 			return nil, fmt.Errorf("%s.path: %w", path, err)
 		}
 	}
-	if o.Owner, err = runas.LookupUser(cmp.Or(m.User, f.User)); err != nil {
+	o.Owner, err = runas.LookupUser(cmp.Or(m.User, f.User))
+	if err != nil {
 		return nil, f.ErrorAt(path+".user", err.Error())
 	}
 	return local.NewMaildir(o), nil
@@ -180,11 +185,13 @@ func maildirTransport(f *config.File, path string, m *value.Maildir) (transport.
 func mboxTransport(f *config.File, path string, m *value.Mbox) (transport.Opener, error) {
 	o := local.MboxOptions{Spool: filepath.Join(f.DataDir, "spool")}
 	var err error
-	if o.Headers, err = deliveryHeaders(f, path, m.OriginalTo, m.DeliveredTo); err != nil {
+	o.Headers, err = deliveryHeaders(f, path, m.OriginalTo, m.DeliveredTo)
+	if err != nil {
 		return nil, err
 	}
 	if m.Path != "" {
-		if o.Path, err = f.Env().Text(m.Path, config.RouterVariableGroups()...); err != nil {
+		o.Path, err = f.Env().Text(m.Path, config.RouterVariableGroups()...)
+		if err != nil {
 			return nil, fmt.Errorf("%s.path: %w", path, err)
 		}
 	}
@@ -231,16 +238,19 @@ func pipeTransport(f *config.File, path string, p *value.Pipe) (transport.Opener
 		o.Environment[name] = x
 	}
 	var err error
-	if o.Headers, err = deliveryHeaders(f, path, p.OriginalTo, p.DeliveredTo); err != nil {
+	o.Headers, err = deliveryHeaders(f, path, p.OriginalTo, p.DeliveredTo)
+	if err != nil {
 		return nil, err
 	}
 	if p.Account != "" {
-		if o.Account, err = f.Env().Text(p.Account, config.RouterVariableGroups()...); err != nil {
+		o.Account, err = f.Env().Text(p.Account, config.RouterVariableGroups()...)
+		if err != nil {
 			return nil, fmt.Errorf("%s.account: %w", path, err)
 		}
 		return local.NewPipe(o), nil
 	}
-	if o.Owner, err = runas.LookupUser(cmp.Or(p.User, f.User)); err != nil {
+	o.Owner, err = runas.LookupUser(cmp.Or(p.User, f.User))
+	if err != nil {
 		return nil, f.ErrorAt(path+".user", err.Error())
 	}
 	if o.Owner.UID() == 0 {
@@ -258,7 +268,8 @@ func webhookTransport(f *config.File, path string, h *value.HTTP) (transport.Ope
 		o.Host = ""
 	}
 	var err error
-	if o.URL, err = compileTemplate(f, path+".url", h.URL); err != nil {
+	o.URL, err = compileTemplate(f, path+".url", h.URL)
+	if err != nil {
 		return nil, err
 	}
 	for name, value := range h.Headers {

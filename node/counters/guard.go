@@ -39,7 +39,7 @@ var errLockedOut = errors.New("too many failed login attempts")
 func (g *LoginGuard) Check(ctx context.Context, logins []string, name, password string) (string, error) {
 	client := smtp.ClientAddr(ctx)
 	lockedOut, err := g.IsLockedOut(ctx, client, name)
-	if err == nil && (lockedOut || client.IsValid() && g.lockouts.IsLockedOut(clientlimit.AddrKey(client), time.Now())) {
+	if err == nil && (lockedOut || (client.IsValid() && g.lockouts.IsLockedOut(clientlimit.AddrKey(client), time.Now()))) {
 		err = errLockedOut
 	}
 	if err != nil {

@@ -23,7 +23,8 @@ func AddLimits(p *smtp.Policy, f *config.File, shared Shared) (err error) {
 	if len(f.Rates) == 0 {
 		return nil
 	}
-	if p.Rates, err = compile.Rates(f, shared, shared.connections); err != nil {
+	p.Rates, err = compile.Rates(f, shared, shared.connections)
+	if err != nil {
 		return err
 	}
 	if p.Rates.HasLimit(rules.Connections) || p.Rates.HasLimit(rules.FailedLogins) {
@@ -80,7 +81,7 @@ type recipientLimitStage struct {
 // Decide implements smtp.Stage.
 func (r recipientLimitStage) Decide(ctx context.Context, m *smtp.StageInput) (smtp.Decision, error) {
 	d, err := r.next.Decide(ctx, m)
-	if err != nil || d.Verdict != policy.Accept && d.Verdict != policy.Hold {
+	if err != nil || (d.Verdict != policy.Accept && d.Verdict != policy.Hold) {
 		return d, err
 	}
 	overLimit, _, logEntries, err := r.rates.Count(ctx, rules.Recipients, 1, m.Input)

@@ -106,10 +106,11 @@ func (s Shared) listCounts(ctx context.Context, q api.RatesRequest) (*api.Rates,
 		n := api.RateCount{Key: x.Name, Used: x.Used, PerSeconds: int64(x.Window.Seconds()), Until: api.Time{Time: x.Expires}}
 		n.Rate = x.Set
 		if i := strings.LastIndexByte(x.Set, '.'); i >= 0 {
-			n.Rate, n.Unit = x.Set[:i], x.Set[i+1:]
+			n.Rate = x.Set[:i]
+			n.Unit = x.Set[i+1:]
 		}
 		// Failures have no absolute limit, only a percentage.
-		if x.Window > 0 && (x.Limit > 0 || x.Limit == 0 && x.Used == 0) {
+		if x.Window > 0 && (x.Limit > 0 || (x.Limit == 0 && x.Used == 0)) {
 			n.Limit = &x.Limit
 		}
 		if !x.FirstSeen.IsZero() {
@@ -136,7 +137,8 @@ func (s Shared) resetCounts(ctx context.Context, rate, key string) (*api.Result,
 			done.AddChanged(1)
 		}
 	}
-	if err = errors.Join(err, unconfirmedErr); err != nil {
+	err = errors.Join(err, unconfirmedErr)
+	if err != nil {
 		err = errutil.Mark(err, group.ErrUnknownOutcome)
 	}
 	return done, err

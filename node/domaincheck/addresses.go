@@ -25,7 +25,8 @@ func (c *checker) checkAddresses(ctx context.Context) {
 				clients[s.Addr] = &sourceAddress{addr: s.Addr}
 			}
 			x := clients[s.Addr]
-			switch x.owners = appendNew(x.owners, s.owner(node)); {
+			x.owners = appendNew(x.owners, s.owner(node))
+			switch {
 			case isPublicName(s.Helo):
 				x.names = appendNew(x.names, s.Helo)
 			case s.Helo != "":
@@ -47,7 +48,8 @@ func (c *checker) checkAddresses(ctx context.Context) {
 // checkReverse checks that an address has a PTR record whose name resolves to it (RFC 8601, section 2.7.3). It
 // returns false if the address is known to have none.
 func (c *checker) checkReverse(ctx context.Context, x *sourceAddress) bool {
-	reverse, label := dns.ReverseName(x.addr), describeAddresses(map[netip.Addr]string{x.addr: x.owners[0]})
+	reverse := dns.ReverseName(x.addr)
+	label := describeAddresses(map[netip.Addr]string{x.addr: x.owners[0]})
 	records, origin, err := c.resolver.LookupRecords(ctx, reverse, "PTR")
 	confirmed := ""
 	if !isLookupFailure(err) {

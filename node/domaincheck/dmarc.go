@@ -87,7 +87,8 @@ func (c *checker) checkPolicy(ctx context.Context, author string) bool {
 // correct SPF and DKIM records.
 func (c *checker) identities(f *flow, s source) (actual, intended []dmarc.Identity) {
 	add := func(id dmarc.Identity, result api.DomainResult) {
-		if intended = append(intended, id); result != api.DomainError {
+		intended = append(intended, id)
+		if result != api.DomainError {
 			id.Unknown = result != api.DomainOK
 			actual = append(actual, id)
 		}
@@ -110,7 +111,7 @@ func (c *checker) checkAlignment(ctx context.Context, f *flow, s source, strict 
 	clients := c.resolver.ForClients()
 	actual, intended := c.identities(f, s)
 	found := dmarc.Check(ctx, clients, f.Author, actual)
-	hidden := !s.Addr.IsValid() || f.Sender == "" && s.Helo == ""
+	hidden := !s.Addr.IsValid() || (f.Sender == "" && s.Helo == "")
 	switch {
 	case found.Result == dmarc.Pass:
 		return passedFinding(checkDMARC, "DMARC passes for %s.", subject)
@@ -121,7 +122,7 @@ func (c *checker) checkAlignment(ctx context.Context, f *flow, s source, strict 
 	}
 	// A smarthost may sign bounces, although few do.
 	result := errorFinding(checkDMARC, "DMARC fails for %s (policy %s): neither a valid signature nor an SPF pass aligns.", subject, found.Policy).
-		errorIf(!f.Bounce || found.Policy != dmarc.PolicyNone && !s.Smarthost)
+		errorIf(!f.Bounce || (found.Policy != dmarc.PolicyNone && !s.Smarthost))
 	if s.Smarthost {
 		result.Text += " Only a signature by the smarthost could change that."
 	}

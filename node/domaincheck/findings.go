@@ -74,7 +74,8 @@ func isLookupFailure(err error) bool {
 
 // errorIf returns f as an error if serious is set, and as a warning otherwise.
 func (f finding) errorIf(serious bool) finding {
-	if f.Result = api.DomainWarning; serious {
+	f.Result = api.DomainWarning
+	if serious {
 		f.Result = api.DomainError
 	}
 	return f
@@ -94,7 +95,8 @@ func (f finding) withAdvice(sentences ...string) finding {
 
 // withReplacement returns f with records to remove and to add. A record that is in both lists stays as it is.
 func (f finding) withReplacement(remove []dns.Record, add ...dns.Record) finding {
-	f.Remove, f.Add = slices.Clip(f.Remove), slices.Clip(f.Add)
+	f.Remove = slices.Clip(f.Remove)
+	f.Add = slices.Clip(f.Add)
 	for _, r := range remove {
 		if !slices.Contains(add, r) {
 			f.Remove = append(f.Remove, api.DNSRecord(r))

@@ -30,7 +30,8 @@ func (s sample) withKnown(known ...string) sample {
 
 // addFlows adds the flows of the domain's mail and of the node's bounces.
 func (p *profiler) addFlows(ctx context.Context) {
-	from, to := mail.Address{Local: "postmaster", Domain: p.domain}, mail.Address{Local: "anybody", Domain: "elsewhere.invalid"}
+	from := mail.Address{Local: "postmaster", Domain: p.domain}
+	to := mail.Address{Local: "anybody", Domain: "elsewhere.invalid"}
 	env := p.File.Env()
 	p.addRoutes(ctx, sample{author: from, PartialEvaluator: policy.PartialEvaluator{
 		Env: env, KnownVariables: []string{"sender.domain", "message.report"},
@@ -45,7 +46,8 @@ func (p *profiler) addFlows(ctx context.Context) {
 // addRoutes adds a flow for each MX router that may take the mail, and for each smarthost that may take it if the
 // recipient is in an arbitrary domain. Fixed hosts for particular domains are not judged by public DNS.
 func (p *profiler) addRoutes(ctx context.Context, s sample) {
-	flows, arbitrary := len(p.Flows), true // arbitrary is set while mail for such a domain can reach the router
+	flows := len(p.Flows)
+	arbitrary := true // arbitrary is set while mail for such a domain can reach the router
 	for i := range p.File.Routers {
 		r := &p.File.Routers[i]
 		canMatch, canFail := s.EvalCondition(r.If)
@@ -61,7 +63,7 @@ func (p *profiler) addRoutes(ctx context.Context, s sample) {
 		if transport := cmp.Or(r.Transport, "smtp"); r.MX != nil && p.smtpSettings(transport) != nil {
 			p.addFlow(ctx, s, r, transport, p.sources(s, transport))
 		}
-		if delivers := r.MX != nil || r.Accept != "" || len(r.Upstreams) > 0 || len(r.Hosts) > 0 && !isComputed; delivers && isFinal && !canFail {
+		if delivers := r.MX != nil || r.Accept != "" || len(r.Upstreams) > 0 || (len(r.Hosts) > 0 && !isComputed); delivers && isFinal && !canFail {
 			break
 		}
 	}
@@ -100,7 +102,8 @@ func (p *profiler) addSmarthostFlows(ctx context.Context, s sample, r *config.Ro
 		transports = append(transports, r.UpstreamRouter(i).Transport)
 	}
 	for _, name := range transports {
-		if name = cmp.Or(name, "smtp"); p.smtpSettings(name) != nil {
+		name = cmp.Or(name, "smtp")
+		if p.smtpSettings(name) != nil {
 			p.addFinding(unknownFinding(checkSetup, "Router %s passes mail to a smarthost, whose source addresses, reverse DNS and EHLO name cannot be checked from here.", r.Name).
 				withAdvice("Make sure that your SPF record has the entry that the smarthost's operator documents."))
 			p.addFlow(ctx, s, r, name, []source{{Smarthost: true}})
@@ -131,7 +134,8 @@ func (p *profiler) addFlow(ctx context.Context, s sample, r *config.Router, tran
 		p.addFinding(temporaryFinding(checkSetup, "The sender of mail through router %s cannot be determined: %v.", r.Name, err))
 		return
 	}
-	f.Sender, f.Author = dns.Canonical(sender.ToASCII().Domain), dns.Canonical(author.ToASCII().Domain)
+	f.Sender = dns.Canonical(sender.ToASCII().Domain)
+	f.Author = dns.Canonical(author.ToASCII().Domain)
 	p.addKeys(&f, s, author)
 	p.Flows = append(p.Flows, f)
 }
@@ -141,7 +145,8 @@ func (p *profiler) addKeys(f *flow, s sample, author mail.Address) {
 	input := *s.Input
 	input.Author = func() mail.Address { return author }
 	s = s.withKnown("from.domain")
-	if s.Input = &input; s.bounce {
+	s.Input = &input
+	if s.bounce {
 		s = s.withKnown("from")
 	}
 	for i := range p.Outgoing.Signers {

@@ -52,7 +52,8 @@ func routedSource(ipv6 bool) netip.Addr {
 			continue
 		}
 		addr := conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap()
-		if _ = conn.Close(); addr.IsGlobalUnicast() {
+		_ = conn.Close()
+		if addr.IsGlobalUnicast() {
 			return addr
 		}
 	}

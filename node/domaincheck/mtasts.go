@@ -81,10 +81,12 @@ func (c *checker) checkSTSPolicy(policy *mtasts.Policy, hosts []mxHost, records 
 		return true
 	}
 	var unlisted []string
-	lines, valid := slices.Clone(policy.Lines), true
+	lines := slices.Clone(policy.Lines)
+	valid := true
 	for _, x := range hosts {
 		if !policy.Allows(x.name) && x.err == nil && !slices.Contains(unlisted, x.name) {
-			unlisted, lines = append(unlisted, x.name), append(lines, "mx: "+x.name)
+			unlisted = append(unlisted, x.name)
+			lines = append(lines, "mx: "+x.name)
 		}
 		for _, e := range x.endpoints {
 			if err := c.verifyChains(e.chains, x.name); err != nil {

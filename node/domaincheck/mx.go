@@ -115,7 +115,8 @@ func (c *checker) resolveMXHost(ctx context.Context, name string, record dns.Rec
 			}
 		}
 	}
-	if x.endpoints = append(byAddress, byHostname...); len(x.endpoints) == 0 {
+	x.endpoints = append(byAddress, byHostname...)
+	if len(x.endpoints) == 0 {
 		x.endpoints = byCertificate
 	}
 	return x
@@ -145,9 +146,10 @@ func (c *checker) ownMXRecords(owner string) (records []dns.Record) {
 // missingMXFinding returns the finding for a domain without MX hosts. Receivers reject mail whose sender cannot be
 // answered, but behind a smarthost that is for the smarthost to decide.
 func (c *checker) missingMXFinding(ctx context.Context, mx mxRecords) finding {
-	own, direct := c.ownMXRecords(mx.origin.Name), false
+	own := c.ownMXRecords(mx.origin.Name)
+	direct := false
 	for _, f := range c.flows() {
-		direct = direct || f.Sender == c.domain && !slices.ContainsFunc(f.Sources, func(s source) bool { return s.Smarthost })
+		direct = direct || (f.Sender == c.domain && !slices.ContainsFunc(f.Sources, func(s source) bool { return s.Smarthost }))
 	}
 	f := errorFinding(checkMX, "%s has no MX record, so it gets no replies or bounces, and many receivers reject its mail.", c.domain).errorIf(direct || len(own) > 0)
 	if len(mx.records) > 0 {

@@ -32,10 +32,10 @@ func (p *profiler) sources(s sample, transport string) (all []source) {
 		p.addFinding(unknownFinding(checkSetup, "Transport %s connects through a SOCKS proxy, whose source addresses cannot be checked from here.", transport))
 		return []source{{}}
 	}
-	if slices.Contains(pools, "") || !complete && selectsNoPool(s, t.Pool) {
+	if slices.Contains(pools, "") || (!complete && selectsNoPool(s, t.Pool)) {
 		all = append(all, p.unpooledSources(s, transport, t)...)
 	}
-	all = slices.DeleteFunc(all, func(x source) bool { return t.IP == "4" && x.Addr.Is6() || t.IP == "6" && x.Addr.Is4() })
+	all = slices.DeleteFunc(all, func(x source) bool { return (t.IP == "4" && x.Addr.Is6()) || (t.IP == "6" && x.Addr.Is4()) })
 	if len(all) == 0 {
 		p.addFinding(unknownFinding(checkSetup, "No usable source address was found for transport %s.", transport))
 		return []source{{}}
@@ -88,7 +88,7 @@ func (p *profiler) poolSources(pool *config.AddressPool) (all []source) {
 	for _, member := range pool.Addresses {
 		for _, text := range member.Source {
 			x := source{Addr: parseAddr(text), Helo: member.Helo, Pool: pool.Name + "/" + member.Name}
-			if x.Helo == "" && (slices.Contains(member.Nodes, p.File.Node) || len(member.Nodes) == 0 && (slices.Contains(local, x.Addr) || x.Addr.IsLoopback())) {
+			if x.Helo == "" && (slices.Contains(member.Nodes, p.File.Node) || (len(member.Nodes) == 0 && (slices.Contains(local, x.Addr) || x.Addr.IsLoopback()))) {
 				x.Helo = p.Hostname
 			}
 			all = append(all, x)

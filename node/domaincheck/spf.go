@@ -41,14 +41,16 @@ func (c *checker) checkSPF(ctx context.Context) {
 	for node, f := range c.flows() {
 		for _, s := range f.Sources {
 			for _, name := range []string{f.Sender, s.Helo} {
-				if name == "" || name != f.Sender && !(isPublicName(name) && s.Addr.IsValid()) {
+				if name == "" || (name != f.Sender && !(isPublicName(name) && s.Addr.IsValid())) {
 					continue
 				}
 				if uses[name] == nil {
 					uses[name] = &spfUse{owners: map[spfQuery]string{}, hasUnknownClients: c.profilesIncomplete}
 				}
 				use := uses[name]
-				use.isEnvelopeDomain, use.hasUnknownClients, use.hasOwnClients = use.isEnvelopeDomain || name == f.Sender, use.hasUnknownClients || !s.Addr.IsValid(), use.hasOwnClients || !s.Smarthost
+				use.isEnvelopeDomain = use.isEnvelopeDomain || name == f.Sender
+				use.hasUnknownClients = use.hasUnknownClients || !s.Addr.IsValid()
+				use.hasOwnClients = use.hasOwnClients || !s.Smarthost
 				if s.Addr.IsValid() {
 					use.owners[spfQuery{name, s.Helo, s.Addr}] = s.owner(node)
 				}
@@ -71,10 +73,13 @@ func (c *checker) mergeAliases(ctx context.Context, uses map[string]*spfUse) {
 	_ = c.tasks.Wait() // tasks do not fail
 	first := map[string]*spfUse{}
 	for i, name := range names {
-		target, use := cmp.Or(origins[i].Name, name), uses[name]
+		target := cmp.Or(origins[i].Name, name)
+		use := uses[name]
 		if into := cmp.Or(uses[target], first[target], use); into != use {
 			maps.Copy(into.owners, use.owners)
-			into.isEnvelopeDomain, into.hasUnknownClients, into.hasOwnClients = into.isEnvelopeDomain || use.isEnvelopeDomain, into.hasUnknownClients || use.hasUnknownClients, into.hasOwnClients || use.hasOwnClients
+			into.isEnvelopeDomain = into.isEnvelopeDomain || use.isEnvelopeDomain
+			into.hasUnknownClients = into.hasUnknownClients || use.hasUnknownClients
+			into.hasOwnClients = into.hasOwnClients || use.hasOwnClients
 			delete(uses, name)
 		} else {
 			first[target] = use

@@ -112,7 +112,8 @@ func readIncluded(path string) (string, error) {
 // isPlainList reports whether a list is valid and has no stray word, if that is evident without parsing it. Large
 // tables consist of such lists.
 func isPlainList(list string) bool {
-	hasBareWord, hasName := false, false
+	hasBareWord := false
+	hasName := false
 	for item := range strings.SplitSeq(list, ",") {
 		item = strings.TrimSpace(item)
 		if name, bracketed, found := strings.Cut(item, "<"); found {

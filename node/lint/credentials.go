@@ -116,7 +116,8 @@ func hostName(entry string) string {
 // countOperators returns how many parties appear to operate the hosts. Each registered domain and each template is one.
 // IP addresses and short names count as one party if they belong to the same hop.
 func countOperators(hops []routerHop) int {
-	operators, groups := map[string]bool{}, map[string]string{}
+	operators := map[string]bool{}
+	groups := map[string]string{}
 	for _, h := range hops {
 		first := ""
 		for _, entry := range h.hosts {

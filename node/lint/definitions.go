@@ -174,7 +174,8 @@ func closestSpelling(name string, candidates []string) (best string) {
 	limit := min(3, 1+len(name)/3)
 	for _, candidate := range candidates {
 		if distance := textutil.EditDistance(strings.ToLower(name), strings.ToLower(candidate)); distance < limit {
-			best, limit = candidate, distance
+			best = candidate
+			limit = distance
 		}
 	}
 	return best

@@ -86,7 +86,8 @@ func areExclusive(a, b []string) bool {
 	return allSatisfy(a, func(x string) bool {
 		return allSatisfy(b, func(y string) bool {
 			areAnchored := strings.HasPrefix(x, beginAnchor) && strings.HasPrefix(y, beginAnchor)
-			x, y := strings.Trim(x, beginAnchor+endAnchor), strings.Trim(y, beginAnchor+endAnchor)
+			x := strings.Trim(x, beginAnchor+endAnchor)
+			y = strings.Trim(y, beginAnchor+endAnchor)
 			return areAnchored && !strings.HasPrefix(x, y) && !strings.HasPrefix(y, x)
 		})
 	})

@@ -188,9 +188,11 @@ func wildcardCorrection(o operand, pattern string) string {
 	isPart := o.kind() == kindAddress || o.kind() == kindLocal || o.kind() == kindDomain
 	switch {
 	case isPart && isAddress && (local == "*" || local == ""):
-		o, pattern = variableOperand(o.partVariable("domain")), domain
+		o = variableOperand(o.partVariable("domain"))
+		pattern = domain
 	case isPart && isAddress && (domain == "*" || domain == ""):
-		o, pattern = variableOperand(o.partVariable("local")), local
+		o = variableOperand(o.partVariable("local"))
+		pattern = local
 	case isPart && isAddress:
 		o = variableOperand(o.addressVariable())
 	case o.kind() == kindAddress && strings.HasPrefix(pattern, "*."):

@@ -87,7 +87,8 @@ func (c *tableChecker) checkLookup(index int) {
 			if holdsAliases {
 				problem = tableAliasProblem(e.Text, isAlias)
 			}
-			if problem = cmp.Or(problem, hops.problem(e.Text), valueProblem(e.Text)); problem != "" {
+			problem = cmp.Or(problem, hops.problem(e.Text), valueProblem(e.Text))
+			if problem != "" {
 				found.add(e.Line, e.Key+" "+e.Text, problem, u != nil)
 			}
 		}
@@ -179,7 +180,8 @@ func (u nextHopUse) problem(value string) string {
 
 // mistakenHost returns the first word of a next hop and a working spelling, if that word is not meant as a host.
 func mistakenHost(value string) (word, correction string) {
-	word, rest := value, ""
+	word = value
+	rest := ""
 	if end := strings.IndexAny(value, " \t"); end >= 0 {
 		word = value[:end]
 		rest = strings.TrimSpace(value[end:])
@@ -207,7 +209,8 @@ func (c *tableChecker) checkWebPasswords() {
 	number := 0
 	for line := range strings.Lines(string(text)) {
 		number++
-		if line = strings.TrimSpace(line); strings.HasPrefix(line, "#") {
+		line = strings.TrimSpace(line)
+		if strings.HasPrefix(line, "#") {
 			continue
 		}
 		user, hash, found := strings.Cut(line, ":")

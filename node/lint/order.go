@@ -111,7 +111,8 @@ func (c *settingChecker) routerShadows(i, j int) bool {
 // isRouterMissed implements firstMatchList.harms for routers. A router that is hidden by a copy of itself changes nothing.
 // One that lets no mail leave is put first on purpose, and so is one that replaces the route for all remaining mail.
 func (c *settingChecker) isRouterMissed(i, j int) bool {
-	earlier, later := c.Routers[i], c.Routers[j]
+	earlier := c.Routers[i]
+	later := c.Routers[j]
 	if connectsToHosts(&earlier) && tlsStrength(&later) > tlsStrength(&earlier) {
 		return true
 	}
@@ -184,7 +185,8 @@ func coversHosts(wide, narrow []string) bool {
 
 // rewriteShadows implements firstMatchList.hides for rewrite rules.
 func (c *settingChecker) rewriteShadows(i, j int) bool {
-	earlier, later := &c.Rewrites[i], &c.Rewrites[j]
+	earlier := &c.Rewrites[i]
+	later := &c.Rewrites[j]
 	if !earlier.Stop || len(earlier.Transports)+len(later.Transports) > 0 {
 		return false
 	}
@@ -196,7 +198,8 @@ func (c *settingChecker) rewriteShadows(i, j int) bool {
 
 // headerEditShadows implements firstMatchList.hides for header edits.
 func (c *settingChecker) headerEditShadows(i, j int) bool {
-	earlier, later := &c.HeaderEdits[i], &c.HeaderEdits[j]
+	earlier := &c.HeaderEdits[i]
+	later := &c.HeaderEdits[j]
 	samePass := (len(earlier.Transports) == 0) == (len(later.Transports) == 0)
 	return samePass && isSubset(later.Transports, earlier.Transports) && isSubset(earlier.Match, later.Match)
 }

@@ -20,7 +20,8 @@ func (c *settingChecker) checkRewrites() {
 	}
 	selectsAddresses := false // an earlier rule with "stop" can act as the condition of later ones
 	for i := range c.Rewrites {
-		r, path := &c.Rewrites[i], entryPath("rewrites", i)
+		r := &c.Rewrites[i]
+		path := entryPath("rewrites", i)
 		if c.analyze(r.If).IsFalse() {
 			continue
 		}

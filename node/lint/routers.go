@@ -29,7 +29,8 @@ func listHops(f *config.File) (hops []routerHop) {
 	}
 	add := func(r *config.Router, path string, settings *config.Router) {
 		hosts := append(slices.Concat(settings.Hosts...), settings.Fallback...)
-		transport, unsetTLS := cmp.Or(settings.Transport, "smtp"), "try"
+		transport := cmp.Or(settings.Transport, "smtp")
+		unsetTLS := "try"
 		isNamed := func(host string) bool { return !strings.HasSuffix(strings.ToLower(host), "/mx") }
 		if hasCA[transport] && slices.ContainsFunc(hosts, isNamed) {
 			unsetTLS = "verify"
@@ -71,7 +72,8 @@ func mayDecline(r *config.Router) bool {
 // checkRouters checks the settings of each router.
 func (c *settingChecker) checkRouters() {
 	for i := range c.Routers {
-		r, path := &c.Routers[i], entryPath("routers", i)
+		r := &c.Routers[i]
+		path := entryPath("routers", i)
 		if c.analyze(r.If).IsFalse() {
 			continue
 		}

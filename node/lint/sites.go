@@ -64,7 +64,8 @@ func (c *settingChecker) checkSharedDestination(path string, s *value.Site) {
 	if !condition.Uses("router") && !condition.Uses("rcpt") {
 		return
 	}
-	selected, others := map[string]routerHop{}, map[string]routerHop{}
+	selected := map[string]routerHop{}
+	others := map[string]routerHop{}
 	for _, mail := range c.listSamples(condition) {
 		for _, h := range c.routeSample(mail, condition) {
 			destination := c.destinationKey(h, mail)

@@ -121,7 +121,8 @@ func (uf usageFinder) add(source string, use policy.TableUse) (*tableUsage, keyK
 	if uf.bySource[source] == nil {
 		uf.bySource[source] = &tableUsage{}
 	}
-	u, kind := uf.bySource[source], keyKindOf(use.Key)
+	u := uf.bySource[source]
+	kind := keyKindOf(use.Key)
 	u.isOpaque = u.isOpaque || kind == unknownKey
 	u.hasFreeText = u.hasFreeText || (kind == unknownKey && use.KeyUses(freeTextVariables...))
 	u.triesLocalPart = u.triesLocalPart || kind == localKey || kind == loginKey

@@ -120,7 +120,8 @@ func newAlertItem(c alertChange) alertItem {
 
 // setImpact opens the title and the text with a verdict, unless the first alert does so already.
 func (m *notification) setImpact(impact string) {
-	if impact = sanitizeLine(impact); !strings.HasPrefix(m.Alerts[0].Summary, impact) {
+	impact = sanitizeLine(impact)
+	if !strings.HasPrefix(m.Alerts[0].Summary, impact) {
 		m.impact = impact
 		m.summarize()
 	}

@@ -100,7 +100,8 @@ func (c *client) run(ctx context.Context) {
 	var failingSince time.Time
 	logged := false
 	for ctx.Err() == nil {
-		changed, start := c.o.Cluster.MapChanged(), time.Now()
+		changed := c.o.Cluster.MapChanged()
+		start := time.Now()
 		wait, err := c.step(ctx, requestCtx)
 		if errors.Is(err, control.ErrVersionConflict) {
 			err = nil // another node was faster
@@ -108,7 +109,8 @@ func (c *client) run(ctx context.Context) {
 		c.updateStatus(func(s *status) { s.lastErr = err })
 		switch {
 		case err == nil, errors.Is(err, control.ErrBootstrapping):
-			failingSince, logged = time.Time{}, false
+			failingSince = time.Time{}
+			logged = false
 		case failingSince.IsZero():
 			failingSince = start
 		case !logged && time.Since(failingSince) >= logDelay && ctx.Err() == nil:
@@ -159,7 +161,7 @@ func (c *client) step(ctx, requestCtx context.Context) (wait time.Duration, err 
 	}
 	s, _ := c.currentStatus()
 	r := c.store.committed
-	r.Rejected = r.Rejected || s.rejectedSerial != 0 && s.rejectedSerial == r.Serial
+	r.Rejected = r.Rejected || (s.rejectedSerial != 0 && s.rejectedSerial == r.Serial)
 	if wait := c.untilDue(&r, s.retry); wait > 0 {
 		return wait, nil
 	}
@@ -199,10 +201,12 @@ func (c *client) finishTest(failure string) {
 // publishStatus copies the newest record to the status. The cluster's record may lag briefly after this node has
 // saved one.
 func (c *client) publishStatus() {
-	r, name := c.store.newest(), c.store.name
+	r := c.store.newest()
+	name := c.store.name
 	c.updateStatus(func(s *status) {
 		if r.Serial >= s.Serial || name != s.store {
-			s.tokenRecord, s.store = r, name
+			s.tokenRecord = r
+			s.store = name
 		}
 		s.retry = s.retry && r.Error != ""
 	})
@@ -210,14 +214,15 @@ func (c *client) publishStatus() {
 
 // untilDue returns how long this node should wait before requesting a turn. Zero or less means now.
 func (c *client) untilDue(r *tokenRecord, retry bool) time.Duration {
-	age, now := time.Since(c.store.seenAt), c.o.Now()
+	age := time.Since(c.store.seenAt)
+	now := c.o.Now()
 	switch {
 	case r.Lease != lease{}:
 		// A node that seems dead may only be slow, and a refresh token may be single-use. Take over its turn
 		// early only if mail would otherwise be delayed.
 		urgent := r.Rejected || r.Expires.Sub(now) < 2*leaseDuration
 		restarted := r.Lease.Node == c.o.Name && r.Lease.Process != c.runID
-		if restarted || r.Lease == c.lease || urgent && r.Lease.Node != c.o.Name && !c.o.IsAlive(r.Lease.Node) {
+		if restarted || r.Lease == c.lease || (urgent && r.Lease.Node != c.o.Name && !c.o.IsAlive(r.Lease.Node)) {
 			return 0
 		}
 		return min(leaseDuration-age, pollInterval)
@@ -230,7 +235,8 @@ func (c *client) untilDue(r *tokenRecord, retry bool) time.Duration {
 	case r.Rejected || r.AccessToken == "", !c.testAt.IsZero() && !time.Now().Before(c.testAt):
 		return 0
 	}
-	half, elapsed := r.Expires.Sub(r.RequestedAt)/2, now.Sub(r.RequestedAt)
+	half := r.Expires.Sub(r.RequestedAt) / 2
+	elapsed := now.Sub(r.RequestedAt)
 	// The token is at least as old as the record, even if it was requested under a clock that was far ahead.
 	// Small differences are ignored, or the node with the slowest clock would renew as early as the others.
 	if age-elapsed > half/2 {
@@ -246,7 +252,8 @@ func (c *client) acquireLease(ctx context.Context, r tokenRecord) error {
 	}
 	// The last requested turn may be committed but not yet visible in the map.
 	if c.lease == (lease{}) || c.lease == r.Lease || time.Since(c.leaseSeenAt) >= leaseStartWindow {
-		c.lease, c.leaseSeenAt = lease{Node: c.o.Name, Process: c.runID, ID: rand.Text()}, time.Now()
+		c.lease = lease{Node: c.o.Name, Process: c.runID, ID: rand.Text()}
+		c.leaseSeenAt = time.Now()
 	}
 	r.Lease = c.lease
 	c.updateStatus(func(s *status) { s.retry = false })
@@ -273,7 +280,8 @@ func (c *client) requestToken(ctx context.Context, credentials *egress.OAuthCred
 		}
 	}
 	if r.RefreshToken != token.Refresh {
-		r.Serial, r.RefreshToken = r.Serial+1, token.Refresh
+		r.Serial++
+		r.RefreshToken = token.Refresh
 	}
 	r.Backoff = min(minBackoff<<min(r.Failures, 10), maxBackoff)
 	if remaining := r.Expires.Sub(c.o.Now()); remaining > 0 {
@@ -282,7 +290,10 @@ func (c *client) requestToken(ctx context.Context, credentials *egress.OAuthCred
 	if failure := new(egress.OAuthError); errors.As(err, &failure) {
 		r.Backoff = max(r.Backoff, failure.RetryAfter)
 	}
-	r.Error, r.FailedNode, r.Failures, r.Lease = err.Error(), c.o.Name, r.Failures+1, lease{}
+	r.Error = err.Error()
+	r.FailedNode = c.o.Name
+	r.Failures++
+	r.Lease = lease{}
 	c.o.Log.Error("failed to renew OAuth token; mail will be deferred once the current token expires",
 		"token", c.name, "expires", r.Expires, "again_after", r.Backoff.String(), "error", err)
 	return r

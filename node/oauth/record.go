@@ -67,7 +67,8 @@ func openStore(o *Options, name string) *recordStore {
 	text, err := pki.ReadSecretFile(o.Cluster.Keys(), s.path())
 	if err == nil {
 		var r tokenRecord
-		if err = json.Unmarshal(text, &r); err == nil {
+		err = json.Unmarshal(text, &r)
+		if err == nil {
 			s.unsaved = &r
 		}
 	}
@@ -102,7 +103,9 @@ func (s *recordStore) read(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("cannot read OAuth token from the cluster: %w", err)
 	}
-	s.committed, s.itemNumber, s.seenAt = r, item.Number, time.Now()
+	s.committed = r
+	s.itemNumber = item.Number
+	s.seenAt = time.Now()
 	return nil
 }
 
@@ -122,7 +125,8 @@ func (s *recordStore) write(ctx context.Context, r tokenRecord) error {
 // stageResult keeps the result of a request in the committed turn for save. A new refresh token is written to
 // disk immediately.
 func (s *recordStore) stageResult(r tokenRecord) {
-	s.unsaved, s.unsavedLease = &r, s.committed.Lease
+	s.unsaved = &r
+	s.unsavedLease = s.committed.Lease
 	if r.RefreshToken == s.committed.RefreshToken {
 		return
 	}
@@ -138,7 +142,7 @@ func (s *recordStore) stageResult(r tokenRecord) {
 // save stores the staged result in the cluster. New tokens replace older ones regardless of whose turn it is,
 // since the refresh token may be the only valid one. A failure is stored only during its own turn.
 func (s *recordStore) save(ctx context.Context) error {
-	if s.unsaved.Serial > s.committed.Serial || s.unsavedLease != (lease{}) && s.unsavedLease == s.committed.Lease {
+	if s.unsaved.Serial > s.committed.Serial || (s.unsavedLease != (lease{}) && s.unsavedLease == s.committed.Lease) {
 		if err := s.write(ctx, *s.unsaved); err != nil {
 			return err
 		}

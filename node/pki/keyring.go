@@ -156,7 +156,8 @@ func (r *Keyring) Activate(cert, ca, caKey string) error {
 	r.writeMu.Lock()
 	defer r.writeMu.Unlock()
 	r.mu.Lock()
-	next, current := r.nextKey, r.configuredHash
+	next := r.nextKey
+	current := r.configuredHash
 	r.mu.Unlock()
 	if next == nil {
 		return errors.New("this node has not generated a key for the new certificate: start the rotation again")
@@ -167,7 +168,8 @@ func (r *Keyring) Activate(cert, ca, caKey string) error {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.issued, r.nextKey = g, nil
+	r.issued = g
+	r.nextKey = nil
 	return nil
 }
 

@@ -18,12 +18,14 @@ func (r *Keyring) Renew(old *x509.Certificate, key *ecdsa.PrivateKey, cert, ca s
 	r.writeMu.Lock()
 	defer r.writeMu.Unlock()
 	r.mu.Lock()
-	before, current := r.activeLocked(), r.configuredHash
+	before := r.activeLocked()
+	current := r.configuredHash
 	r.mu.Unlock()
 	g := &issuedCredentials{Replaces: current[:], Certificate: cert}
 	activeHash := current
 	if before != nil {
-		g.CA, g.CAKey = before.CA, before.CAKey
+		g.CA = before.CA
+		g.CAKey = before.CAKey
 		activeHash = sha256.Sum256(before.pair.Leaf.Raw)
 	}
 	same, err := r.isCurrentCA(g.CA, ca)

@@ -111,7 +111,8 @@ func (e *Rotator) RunRenewals(ctx context.Context) error {
 		}
 		presented := e.CurrentCertificate()
 		if !isRenewalDue(presented, e.Node.Now()) && len(e.missingHosts()) == 0 {
-			retryAt, pause = time.Time{}, renewalCheckInterval
+			retryAt = time.Time{}
+			pause = renewalCheckInterval
 			continue
 		}
 		if time.Now().Before(retryAt) {
@@ -120,7 +121,8 @@ func (e *Rotator) RunRenewals(ctx context.Context) error {
 		if _, err := e.renewLocally(ctx); err != nil && ctx.Err() == nil {
 			e.Log.Warn("failed to renew the node's certificate; retrying", "expires", presented.NotAfter, "after", pause.String(), "error", err)
 		}
-		retryAt, pause = time.Now().Add(pause-renewalCheckInterval/2), min(2*pause, maxRenewalBackoff)
+		retryAt = time.Now().Add(pause - renewalCheckInterval/2)
+		pause = min(2*pause, maxRenewalBackoff)
 	}
 }
 
@@ -179,7 +181,8 @@ func (e *Rotator) requestCertificate(ctx context.Context, c certifyRequest) (sig
 	for _, name := range names {
 		s, err := methodCertify.Call(ctx, e.Node.Call, name, c)
 		if block, _ := pem.Decode([]byte(s.Certificate)); err == nil && block != nil {
-			if err = e.checkDates(block.Bytes); err == nil {
+			err = e.checkDates(block.Bytes)
+			if err == nil {
 				return s, nil
 			}
 		}
@@ -242,7 +245,8 @@ func (e *Rotator) Renew(ctx context.Context, node string) (*api.RenewResponse, e
 		} else {
 			err = errors.New("the node is not responding; it will renew its certificate automatically when it is back")
 		}
-		if c.Expires = (api.Time{Time: l.Expires}); err != nil {
+		c.Expires = (api.Time{Time: l.Expires})
+		if err != nil {
 			c.Error = err.Error()
 		}
 		out.Members = append(out.Members, c)

@@ -115,13 +115,15 @@ func (e *Rotator) nextHosts() []string {
 
 // missingHosts returns the node's hosts that its current certificate does not cover.
 func (e *Rotator) missingHosts() (missing []string) {
-	m, known := e.Node.Map(), certificateHosts(e.CurrentCertificate())
+	m := e.Node.Map()
+	known := certificateHosts(e.CurrentCertificate())
 	for _, host := range e.Hosts {
 		if ip, err := netip.ParseAddr(host); err == nil {
 			host = ip.Unmap().WithZone("").String()
 		}
 		if host != "" && !slices.Contains(known, host) && !impersonatesOther(m, e.Node.Name(), host) {
-			missing, known = append(missing, host), append(known, host)
+			missing = append(missing, host)
+			known = append(known, host)
 		}
 	}
 	return missing
@@ -203,7 +205,8 @@ func (e *Rotator) reissueAll(ctx context.Context, ca *Authority, members []contr
 	}
 	responses := make([]beginResponse, len(members))
 	for i, x := range members {
-		if responses[i], err = e.beginOnMember(ctx, x.Name, ca.DER()); err != nil {
+		responses[i], err = e.beginOnMember(ctx, x.Name, ca.DER())
+		if err != nil {
 			return nil, fmt.Errorf("%s failed to start the rotation: %w", x.Name, err)
 		}
 		if responses[i].HasCAKey && !x.Witness {

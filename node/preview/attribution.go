@@ -66,7 +66,8 @@ func (a *Attribution) replayLocked(ctx context.Context, m *recordedMail) (trial,
 		m.At = a.lastReplayAt
 	}
 	a.lastReplayAt = m.At
-	if trial, _, err = a.trial.replay(ctx, m); err == nil {
+	trial, _, err = a.trial.replay(ctx, m)
+	if err == nil {
 		lastGood, _, err = a.lastGood.replay(ctx, m)
 	}
 	return trial, lastGood, err
@@ -95,7 +96,7 @@ func (a *Attribution) CausedRejection(ctx context.Context, r *rejectlog.Rejectio
 	c := b.clients[clientKey(r.Client)]
 	switch {
 	case b.mostlyFails: // if the record does not show that the mail would have been accepted, the client must be known
-		return c != nil || lastGood[0].Action != "" && len(m.To) > 0
+		return c != nil || (lastGood[0].Action != "" && len(m.To) > 0)
 	case c == nil, c.counted >= c.accepted, !strings.HasPrefix(r.Reply, "451 4.3."):
 		return false
 	}
@@ -135,7 +136,7 @@ func (a *Attribution) CausedDeliveryFailure(ctx context.Context, id mail.Message
 	}
 	b := a.baselineLocked(ctx)
 	addressed := kind == event.ErrorSender || kind == event.ErrorRecipient // by the next hop, not by a router
-	return b.mostlyFails || addressed && slices.ContainsFunc(to, func(r mail.Address) bool { return b.delivered[r] })
+	return b.mostlyFails || (addressed && slices.ContainsFunc(to, func(r mail.Address) bool { return b.delivered[r] }))
 }
 
 // ChangedNextHop reports whether the named router sends a recipient of the message to hosts that the last known
@@ -165,14 +166,15 @@ func (a *Attribution) ChangedNextHop(ctx context.Context, id mail.MessageID, rou
 // deliversDifferentlyLocked reports whether the configurations differ in how m leaves by the router. If the replay
 // cannot tell, it reports whether they differ in the settings that can cause a failure of this kind.
 func (a *Attribution) deliversDifferentlyLocked(ctx context.Context, m *recordedMail, router string, kind event.ErrorKind) bool {
-	suspect := a.changes.affectAny("routers") || kind == event.ErrorInternal && a.changes.affectAny("dkim", "arc", "rewrites", "srs", "batv")
+	suspect := a.changes.affectAny("routers") || (kind == event.ErrorInternal && a.changes.affectAny("dkim", "arc", "rewrites", "srs", "batv"))
 	if m.unreplayable {
 		return suspect
 	}
 	trial, lastGood, err := a.replayLocked(ctx, m)
 	for i := 0; err == nil && i < len(trial); i++ {
-		t, g := &trial[i], &lastGood[i]
-		if t.unknownReason != "" || g.unknownReason != "" || kind == event.ErrorInternal && (t.uncertainReason != "" || !isAccepted(*t)) {
+		t := &trial[i]
+		g := &lastGood[i]
+		if t.unknownReason != "" || g.unknownReason != "" || (kind == event.ErrorInternal && (t.uncertainReason != "" || !isAccepted(*t))) {
 			if suspect {
 				return true
 			}

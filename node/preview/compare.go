@@ -31,8 +31,10 @@ func isRejected(f *api.RecipientOutcome) bool { return f.Action == "reject" || f
 // compareOutcomes returns the differences between two fates. If they cannot be determined, it returns one change
 // of the kind unknown, and unknownReason names the missing information.
 func compareOutcomes(before, after *recipientOutcome) (list []change, unknownReason string) {
-	if unknownReason = cmp.Or(after.unknownReason, before.unknownReason); unknownReason == "" {
-		list, unknownReason = diffOutcomes(&before.RecipientOutcome, &after.RecipientOutcome), cmp.Or(after.uncertainReason, before.uncertainReason)
+	unknownReason = cmp.Or(after.unknownReason, before.unknownReason)
+	if unknownReason == "" {
+		list = diffOutcomes(&before.RecipientOutcome, &after.RecipientOutcome)
+		unknownReason = cmp.Or(after.uncertainReason, before.uncertainReason)
 		nameExpandingRouters(list, before, after)
 		if unknownReason == "" || slices.ContainsFunc(list, func(c change) bool { return c.kind != "signature" }) {
 			return list, ""
@@ -57,7 +59,8 @@ const causeInValues = "changes to aliases, tables or rule values"
 // nameExpandingRouters attributes a change of recipients that no rule explains to the routers that expand the
 // address on only one side.
 func nameExpandingRouters(list []change, before, after *recipientOutcome) {
-	removed, added := namesOnlyIn("router", before.expandedBy, after.expandedBy), namesOnlyIn("router", after.expandedBy, before.expandedBy)
+	removed := namesOnlyIn("router", before.expandedBy, after.expandedBy)
+	added := namesOnlyIn("router", after.expandedBy, before.expandedBy)
 	for i := range list {
 		if list[i].after == causeInValues && removed != added {
 			list[i].before = removed
@@ -82,7 +85,8 @@ func diffOutcomes(before, after *api.RecipientOutcome) (list []change) {
 	if !slices.EqualFunc(before.To, after.To, func(b, a api.RecipientRoute) bool { return b.Address == a.Address }) {
 		c := changeByRules("recipients", "would be delivered to different addresses", before, after)
 		if c.before == c.after {
-			c.before, c.after = "", causeInValues
+			c.before = ""
+			c.after = causeInValues
 		}
 		list = append(list, c)
 	}
@@ -90,7 +94,8 @@ func diffOutcomes(before, after *api.RecipientOutcome) (list []change) {
 		a := &after.To[i]
 		j, exists := slices.BinarySearchFunc(before.To, a.Address, func(w api.RecipientRoute, address string) int { return strings.Compare(w.Address, address) })
 		if len(before.To) == 1 && len(after.To) == 1 {
-			j, exists = 0, true
+			j = 0
+			exists = true
 		}
 		same := func(b api.RecipientRoute) bool {
 			return b.Address == before.To[j].Address && describeRoute(&b) == describeRoute(a)
@@ -174,7 +179,8 @@ func routeChange(before, after *api.RecipientRoute) change {
 	case before.Reply == "":
 		c.description = "would " + describeRoute(after) + " instead of going to " + before.Via
 		if after.Via != "" { // the outbound rules failed, not the router
-			c.before, c.after = "", after.Reply
+			c.before = ""
+			c.after = after.Reply
 		}
 	case after.Reply == "":
 		c.description = "would not " + describeRoute(before) + ", but go to " + after.Via

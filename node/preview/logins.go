@@ -92,7 +92,7 @@ func (s *configReplayer) possibleBackends(ctx context.Context, name string, back
 func (s *configReplayer) inferOrigin(ctx context.Context, name string, backends []string) login.Origin {
 	possible := s.possibleBackends(ctx, name, backends)
 	restricts := func(l value.Login) bool { return l.Senders != "" && slices.Contains(possible, l.Name) }
-	if len(possible) == 0 || len(possible) > 1 && (s.changes.affectAny("logins") || slices.ContainsFunc(s.config.File.Logins, restricts)) {
+	if len(possible) == 0 || (len(possible) > 1 && (s.changes.affectAny("logins") || slices.ContainsFunc(s.config.File.Logins, restricts))) {
 		return ""
 	}
 	return login.Origin(possible[0])

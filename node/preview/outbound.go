@@ -69,7 +69,8 @@ func (s *configReplayer) planHeader(ctx context.Context, l outgoing.Input, apiRo
 		return bytes.NewReader(h.Bytes()), err
 	}}
 	plan, err := s.config.Outgoing.PlanHeader(ctx, l)
-	apiRoute.Header, apiRoute.Signatures = plan.Rewritten, plan.Signatures
+	apiRoute.Header = plan.Rewritten
+	apiRoute.Signatures = plan.Signatures
 	if err != nil {
 		return err
 	}

@@ -118,10 +118,12 @@ type previewRun struct {
 func Replay(ctx context.Context, o Options) (*Result, error) {
 	r := &previewRun{Options: o, lastProgress: time.Now(), earlier: earlierReplayers{o.Earlier, o.Changes, map[int]*configReplayer{}}}
 	defer r.earlier.close()
-	r.tally.keepsDetails, r.tally.earlier = o.Details, o.Earlier
+	r.tally.keepsDetails = o.Details
+	r.tally.earlier = o.Earlier
 	r.tally.Unevaluated = o.Changes.NotEvaluated()
 	var err error
-	if r.replayers, err = newConfigReplayers(o.Current, o.Proposed, o.Changes); err != nil {
+	r.replayers, err = newConfigReplayers(o.Current, o.Proposed, o.Changes)
+	if err != nil {
 		return nil, err
 	}
 	r.replayers[1].assumesNewPasswords = true
@@ -131,7 +133,8 @@ func Replay(ctx context.Context, o Options) (*Result, error) {
 		defer cancel()
 	}
 	var missing []string
-	read, replayed := make(chan []*recordedMail, batchBuffer), make(chan []*recordedMail, batchBuffer)
+	read := make(chan []*recordedMail, batchBuffer)
+	replayed := make(chan []*recordedMail, batchBuffer)
 	err = runConcurrently(ctx,
 		func(ctx context.Context) (err error) {
 			defer close(read)
@@ -149,7 +152,9 @@ func Replay(ctx context.Context, o Options) (*Result, error) {
 		return nil, err
 	}
 	f := r.tally.result()
-	f.Since, f.Until, f.Notes = api.Time{Time: o.Since}, api.Time{Time: o.Until}, slices.Concat(f.Notes, missing, computedHostsCaveats(o.Current.File))
+	f.Since = api.Time{Time: o.Since}
+	f.Until = api.Time{Time: o.Until}
+	f.Notes = slices.Concat(f.Notes, missing, computedHostsCaveats(o.Current.File))
 	result := &Result{Preview: f, NewlyRejected: fraction(r.tally.newlyRejected, r.tally.accepted), TimedOut: timedOut}
 	result.lacksNodes = len(missing) > 0
 	if len(r.tally.outboundErrs) > 0 {
@@ -186,7 +191,10 @@ func runConcurrently(ctx context.Context, steps ...func(context.Context) error) 
 func markChangedFilters(current *config.File, c *Configuration) {
 	for i, row := range c.File.Filters {
 		same := func(old value.Filter) bool {
-			old.If, old.OnError, old.MaxSize, old.Timeout = row.If, row.OnError, row.MaxSize, row.Timeout
+			old.If = row.If
+			old.OnError = row.OnError
+			old.MaxSize = row.MaxSize
+			old.Timeout = row.Timeout
 			return reflect.DeepEqual(old, row)
 		}
 		if !slices.ContainsFunc(current.Filters, same) {
@@ -200,7 +208,8 @@ func markChangedFilters(current *config.File, c *Configuration) {
 func (r *previewRun) replayCurrent(ctx context.Context, in <-chan []*recordedMail, out chan<- []*recordedMail) (err error) {
 	for batch := range in {
 		for _, m := range batch {
-			if m.outcomes[0], m.diverged, err = r.replayers[0].replay(ctx, m); err != nil {
+			m.outcomes[0], m.diverged, err = r.replayers[0].replay(ctx, m)
+			if err != nil {
 				return err
 			}
 			m.unreproduced = m.diverged && !r.earlier.reproduce(ctx, m)
@@ -221,12 +230,15 @@ func (r *previewRun) replayProposed(ctx context.Context, in <-chan []*recordedMa
 	for batch := range in {
 		due := time.Since(r.lastProgress) >= time.Second
 		for _, m := range batch {
-			if m.outcomes[1], _, err = r.replayers[1].replay(ctx, m); err != nil {
+			m.outcomes[1], _, err = r.replayers[1].replay(ctx, m)
+			if err != nil {
 				return err
 			}
 			r.tally.add(m)
-			if reached = m.At; due || len(r.tally.details) >= maxPendingDetails {
-				if due, err = false, r.sendProgress(reached); err != nil {
+			reached = m.At
+			if due || len(r.tally.details) >= maxPendingDetails {
+				due, err = false, r.sendProgress(reached)
+				if err != nil {
 					return err
 				}
 			}
@@ -241,7 +253,8 @@ func (r *previewRun) replayProposed(ctx context.Context, in <-chan []*recordedMa
 // sendProgress reports the time reached and the buffered decisions.
 func (r *previewRun) sendProgress(reached time.Time) error {
 	part := &api.PreviewPart{ReplayedUntil: &api.Time{Time: reached}, Decisions: r.tally.details}
-	r.lastProgress, r.tally.details = time.Now(), nil
+	r.lastProgress = time.Now()
+	r.tally.details = nil
 	return r.OnProgress(part)
 }
 

@@ -38,7 +38,8 @@ type historyReader struct {
 
 // read sends all mail to r.out. It returns a note for each part of the history that was unavailable.
 func (r *historyReader) read(ctx context.Context) (missing []string, err error) {
-	r.startedAt, r.resumedAt = time.Now(), time.Now()
+	r.startedAt = time.Now()
+	r.resumedAt = time.Now()
 	refused := r.openRejections(ctx)
 	onRejection := func(rejection *rejectlog.Rejection) error { return r.addRejection(ctx, rejection) }
 	stale, err := r.Queue.EachHistory(ctx, query.Span{From: query.FirstID(r.Since), Before: query.FirstID(r.Until)}, func(h *query.History) error {
@@ -112,7 +113,8 @@ func fromRejection(rejection *rejectlog.Rejection) *recordedMail {
 		At: rejection.At, Node: rejection.Node, Stage: rejection.Stage, From: rejection.From, To: rejection.To, Inputs: policy.RecordedInput(rejection.Inputs),
 		Client: event.Client{IP: rejection.Client, Name: rejection.ClientName, Helo: rejection.Helo, Login: rejection.Login, Listener: rejection.Listener},
 	}}
-	m.Rejection.Rule, m.Rejection.Reply = rejection.Rule, rejection.Reply
+	m.Rejection.Rule = rejection.Rule
+	m.Rejection.Reply = rejection.Reply
 	return m
 }
 
@@ -121,13 +123,15 @@ func (r *historyReader) add(ctx context.Context, m *recordedMail) error {
 	if m.At.Before(r.now) {
 		m.At = r.now
 	}
-	if r.now, r.batch = m.At, append(r.batch, m); len(r.batch) < batchSize {
+	r.now, r.batch = m.At, append(r.batch, m)
+	if len(r.batch) < batchSize {
 		return nil
 	}
 	if err := sendBatch(ctx, r.out, r.batch); err != nil {
 		return err
 	}
-	if r.batch = make([]*recordedMail, 0, batchSize); r.isTimedOut() {
+	r.batch = make([]*recordedMail, 0, batchSize)
+	if r.isTimedOut() {
 		return query.ErrStopScan
 	}
 	if latency := r.Queue.CommitLatency(); latency > yieldThreshold {

@@ -68,7 +68,8 @@ type configReplayer struct {
 // newConfigReplayers prepares the configuration that handled the mail and another one for a replay.
 func newConfigReplayers(handled, other *Configuration, changes Changes) (sides [2]*configReplayer, err error) {
 	markChangedFilters(handled.File, other)
-	if sides[0], err = newConfigReplayer(handled, changes, true); err == nil {
+	sides[0], err = newConfigReplayer(handled, changes, true)
+	if err == nil {
 		sides[1], err = newConfigReplayer(other, changes, false)
 	}
 	return sides, err
@@ -110,7 +111,8 @@ func newConfigReplayer(c *Configuration, changes Changes, handled bool) (*config
 		}
 	}
 	p.Sources = c.Sources(s.routers)
-	p.Sources.RateUsage, p.Sources.Rejection = p.Rates.CurrentCount, s.withRecordedRejections(p.Sources.Rejection)
+	p.Sources.RateUsage = p.Rates.CurrentCount
+	p.Sources.Rejection = s.withRecordedRejections(p.Sources.Rejection)
 	s.Replayer, err = smtp.NewReplayer(o)
 	return s, err
 }
@@ -146,7 +148,7 @@ func (s *configReplayer) now() time.Time {
 // delivered.
 func (s *configReplayer) assume(a route.Assumption) error {
 	recordedRoute := (a.MX || a.MayPass) && slices.Contains(s.mail.deliveries, routedRecipient{a.Rcpt, a.Router})
-	s.dependsOnDNS = s.dependsOnDNS || a.MX && !recordedRoute
+	s.dependsOnDNS = s.dependsOnDNS || (a.MX && !recordedRoute)
 	if a.MayPass && !recordedRoute {
 		return s.Past.RecordMissing("the DNS results for the hosts of router " + a.Router)
 	}
@@ -158,10 +160,12 @@ func (s *configReplayer) assume(a route.Assumption) error {
 func (s *configReplayer) withRecordedRejections(query func(context.Context, *policy.Input) (string, error)) func(context.Context, *policy.Input) (string, error) {
 	return func(ctx context.Context, f *policy.Input) (string, error) {
 		missed := s.Past.LastMissing
-		s.dependsOnDNS, s.Past.LastMissing = false, ""
+		s.dependsOnDNS = false
+		s.Past.LastMissing = ""
 		reply, err := query(ctx, f)
-		uncertain := s.dependsOnDNS || err != nil && s.Past.LastMissing != ""
-		if s.Past.LastMissing = cmp.Or(s.Past.LastMissing, missed); !uncertain {
+		uncertain := s.dependsOnDNS || (err != nil && s.Past.LastMissing != "")
+		s.Past.LastMissing = cmp.Or(s.Past.LastMissing, missed)
+		if !uncertain {
 			return reply, err
 		}
 		if reply, stored := s.Past.Recorded.RecordedRejection(f); stored {
@@ -281,7 +285,8 @@ func (s *configReplayer) replay(ctx context.Context, m *recordedMail) (outcomes 
 func (s *configReplayer) route(ctx context.Context, p *smtp.ReplayResult, n uint32, f *recipientOutcome) error {
 	for i := range p.PolicyActions {
 		if t := &p.PolicyActions[i]; t.AppliesTo(n) {
-			if f.Header = appendHeaderChanges(f.Header, &t.Handling); t.Hold && f.Action == string(policy.Accept) {
+			f.Header = appendHeaderChanges(f.Header, &t.Handling)
+			if t.Hold && f.Action == string(policy.Accept) {
 				f.Action, f.Rule = string(policy.Hold), t.Rule
 			}
 		}
@@ -334,7 +339,8 @@ func (s *configReplayer) route(ctx context.Context, p *smtp.ReplayResult, n uint
 		f.Journal = appendArchives(f.Journal, archives)
 	}
 	if err != nil && ctx.Err() == nil { // the expansion is too large, as it would be in real delivery
-		f.To, err = []api.RecipientRoute{{Address: input.Rcpt.String(), Reply: "451 " + err.Error()}}, nil
+		f.To = []api.RecipientRoute{{Address: input.Rcpt.String(), Reply: "451 " + err.Error()}}
+		err = nil
 		f.reached = nil
 		f.security = nil
 	}

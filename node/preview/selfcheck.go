@@ -188,7 +188,8 @@ func (p *earlierReplayers) replayer(ctx context.Context, i int) *configReplayer 
 		return s
 	}
 	if c, err := p.all[i].Open(ctx); err == nil {
-		if s, err = newConfigReplayer(c, p.changes, true); err != nil {
+		s, err = newConfigReplayer(c, p.changes, true)
+		if err != nil {
 			s = nil
 			c.Close()
 		}

@@ -71,13 +71,15 @@ func (t *tally) countMessage(h *query.History) {
 			continue
 		}
 		delivered, undelivered := event.CountFirstAttempt(r.Event)
-		t.delivered, t.undelivered = t.delivered+delivered, t.undelivered+undelivered
+		t.delivered += delivered
+		t.undelivered += undelivered
 	}
 }
 
 // add counts mail that has been through both replays.
 func (t *tally) add(m *recordedMail) {
-	if t.Rejections, t.rejected = t.Rejections+m.count, t.rejected+m.count; m.history != nil {
+	t.Rejections, t.rejected = t.Rejections+m.count, t.rejected+m.count
+	if m.history != nil {
 		t.countMessage(m.history)
 	}
 	if m.count > 1 {
@@ -118,7 +120,8 @@ func (t *tally) countDifferences(m *recordedMail, before, after []recipientOutco
 	}
 	t.assumedLogins += boolToInt(m.login.assumed && !m.unreproduced)
 	for i := range before {
-		b, a := &before[i], &after[i]
+		b := &before[i]
+		a := &after[i]
 		usesRecord := m.isNewlyBlocked(b, a)
 		if usesRecord {
 			b = &recipientOutcome{RecipientOutcome: api.RecipientOutcome{Action: string(policy.Accept)}, address: b.address, deliveries: 1}
@@ -132,7 +135,8 @@ func (t *tally) countDifferences(m *recordedMail, before, after []recipientOutco
 			changes, unknownReason = compareOutcomes(b, a)
 		}
 		if m.unreproduced {
-			changes, unknownReason = []change{{kind: unknownVerdict, description: notReproducedReason}}, notReproducedReason
+			changes = []change{{kind: unknownVerdict, description: notReproducedReason}}
+			unknownReason = notReproducedReason
 		}
 		if a.outboundErr != "" && !slices.ContainsFunc(changes, func(c change) bool { return c.after == a.outboundErr }) {
 			t.outboundErrs = appendName(t.outboundErrs, a.outboundErr)
@@ -213,7 +217,8 @@ func (t *tally) addToEffect(c change, m *recordedMail, d *api.Decision, n int) *
 	}
 	e.Decisions += n
 	if e.last != m {
-		if e.last, e.Messages = m, e.Messages+1; len(e.Examples) < maxExamples {
+		e.last, e.Messages = m, e.Messages+1
+		if len(e.Examples) < maxExamples {
 			e.Examples = append(e.Examples, *d)
 		}
 	}
@@ -233,9 +238,11 @@ func appendName(list []string, name string) []string {
 // result returns the finished preview, with sorted effects and a summary.
 func (t *tally) result() *api.Preview {
 	f := &t.Preview
-	f.Changes, f.Unknowns = []api.PreviewEffect{}, []api.PreviewEffect{}
+	f.Changes = []api.PreviewEffect{}
+	f.Unknowns = []api.PreviewEffect{}
 	for c, e := range t.effects {
-		if e.Text = e.describe(c); c.kind == unknownVerdict {
+		e.Text = e.describe(c)
+		if c.kind == unknownVerdict {
 			f.Unknowns = append(f.Unknowns, e.PreviewEffect)
 		} else {
 			f.Changes = append(f.Changes, e.PreviewEffect)
@@ -259,7 +266,8 @@ func (t *tally) result() *api.Preview {
 		f.Notes = append(f.Notes, "The new configuration changes the stored password of the login for "+pluralize(t.assumedLogins, "message")+
 			". The changes listed assume that the client logs in with the new password. Decisions that depend only on that login are listed as unpredictable.")
 	}
-	total, tried := t.accepted+t.rejected, t.delivered+t.undelivered
+	total := t.accepted + t.rejected
+	tried := t.delivered + t.undelivered
 	f.Before = api.FailureRatios{Rejected: fraction(t.rejected, total), Undelivered: fraction(t.undelivered, tried)}
 	f.After = api.FailureRatios{Rejected: fraction(t.rejected+t.netRejected, total), Undelivered: fraction(t.undelivered+t.netUndelivered, tried)}
 	if t.diverged > 0 {

@@ -61,7 +61,7 @@ func clientKey(ip string) string {
 func (a *Attribution) isTrustedLocked(ctx context.Context, m *recordedMail) bool {
 	addr, err := netip.ParseAddr(m.Client.IP)
 	file := a.lastGood.config.File
-	if err != nil || m.Client.Login != "" || a.relayClients[m.Client.IP] || file.Nets["trusted"] != nil && file.Env().InNetwork(addr, "trusted") {
+	if err != nil || m.Client.Login != "" || a.relayClients[m.Client.IP] || (file.Nets["trusted"] != nil && file.Env().InNetwork(addr, "trusted")) {
 		return true
 	}
 	probe := &recordedMail{RecordedMail: m.WithOnlyRecipient(probeRecipient)}
@@ -125,14 +125,18 @@ func (a *Attribution) failsMostLocked(ctx context.Context, b *baseline) bool {
 		if len(c.samples) == 0 {
 			continue
 		}
-		lost, all := 0, 0
+		lost := 0
+		all := 0
 		for _, m := range c.samples {
-			lost, all = lost+a.countLostLocked(ctx, m), all+len(m.To)
+			lost = lost + a.countLostLocked(ctx, m)
+			all += len(m.To)
 		}
 		part := fraction(lost, all)
-		recipients, lostRecipients = recipients+float64(c.accepted), lostRecipients+part*float64(c.accepted)
+		recipients += float64(c.accepted)
+		lostRecipients = lostRecipients + part*float64(c.accepted)
 		if !a.isTrustedLocked(ctx, c.samples[0]) {
-			untrusted, lostUntrusted = untrusted+1, lostUntrusted+boolToInt(part > 0.5)
+			untrusted++
+			lostUntrusted = lostUntrusted + boolToInt(part > 0.5)
 		}
 		c.samples = nil
 	}
@@ -173,7 +177,8 @@ func (a *Attribution) replayAnonymouslyLocked(ctx context.Context, m *recordedMa
 		}
 		var lastGood []recipientOutcome
 		other := &recordedMail{RecordedMail: m.WithClientAndSender(ip, fmt.Sprint("someone@probe", a.probeCount, ".example"))}
-		if trial, lastGood, err = a.replayLocked(ctx, other); err != nil || !slices.ContainsFunc(lastGood, isFailure) {
+		trial, lastGood, err = a.replayLocked(ctx, other)
+		if err != nil || !slices.ContainsFunc(lastGood, isFailure) {
 			break
 		}
 	}
@@ -190,9 +195,11 @@ func firstFailure(h *query.History, router string) (kind event.ErrorKind, to []m
 		var numbers []uint32
 		switch e := r.Event.(type) {
 		case *event.Deferred:
-			kind, numbers = e.Error, e.Recipients
+			kind = e.Error
+			numbers = e.Recipients
 		case *event.Failed:
-			kind, numbers = e.Error, e.Recipients
+			kind = e.Error
+			numbers = e.Recipients
 		}
 		for n, rcpt := range h.Accepted().Envelope.Recipients {
 			if slices.Contains(numbers, uint32(n)) {

@@ -38,7 +38,8 @@ func NewCatchUp(node string, ready func() error, status func() *api.Status) *Cat
 
 // Err returns why the node is not ready or has not caught up, or nil.
 func (c *CatchUp) Err() error {
-	err, status := c.ready(), c.status()
+	err := c.ready()
+	status := c.status()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err != nil {

@@ -80,7 +80,9 @@ func initialRaftConfig(s control.Shard) raft.Configuration {
 // allows the newest format version, since no older binary is a member.
 func initialClusterMap(members []control.Member, replication int, shards []uint16) control.Map {
 	m := control.Bootstrap(members, replication, len(shards))
-	m.WantShards, m.FormatVersion, m.NextShardID = 0, event.NewestVersion, 1
+	m.WantShards = 0
+	m.FormatVersion = event.NewestVersion
+	m.NextShardID = 1
 	for i, id := range shards {
 		m.Shards[i].ID = id
 		m.NextShardID = max(m.NextShardID, id+1)

@@ -108,7 +108,9 @@ func (db *dataBuilder) copyUnconfirmed() error {
 // before any is in place. The fallback queue stays, so that the node hands it to the new cluster. So do the
 // open alerts and their notifications, so that each alert is resolved when it ends.
 func installData(f *config.File) error {
-	dataDir, built, old := f.DataDir, filepath.Join(f.DataDir, buildDir), filepath.Join(f.DataDir, oldDataDir)
+	dataDir := f.DataDir
+	built := filepath.Join(f.DataDir, buildDir)
+	old := filepath.Join(f.DataDir, oldDataDir)
 	user, err := dataOwner(f)
 	if err != nil {
 		return err

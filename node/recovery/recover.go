@@ -129,7 +129,8 @@ func Recover(f *config.File, o Options) (*Recovered, error) {
 	}
 	defer r.abandon()
 	r.owner.Recovered = true
-	if out.Shards, err = r.recoverShards(from, old, m, &oldMap, o); err != nil {
+	out.Shards, err = r.recoverShards(from, old, m, &oldMap, o)
+	if err != nil {
 		return nil, err
 	}
 	items, err := exportItems(from, old, &oldMap)
@@ -189,7 +190,8 @@ func Inspect(f *config.File) (*Recovered, error) {
 			}
 			return err
 		})
-		if shard.Condition = conditionOf(old.Stage(id)); err != nil {
+		shard.Condition = conditionOf(old.Stage(id))
+		if err != nil {
 			shard.Truncation = err.Error() // still report the other shards
 		}
 		out.Shards = append(out.Shards, *shard)
@@ -205,7 +207,8 @@ func (o *oldShard) inspect(oldMap *control.Map) (*Shard, error) {
 	out.Index, out.Term = o.lastEntry()
 	view := o.state.View()
 	defer view.Close()
-	out.LastTimestamp, out.Messages = state.LastTimestamp(view), state.ReadCounts(view).Messages
+	out.LastTimestamp = state.LastTimestamp(view)
+	out.Messages = state.ReadCounts(view).Messages
 	state.EachClaim(view, func(c state.Claim) bool {
 		if id := string(c.ID); !slices.Contains(out.InDoubt, id) {
 			out.InDoubt = append(out.InDoubt, id)
@@ -237,7 +240,8 @@ func (r *Recovered) readOldMap(old *identity.Identity) (m control.Map, err error
 	if err != nil || text == nil {
 		return m, err
 	}
-	if m, err = control.DecodeMap(text); err != nil {
+	m, err = control.DecodeMap(text)
+	if err != nil {
 		return m, err
 	}
 	r.Keys = m.NeededKeys()

@@ -27,10 +27,12 @@ type oldShard struct {
 
 // open opens the shard's log, state and snapshots.
 func (o *oldShard) open(s *store.Store, cluster string) (err error) {
-	if o.log, err = s.Log(o.id); err != nil {
+	o.log, err = s.Log(o.id)
+	if err != nil {
 		return err
 	}
-	if o.state, err = s.State(o.id, cluster); err != nil {
+	o.state, err = s.State(o.id, cluster)
+	if err != nil {
 		return err
 	}
 	o.snapshots, err = s.Snapshots(o.id, o.state)

@@ -65,7 +65,8 @@ func Restore(f *config.File, file string, o RestoreOptions) (*Restored, error) {
 	}
 	var first setup.FirstStart
 	if !ok {
-		if first, err = requireFreshNode(f); err != nil {
+		first, err = requireFreshNode(f)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -108,7 +109,8 @@ func Restore(f *config.File, file string, o RestoreOptions) (*Restored, error) {
 		return nil, err
 	}
 	out.LocalShards = slices.Sorted(slices.Values(r.shards))
-	if out.Messages, err = r.countMessages(); err != nil {
+	out.Messages, err = r.countMessages()
+	if err != nil {
 		return nil, err
 	}
 	if header.Metadata != "" {

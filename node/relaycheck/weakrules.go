@@ -125,7 +125,8 @@ func (w *ruleWalk) walkStage(stage []value.Rule) (accepting string, refused bool
 		}
 		w.applyEffects(r, !canFail)
 		w.delegated = w.delegated || strings.Contains(r.Verdict, "policy_service")
-		actions, complete := []string{r.Action}, true
+		actions := []string{r.Action}
+		complete := true
 		if r.Verdict != "" {
 			actions, complete = w.partial.EvalText(r.Verdict)
 		}
@@ -223,7 +224,8 @@ func (a *Analysis) acceptingKeys(table string) keySamples {
 
 // sampleAccepting returns the first keys whose values permit relaying.
 func sampleAccepting(entries scanFunc) (keys keySamples) {
-	previous, isAccepting := "", false // most lines of a large table repeat the value
+	previous := ""
+	isAccepting := false // most lines of a large table repeat the value
 	entries(func(key, value string) {
 		if policy.IsPlainRejection(value) {
 			return

@@ -187,7 +187,8 @@ func (in *watchedPath) parse(path string, v *fileVersion) error {
 	if !info.Mode().IsRegular() {
 		return fmt.Errorf("%s is not a regular file", path)
 	}
-	entries, invalid := 0, 0
+	entries := 0
+	invalid := 0
 	for _, options := range in.tables {
 		options.Memo = in.memo
 		t, err := table.Open(path, options)

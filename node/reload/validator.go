@@ -221,7 +221,8 @@ func (g *Validator) Discard(restore func(path string, content []byte) (bool, err
 	for _, x := range g.Status().Rejected {
 		content := g.current.settings.expandedText
 		if x.Path != g.path {
-			if content, err = g.store.ReadFile(x.Path); err != nil {
+			content, err = g.store.ReadFile(x.Path)
+			if err != nil {
 				continue // the file is new or has no copy, and stays rejected
 			}
 		}

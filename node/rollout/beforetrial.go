@@ -81,7 +81,8 @@ func (r *Manager) saveFallback(ctx context.Context, t *trial) error {
 	if err := store.WriteWithPermissionsOf(r.o.File, r.o.File+FallbackSuffix, append(fmt.Appendf(nil, fallbackHeader, t.Digest), confirmed.Text...)); err != nil {
 		return fmt.Errorf("cannot save the last confirmed configuration: %w", err)
 	}
-	r.trialNumber, r.trialConfirmed = t.pushed.Number, confirmed.Text
+	r.trialNumber = t.pushed.Number
+	r.trialConfirmed = confirmed.Text
 	return nil
 }
 
@@ -90,7 +91,8 @@ func (r *Manager) removeFallback() error {
 	if err := os.Remove(r.o.File + FallbackSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	r.trialNumber, r.trialConfirmed = 0, nil
+	r.trialNumber = 0
+	r.trialConfirmed = nil
 	return fileutil.SyncDir(filepath.Dir(r.o.File))
 }
 

@@ -58,7 +58,8 @@ func (r *Manager) checkLocally(ctx context.Context, c checkRequest) (out checkRe
 		out.Output = append(out.Output, relocate(line))
 	}
 	out.Defects = found.Defects.truncated(relocate)
-	out.Invalid, out.NoMailReason = found.Invalid, found.NoMailReason
+	out.Invalid = found.Invalid
+	out.NoMailReason = found.NoMailReason
 	if found.Invalid {
 		return out, nil
 	}

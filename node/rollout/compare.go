@@ -17,7 +17,8 @@ import (
 // splitPushed splits the text of a push into its node-specific and its shared part, and rejects a text that
 // must not be pushed.
 func splitPushed(text []byte) (node, shared config.Part, err error) {
-	if node, shared, err = config.SplitText(text); err != nil {
+	node, shared, err = config.SplitText(text)
+	if err != nil {
 		return node, shared, err
 	}
 	if len(shared.Text) == 0 {
@@ -60,7 +61,8 @@ func (r *Manager) unappliedChangeNotes(node, shared config.Part, kind pushKind) 
 	needsNoRestart := func(s compile.Setting) bool {
 		return r.o.IsReloadable(s.Key) || config.Schema().Find(s.Key) == nil // validation reports an unknown key
 	}
-	if changed = slices.DeleteFunc(changed, needsNoRestart); len(changed) > 0 {
+	changed = slices.DeleteFunc(changed, needsNoRestart)
+	if len(changed) > 0 {
 		note := "Changes to these settings take effect only when each node is restarted"
 		if kind.trial {
 			note += ", and not while the push is unconfirmed"
@@ -122,11 +124,13 @@ func (r *Manager) Diff(ctx context.Context, q api.DiffRequest) (*api.Configurati
 	if files != "" && shared.FileSetID != "" { // the ID says nothing more
 		text = []byte(store.WithFileSetID(string(text), shared.FileSetID))
 	}
-	if out.Diff, err = compile.Diff(result.Pushed.DiffName(), cmp.Or(q.Name, newConfigLabel), text, shared.Text); err != nil {
+	out.Diff, err = compile.Diff(result.Pushed.DiffName(), cmp.Or(q.Name, newConfigLabel), text, shared.Text)
+	if err != nil {
 		return nil, err
 	}
 	out.Diff += files
-	if out.Notes, err = r.unappliedChangeNotes(node, shared, pushKind{}); err != nil {
+	out.Notes, err = r.unappliedChangeNotes(node, shared, pushKind{})
+	if err != nil {
 		return nil, err
 	}
 	if err := compile.RejectRedacted(shared.Text); err != nil {
@@ -156,13 +160,16 @@ func (r *Manager) Compare(text []byte) (*Comparison, error) {
 func (r *Manager) compare(running, text []byte) (c *Comparison, err error) {
 	c = &Comparison{}
 	var before, after []byte
-	if c.Running, before, err = r.load(running); err != nil {
+	c.Running, before, err = r.load(running)
+	if err != nil {
 		return nil, fmt.Errorf("cannot load this node's current configuration: %w", err)
 	}
-	if c.Other, after, err = r.load(text); err != nil {
+	c.Other, after, err = r.load(text)
+	if err != nil {
 		return nil, err
 	}
-	if after, err = r.markChangedFiles(after, c.Running, c.Other); err != nil {
+	after, err = r.markChangedFiles(after, c.Running, c.Other)
+	if err != nil {
 		return nil, err
 	}
 	changed, affected, err := compile.ChangedSettings(before, after)
@@ -181,7 +188,8 @@ func (r *Manager) Describe(text []byte) (diff string, caveats []string, err erro
 	if err != nil {
 		return "", nil, err
 	}
-	if diff, err = compile.Diff(api.StoredConfiguration{}.DiffName(), newConfigLabel, running, shared.Text); err != nil {
+	diff, err = compile.Diff(api.StoredConfiguration{}.DiffName(), newConfigLabel, running, shared.Text)
+	if err != nil {
 		return "", nil, err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), checkTimeout)

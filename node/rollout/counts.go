@@ -56,8 +56,11 @@ type outcomeCounts struct {
 
 // add adds more to o.
 func (o *outcomeCounts) add(more outcomeCounts) {
-	o.Accepted, o.Rejected, o.FailedLogins = o.Accepted+more.Accepted, o.Rejected+more.Rejected, o.FailedLogins+more.FailedLogins
-	o.Delivered, o.Undelivered = o.Delivered+more.Delivered, o.Undelivered+more.Undelivered
+	o.Accepted += more.Accepted
+	o.Rejected += more.Rejected
+	o.FailedLogins += more.FailedLogins
+	o.Delivered += more.Delivered
+	o.Undelivered += more.Undelivered
 }
 
 // exceededLimit describes the failure rate that significantly exceeds its limit, or returns "".
@@ -117,7 +120,8 @@ func (c *trialCounter) recent(_ context.Context, number uint64) (outcomeCounts, 
 			sum.add(x.outcomeCounts)
 		}
 	}
-	hosts, newHosts := slices.Clone(m.failedHosts), slices.Clone(m.newHosts)
+	hosts := slices.Clone(m.failedHosts)
+	newHosts := slices.Clone(m.newHosts)
 	m.mu.Unlock()
 	if m.blocked != nil && len(hosts) > 0 {
 		sum.Undelivered += m.blocked(hosts, m.since)
@@ -174,7 +178,8 @@ func (m *trialMonitor) add(more outcomeCounts) {
 	defer m.mu.Unlock()
 	x := &m.buckets[now%bucketCount]
 	if x.step != now {
-		x.step, x.outcomeCounts = now, outcomeCounts{}
+		x.step = now
+		x.outcomeCounts = outcomeCounts{}
 	}
 	x.add(more)
 }
@@ -201,7 +206,8 @@ func (r *Manager) updateTrialMonitor(ctx context.Context, h *history, wanted boo
 	if m := r.trialCounter.current.Load(); wanted && m != nil && m.number == h.newest.Number {
 		return
 	}
-	if r.trialCounter.stop(); !wanted {
+	r.trialCounter.stop()
+	if !wanted {
 		return
 	}
 	m := &trialMonitor{
@@ -219,7 +225,8 @@ func (r *Manager) attributeFailures(ctx context.Context, m *trialMonitor, lastGo
 	var a Attribution
 	open := sync.OnceFunc(func() { // only when needed, since it loads the tables of both configurations
 		var err error
-		if a, err = r.o.Attribute(lastGood); err != nil {
+		a, err = r.o.Attribute(lastGood)
+		if err != nil {
 			r.o.Log.Warn("cannot compare with the last confirmed configuration; the one on trial will be rolled back only at its deadline", "error", err)
 		}
 	})
@@ -230,7 +237,8 @@ func (r *Manager) attributeFailures(ctx context.Context, m *trialMonitor, lastGo
 				select {
 				case s := <-queue:
 					_ = goroutine.CatchPanic(r.o.Log, "configuration trial", func() {
-						if open(); a != nil && s.caused(ctx, a) {
+						open()
+						if a != nil && s.caused(ctx, a) {
 							m.add(s.outcomeCounts)
 						}
 					})
@@ -240,7 +248,8 @@ func (r *Manager) attributeFailures(ctx context.Context, m *trialMonitor, lastGo
 			}
 		})
 	}
-	if all.Wait(); a != nil {
+	all.Wait()
+	if a != nil {
 		a.Close()
 	}
 }
@@ -249,7 +258,9 @@ func (r *Manager) attributeFailures(ctx context.Context, m *trialMonitor, lastGo
 func (r *Manager) RecordRejection(x rejectlog.Rejection) {
 	if m := r.trialCounter.current.Load(); m != nil && x.Inputs != "" {
 		rejection := x // allocated only during a trial
-		rejection.At, rejection.Node, rejection.Count = r.o.Now(), r.o.Node.Name(), 1
+		rejection.At = r.o.Now()
+		rejection.Node = r.o.Node.Name()
+		rejection.Count = 1
 		enqueueSuspect(m.rejections, suspectFailure{outcomeCounts{Rejected: 1}, func(ctx context.Context, a Attribution) bool { return a.CausedRejection(ctx, &rejection) }})
 	}
 }
@@ -273,7 +284,8 @@ func (r *Manager) RecordAppliedEntry(records []state.Record) {
 	var more outcomeCounts
 	name := r.o.Node.Name()
 	for i := range records {
-		id, e := records[i].ID, records[i].Event
+		id := records[i].ID
+		e := records[i].Event
 		if id.Time().Before(m.since) {
 			continue // a backlog says nothing about the new configuration
 		}
@@ -281,8 +293,11 @@ func (r *Manager) RecordAppliedEntry(records []state.Record) {
 			more.Accepted += len(a.Envelope.Recipients)
 		} else if at := event.AttemptOf(e); at != nil && at.Node == name {
 			delivered, undelivered := event.CountFirstAttempt(e)
-			if more.Delivered += delivered; undelivered > 0 {
-				router, transport, host := at.Router, at.Transport, at.Host
+			more.Delivered += delivered
+			if undelivered > 0 {
+				router := at.Router
+				transport := at.Transport
+				host := at.Host
 				enqueueSuspect(m.deliveries, suspectFailure{outcomeCounts{Undelivered: undelivered}, func(ctx context.Context, a Attribution) bool {
 					if !a.CausedDeliveryFailure(ctx, id, router, transport) {
 						return false

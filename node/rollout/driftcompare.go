@@ -40,7 +40,8 @@ func compareInventories(byNode map[string]Inventory) (all []driftFinding) {
 			if sources[x.Source] == nil {
 				sources[x.Source] = map[string]bool{}
 			}
-			copies[x.id()][node], sources[x.Source][node] = x, true
+			copies[x.id()][node] = x
+			sources[x.Source][node] = true
 			matched[x.Source] = matched[x.Source] || !x.NoMatch
 		}
 	}
@@ -67,7 +68,8 @@ func compareCopies(nodes []string, copies map[string]InventoryFile) (f driftFind
 	bySum := map[string][]string{}
 	for _, node := range nodes {
 		x := copies[node]
-		f.File, f.Required = cmp.Or(f.File, x.Name), f.Required || x.Required
+		f.File = cmp.Or(f.File, x.Name)
+		f.Required = f.Required || x.Required
 		f.NotPushed = f.NotPushed || x.NotPushed
 		switch x.State {
 		case FileMissing:
@@ -79,8 +81,9 @@ func compareCopies(nodes []string, copies map[string]InventoryFile) (f driftFind
 		}
 	}
 	groups := slices.SortedFunc(maps.Values(bySum), func(a, b []string) int { return len(b) - len(a) })
-	if len(groups) == 1 || len(groups) > 1 && len(groups[0]) > len(groups[1]) {
-		f.Agreeing, groups = groups[0], groups[1:]
+	if len(groups) == 1 || (len(groups) > 1 && len(groups[0]) > len(groups[1])) {
+		f.Agreeing = groups[0]
+		groups = groups[1:]
 	}
 	f.Differing = slices.Sorted(slices.Values(slices.Concat(groups...)))
 	if len(f.Missing) == len(nodes) {

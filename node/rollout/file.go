@@ -57,7 +57,8 @@ func (r *Manager) fileDiffersFromRunning() bool {
 		return false // a reload reports this error
 	}
 	r.mu.Lock()
-	cached, runningDigest := r.file, r.running.Digest
+	cached := r.file
+	runningDigest := r.running.Digest
 	r.mu.Unlock()
 	if cached.digest == "" || cached.stamp != stamp {
 		_, shared, err := config.ReadParts(r.o.File)

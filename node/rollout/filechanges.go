@@ -78,7 +78,8 @@ func (r *Manager) markChangedFiles(text []byte, running, other *config.File) ([]
 	if err := errors.Join(err, secondErr, yaml.Unmarshal(text, &root)); err != nil {
 		return nil, err
 	}
-	changed, keys := store.ChangedFiles(before, after), map[string]bool{}
+	changed := store.ChangedFiles(before, after)
+	keys := map[string]bool{}
 	for _, n := range other.FileRefs() {
 		if n.IsPushable() && slices.ContainsFunc(changed, n.Covers) {
 			keys[n.Key] = true

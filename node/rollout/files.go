@@ -139,7 +139,8 @@ func (r *Manager) checkFilesPushable(shared config.Part) error {
 // requireStored returns an error unless a majority of the full nodes has stored the files of shared. A node does
 // so before it validates a configuration.
 func (r *Manager) requireStored(shared config.Part, checked []api.NodePushResult) error {
-	stored, fullNodeCount := 0, len(r.fullNodes())
+	stored := 0
+	fullNodeCount := len(r.fullNodes())
 	for _, n := range checked {
 		if !n.Down && !n.Invalid && r.isFullNode(n.Name) {
 			stored++
@@ -215,7 +216,8 @@ func (r *Manager) BackUpFiles(ctx context.Context) (backup.Source, error) {
 
 // runFileMaintenance runs the upkeep of a full node's files after each push and at intervals, until ctx ends.
 func (r *Manager) runFileMaintenance(ctx context.Context) {
-	done, logged := uint64(0), ""
+	done := uint64(0)
+	logged := ""
 	tick := time.NewTicker(fileMaintenanceInterval)
 	defer tick.Stop()
 	for !r.o.Witness && ctx.Err() == nil {

@@ -121,7 +121,8 @@ func (r *Manager) findHazards(out *checkResponse, nodePart, current, shared conf
 	}
 	var previous *config.File
 	if version, err := config.ParseCached(r.o.Memo, text); err == nil && version.FileSetID != "" {
-		if previous, err = r.inspect(version); err != nil {
+		previous, err = r.inspect(version)
+		if err != nil {
 			return err
 		}
 	}

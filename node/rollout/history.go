@@ -103,7 +103,8 @@ func historyOf(m control.Map) *history {
 	mark := m.NewestItem(outdatedItem)
 	h.outdated = mark.Number > h.newest.Number && mark.Label == h.newest.Label
 	t := &h.trial
-	if t.item = m.NewestItem(trialItem); t.item.Number == 0 || json.Unmarshal([]byte(t.item.Label), &t.trialLabel) != nil {
+	t.item = m.NewestItem(trialItem)
+	if t.item.Number == 0 || json.Unmarshal([]byte(t.item.Label), &t.trialLabel) != nil {
 		t.trialLabel = trialLabel{}
 		return h
 	}
@@ -134,7 +135,7 @@ func (h *history) successor(number uint64) control.Item {
 // find returns the configuration with the given number. Number 0 means the newest.
 func (h *history) find(number uint64) (control.Item, error) {
 	for _, x := range h.configs {
-		if x.Number == number || number == 0 && x.Number == h.newest.Number {
+		if x.Number == number || (number == 0 && x.Number == h.newest.Number) {
 			return x, nil
 		}
 	}

@@ -104,7 +104,8 @@ func inventoryFilesOf(f *config.File, n config.FileRef, own []string) (all []Inv
 	x := InventoryFile{Name: filepath.Join(n.ConfiguredPath, n.Pattern), Required: isRequired(f, n), Local: n.NodeSpecific, path: n.Path, secret: n.Secret, versioned: n.Pushed}
 	x.NotPushed = !n.IsPushable() || !filepath.IsLocal(n.ConfiguredPath)
 	x.perNode = slices.ContainsFunc(perNodeSuffixes, func(s string) bool { return strings.HasSuffix(n.Key, s) })
-	if x.Source = x.Name; n.NodeSpecific {
+	x.Source = x.Name
+	if n.NodeSpecific {
 		x.Source = n.Key
 	}
 	if n.Kind == schema.File {
@@ -117,14 +118,16 @@ func inventoryFilesOf(f *config.File, n config.FileRef, own []string) (all []Inv
 		// Editors and Kubernetes leave hidden entries in directories.
 		if !slices.Contains(own, path) && !strings.Contains("/"+name, "/.") {
 			file := x
-			file.Name, file.path = filepath.Join(n.ConfiguredPath, name), path
+			file.Name = filepath.Join(n.ConfiguredPath, name)
+			file.path = path
 			all = append(all, file)
 		}
 	}
 	if len(all) > 0 {
 		return all
 	}
-	x.NoMatch, x.State = true, FileMissing
+	x.NoMatch = true
+	x.State = FileMissing
 	if err != nil {
 		x.State = FileUnreadable
 	} else if n.Pattern == "" {
@@ -183,7 +186,7 @@ func missingRequiredFiles(f *config.File, refs []config.FileRef) (paths []string
 // includes those of node-specific keys. A witness needs no secrets.
 func (all Inventory) Names(local, witness bool) (names []string) {
 	for _, x := range all {
-		if x.State == FilePresent && !x.versioned && (local || !x.Local) && (!witness || x.Required && !x.secret && !x.Local) {
+		if x.State == FilePresent && !x.versioned && (local || !x.Local) && (!witness || (x.Required && !x.secret && !x.Local)) {
 			names = append(names, x.Name)
 		}
 	}

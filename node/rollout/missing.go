@@ -28,16 +28,19 @@ func reportMissingFiles(nodes []api.NodePushResult, members []health.NodeStatus,
 	}
 	findings := compareInventories(byNode)
 	for i := range nodes {
-		n, lines := &nodes[i], 0
+		n := &nodes[i]
+		lines := 0
 		for _, f := range findings {
 			if !slices.Contains(f.Missing, n.Name) && !slices.Contains(f.Unreadable, n.Name) {
 				continue
 			}
 			advice := ""
 			if f.Required && !force {
-				n.Invalid, advice = true, "; install it, run quorumta apply on a node whose directory has it, or use --force"
+				n.Invalid = true
+				advice = "; install it, run quorumta apply on a node whose directory has it, or use --force"
 			}
-			if lines++; lines <= maxMissingLines {
+			lines++
+			if lines <= maxMissingLines {
 				n.Output = append(n.Output, f.Text()+advice)
 			}
 		}
@@ -55,7 +58,8 @@ type restorePlan struct {
 // planRestore returns what the node with the configuration f will do after the items of a backup, whose contents
 // have the same indexes, have been restored.
 func planRestore(f *config.File, items []control.Item, contents [][]byte) (restorePlan, error) {
-	h, mode := historyOf(control.Map{Items: items}), Mode(f.Cluster.ManagedBy)
+	h := historyOf(control.Map{Items: items})
+	mode := Mode(f.Cluster.ManagedBy)
 	x := h.newest
 	if h.isOnTrial() {
 		x = h.trial.item // the last confirmed configuration

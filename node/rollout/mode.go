@@ -113,7 +113,8 @@ func (a appliedRecord) matches(x control.Item) bool {
 // shouldApply reports whether the node must apply the newest configuration now. If the node's file is newer, it
 // skips that configuration.
 func (r *Manager) shouldApply(ctx context.Context, h *history, last appliedRecord, synced bool) (bool, error) {
-	x, runningDigest := h.newest, r.runningDigest()
+	x := h.newest
+	runningDigest := r.runningDigest()
 	switch {
 	case synced && !h.outdated && !r.switching.Load() && r.isRestoredUnedited(h, last):
 		r.logRestored(h)
@@ -180,7 +181,8 @@ func (s stateResponse) hasReplaced(x control.Item) bool {
 
 // serveState implements methodState.
 func (r *Manager) serveState(context.Context, struct{}) (stateResponse, error) {
-	last, h := r.lastApplied(), r.history() // before the digest, which a push changes first
+	last := r.lastApplied()
+	h := r.history() // before the digest, which a push changes first
 	s := r.state()
 	s.KeptEdits = r.keptEdits.Load() // before Switching, which a switch sets first
 	s.Switching = r.switching.Load()
@@ -248,11 +250,14 @@ func (r *Manager) watchOutdated(ctx context.Context, reconciled <-chan struct{})
 // updateOutdated marks the newest configuration as outdated if most full nodes have replaced it, and removes the
 // mark if most run it again. Only a node that disagrees with the mark asks the others.
 func (r *Manager) updateOutdated(ctx context.Context) error {
-	h, before := r.history(), r.o.Node.Map().NewestItem(outdatedItem)
-	x, mark := h.newest, control.Item{Name: outdatedItem, Label: h.newest.Label, By: r.o.Node.Name()}
+	h := r.history()
+	before := r.o.Node.Map().NewestItem(outdatedItem)
+	x := h.newest
+	mark := control.Item{Name: outdatedItem, Label: h.newest.Label, By: r.o.Node.Name()}
 	disagrees := func(s stateResponse) bool { return s.hasReplaced(x) }
 	if h.outdated {
-		mark.Label, disagrees = "", func(s stateResponse) bool { return s.Digest == x.Label }
+		mark.Label = ""
+		disagrees = func(s stateResponse) bool { return s.Digest == x.Label }
 	}
 	if x.Number == 0 || h.isOnTrial() || r.isRestrictedWitness() {
 		return nil

@@ -189,7 +189,8 @@ func (m *DriftMonitor) inventory(ctx context.Context, key string) (Inventory, er
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	f, before := m.o.Config(), m.cache.Load()
+	f := m.o.Config()
+	before := m.cache.Load()
 	now := &fileScan{config: f, fileRefs: before.fileRefs, tables: stampTables(before.fileRefs), hashes: map[string]fileHash{}}
 	if f != before.config || !maps.Equal(now.tables, before.tables) {
 		now.fileRefs = m.o.FileRefs(f)

@@ -57,7 +57,9 @@ func (r *Manager) ignoredSettings(node config.Part) ([]compile.Setting, error) {
 // value of each key, or the earlier one if the key waits for a restart.
 func (r *Manager) differencesFromRunning(node config.Part) ([]compile.Setting, error) {
 	r.mu.Lock()
-	started, loaded, restart := r.startedNodePart, r.loadedNodePart, r.restartKeys
+	started := r.startedNodePart
+	loaded := r.loadedNodePart
+	restart := r.restartKeys
 	r.mu.Unlock()
 	fromStarted, _, err := compile.ChangedSettings(started.Text, node.Text)
 	if err != nil {

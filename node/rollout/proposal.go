@@ -34,7 +34,8 @@ func (r *Manager) Propose(ctx context.Context, text []byte) (*Proposal, error) {
 	}
 	h := r.history()
 	p := &Proposal{Version: r.prescribedConfig(h).Number, text: text}
-	if p.Current, err = r.currentVersion(ctx, h); err != nil {
+	p.Current, err = r.currentVersion(ctx, h)
+	if err != nil {
 		return nil, err
 	}
 	p.runningDigest = p.Current.Digest
@@ -54,7 +55,8 @@ func (r *Manager) Propose(ctx context.Context, text []byte) (*Proposal, error) {
 	}
 	p.SameSettings = p.Current.SettingsDigest == shared.SettingsDigest
 	if loaded, _ := r.loadedParts(); len(node.Text) > 0 {
-		if p.Local, _, err = compile.ChangedSettings(loaded.Text, node.Text); err != nil {
+		p.Local, _, err = compile.ChangedSettings(loaded.Text, node.Text)
+		if err != nil {
 			return nil, err
 		}
 	}

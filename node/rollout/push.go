@@ -77,7 +77,8 @@ func (r *Manager) state() stateResponse {
 
 // LocalStatus returns this node's configuration state for the cluster status.
 func (r *Manager) LocalStatus() *api.Configuration {
-	s, unread := r.state(), r.fileDiffersFromRunning()
+	s := r.state()
+	unread := r.fileDiffersFromRunning()
 	c := &api.Configuration{Digest: s.Digest, ReloadPending: unread, Error: s.Error, ManagedBy: string(r.configuredMode()), NoPushes: r.isRestrictedWitness()}
 	edits := r.Edits()
 	c.Edits = api.NewEdits(edits.EditedNames(), edits.Saved, edits.Ignored)
@@ -129,7 +130,8 @@ func (r *Manager) Push(ctx context.Context, q api.PushRequest) (*api.PushRespons
 	nodes, defects := r.checkOnMembers(ctx, request, q.Force)
 	out := &api.PushResponse{Nodes: nodes}
 	reportNewDefects(&q, defects, out)
-	if out.Notes, err = r.unappliedChangeNotes(node, shared, pushKind{reloads: isApply, trial: q.ConfirmSeconds > 0}); err != nil {
+	out.Notes, err = r.unappliedChangeNotes(node, shared, pushKind{reloads: isApply, trial: q.ConfirmSeconds > 0})
+	if err != nil {
 		return nil, err
 	}
 	r.runClusterChecks(ctx, h, &q, shared, out)
@@ -138,7 +140,7 @@ func (r *Manager) Push(ctx context.Context, q api.PushRequest) (*api.PushRespons
 		edited = r.findEdits()
 		out.Edited = edited.names()
 	}
-	if slices.ContainsFunc(out.Nodes, func(n api.NodePushResult) bool { return n.Invalid || q.CheckOnly || n.StopsMail != "" && !q.Force }) {
+	if slices.ContainsFunc(out.Nodes, func(n api.NodePushResult) bool { return n.Invalid || q.CheckOnly || (n.StopsMail != "" && !q.Force) }) {
 		return out, nil
 	}
 	if err := r.requireStored(shared, out.Nodes); err != nil && q.Number == 0 { // a majority already has an earlier version
@@ -185,7 +187,8 @@ func (r *Manager) commit(ctx context.Context, previousNumber uint64, q *api.Push
 	if err := r.syncMap(ctx); err != nil { // validation can take minutes
 		return err
 	}
-	h, x := r.history(), control.Item{Name: configItem, Label: shared.Digest, By: q.By}
+	h := r.history()
+	x := control.Item{Name: configItem, Label: shared.Digest, By: q.By}
 	if q.Number != 0 {
 		x.By = api.RollbackAuthor(q.By, previousNumber)
 	}
@@ -196,17 +199,20 @@ func (r *Manager) commit(ctx context.Context, previousNumber uint64, q *api.Push
 	case open && q.ConfirmSeconds > 0, q.Partial: // a partial change is built on the configuration on trial
 		return fmt.Errorf("configuration %d is still awaiting confirmation; first run quorumta cluster config confirm or quorumta cluster config rollback", previousNumber)
 	default:
-		if h, err = r.endTrial(ctx, h, q.By+" replaced it"); err != nil {
+		h, err = r.endTrial(ctx, h, q.By+" replaced it")
+		if err != nil {
 			return err
 		}
 	}
 	if x.Label == h.newest.Label && (q.Partial || (!h.outdated && (r.reapplyOnMembers(ctx, x.Label, out.Nodes) || h.isOnTrial()))) {
-		out.Pushed, out.Unchanged = toAPIPushed(h.newest), h.newest.Number == previousNumber
+		out.Pushed = toAPIPushed(h.newest)
+		out.Unchanged = h.newest.Number == previousNumber
 		return nil
 	}
 	var b baseline
 	if q.Number == 0 {
-		if h, b, err = r.storeBaseline(ctx, h, shared); err != nil {
+		h, b, err = r.storeBaseline(ctx, h, shared)
+		if err != nil {
 			return fmt.Errorf("nothing was changed, because the current configuration cannot be stored for a rollback: %w", err)
 		}
 	}
@@ -283,13 +289,18 @@ func (r *Manager) checkOnMembers(ctx context.Context, q checkRequest, force bool
 		c := result.Response
 		switch err := result.Err; {
 		case errors.Is(err, rpc.ErrNoMethod):
-			n.Invalid, n.Error = true, "this node runs an older version that does not support configuration pushes; upgrade it first"
+			n.Invalid = true
+			n.Error = "this node runs an older version that does not support configuration pushes; upgrade it first"
 		case errors.Is(err, wire.ErrUnreachable):
 			n.Down = true
 		case err != nil:
-			n.Invalid, n.Error = true, err.Error()
+			n.Invalid = true
+			n.Error = err.Error()
 		default:
-			n.Output, n.Invalid, n.StopsMail, inventories[i] = c.Output, c.Invalid, c.NoMailReason, c.Files
+			n.Output = c.Output
+			n.Invalid = c.Invalid
+			n.StopsMail = c.NoMailReason
+			inventories[i] = c.Files
 			addForceReasons(n, c.Hazards, force)
 			defects[i] = c.Defects
 		}

@@ -162,7 +162,8 @@ func (r *Manager) readStarted(digest string) error {
 	if err != nil {
 		return err
 	}
-	if r.startedNodePart, r.loadedNodePart = node, node; shared.Digest == digest {
+	r.startedNodePart, r.loadedNodePart = node, node
+	if shared.Digest == digest {
 		r.running = shared
 	} else if f, _ := readFallback(r.o.File); f != nil && f.confirmed.Digest == digest { // Run reports an error
 		r.running = f.confirmed
@@ -193,9 +194,11 @@ func (r *Manager) RecordLoaded(digest string, restartKeys []string) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.running, r.restartKeys = shared, restartKeys
+	r.running = shared
+	r.restartKeys = restartKeys
 	if err == nil {
-		if r.loadedNodePart = node; !slices.ContainsFunc(restartKeys, isNodeSpecific) {
+		r.loadedNodePart = node
+		if !slices.ContainsFunc(restartKeys, isNodeSpecific) {
 			r.startedNodePart = node
 		}
 	}
@@ -226,7 +229,8 @@ func (r *Manager) Run(ctx context.Context) error {
 	defer r.trialCounter.stop()
 	all.Go(func() { r.watchTrials(ctx) })
 	all.Go(func() { r.runFileMaintenance(ctx) })
-	syncing, reconciled := make(chan struct{}), make(chan struct{}, 1)
+	syncing := make(chan struct{})
+	reconciled := make(chan struct{}, 1)
 	all.Go(func() { r.watchOutdated(ctx, reconciled) })
 	all.Go(func() {
 		for ctx.Err() == nil && r.syncMap(ctx) != nil {
@@ -235,7 +239,8 @@ func (r *Manager) Run(ctx context.Context) error {
 	})
 	var syncedAt time.Time
 	for pause, force, unsynced := minBackoff, false, syncing; ctx.Err() == nil; {
-		changed, h := r.o.Node.MapChanged(), r.history()
+		changed := r.o.Node.MapChanged()
+		h := r.history()
 		open := h.awaitsConfirmation(r.o.Now())
 		err := r.reconcile(ctx, h, unsynced == nil, open, force)
 		if err == nil {
@@ -257,11 +262,14 @@ func (r *Manager) Run(ctx context.Context) error {
 		var retry, deadline <-chan time.Time
 		switch {
 		case missing && time.Since(syncedAt) < startupPeriod:
-			retry, pause = time.After(startupRetry), minBackoff
+			retry = time.After(startupRetry)
+			pause = minBackoff
 		case err != nil:
-			retry, pause = time.After(pause), min(2*pause, maxBackoff)
+			retry = time.After(pause)
+			pause = min(2*pause, maxBackoff)
 		default:
-			pause, force = minBackoff, false
+			pause = minBackoff
+			force = false
 		}
 		if open {
 			deadline = time.After(time.Unix(h.trial.UntilUnix, 0).Sub(r.o.Now()))
@@ -271,7 +279,9 @@ func (r *Manager) Run(ctx context.Context) error {
 		case <-retry:
 		case <-deadline:
 		case <-unsynced:
-			unsynced, syncedAt, r.newestAtStart = nil, time.Now(), r.history().newest.Number
+			unsynced = nil
+			syncedAt = time.Now()
+			r.newestAtStart = r.history().newest.Number
 		case <-r.reloaded:
 		case <-r.reapply:
 			force = true
@@ -310,9 +320,10 @@ func (r *Manager) reconcile(ctx context.Context, h *history, synced, open, force
 		return r.followFiles(h)
 	}
 	stuck := false // a later good configuration must get through even if the fallback no longer loads
-	if r.trialNumber == 0 || r.trialNumber != h.newest.Number || h.isOnTrial() && !open {
+	if r.trialNumber == 0 || r.trialNumber != h.newest.Number || (h.isOnTrial() && !open) {
 		err := r.restoreFallback(ctx)
-		if stuck = err != nil; stuck && (!synced || h.newest.Number == 0 || h.isOnTrial()) {
+		stuck = err != nil
+		if stuck && (!synced || h.newest.Number == 0 || h.isOnTrial()) {
 			return err
 		}
 	}
@@ -327,7 +338,8 @@ func (r *Manager) reconcile(ctx context.Context, h *history, synced, open, force
 			return err
 		}
 	}
-	due, err := force || stuck, error(nil)
+	due := force || stuck
+	err := error(nil)
 	if !due {
 		due, err = r.shouldApply(ctx, h, last, synced)
 	}
@@ -337,7 +349,7 @@ func (r *Manager) reconcile(ctx context.Context, h *history, synced, open, force
 	if err != nil {
 		return err
 	}
-	if stuck || !h.isOnTrial() && r.trialNumber != 0 {
+	if stuck || (!h.isOnTrial() && r.trialNumber != 0) {
 		return r.removeFallback()
 	}
 	return nil

@@ -184,9 +184,11 @@ const notConfirmedInTime = "it was not confirmed in time"
 // stepRollback performs the next step of a rollback if the deadline has passed, a failure rate is exceeded, or
 // the trial has been rejected.
 func (r *Manager) stepRollback(ctx context.Context, h *history) error {
-	t, reason := h.trial, notConfirmedInTime
+	t := h.trial
+	reason := notConfirmedInTime
 	if h.awaitsConfirmation(r.o.Now()) {
-		if reason = r.clusterOutcomes(ctx, t.pushed.Number).exceededLimit(t.limits()); reason == "" {
+		reason = r.clusterOutcomes(ctx, t.pushed.Number).exceededLimit(t.limits())
+		if reason == "" {
 			return nil
 		}
 	}

@@ -61,10 +61,12 @@ func (r *Manager) compareUsers(ctx context.Context, h *history, shared config.Pa
 	if err != nil {
 		return c, err
 	}
-	if c.before, err = r.credentialsOf(ctx, current); err != nil {
+	c.before, err = r.credentialsOf(ctx, current)
+	if err != nil {
 		return c, err
 	}
-	if c.after, err = r.credentialsOf(ctx, shared); err != nil {
+	c.after, err = r.credentialsOf(ctx, shared)
+	if err != nil {
 		return c, err
 	}
 	c.key = r.files.ChecksumKey(cmp.Or(current.FileSetID, shared.FileSetID))

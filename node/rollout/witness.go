@@ -54,11 +54,13 @@ func (r *Manager) dropSecrets(ctx context.Context) error {
 	if len(secrets) == 0 {
 		return nil
 	}
-	if shared, err = shared.ForWitness(); err != nil {
+	shared, err = shared.ForWitness()
+	if err != nil {
 		return err
 	}
 	text, _ := config.MergeParts(node, shared, "as a witness needs it")
-	if _, err = config.LoadText(text, r.o.File, config.Options{Node: r.o.Node.Name()}); err == nil {
+	_, err = config.LoadText(text, r.o.File, config.Options{Node: r.o.Node.Name()})
+	if err == nil {
 		err = store.WriteWithPermissionsOf(r.o.File, r.o.File, text)
 	}
 	if err != nil {

@@ -85,7 +85,7 @@ func commandUser(f *config.File, n config.FileRef, node testedUser) testedUser {
 // path. Like the other checks, it requires root, and returns nothing for a path that does not exist.
 func (a testedUser) checkReadable(path string, secret bool) []string {
 	info, err := os.Stat(path)
-	if err != nil || !info.Mode().IsRegular() && !info.IsDir() {
+	if err != nil || (!info.Mode().IsRegular() && !info.IsDir()) {
 		return nil
 	}
 	real := resolveSymlinks(path)
@@ -167,14 +167,15 @@ func (a testedUser) checkProgram(path string, node testedUser) []string {
 		return nil
 	}
 	commands := a.traverseCommands(path)
-	needsCopy := a.isAnyRecipient || commands != nil && a.UID() != node.UID()
+	needsCopy := a.isAnyRecipient || (commands != nil && a.UID() != node.UID())
 	if real := resolveSymlinks(path); a.isDenied(real, unix.X_OK) {
 		commands = append(commands, a.grantCommand(real, 0o010, "rx"))
 	}
 	if commands == nil {
 		return nil
 	}
-	name, remedy := a.name+", the user that it is started as", ": "+strings.Join(commands, " && ")
+	name := a.name + ", the user that it is started as"
+	remedy := ": " + strings.Join(commands, " && ")
 	if a.isAnyRecipient {
 		name = "every recipient, as whom it is started"
 	}
@@ -198,18 +199,21 @@ const maxLinks = 40
 // parentDirs returns the directories that lead to path, including those that lead to the targets of symbolic links.
 // Their names contain no links.
 func parentDirs(path string) (dirs []string) {
-	dir, names := "/", strings.Split(path, "/")
+	dir := "/"
+	names := strings.Split(path, "/")
 	for links := 0; len(names) > 0 && links <= maxLinks; {
 		if !slices.Contains(dirs, dir) {
 			dirs = append(dirs, dir)
 		}
 		next := filepath.Join(dir, names[0])
 		target, err := os.Readlink(next)
-		if names = names[1:]; err != nil {
+		names = names[1:]
+		if err != nil {
 			dir = next
 			continue
 		}
-		if links, names = links+1, append(strings.Split(target, "/"), names...); filepath.IsAbs(target) {
+		links, names = links+1, append(strings.Split(target, "/"), names...)
+		if filepath.IsAbs(target) {
 			dir = "/"
 		}
 	}

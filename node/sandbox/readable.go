@@ -97,7 +97,7 @@ func deniedToNodeUser(ctx context.Context, f *config.File, refs []config.FileRef
 			messages = append(messages, strings.TrimSpace(line)+": the node runs as user "+name)
 		}
 	}
-	return messages, fatal || err != nil && len(messages) > 0
+	return messages, fatal || (err != nil && len(messages) > 0)
 }
 
 // hasNotStartedAs reports whether the node has yet to start as runAs. The first-start file stays in the data
@@ -157,7 +157,8 @@ func runCheckAs(ctx context.Context, f *config.File, runAs runas.User) (output s
 	defer cancel()
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, program, "check", "--force", "--node", f.Node, "--config", path)
-	cmd.Stderr, cmd.WaitDelay = &stderr, time.Second
+	cmd.Stderr = &stderr
+	cmd.WaitDelay = time.Second
 	if err := runAs.Start(cmd, false); err != nil {
 		return "", err
 	}

@@ -48,7 +48,8 @@ func installedUnit(path string) (Unit, bool) {
 		}
 		files, _ := filepath.Glob(filepath.Join(dir, "quorumta.service.d", "*.conf")) // the pattern is valid
 		for _, file := range files {
-			names, dropIns[filepath.Base(file)] = append(names, filepath.Base(file)), file
+			names = append(names, filepath.Base(file))
+			dropIns[filepath.Base(file)] = file
 		}
 	}
 	s := Unit{}
@@ -69,7 +70,8 @@ func installedUnit(path string) (Unit, bool) {
 func (s Unit) parse(text string) {
 	for line := range strings.Lines(strings.ReplaceAll(text, "\\\n", " ")) {
 		name, value, found := strings.Cut(line, "=")
-		name, words := strings.TrimSpace(name), strings.Fields(strings.ReplaceAll(value, `"`, ""))
+		name = strings.TrimSpace(name)
+		words := strings.Fields(strings.ReplaceAll(value, `"`, ""))
 		if found && len(words) == 0 {
 			delete(s, name)
 		} else if found {
@@ -137,17 +139,19 @@ func writtenDir(n config.FileRef) string {
 // remedy. It returns "" if nothing does.
 func (s Unit) blockReason(path, dir string) string {
 	const remedy = `; use another path, or run "systemctl edit quorumta" and under [Service] set `
-	write, allow := dir != "", "ReadWritePaths=-"+dir // without the dash, a missing path keeps the service from starting
+	write := dir != ""
+	allow := "ReadWritePaths=-" + dir // without the dash, a missing path keeps the service from starting
 	if _, err := os.Stat(dir); err != nil {
 		allow += ", after creating that directory"
 	}
-	home, writable := s.value("ProtectHome"), s.covers("ReadWritePaths", "/", path) || s.covers("StateDirectory", "/var/lib", path) ||
+	home := s.value("ProtectHome")
+	writable := s.covers("ReadWritePaths", "/", path) || s.covers("StateDirectory", "/var/lib", path) ||
 		s.covers("LogsDirectory", "/var/log", path) || s.covers("RuntimeDirectory", "/run", path) || s.covers("CacheDirectory", "/var/cache", path)
 	inHome := IsBelow(path, "/home", "/root", "/run/user")
 	switch {
 	case s.covers("InaccessiblePaths", "/", path):
 		return "is hidden from the systemd service by InaccessiblePaths; use another path"
-	case s.covers("BindPaths", "/", path) || !write && s.covers("BindReadOnlyPaths", "/", path):
+	case s.covers("BindPaths", "/", path) || (!write && s.covers("BindReadOnlyPaths", "/", path)):
 		return ""
 	case inHome && home != "" && home != "read-only" && write:
 		return "is hidden from the systemd service" + remedy + "ProtectHome=no and " + allow
@@ -155,7 +159,7 @@ func (s Unit) blockReason(path, dir string) string {
 		return "is hidden from the systemd service" + remedy + "ProtectHome=read-only"
 	case IsBelow(path, "/tmp", "/var/tmp") && s.value("PrivateTmp") != "":
 		return "is hidden from the systemd service" + remedy + "PrivateTmp=no"
-	case write && !writable && !IsBelow(path, "/dev") && (s.value("ProtectSystem") == "strict" || inHome && home != ""):
+	case write && !writable && !IsBelow(path, "/dev") && (s.value("ProtectSystem") == "strict" || (inHome && home != "")):
 		return "is read-only for the systemd service" + remedy + allow
 	}
 	return ""

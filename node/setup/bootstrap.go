@@ -39,9 +39,11 @@ func Bootstrap(f *config.File, absent []string) (changed bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	path, text := filepath.Join(dir, FirstStartFile), append(text, '\n')
+	path := filepath.Join(dir, FirstStartFile)
+	text = append(text, '\n')
 	old, _ := os.ReadFile(path) // a missing file differs
-	if changed = !bytes.Equal(old, text); changed {
+	changed = !bytes.Equal(old, text)
+	if changed {
 		if err := fileutil.ReplaceAtomically(path, text); err != nil {
 			return false, fmt.Errorf("cannot write %s: %w", path, err)
 		}
@@ -59,7 +61,8 @@ func bootstrapFile(f *config.File, dir string, absent []string) (FirstStart, err
 		if id.Admitted() {
 			err := fmt.Errorf("%s already belongs to a cluster: start the node with quorumta serve", f.DataDir)
 			if first, _ := ReadFirstStart(f.DataDir, f.Node); first.Cluster != "" && !first.Joining && id.Obsolete().Cause == "" {
-				if first.Absent = absent; len(absent) == 0 || first.checkAbsent() == nil {
+				first.Absent = absent
+				if len(absent) == 0 || first.checkAbsent() == nil {
 					err = errutil.Mark(err, ErrBootstrapped)
 				}
 			}
@@ -70,7 +73,7 @@ func bootstrapFile(f *config.File, dir string, absent []string) (FirstStart, err
 	switch {
 	case err != nil:
 		return first, err
-	case first.Joining || first.Cluster == "" && len(f.Cluster.Members) > 1:
+	case first.Joining || (first.Cluster == "" && len(f.Cluster.Members) > 1):
 		return first, fmt.Errorf("%s is a member of an existing cluster and cannot bootstrap a new one: "+
 			"if it has lost its data, run quorumta cluster join", f.Node)
 	case first.Cluster == "" && existingData(f) != "":

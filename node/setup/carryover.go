@@ -71,7 +71,8 @@ func DecodeItems(text string) (items []control.Item, contents [][]byte, err erro
 	}
 	for _, p := range all {
 		if p.Item.Name != "" { // see store.AddFloatingAddresses
-			items, contents = append(items, p.Item), append(contents, p.Content)
+			items = append(items, p.Item)
+			contents = append(contents, p.Content)
 		}
 	}
 	return items, contents, nil
@@ -210,7 +211,8 @@ func nextItem(m control.Map, all []savedItem) (x control.Item, content []byte, p
 	for _, y := range m.Items {
 		has[y.Name] = append(has[y.Name], y)
 	}
-	count, other := map[string]int{}, map[string]bool{}
+	count := map[string]int{}
+	other := map[string]bool{}
 	for _, p := range all {
 		if m.Abandoned(p.Item.Key) {
 			continue
@@ -226,7 +228,9 @@ func nextItem(m control.Map, all []savedItem) (x control.Item, content []byte, p
 		case i < len(stored):
 			other[name] = !p.Item.IsMetadataEncrypted() && string(stored[i].Hash) != string(p.Item.Hash)
 		case x.Name == "":
-			x, content, previousNumber = p.Item, p.Content, m.NewestItem(name).Number
+			x = p.Item
+			content = p.Content
+			previousNumber = m.NewestItem(name).Number
 		}
 	}
 	if x.Name == "" {

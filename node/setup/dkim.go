@@ -76,7 +76,8 @@ func (k SigningKey) Record() (string, error) {
 // Rule returns an entry of the dkim section that signs the domain's mail if it is a bounce, is authenticated, or
 // comes from one of the named networks. Any other mail may be forged.
 func (k SigningKey) Rule(nets []string, staged bool) string {
-	ours, more := `message.report || client.login != ""`, ""
+	ours := `message.report || client.login != ""`
+	more := ""
 	for _, name := range nets {
 		ours += " || client.ip in nets." + name
 	}

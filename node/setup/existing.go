@@ -186,7 +186,8 @@ func (p Plan) compareSmarthost(d *differences, f *config.File) {
 	var user, passwordFile string
 	for _, t := range f.Transports {
 		if t.Name == "smarthost" && t.SMTP != nil && len(t.SMTP.Auth) > 0 {
-			user, passwordFile = t.SMTP.Auth[0].User, t.SMTP.Auth[0].PasswordFile
+			user = t.SMTP.Auth[0].User
+			passwordFile = t.SMTP.Auth[0].PasswordFile
 		}
 	}
 	if p.Login == nil {
@@ -202,13 +203,15 @@ func (p Plan) compareSmarthost(d *differences, f *config.File) {
 // loadWithKeys loads a node's configuration and checks that its certificates are complete. It also returns the
 // CA certificate.
 func loadWithKeys(path string) (f *config.File, ca []byte, err error) {
-	if f, err = LoadWithoutPushedFiles(path); err != nil {
+	f, err = LoadWithoutPushedFiles(path)
+	if err != nil {
 		return nil, nil, incompleteSetupError(err)
 	}
 	own := f.Cluster.TLS
 	pair, keyErr := textfile.LoadKeyPair(own.Cert, own.Key)
 	roots, rootsErr := textfile.LoadRoots(own.CA)
-	if err = errors.Join(keyErr, rootsErr); err == nil { // the node renews an expired certificate
+	err = errors.Join(keyErr, rootsErr)
+	if err == nil { // the node renews an expired certificate
 		_, err = pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}, CurrentTime: pair.Leaf.NotAfter})
 	}
 	if err == nil && f.TLS.Cert != "" {
@@ -284,7 +287,7 @@ func readMembership(f *config.File) (*Admission, control.Map, error) {
 		return nil, m, fmt.Errorf("cannot read the cluster map in %s: %w", f.DataDir, err)
 	}
 	self, listed := m.Member(f.Node)
-	if id.Obsolete().Cause != "" || self.Leaving || id.Admitted() && (!listed || self.Incarnation != id.Incarnation()) {
+	if id.Obsolete().Cause != "" || self.Leaving || (id.Admitted() && (!listed || self.Incarnation != id.Incarnation())) {
 		return nil, m, fmt.Errorf("%s shows that %s has been removed from its cluster or replaced; move the node's files aside and join with a new token", f.DataDir, f.Node)
 	}
 	a := &Admission{Node: f.Node, Incarnation: id.Incarnation(), Cluster: id.Cluster(), Config: f.Path(), Members: maps.Clone(f.Cluster.Members)}

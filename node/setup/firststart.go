@@ -75,7 +75,8 @@ func ReadFirstStart(dir, node string) (FirstStart, error) {
 // configuration. A single node with a hand-written configuration may keep it where init wrote it,
 // beside its certificate.
 func FirstStartDir(f *config.File) string {
-	dir, keys := filepath.Dir(f.Path()), filepath.Dir(f.Cluster.TLS.Cert)
+	dir := filepath.Dir(f.Path())
+	keys := filepath.Dir(f.Cluster.TLS.Cert)
 	if _, err := os.Stat(filepath.Join(dir, FirstStartFile)); err == nil || existingData(f) != "" {
 		return dir
 	}
@@ -103,7 +104,8 @@ func LoadFirstStart(f *config.File, dir string) (FirstStart, error) {
 	if err != nil || first.Cluster != "" {
 		return first, err
 	}
-	if first, err = ReadFirstStart(f.DataDir, f.Node); err != nil {
+	first, err = ReadFirstStart(f.DataDir, f.Node)
+	if err != nil {
 		return FirstStart{}, nil // opening the identity reports another node's directory
 	}
 	first.Cluster = ""
@@ -125,17 +127,20 @@ func FirstStartClusterID(s FirstStart, f *config.File) string {
 // MoveFirstStart moves the first-start file from dir into the data directory. From then on the identity there
 // is authoritative, and a lost data directory is not mistaken for a new one.
 func MoveFirstStart(dir, dataDir string) error {
-	from, to := filepath.Join(dir, FirstStartFile), filepath.Join(dataDir, FirstStartFile)
+	from := filepath.Join(dir, FirstStartFile)
+	to := filepath.Join(dataDir, FirstStartFile)
 	err := os.Rename(from, to)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil { // probably another file system: copy and remove
-		if err = copyAndRemove(from, to); errors.Is(err, fs.ErrNotExist) {
+		err = copyAndRemove(from, to)
+		if errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
 	}
-	if err = errors.Join(err, fileutil.SyncDir(dataDir), fileutil.SyncDir(dir)); err != nil {
+	err = errors.Join(err, fileutil.SyncDir(dataDir), fileutil.SyncDir(dir))
+	if err != nil {
 		return fmt.Errorf("cannot save first-start.json to disk: %w", err)
 	}
 	return nil

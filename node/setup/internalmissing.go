@@ -40,7 +40,8 @@ var errMissingFiles = errors.New("files that this machine lacks")
 // MissingFilesError returns the error of a command that has stopped because this machine lacks the files at paths, or
 // nil if there are none. what names the configuration that needs them.
 func MissingFilesError(subject string, paths []string) error {
-	if paths = slices.Compact(slices.Sorted(slices.Values(paths))); len(paths) == 0 {
+	paths = slices.Compact(slices.Sorted(slices.Values(paths)))
+	if len(paths) == 0 {
 		return nil
 	}
 	list := strings.Join(paths[:min(len(paths), maxNamedMissingFiles)], ", ")

@@ -141,7 +141,8 @@ type admittedNode struct {
 
 // write creates the node's directory and returns the path of its configuration.
 func (j admittedNode) write() (config string, err error) {
-	dir, mode := joinDir(j.Dir, j.Response.Name), fs.FileMode(0o755)
+	dir := joinDir(j.Dir, j.Response.Name)
+	mode := fs.FileMode(0o755)
 	if info, err := os.Stat(dir); err == nil { // it holds the files that the configuration needs
 		mode = info.Mode().Perm()
 	}
@@ -233,7 +234,9 @@ func (j admittedNode) planNode() (Node, error) {
 	}
 	n := Node{Name: j.Response.Name, Host: host, Cluster: port, SMTP: 25, Admin: port + 80, Metrics: 9125}
 	if isLoopback(host) {
-		n.SMTP, n.Admin, n.Metrics = port+100, port+200, port+300
+		n.SMTP = port + 100
+		n.Admin = port + 200
+		n.Metrics = port + 300
 	}
 	return n, nil
 }
@@ -246,7 +249,8 @@ func (j admittedNode) writeConfig(n Node, hostname, path string) error {
 		Admin: net.JoinHostPort(n.bindHost(), strconv.Itoa(n.Admin)), Metrics: n.Metrics, Guest: j.Response.CAKey == "", Witness: j.Witness,
 	}
 	var err error
-	if settings.TLS, err = j.copyTLS(n, filepath.Dir(path)); err != nil {
+	settings.TLS, err = j.copyTLS(n, filepath.Dir(path))
+	if err != nil {
 		return err
 	}
 	j.Home.setPaths(&settings)
@@ -256,7 +260,8 @@ func (j admittedNode) writeConfig(n Node, hostname, path string) error {
 	}
 	var listeners []ListenerTemplate
 	if j.Witness {
-		p.Listeners, p.Services = nil, nil
+		p.Listeners = nil
+		p.Services = nil
 	}
 	for i, l := range p.Listeners {
 		l.Address = n.listenerAddress(l.Address, i)

@@ -99,7 +99,8 @@ func (a *joinClient) sendOnce(ctx context.Context, address string, request joinR
 		Preflight: request.Preflight, ClientCAOffset: request.ClientCAOffset,
 	}
 	var err error
-	if request.Proof, err = signProof(a.Key, a.Member.Incarnation); err != nil {
+	request.Proof, err = signProof(a.Key, a.Member.Incarnation)
+	if err != nil {
 		return nil, err
 	}
 	body, err := json.Marshal(request)
@@ -140,7 +141,8 @@ func (a *joinClient) completeAddress(ctx context.Context, cluster string) error 
 			return fmt.Errorf("cannot reach the cluster at %s: %w", cluster, err)
 		}
 		host, _, err = net.SplitHostPort(conn.LocalAddr().String())
-		if err = errors.Join(err, conn.Close()); err != nil {
+		err = errors.Join(err, conn.Close())
+		if err != nil {
 			return err
 		}
 	}

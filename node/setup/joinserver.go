@@ -180,7 +180,8 @@ func (reg *JoinServer) processRequest(ctx context.Context, body []byte) (*joinRe
 func preflightResponse(name string, files []string) *joinResponse {
 	size := 0
 	for i, file := range files {
-		if size += len(file) + len(`"",`); size > maxSharedConfigBytes {
+		size += len(file) + len(`"",`)
+		if size > maxSharedConfigBytes {
 			files = files[:i]
 			break
 		}
@@ -252,7 +253,8 @@ func (reg *JoinServer) verifyCertificate(r *joinRequest, key crypto.PublicKey) e
 	if !reg.IsCurrentMember(subject) {
 		return newJoinError("the certificate belongs to an earlier member named %q: join with a token (quorumta cluster token)", r.Member.Name)
 	}
-	r.Member.CertIncarnation, r.Member.CertIssuedUnix = subject.Incarnation, subject.Issued
+	r.Member.CertIncarnation = subject.Incarnation
+	r.Member.CertIssuedUnix = subject.Issued
 	return nil
 }
 
@@ -268,15 +270,18 @@ func (reg *JoinServer) signAndAdmit(ctx context.Context, r joinRequest, key cryp
 		return newJoinError("%s, because it cannot read the key file; join through another member; the token is still valid", noCAKeyMessage)
 	}
 	host, _, _ := net.SplitHostPort(r.Member.Address)
-	subject, now := control.Certificate{Name: r.Member.Name, Incarnation: r.Member.Incarnation}, reg.Now()
+	subject := control.Certificate{Name: r.Member.Name, Incarnation: r.Member.Incarnation}
+	now := reg.Now()
 	cert, err := ca.Sign(key, subject, []string{r.Member.Name, host}, now)
 	if err != nil {
 		return err
 	}
 	if len(r.Certificate) == 0 {
-		r.Member.CertIncarnation, r.Member.CertIssuedUnix = subject.Incarnation, now.Unix()
+		r.Member.CertIncarnation = subject.Incarnation
+		r.Member.CertIssuedUnix = now.Unix()
 	} // otherwise the old certificate stays valid until the new one is used, since the answer may be lost
-	if resp.Template, err = reg.Template(); err != nil {
+	resp.Template, err = reg.Template()
+	if err != nil {
 		return err
 	}
 	if r.Member.Witness && reg.Restrict != nil { // the cluster does not admit a witness's certificate as a full node
@@ -288,7 +293,8 @@ func (reg *JoinServer) signAndAdmit(ctx context.Context, r joinRequest, key cryp
 		resp.Template.TLS.ClientCASum = clientCAChecksum(reg.ClientCAs())
 	}
 	resp.Template.compress()
-	resp.Certificate, resp.CA = string(cert), string(ca.PEM())
+	resp.Certificate = string(cert)
+	resp.CA = string(ca.PEM())
 	if len(r.Certificate) > 0 {
 		return asJoinError(reg.Membership.Join(ctx, r.Member))
 	}

@@ -30,7 +30,8 @@ type InstallDirs struct{ State, Run string }
 func (h InstallDirs) setPaths(settings *nodeSettings) {
 	if h.State != "" {
 		settings.Data = filepath.Join(h.State, "data")
-		settings.Socket, settings.Queue = filepath.Join(h.Run, "admin.sock"), filepath.Join(h.Run, "queue")
+		settings.Socket = filepath.Join(h.Run, "admin.sock")
+		settings.Queue = filepath.Join(h.Run, "queue")
 	}
 }
 
@@ -109,7 +110,8 @@ func (m Machine) Write() (config string, err error) {
 		m.Aliases = strings.TrimSuffix(SharedAliasesFile+", "+m.Aliases, ", ")
 	}
 	settings := m.nodeSettings(n)
-	settings.Hostname, settings.User = m.Hostname, m.User
+	settings.Hostname = m.Hostname
+	settings.User = m.User
 	m.setPaths(&settings)
 	return config, render(config, "machine.yaml.tmpl", map[string]any{
 		"Head": settings, "Machine": m, "Open": len(m.Trust) > 0 || !isLoopback(n.Host),

@@ -104,13 +104,15 @@ func clientOptions(f *config.File) (o wire.Options, err error) {
 	}
 	maps.Copy(o.Members, f.Cluster.Members)
 	maps.Copy(o.Members, first.Members)
-	o.Self, o.Cluster = f.Node+"/"+first.Incarnations[f.Node], FirstStartClusterID(first, f)
+	o.Self = f.Node + "/" + first.Incarnations[f.Node]
+	o.Cluster = FirstStartClusterID(first, f)
 	if o.Cluster == "" { // the node has started before
 		id, err := identity.Open(identity.Options{FS: vfs.Default, Dir: f.DataDir, Name: f.Node})
 		if err != nil {
 			return o, err
 		}
-		o.Self, o.Cluster = id.RaftID(), id.Cluster()
+		o.Self = id.RaftID()
+		o.Cluster = id.Cluster()
 		text, _ := id.Map() // the configured members and CA may be enough
 		if m, err := control.DecodeMap(text); err == nil {
 			maps.Copy(o.Members, m.Addresses())

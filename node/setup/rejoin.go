@@ -102,7 +102,8 @@ func joinWithRenewal(ctx context.Context, a joinClient, f *config.File) (*joinRe
 	if err != nil || resp.Certificate == "" {
 		return resp, err
 	}
-	if staged, err = fileutil.Stage(path, []byte(resp.Certificate), 0o644, nil); err == nil {
+	staged, err = fileutil.Stage(path, []byte(resp.Certificate), 0o644, nil)
+	if err == nil {
 		err = chownToNode(f, staged.Name())
 	}
 	if err == nil {

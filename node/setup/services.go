@@ -31,8 +31,10 @@ func ServiceTemplates(f *config.File, text []byte) (all []ServiceTemplate, err e
 	}
 	keys := config.Schema()
 	for _, name := range []string{"web", "view", "api"} {
-		section, s := sections[name], ServiceTemplate{Key: keys.StandardName("", name), More: map[string]string{}}
-		if s.Listen = map[string]string{"web": f.Web.Listen, "api": f.API.Listen}[s.Key]; s.Listen != "" && section.Kind == yaml.MappingNode {
+		section := sections[name]
+		s := ServiceTemplate{Key: keys.StandardName("", name), More: map[string]string{}}
+		s.Listen = map[string]string{"web": f.Web.Listen, "api": f.API.Listen}[s.Key]
+		if s.Listen != "" && section.Kind == yaml.MappingNode {
 			s.copySettings(f, &section)
 			all = append(all, s)
 		}
@@ -43,7 +45,8 @@ func ServiceTemplates(f *config.File, text []byte) (all []ServiceTemplate, err e
 // copySettings fills More and Omitted from the service's section in f.
 func (s *ServiceTemplate) copySettings(f *config.File, section *yaml.Node) {
 	for i := 0; i+1 < len(section.Content); i += 2 {
-		name, value := section.Content[i].Value, section.Content[i+1]
+		name := section.Content[i].Value
+		value := section.Content[i+1]
 		key := s.Key + "." + name
 		needsLocalFile := slices.ContainsFunc(f.FileRefs(), func(n config.FileRef) bool {
 			return !n.Pushed && strings.HasPrefix(n.Key+".", key+".")
@@ -58,7 +61,8 @@ func (s *ServiceTemplate) copySettings(f *config.File, section *yaml.Node) {
 		}
 	}
 	if slices.Contains(s.Omitted, "api.keys") {
-		s.Listen, s.More = "", nil
+		s.Listen = ""
+		s.More = nil
 	}
 }
 

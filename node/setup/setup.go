@@ -183,7 +183,8 @@ func (p Plan) writeConfig(n Node, path string) error {
 		settings.User = p.ServiceUser
 	}
 	moveDataOutOfEtc(&settings, p.Dir)
-	loopback, submission := isLoopback(n.Host), submissionPort
+	loopback := isLoopback(n.Host)
+	submission := submissionPort
 	if !n.OwnHost {
 		submission = n.SMTP + 1000 // as for the second listener of a node that joins
 	}

@@ -83,7 +83,8 @@ func (p *scriptedClient) play(c *Client) error {
 	p.replies = bufio.NewReader(p.conn)
 	code, err := p.readReply()
 	if c.Login != "" && err == nil && code == "220" {
-		if _, err = p.command("EHLO trial.invalid"); err == nil {
+		_, err = p.command("EHLO trial.invalid")
+		if err == nil {
 			_, err = p.command("AUTH PLAIN " + base64.StdEncoding.EncodeToString([]byte("\x00"+c.Login+"\x00trial")))
 		}
 	}
@@ -97,7 +98,8 @@ func (p *scriptedClient) play(c *Client) error {
 		case passing:
 			passing = line != "."
 		case content:
-			if err = p.writeLine(line); err == nil && line == "." {
+			err = p.writeLine(line)
+			if err == nil && line == "." {
 				content = false
 				_, err = p.readReply()
 			}

@@ -38,10 +38,12 @@ func PolicyAttributes(f *policy.Input) []PolicyAttribute {
 	if f.Connection != nil {
 		c = f.Connection()
 	}
-	state, recipients := "CONNECT", 0
+	state := "CONNECT"
+	recipients := 0
 	switch {
 	case f.Content != nil:
-		state, recipients = "END-OF-MESSAGE", f.Recipients
+		state = "END-OF-MESSAGE"
+		recipients = f.Recipients
 	case !f.Rcpt.IsNull():
 		state = "RCPT"
 	}

@@ -80,7 +80,8 @@ func (c *PolicyClient) Query(ctx context.Context, servers string, attributes []P
 	}
 	var failures []error
 	for i, server := range list {
-		part, cancel := ctx, context.CancelFunc(func() {})
+		part := ctx
+		cancel := context.CancelFunc(func() {})
 		if end, ok := ctx.Deadline(); ok {
 			part, cancel = context.WithTimeout(ctx, time.Until(end)/time.Duration(len(list)-i))
 		}
@@ -227,10 +228,12 @@ func (c *policyConn) query(ctx context.Context, attributes []PolicyAttribute) (s
 
 // readReply reads attributes up to an empty line, and returns the action.
 func (c *policyConn) readReply() (string, error) {
-	action, found := "", false
+	action := ""
+	found := false
 	for remainingBytes := maxPolicyResponseBytes; ; {
 		line, err := c.r.ReadSlice('\n')
-		if remainingBytes -= len(line); remainingBytes < 0 || errors.Is(err, bufio.ErrBufferFull) {
+		remainingBytes -= len(line)
+		if remainingBytes < 0 || errors.Is(err, bufio.ErrBufferFull) {
 			return "", errors.New("the policy service's response is too long")
 		}
 		if errors.Is(err, io.EOF) {
@@ -246,7 +249,8 @@ func (c *policyConn) readReply() (string, error) {
 		case text == "" || !ok:
 			return "", fmt.Errorf("invalid response %q: expected action=…", text)
 		case strings.TrimSpace(name) == "action":
-			action, found = strings.TrimSpace(value), true
+			action = strings.TrimSpace(value)
+			found = true
 		}
 	}
 }

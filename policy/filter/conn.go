@@ -25,7 +25,8 @@ type Conn struct {
 
 // Begin starts a new exchange: it resets the timeout, and closes the connection when ctx ends.
 func (c *Conn) Begin(ctx context.Context) {
-	c.timeLeft, c.outcomeRecorded = c.server.owner.o.Timeout, false
+	c.timeLeft = c.server.owner.o.Timeout
+	c.outcomeRecorded = false
 	c.BindContext(ctx)
 }
 

@@ -94,7 +94,8 @@ func findEditTarget(h header.Header, e *Edit) int {
 	nth := e.Index
 	for i, f := range h {
 		if f.Is(e.Name) && IsVisible(f, e.MaxFieldSize) {
-			if nth--; nth <= 0 {
+			nth--
+			if nth <= 0 {
 				return i
 			}
 		}

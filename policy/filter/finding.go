@@ -23,7 +23,8 @@ func (f *Finding) AddRecipient(a mail.Address) {
 		f.RemoveRcpt = slices.DeleteFunc(f.RemoveRcpt, func(b mail.Address) bool { return a == b })
 		delete(f.isAddedByAddress, a) // an original recipient keeps its DSN parameters
 	case !known:
-		f.AddRcpt, f.isAddedByAddress[a] = append(f.AddRcpt, a), true
+		f.AddRcpt = append(f.AddRcpt, a)
+		f.isAddedByAddress[a] = true
 	}
 }
 
@@ -42,7 +43,8 @@ func (f *Finding) RemoveRecipient(a mail.Address) {
 		f.AddRcpt = slices.DeleteFunc(f.AddRcpt, func(b mail.Address) bool { return a == b })
 	}
 	if added || !known {
-		f.RemoveRcpt, f.isAddedByAddress[a] = append(f.RemoveRcpt, a), false
+		f.RemoveRcpt = append(f.RemoveRcpt, a)
+		f.isAddedByAddress[a] = false
 	}
 }
 
@@ -75,13 +77,15 @@ func (f *Finding) merge(name string, next Finding) {
 		f.SetRcptParameters(a, text)
 	}
 	if next.Sender != nil {
-		f.Sender, f.Parameters.Mail = next.Sender, next.Parameters.Mail
+		f.Sender = next.Sender
+		f.Parameters.Mail = next.Parameters.Mail
 	}
 	if next.Body != nil {
 		f.Body = next.Body
 	}
 	if next.Decision.Verdict != "" && (f.Decision.Verdict == "" || next.Decision.Verdict != policy.Hold) {
-		f.Decision, f.Found = next.Decision, next.Found
+		f.Decision = next.Decision
+		f.Found = next.Found
 		f.Decision.Rule = name
 	}
 }
@@ -110,10 +114,11 @@ func (f *Finding) applyToMail(m *Mail) *Mail {
 // applyToContent wraps content so that the header edits and the replacement body are applied, for the next
 // filter.
 func (f *Finding) applyToContent(content func() (io.Reader, error)) func() (io.Reader, error) {
-	edits, body := f.Edits, f.Body
+	edits := f.Edits
+	body := f.Body
 	return func() (io.Reader, error) {
 		r, err := content()
-		if err != nil || len(edits) == 0 && body == nil {
+		if err != nil || (len(edits) == 0 && body == nil) {
 			return r, err
 		}
 		buffered := bufio.NewReader(r)

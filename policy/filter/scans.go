@@ -83,7 +83,8 @@ func (s *Scans) Write(p []byte) (int, error) {
 // streamingFilters returns the filters that see the content as it arrives: all scanners, and the first filter
 // that may modify it.
 func (s *Scans) streamingFilters() []*activeFilter {
-	subset, changed := make([]*activeFilter, 0, len(s.filters)), false
+	subset := make([]*activeFilter, 0, len(s.filters))
+	changed := false
 	for _, x := range s.filters {
 		if !x.Modifies || !changed {
 			subset = append(subset, x)
@@ -199,7 +200,8 @@ func (a *activeFilter) write(size int64, p []byte) {
 	if a.err != nil || a.tooLarge {
 		return
 	}
-	if a.tooLarge = a.MaxSize > 0 && size > a.MaxSize; a.tooLarge {
+	a.tooLarge = a.MaxSize > 0 && size > a.MaxSize
+	if a.tooLarge {
 		a.close()
 		return
 	}
@@ -209,7 +211,7 @@ func (a *activeFilter) write(size int64, p []byte) {
 // finish completes the scan, first starting it if the content was only buffered. After a retryable failure it
 // scans the message once more, possibly on another server.
 func (a *activeFilter) finish(ctx context.Context, l *Scans, content func() (io.Reader, error)) (f Finding) {
-	if a.tooLarge = a.tooLarge || a.MaxSize > 0 && l.size > a.MaxSize; a.tooLarge {
+	if a.tooLarge = a.tooLarge || (a.MaxSize > 0 && l.size > a.MaxSize); a.tooLarge {
 		return f
 	}
 	if !l.started {
@@ -241,7 +243,8 @@ func (a *activeFilter) scanWhole(ctx context.Context, l *Scans, m *Mail, content
 	}
 	a.tooLarge = false
 	a.begin(l.ctx, m)
-	if _, err = io.Copy(&scanWriter{a, 0}, r); err != nil && a.err == nil && !a.tooLarge {
+	_, err = io.Copy(&scanWriter{a, 0}, r)
+	if err != nil && a.err == nil && !a.tooLarge {
 		a.err = err
 	}
 	if a.err == nil && !a.tooLarge {
@@ -270,7 +273,8 @@ type scanWriter struct {
 // Write implements io.Writer.
 func (w *scanWriter) Write(p []byte) (int, error) {
 	w.size += int64(len(p))
-	if w.filter.write(w.size, p); w.filter.err != nil || w.filter.tooLarge {
+	w.filter.write(w.size, p)
+	if w.filter.err != nil || w.filter.tooLarge {
 		return 0, errScanEnded
 	}
 	return len(p), nil

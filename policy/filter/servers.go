@@ -164,7 +164,8 @@ func (s *server) dial(ctx context.Context) (*Conn, error) {
 			settings.RootCAs = s.owner.systemRoots.Pool()
 		}
 		secure := tls.Client(conn, settings)
-		if err = secure.HandshakeContext(dialCtx); err != nil {
+		err = secure.HandshakeContext(dialCtx)
+		if err != nil {
 			_ = conn.Close()
 			err = fmt.Errorf("%s: %w", s.address, err)
 		}
@@ -189,7 +190,9 @@ func (s *server) release() {
 func (s *server) recordSuccess() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.failures, s.timesMarkedDown, s.probing = 0, 0, false
+	s.failures = 0
+	s.timesMarkedDown = 0
+	s.probing = false
 	s.scanErr = nil
 }
 
@@ -198,8 +201,10 @@ func (s *server) recordSuccess() {
 func (s *server) recordFailure(reason error, down bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.probing, s.lastFailedAt = false, time.Now()
-	if s.failures++; s.isDown || !down && s.failures < maxFailures && s.timesMarkedDown < 2 {
+	s.probing = false
+	s.lastFailedAt = time.Now()
+	s.failures++
+	if s.isDown || (!down && s.failures < maxFailures && s.timesMarkedDown < 2) {
 		return
 	}
 	s.isDown = true
@@ -226,7 +231,8 @@ func (s *server) probeUntilRecovered(relapses int) {
 		s.mu.Lock()
 		unwanted := time.Since(s.lastNeededAt) > demandWindow
 		if err == nil || unwanted {
-			s.isDown, s.failures = false, 0
+			s.isDown = false
+			s.failures = 0
 		}
 		s.mu.Unlock()
 		if err == nil {
@@ -247,7 +253,8 @@ func (s *server) ping(ctx context.Context) error {
 		return err
 	}
 	defer c.drop()
-	if err = s.owner.o.Ping(c); err == nil {
+	err = s.owner.o.Ping(c)
+	if err == nil {
 		err = ctx.Err()
 	}
 	return err

@@ -64,7 +64,8 @@ func (s *Session) Retain(chain Chain) {
 func (s *Session) Close() error {
 	s.mu.Lock()
 	values := s.values
-	s.values, s.closed = nil, true
+	s.values = nil
+	s.closed = true
 	s.mu.Unlock()
 	var errs []error
 	for _, c := range values {

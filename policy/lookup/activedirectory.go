@@ -29,7 +29,8 @@ func expandAccountName(template, key string) (name string, ok bool, err error) {
 	if form < 0 {
 		return "", false, fmt.Errorf(`invalid DN template %s: write a DN such as uid=%%u,dc=corp,dc=example or, for Active Directory, %%u@corp.example or CORP\%%u`, template)
 	}
-	if name, ok, err = expandPlaceholders(template, key, verbatim); !ok || !accountForms[form].MatchString(name) {
+	name, ok, err = expandPlaceholders(template, key, verbatim)
+	if !ok || !accountForms[form].MatchString(name) {
 		return "", false, err
 	}
 	return name, true, nil

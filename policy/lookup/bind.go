@@ -20,10 +20,12 @@ func ExpandDN(template, key string) (dn string, ok bool, err error) {
 	if !strings.Contains(template, "=") {
 		return expandAccountName(template, key)
 	}
-	if dn, ok, err = expandPlaceholders(template, key, ldap.EscapeDN); err != nil || !ok {
+	dn, ok, err = expandPlaceholders(template, key, ldap.EscapeDN)
+	if err != nil || !ok {
 		return "", false, wrapError("invalid DN template "+template, err)
 	}
-	if _, err = ldap.ParseDN(dn); err != nil {
+	_, err = ldap.ParseDN(dn)
+	if err != nil {
 		return "", false, wrapError("invalid DN template "+template, err)
 	}
 	return dn, true, nil
@@ -88,7 +90,8 @@ func classifyBindError(ctx context.Context, server string, err error) error {
 			}
 		}
 	}
-	if err = classifyLDAPError(ctx, err); IsQueryError(err) {
+	err = classifyLDAPError(ctx, err)
+	if IsQueryError(err) {
 		return fmt.Errorf("%s does not permit this type of bind: %w", server, err)
 	}
 	return fmt.Errorf("%s: %w", server, err)

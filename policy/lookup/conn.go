@@ -47,7 +47,8 @@ func parseServerURL(server string) (scheme, network, address string, err error) 
 		if !strings.HasPrefix(rest, "/") {
 			path, _, _ = strings.Cut(rest, "/")
 		}
-		if path, err = url.PathUnescape(path); strings.Trim(path, "/") == "" {
+		path, err = url.PathUnescape(path)
+		if strings.Trim(path, "/") == "" {
 			path = "/var/run/slapd/ldapi"
 		}
 		return "ldapi", "unix", path, err
@@ -177,7 +178,8 @@ func (c *ldapConn) find(ctx context.Context, o *LDAPOptions, filter string) ([]s
 			if o.forDelivery && HasTypedAddresses(name) {
 				more = deliveryAddresses(more)
 			}
-			if values = append(values, more...); len(values) > maxLDAPValues {
+			values = append(values, more...)
+			if len(values) > maxLDAPValues {
 				return nil, MarkQueryError(fmt.Errorf("the LDAP search returned more than %d values", maxLDAPValues))
 			}
 		}
@@ -257,7 +259,8 @@ func (c *ldapConn) searchPages(ctx context.Context, o *LDAPOptions, filter strin
 		if err != nil {
 			return nil, err
 		}
-		if all = append(all, found.Entries...); len(all) > maxLDAPValues {
+		all = append(all, found.Entries...)
+		if len(all) > maxLDAPValues {
 			return nil, MarkQueryError(fmt.Errorf("the LDAP search returned more than %d entries", maxLDAPValues))
 		}
 		referral = cmp.Or(referral, firstUserReferral(found.Referrals))

@@ -174,13 +174,15 @@ func (s *LDAPSource) runWithFailover(ctx context.Context, q ldapOperation) ([]st
 	for next, running := 0, 0; ; {
 		if next < len(attempts) {
 			go attempts[next].run(ctx, q, results)
-			next, running = next+1, running+1
+			next++
+			running++
 		}
 		hedge := time.NewTimer(attemptDelay(ctx, len(attempts)-next))
 		select {
 		case a := <-results:
 			hedge.Stop()
-			if running--; a.err == nil || IsQueryError(a.err) {
+			running--
+			if a.err == nil || IsQueryError(a.err) {
 				return a.values, a.err
 			}
 			errs = append(errs, a.err)

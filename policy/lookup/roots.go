@@ -39,7 +39,8 @@ func (r *rootCAs) current() (*x509.CertPool, error) {
 	}
 	switch {
 	case err == nil:
-		r.pool, r.stamp = pool, stamp
+		r.pool = pool
+		r.stamp = stamp
 	case r.pool == nil:
 		return nil, fmt.Errorf("cannot read the CA certificates: %w", err)
 	}

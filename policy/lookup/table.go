@@ -111,7 +111,8 @@ func (t *Table) Find(ctx context.Context, keys ...string) (values []string, key 
 			continue
 		}
 		queried[key] = true
-		if values, err = t.lookupKey(ctx, key); err != nil || len(values) > 0 {
+		values, err = t.lookupKey(ctx, key)
+		if err != nil || len(values) > 0 {
 			if err != nil {
 				err = fmt.Errorf("lookup %s: %w", t.o.Name, err)
 				err = errutil.WrapDependency(ctx, errutil.Dependency{Kind: errutil.DependencyLookup, Name: t.o.Name}, err)
@@ -182,7 +183,8 @@ func (t *Table) query(ctx context.Context, key string) ([]string, error) {
 		t.recordFailureLocked(err)
 		return nil, err
 	}
-	t.failures, t.backoffUntil = 0, time.Time{}
+	t.failures = 0
+	t.backoffUntil = time.Time{}
 	ttl := t.o.CacheTTL
 	if len(values) == 0 {
 		ttl = t.o.NegativeTTL

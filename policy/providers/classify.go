@@ -110,8 +110,10 @@ func (t *Table) Classify(from Source, r mail.Reply) Class {
 	if row := t.findRule(from, r); row != nil {
 		c.Rule = &row.Rule
 		c.Custom = row.custom
-		c.Meaning, c.Scope, c.Action = c.Rule.Meaning, c.Rule.Scope, c.Rule.Action
-		c.Temporary = c.Temporary || c.Rule.Temporary && c.Action != GiveUp && c.Action != Suppress
+		c.Meaning = c.Rule.Meaning
+		c.Scope = c.Rule.Scope
+		c.Action = c.Rule.Action
+		c.Temporary = c.Temporary || (c.Rule.Temporary && c.Action != GiveUp && c.Action != Suppress)
 	} else if c.Meaning = t.meaningOfCode(from.Stage, r); c.Meaning != "" {
 		c.Scope = defaultScope(c.Meaning)
 		c.Action = defaultAction(c.Meaning, c.Scope)
@@ -185,7 +187,8 @@ func (c Class) attributeLimit(from Source, r mail.Reply) Class {
 	case !loggedIn:
 		// In reply to RCPT, the limit may be that of one mailbox.
 		if name == "rate" && c.Action == Slow && from.Stage == AtRcpt && bareRate.MatchString(Normalize(r)) {
-			c.Scope, c.Action = ScopeMessage, Wait
+			c.Scope = ScopeMessage
+			c.Action = Wait
 		}
 	case name == "mailbox-full" && c.Action == Retry && from.Stage == AtMail: // the host has seen no recipient yet
 		account.Meaning = Quota
@@ -193,7 +196,7 @@ func (c Class) attributeLimit(from Source, r mail.Reply) Class {
 	case c.Action == Wait && (name == "sender-quota" || name == "sender-rate" || name == "address-rate"):
 		mayBeRecipient := name == "address-rate" && from.Stage == AtRcpt
 		line := Normalize(r)
-		oneSender := namesSender.MatchString(line) || strings.Contains(from.Login, "@") && namesUser.MatchString(line)
+		oneSender := namesSender.MatchString(line) || (strings.Contains(from.Login, "@") && namesUser.MatchString(line))
 		if !mayBeRecipient && (namesAddress(r, from.Login) || !oneSender) {
 			return account
 		}
@@ -221,7 +224,7 @@ func (c Class) adjustTo(from Source) Class {
 	switch {
 	case c.Scope == ScopeAccount && !from.Relay: // the host knows us only by our address
 		c.Scope = ScopeIP
-	case from.Stage == AtSession && (c.Scope == ScopeMessage || c.Scope == ScopeRecipient && c.Meaning != MailboxBusy && c.Meaning != MailboxFull):
+	case from.Stage == AtSession && (c.Scope == ScopeMessage || (c.Scope == ScopeRecipient && c.Meaning != MailboxBusy && c.Meaning != MailboxFull)):
 		c.Scope = ScopeConnection
 	case c.Scope != ScopeRecipient: // the remaining corrections apply only to ScopeRecipient
 	case from.Stage == AtMail && c.Meaning != "": // the only address that the host has seen is the sender's

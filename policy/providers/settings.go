@@ -102,7 +102,7 @@ func (b *builder) addProviders(base, changes []Provider) {
 	for i, p := range changes {
 		path := fmt.Sprintf("providers[%d]", i)
 		b.checkName(path, p.Name, seen)
-		if p.Name != "" && !providerName.MatchString(p.Name) || p.Name == Others {
+		if (p.Name != "" && !providerName.MatchString(p.Name)) || p.Name == Others {
 			b.addError(path+".name", fmt.Sprintf("invalid provider name %q", p.Name), "use lowercase letters, digits and hyphens; the name "+Others+" is reserved")
 		}
 		p.Hosts = b.normalizeDomains(path+".hosts", p.Hosts)
@@ -139,7 +139,8 @@ func (p Provider) withOverrides(overrides Provider) Provider {
 	if len(overrides.Sources) > 0 {
 		p.Sources = overrides.Sources
 	}
-	p.Connections, p.GrowsTo = cmp.Or(overrides.Connections, p.Connections), cmp.Or(overrides.GrowsTo, p.GrowsTo)
+	p.Connections = cmp.Or(overrides.Connections, p.Connections)
+	p.GrowsTo = cmp.Or(overrides.GrowsTo, p.GrowsTo)
 	p.MessagesPerMinute = cmp.Or(overrides.MessagesPerMinute, p.MessagesPerMinute)
 	p.MessagesPerConnection = cmp.Or(overrides.MessagesPerConnection, p.MessagesPerConnection)
 	p.Off = overrides.Off
@@ -149,14 +150,16 @@ func (p Provider) withOverrides(overrides Provider) Provider {
 // addRules merges changes into the built-in reply rules and adds all to the table. It omits the unchanged rules
 // of disabled providers.
 func (b *builder) addRules(base, changes []Rule) {
-	seen, paths := map[string]bool{}, map[string]string{}
+	seen := map[string]bool{}
+	paths := map[string]string{}
 	for i, r := range changes {
 		path := fmt.Sprintf("replies[%d]", i)
 		b.checkName(path, r.Name, seen)
 		at := slices.IndexFunc(base, func(x Rule) bool { return x.Name == r.Name })
 		switch {
 		case at >= 0:
-			base[at], paths[r.Name] = base[at].withOverrides(r), path
+			base[at] = base[at].withOverrides(r)
+			paths[r.Name] = path
 		case r.Match == "" || r.Meaning == "":
 			b.addError(path, "unknown reply rule "+r.Name+"; a new rule requires \"match\" and \"means\"", "run \"quorumta site known\" to list the built-in names")
 		default:
@@ -175,11 +178,19 @@ func (b *builder) addRules(base, changes []Rule) {
 // scope, the action and Temporary.
 func (r Rule) withOverrides(overrides Rule) Rule {
 	if overrides.Meaning != "" && overrides.Meaning != r.Meaning {
-		r.Meaning, r.Scope, r.Action, r.Temporary = overrides.Meaning, "", "", false
+		r.Meaning = overrides.Meaning
+		r.Scope = ""
+		r.Action = ""
+		r.Temporary = false
 	}
-	r.Scope, r.Temporary = cmp.Or(overrides.Scope, r.Scope), overrides.Temporary || r.Temporary
-	r.Provider, r.Action, r.Note = cmp.Or(overrides.Provider, r.Provider), cmp.Or(overrides.Action, r.Action), cmp.Or(overrides.Note, r.Note)
-	r.Match, r.Also, r.Unless = cmp.Or(overrides.Match, r.Match), cmp.Or(overrides.Also, r.Also), cmp.Or(overrides.Unless, r.Unless)
+	r.Scope = cmp.Or(overrides.Scope, r.Scope)
+	r.Temporary = overrides.Temporary || r.Temporary
+	r.Provider = cmp.Or(overrides.Provider, r.Provider)
+	r.Action = cmp.Or(overrides.Action, r.Action)
+	r.Note = cmp.Or(overrides.Note, r.Note)
+	r.Match = cmp.Or(overrides.Match, r.Match)
+	r.Also = cmp.Or(overrides.Also, r.Also)
+	r.Unless = cmp.Or(overrides.Unless, r.Unless)
 	r.Off = overrides.Off
 	return r
 }

@@ -161,7 +161,8 @@ func (e *Edit) newField(text string, utf8 bool) (header.Field, bool) {
 		return ""
 	})
 	name, value, found := strings.Cut(line, ":")
-	if name = strings.TrimRight(name, " \t"); !found || !header.IsName(name) {
+	name = strings.TrimRight(name, " \t")
+	if !found || !header.IsName(name) {
 		return "", false
 	}
 	if !utf8 && strings.ContainsFunc(e.Text, func(r rune) bool { return r >= 0x80 }) {

@@ -97,16 +97,19 @@ func (e *editor) rewriteField(f header.Field) (header.Field, error) {
 		if err != nil {
 			return f, err
 		}
-		changed, phrase := false, (*string)(nil)
+		changed := false
+		phrase := (*string)(nil)
 		for now := a; len(steps) > 0; steps = steps[1:] {
 			s := steps[0]
 			if s.Phrase != nil {
 				phrase = s.Phrase
 			}
 			if s.Phrase != nil || s.Address != now {
-				e.appliedRules, changed = append(e.appliedRules, s.Rule), true
+				e.appliedRules = append(e.appliedRules, s.Rule)
+				changed = true
 			}
-			now, a = s.Address, s.Address
+			now = s.Address
+			a = s.Address
 		}
 		if changed {
 			e.replace(string(f), before, m, a, phrase)
@@ -127,7 +130,8 @@ func (e *editor) supplyAuthor(f header.Field) (header.Field, error) {
 		return f, err
 	}
 	text := f.Text()
-	name, author := header.DisplayName(text[:min(len(text), maxMailboxLength)]), mail.Address{}
+	name := header.DisplayName(text[:min(len(text), maxMailboxLength)])
+	author := mail.Address{}
 	for _, s := range steps {
 		if s.Phrase != nil {
 			name = *s.Phrase
@@ -149,9 +153,12 @@ const maxLineBytes = 998
 // replace replaces the address of mailbox m with a, or the whole mailbox if phrase is not nil. If the line
 // would become too long, it is folded before the mailbox.
 func (e *editor) replace(f string, before int, m header.Mailbox, a mail.Address, phrase *string) {
-	start, end, text := before+m.AddrStart, before+m.AddrEnd, a.String()
+	start := before + m.AddrStart
+	end := before + m.AddrEnd
+	text := a.String()
 	if phrase != nil {
-		start, end = before+m.Start, before+m.End
+		start = before + m.Start
+		end = before + m.End
 		if *phrase != "" {
 			named := (&netmail.Address{Name: *phrase, Address: "x@x"}).String() // RFC 2047 encoding if it is not ASCII
 			text = strings.TrimSuffix(named, "<x@x>") + "<" + text + ">"

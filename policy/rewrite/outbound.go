@@ -10,7 +10,7 @@ func (rules Rules) ForTransport(transport string, all bool) Rules {
 	}
 	var subset Rules
 	for _, r := range rules {
-		if r.Transports == nil && all || slices.Contains(r.Transports, transport) {
+		if (r.Transports == nil && all) || slices.Contains(r.Transports, transport) {
 			r.Transports = nil
 			subset = append(subset, r)
 		}

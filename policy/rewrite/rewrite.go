@@ -173,7 +173,7 @@ func (rules Rules) run(f *policy.Input, a mail.Address, in Place, utf8 bool) ([]
 			continue
 		}
 		matchedAny := false
-		for n := 0; r.Places&in != 0 && n <= maxRepeats && (!now.Address.IsNull() || a.IsNull() && !r.needsAddress()); n++ {
+		for n := 0; r.Places&in != 0 && n <= maxRepeats && (!now.Address.IsNull() || (a.IsNull() && !r.needsAddress())); n++ {
 			step, ok, err := r.apply(&now, in, utf8)
 			if err != nil {
 				return nil, &Error{Rule: r.Name, Address: now.Address, Err: err}
@@ -257,7 +257,8 @@ func parseMailbox(text string) (mail.Address, *string, error) {
 	}
 	at := strings.LastIndexByte(m.Address, '@')
 	a := mail.Address{Local: taint.Unmark(m.Address[:max(at, 0)]), Domain: taint.Unmark(m.Address[at+1:])}
-	m.Name, m.Address = taint.Unmark(m.Name), a.Local+"@"+a.Domain
+	m.Name = taint.Unmark(m.Name)
+	m.Address = a.Local + "@" + a.Domain
 	switch {
 	case strings.ContainsFunc(m.Name, unicode.IsControl):
 		return a, nil, errors.New("the display name contains control characters")
@@ -278,7 +279,8 @@ func toASCII(a mail.Address) (mail.Address, error) {
 	if err != nil {
 		return a, err
 	}
-	if a.Domain = domain; !a.IsASCII() {
+	a.Domain = domain
+	if !a.IsASCII() {
 		return a, errors.New("the address requires SMTPUTF8, but the message was sent without it")
 	}
 	return a, nil

@@ -55,7 +55,9 @@ func (d *Dir) Lookup(q Query) (a Result, found bool, err error) {
 		}
 		a.Text = text
 		if q.Explain {
-			a.Key, a.File, a.Line = name, filepath.Join(d.path, name), 1
+			a.Key = name
+			a.File = filepath.Join(d.path, name)
+			a.Line = 1
 		}
 		return a, true, nil
 	}

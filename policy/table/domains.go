@@ -279,7 +279,8 @@ func (d *Domains) updateAllMissing(known bool) (allMissing, wasMissing bool) {
 	allMissing = known && len(d.listFiles()) == 0
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	wasMissing, d.allMissing = d.allMissing, allMissing
+	wasMissing = d.allMissing
+	d.allMissing = allMissing
 	return allMissing, wasMissing
 }
 

@@ -45,7 +45,8 @@ func Get(text []byte, key string) (value string, ok bool) {
 // Replace returns text with line in place of all entries for key, or appended if there are none. An empty line
 // deletes the entries.
 func Replace(text []byte, key, line string) []byte {
-	if key = string(normalizeKey(nil, []byte(key))); line != "" {
+	key = string(normalizeKey(nil, []byte(key)))
+	if line != "" {
 		line += "\n"
 	}
 	var out []byte
@@ -53,10 +54,12 @@ func Replace(text []byte, key, line string) []byte {
 	for e := range Entries(text) {
 		if e.Key == key {
 			out = append(append(out, text[copied:e.begin]...), line...)
-			copied, line = e.end, ""
+			copied = e.end
+			line = ""
 		}
 	}
-	if out = append(out, text[copied:]...); line != "" && len(out) > 0 && !bytes.HasSuffix(out, []byte("\n")) {
+	out = append(out, text[copied:]...)
+	if line != "" && len(out) > 0 && !bytes.HasSuffix(out, []byte("\n")) {
 		line = "\n" + line
 	}
 	return slices.Concat(out, []byte(line))

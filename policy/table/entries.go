@@ -280,14 +280,15 @@ func (e *entries) lookUp(q Query) (a Result, ok bool) {
 	switch {
 	case q.Fallbacks && e.o.FallbackForms != nil:
 		for one := range FallbackKeys(q.Key, e.o.FallbackForms) {
-			if ok = s.try([]byte(one)); ok {
+			ok = s.try([]byte(one))
+			if ok {
 				break
 			}
 		}
 	case q.Fallbacks:
 		ok = e.tryFallbacks(key, &s)
 	default:
-		ok = s.try(key) || e.o.BareLocalParts && e.tryLocalPart(key, &s)
+		ok = s.try(key) || (e.o.BareLocalParts && e.tryLocalPart(key, &s))
 	}
 	if !ok {
 		return a, false
@@ -297,7 +298,8 @@ func (e *entries) lookUp(q Query) (a Result, ok bool) {
 		a.Text = "OK" // senders can be forged, so Sendmail accepts the mail but does not permit relaying
 	}
 	if q.Explain {
-		a.Key, a.Line = string(s.matchKey), lineAt(e.text, s.matchOffset)
+		a.Key = string(s.matchKey)
+		a.Line = lineAt(e.text, s.matchOffset)
 	}
 	return a, true
 }
@@ -315,7 +317,7 @@ func (e *entries) contains(text string) bool {
 	s := search{table: e}
 	key := normalizeKey(buf[:0], []byte(text))
 	at := bytes.LastIndexByte(key, '@')
-	if s.try(key) || at < 0 && e.hasShape(AtDomainShape) && s.try(append([]byte{'@'}, key...)) || at == 0 && s.try(key[1:]) {
+	if s.try(key) || (at < 0 && e.hasShape(AtDomainShape) && s.try(append([]byte{'@'}, key...))) || (at == 0 && s.try(key[1:])) {
 		return true
 	}
 	return e.tryParentDomains(key[at+1:], &s)

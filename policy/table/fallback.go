@@ -32,7 +32,8 @@ func (e *entries) tryFallbacks(key []byte, s *search) bool {
 
 // tryAddressFallbacks tries the fallback keys of a mail address. at is the index of its @.
 func (e *entries) tryAddressFallbacks(key []byte, at int, s *search) bool {
-	local, domain := key[:at], key[at+1:]
+	local := key[:at]
+	domain := key[at+1:]
 	plain := local // without +detail
 	if plus := bytes.IndexByte(local, '+'); plus > 0 {
 		plain = local[:plus]
@@ -42,21 +43,21 @@ func (e *entries) tryAddressFallbacks(key []byte, at int, s *search) bool {
 	if detailed && e.hasShape(AddressShape) && s.try(append(append(buf[:0], plain...), key[at:]...)) {
 		return true
 	}
-	if e.o.BareLocalParts && (s.try(local) || detailed && s.try(plain)) {
+	if e.o.BareLocalParts && (s.try(local) || (detailed && s.try(plain))) {
 		return true
 	}
-	if e.hasShape(AtDomainShape) && s.try(key[at:]) || e.hasShape(NameShape) && s.try(domain) || e.tryParentDomains(domain, s) {
+	if (e.hasShape(AtDomainShape) && s.try(key[at:])) || (e.hasShape(NameShape) && s.try(domain)) || e.tryParentDomains(domain, s) {
 		return true
 	}
 	if !e.hasShape(LocalAtShape) {
 		return false
 	}
-	return s.try(key[:at+1]) || detailed && s.try(append(append(buf[:0], plain...), '@'))
+	return s.try(key[:at+1]) || (detailed && s.try(append(append(buf[:0], plain...), '@')))
 }
 
 // tryParentDomains tries the parents of a domain, nearest first.
 func (e *entries) tryParentDomains(domain []byte, s *search) bool {
-	if !e.hasShape(SubdomainsShape) && !e.o.Subdomains || len(domain) > 0 && domain[0] == '[' {
+	if (!e.hasShape(SubdomainsShape) && !e.o.Subdomains) || (len(domain) > 0 && domain[0] == '[') {
 		return false
 	}
 	for {
@@ -64,7 +65,7 @@ func (e *entries) tryParentDomains(domain []byte, s *search) bool {
 		if dot < 0 {
 			return false
 		}
-		if e.hasShape(SubdomainsShape) && s.try(domain[dot:]) || e.o.Subdomains && s.try(domain[dot+1:]) {
+		if (e.hasShape(SubdomainsShape) && s.try(domain[dot:])) || (e.o.Subdomains && s.try(domain[dot+1:])) {
 			return true
 		}
 		domain = domain[dot+1:]
@@ -72,7 +73,7 @@ func (e *entries) tryParentDomains(domain []byte, s *search) bool {
 }
 
 func isIPAddress(key []byte) bool {
-	if len(key) == 0 || (key[0] < '0' || key[0] > '9') && bytes.IndexByte(key, ':') < 0 {
+	if len(key) == 0 || ((key[0] < '0' || key[0] > '9') && bytes.IndexByte(key, ':') < 0) {
 		return false
 	}
 	_, err := netip.ParseAddr(string(key))
@@ -86,7 +87,8 @@ func tryIPPrefixes(key []byte, s *search) bool {
 		if sep < 0 {
 			return false
 		}
-		if key = bytes.TrimRight(key[:sep], ":"); len(key) == 0 {
+		key = bytes.TrimRight(key[:sep], ":")
+		if len(key) == 0 {
 			return false
 		}
 		if s.try(key) {

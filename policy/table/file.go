@@ -97,18 +97,21 @@ func (f *File) Poll() error {
 	}
 	switch {
 	case s == now.stamp:
-		f.pendingStamp, f.rejectedStamp = fileutil.Stamp{}, fileutil.Stamp{}
+		f.pendingStamp = fileutil.Stamp{}
+		f.rejectedStamp = fileutil.Stamp{}
 		return nil
 	case s == f.rejectedStamp && (!f.admitRejected || f.o.Admit(f.path) != nil):
 		return nil
 	case s != f.pendingStamp:
-		f.pendingStamp, f.rounds = s, 1
+		f.pendingStamp = s
+		f.rounds = 1
 		if s.Inode == now.stamp.Inode {
 			f.rounds = 2
 		}
 		return nil
 	}
-	if f.rounds--; f.rounds > 0 {
+	f.rounds--
+	if f.rounds > 0 {
 		return nil
 	}
 	f.admitRejected = false

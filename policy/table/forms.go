@@ -45,7 +45,8 @@ func yieldIPPrefixes(key []byte, yield func(string) bool) {
 		if sep < 0 {
 			return
 		}
-		if key = bytes.TrimRight(key[:sep], ":"); len(key) == 0 || !yield(string(key)) {
+		key = bytes.TrimRight(key[:sep], ":")
+		if len(key) == 0 || !yield(string(key)) {
 			return
 		}
 	}

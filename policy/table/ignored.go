@@ -73,7 +73,7 @@ func ignoredColumn(network, columns string) string {
 	for i, column := range strings.FieldsFunc(columns, func(r rune) bool { return strings.ContainsRune(", \t\"", r) }) {
 		_, err := ParseNetwork(column)
 		isLength := i == 0 && !strings.Contains(network, "/") && len(column) <= len("/128") && strings.Trim(column, "/0123456789") == ""
-		if isLength || err == nil && (strings.Count(column, ".") == 3 || strings.Contains(column, ":")) {
+		if isLength || (err == nil && (strings.Count(column, ".") == 3 || strings.Contains(column, ":"))) {
 			return fmt.Sprintf("only %s is listed, and %s is ignored: write one network per line, such as 192.0.2.0/24", network, column)
 		}
 	}

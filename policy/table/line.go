@@ -15,7 +15,8 @@ func nextEntry(text []byte, offset int, singleLine bool) (begin int, entry []byt
 		if begin >= len(text) {
 			return begin, nil, begin, false
 		}
-		if entry, nextOffset = readLine(text, begin); !isBlank(entry) {
+		entry, nextOffset = readLine(text, begin)
+		if !isBlank(entry) {
 			break
 		}
 	}
@@ -55,9 +56,11 @@ func readContinuation(text []byte, offset int) (more []byte, nextOffset int) {
 func readLine(text []byte, offset int) (l []byte, nextOffset int) {
 	end := bytes.IndexByte(text[offset:], '\n')
 	if end < 0 {
-		l, nextOffset = text[offset:], len(text)
+		l = text[offset:]
+		nextOffset = len(text)
 	} else {
-		l, nextOffset = text[offset:offset+end], offset+end+1
+		l = text[offset : offset+end]
+		nextOffset = offset + end + 1
 	}
 	return bytes.TrimRight(l, " \t\r"), nextOffset
 }
@@ -138,7 +141,7 @@ func colonInKey(word []byte, colon int, more bool, tag string) bool {
 	if inside, rest, ok := bytes.Cut(word, []byte("]:")); ok && word[0] == '[' && len(inside) > 1 && len(rest) > 0 {
 		return true
 	}
-	if bytes.Count(word, []byte(":")) > 1 || more && colon == 4 && bytes.IndexByte([]byte("23fF"), word[0]) >= 0 {
+	if bytes.Count(word, []byte(":")) > 1 || (more && colon == 4 && bytes.IndexByte([]byte("23fF"), word[0]) >= 0) {
 		return isIPv6Prefix(string(bytes.ToLower(word)))
 	}
 	return more && colon > 0 && bytes.IndexByte(word[:colon], '.') > 0 && bytes.IndexByte(word, '@') < 0 && isPort(word[colon+1:])

@@ -136,7 +136,8 @@ func (n *nets) find(a netip.Addr, limit int, skip func(string) bool) (first int,
 		p, _ := a.Prefix(int(bits))
 		key := appendNetworkKey(buf[:0], p)
 		if at, ok := n.locate(key, other[:0], skip); ok && (!found || at < first) {
-			first, found = at, true
+			first = at
+			found = true
 		}
 	}
 	return first, found
@@ -156,7 +157,8 @@ func (n *nets) lookUp(q Query) (Result, bool) {
 	_, text, _ := splitEntry(bytes.TrimLeft(entry, " \t"), "")
 	out := Result{Text: stripComment(string(text))}
 	if q.Explain {
-		out.Key, out.Line = n.keyAt(at), lineAt(n.text, at)
+		out.Key = n.keyAt(at)
+		out.Line = lineAt(n.text, at)
 	}
 	return out, true
 }

@@ -32,7 +32,8 @@ func normalizeKey(dst, key []byte) []byte {
 	case key[0] == '"':
 		key = unquoteLocalPart(key)
 	}
-	begin, colons := len(dst), 0
+	begin := len(dst)
+	colons := 0
 	for _, c := range key {
 		switch {
 		case c >= utf8.RuneSelf:
@@ -58,7 +59,8 @@ func normalizeKey(dst, key []byte) []byte {
 // normalizeUnicodeKey is normalizeKey for keys with non-ASCII characters.
 func normalizeUnicodeKey(dst, key []byte) []byte {
 	at := bytes.LastIndexByte(key, '@')
-	local, domain := key[:at+1], key[at+1:]
+	local := key[:at+1]
+	domain := key[at+1:]
 	dst = append(dst, strings.ToLower(norm.NFC.String(string(local)))...)
 	name, below := bytes.CutPrefix(domain, []byte("."))
 	if below {
@@ -70,7 +72,7 @@ func normalizeUnicodeKey(dst, key []byte) []byte {
 // unquoteLocalPart removes the quotes around an address's local-part. Other keys are unchanged.
 func unquoteLocalPart(key []byte) []byte {
 	inside, rest, ok := cutQuoted(key)
-	if !ok || len(rest) > 0 && rest[0] != '@' {
+	if !ok || (len(rest) > 0 && rest[0] != '@') {
 		return key
 	}
 	return append(inside, rest...)
@@ -83,7 +85,8 @@ func cutQuoted(text []byte) (inside, rest []byte, ok bool) {
 		case '"':
 			return inside, text[i+1:], true
 		case '\\':
-			if i++; i < len(text) {
+			i++
+			if i < len(text) {
 				inside = append(inside, text[i])
 			}
 		default:

@@ -104,7 +104,8 @@ type staticTable struct {
 // Lookup implements Table.
 func (c staticTable) Lookup(q Query) (Result, bool, error) {
 	a, ok := c.lookUp(q)
-	a.File, a.Line = "", 0
+	a.File = ""
+	a.Line = 0
 	return a, ok, nil
 }
 

@@ -30,7 +30,11 @@ func (p pattern) match(key string) (groups []string, ok bool) {
 // compilePattern compiles a pattern with the flags of regexp_table(5) and pcre_table(5). Matching ignores case
 // unless the flag i is given.
 func compilePattern(source, flags string) (matcher, error) {
-	fold, dot, lines, lazy, begin := true, true, false, false, false
+	fold := true
+	dot := true
+	lines := false
+	lazy := false
+	begin := false
 	for _, f := range flags {
 		switch f {
 		case 'i':

@@ -41,7 +41,8 @@ type valuePart struct {
 func hasConditions(text []byte) bool {
 	for at := 0; at < len(text); {
 		var l []byte
-		if l, at = readLine(text, at); len(l) > 0 && (l[0] == '!' || len(l) > 3 && strings.EqualFold(string(l[:3]), "if ")) {
+		l, at = readLine(text, at)
+		if len(l) > 0 && (l[0] == '!' || (len(l) > 3 && strings.EqualFold(string(l[:3]), "if "))) {
 			return true
 		}
 	}
@@ -53,14 +54,16 @@ func hasConditions(text []byte) bool {
 func parseRules(text []byte, singleLine bool, errs *errorCollector, compile func(pattern, flags string) (matcher, error)) rules {
 	var rs rules
 	var open []int
-	number, counted := 1, 0
+	number := 1
+	counted := 0
 	for at := 0; ; {
 		begin, entry, after, ok := nextEntry(text, at, singleLine)
 		if !ok {
 			break
 		}
 		number += bytes.Count(text[counted:begin], []byte("\n"))
-		at, counted = after, begin
+		at = after
+		counted = begin
 		if singleLine {
 			entry = bytes.TrimLeft(entry, " \t")
 		}
@@ -83,9 +86,11 @@ func parseRules(text []byte, singleLine bool, errs *errorCollector, compile func
 			if r.end == 0 {
 				continue
 			}
-			r.matcher, r.negated = neverMatcher{}, false // the block of an invalid if never applies
+			r.matcher = neverMatcher{}
+			r.negated = false // the block of an invalid if never applies
 		}
-		if r.line = number; r.end > 0 {
+		r.line = number
+		if r.end > 0 {
 			open = append(open, len(rs))
 		}
 		rs = append(rs, r)
@@ -115,17 +120,20 @@ func parseRule(l string, compile func(pattern, flags string) (matcher, error)) (
 		return r, errOrphanContinuation
 	}
 	if len(l) > 3 && strings.EqualFold(l[:2], "if") && (l[2] == ' ' || l[2] == '\t') {
-		r.end, l = 1, strings.TrimLeft(l[3:], " \t")
+		r.end = 1
+		l = strings.TrimLeft(l[3:], " \t")
 	}
 	if rest, ok := strings.CutPrefix(l, "!"); ok {
-		r.negated, l = true, strings.TrimLeft(rest, " \t")
+		r.negated = true
+		l = strings.TrimLeft(rest, " \t")
 	}
 	pattern, flags, text, err := cutPattern(l)
 	if err != nil {
 		return r, err
 	}
 	r.source = pattern
-	if r.matcher, err = compile(pattern, flags); err != nil {
+	r.matcher, err = compile(pattern, flags)
+	if err != nil {
 		return r, err
 	}
 	switch {
@@ -148,7 +156,7 @@ func cutPattern(l string) (pattern, flags, text string, err error) {
 		return "", "", "", errors.New("the pattern is missing")
 	}
 	c := l[0]
-	if c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c == ':' || c == '[' {
+	if (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == ':' || c == '[' {
 		pattern, text, _ = strings.Cut(strings.ReplaceAll(l, "\t", " "), " ")
 		return pattern, "", stripComment(strings.TrimSpace(text)), nil
 	}
@@ -180,8 +188,10 @@ func parseReplacement(text string, groups int, negated bool) (all []valuePart, e
 		if !found {
 			break
 		}
-		if text = rest; strings.HasPrefix(rest, "$") {
-			plain, text = plain+"$", rest[1:]
+		text = rest
+		if strings.HasPrefix(rest, "$") {
+			plain = plain + "$"
+			text = rest[1:]
 			continue
 		}
 		name := rest[:len(rest)-len(strings.TrimLeft(rest, "0123456789"))]
@@ -227,7 +237,8 @@ func (rs rules) lookUp(q Query) (Result, bool) {
 				continue
 			}
 			if q.Explain {
-				a.Key, a.Line = r.source, r.line
+				a.Key = r.source
+				a.Line = r.line
 			}
 			return a, true
 		}

@@ -45,7 +45,7 @@ func hasColumns(entry, key, value []byte, o Options) bool {
 		return bytes.IndexByte(key[:at], '=') < 0 && key[0] != '/'
 	}
 	// In lists and network tables, a semicolon after white space starts a comment.
-	return len(value) > 0 && (value[0] == ',' || value[0] == ';' && !o.SingleLine && o.Form != Nets)
+	return len(value) > 0 && (value[0] == ',' || (value[0] == ';' && !o.SingleLine && o.Form != Nets))
 }
 
 // hasSecondNetwork reports whether another network follows the first in a line of a network list. Other
@@ -53,7 +53,8 @@ func hasColumns(entry, key, value []byte, o Options) bool {
 func hasSecondNetwork(entry []byte) bool {
 	_, rest, _ := bytes.Cut(entry, []byte(","))
 	second, _, _ := bytes.Cut(rest, []byte(","))
-	if second = bytes.Trim(second, " \t\""); bytes.Count(second, []byte(".")) < 3 && bytes.IndexByte(second, ':') < 0 {
+	second = bytes.Trim(second, " \t\"")
+	if bytes.Count(second, []byte(".")) < 3 && bytes.IndexByte(second, ':') < 0 {
 		return false
 	}
 	_, err := ParseNetwork(string(second))

@@ -163,14 +163,16 @@ type rawEntry struct {
 // all yields the entries that apply to the table, in the order of the file.
 func (e *entries) all(yield func(rawEntry) bool) {
 	var buf [256]byte
-	line, counted := 1, 0
+	line := 1
+	counted := 0
 	for at := 0; ; {
 		begin, entry, after, ok := nextEntry(e.text, at, e.o.SingleLine)
 		if !ok {
 			return
 		}
 		line += bytes.Count(e.text[counted:begin], []byte("\n"))
-		at, counted = after, begin
+		at = after
+		counted = begin
 		if e.o.SingleLine {
 			entry = bytes.TrimLeft(entry, " \t")
 		}

@@ -40,7 +40,8 @@ func MarkAddress(text string) string {
 	if end < 0 {
 		end = len(text)
 	}
-	local, domain := text[:end], text[end:]
+	local := text[:end]
+	domain := text[end:]
 	if domain != "" {
 		domain = "@" + Mark(domain[1:])
 	}
@@ -51,7 +52,8 @@ func MarkAddress(text string) string {
 	b.WriteByte('"')
 	quoted := false
 	for _, r := range local[1 : len(local)-1] {
-		if quoted = r == '\\' && !quoted; quoted {
+		quoted = r == '\\' && !quoted
+		if quoted {
 			b.WriteRune(r)
 			continue
 		}
@@ -75,7 +77,7 @@ func ToOneLine(text string) string {
 }
 
 func isControl(r rune) bool {
-	return r < ' ' || r >= 0x7f && r < 0xa0 || r == '\u2028' || r == '\u2029'
+	return r < ' ' || (r >= 0x7f && r < 0xa0) || r == '\u2028' || r == '\u2029'
 }
 
 // IsTainted reports whether text contains taint markers.
@@ -98,7 +100,8 @@ func ParseAddress(text string) (mail.Address, error) {
 	if !IsTainted(text) {
 		return mail.ParseAddress(text)
 	}
-	at, quoted := -1, false
+	at := -1
+	quoted := false
 	for i := 0; i < len(text); i++ {
 		switch {
 		case text[i] == '\\' && quoted:
@@ -136,7 +139,8 @@ func unquote(s string) string {
 	var b strings.Builder
 	quoted := false
 	for _, r := range s {
-		if quoted = r == '\\' && !quoted; !quoted {
+		quoted = r == '\\' && !quoted
+		if !quoted {
 			b.WriteRune(r)
 		}
 	}
@@ -149,7 +153,7 @@ var ErrPath = errors.New("a value taken from the message is not safe to use as a
 // SafePath converts text with markers to a file path. It returns ErrPath for a tainted slash or control character,
 // or a tainted component that consists of dots.
 func SafePath(text string) (string, error) {
-	if strings.ContainsFunc(text, func(r rune) bool { return r == mail.TaintBase+'/' || r >= mail.TaintBase && r < mail.TaintBase+' ' }) {
+	if strings.ContainsFunc(text, func(r rune) bool { return r == mail.TaintBase+'/' || (r >= mail.TaintBase && r < mail.TaintBase+' ') }) {
 		return "", ErrPath
 	}
 	for part := range strings.SplitSeq(text, "/") {
@@ -170,7 +174,8 @@ func SafeCommand(text string) string {
 	for rest := strings.TrimLeft(text, " \t"); rest != ""; rest = strings.TrimLeft(rest, " \t") {
 		end := wordEnd(rest)
 		word := rest[:end]
-		if rest = rest[end:]; IsTainted(word) {
+		rest = rest[end:]
+		if IsTainted(word) {
 			word = quoteWord(word)
 		}
 		words = append(words, word)

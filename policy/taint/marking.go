@@ -195,7 +195,7 @@ func (w markingWalker) unmarkLocals(e ast.Expr, localNames []string) {
 		w.unmarkLocals(c.IterRange(), localNames)
 		w.unmarkLocals(c.AccuInit(), localNames)
 		inner := slices.DeleteFunc(slices.Clone(localNames), func(name string) bool {
-			return name == c.IterVar() || name == c.AccuVar() || c.HasIterVar2() && name == c.IterVar2()
+			return name == c.IterVar() || name == c.AccuVar() || (c.HasIterVar2() && name == c.IterVar2())
 		})
 		w.unmarkLocals(c.LoopCondition(), inner)
 		w.unmarkLocals(c.LoopStep(), inner)
@@ -219,7 +219,8 @@ func DeclareStringMapper(name string, f func(string) string) cel.EnvOption {
 
 // Declarations declares the variables and functions that rewritten expressions use.
 func Declarations() []cel.EnvOption {
-	text, number := cel.StringType, cel.IntType
+	text := cel.StringType
+	number := cel.IntType
 	return []cel.EnvOption{
 		cel.Variable(MarkedDataVariable, text), cel.Variable(MarkedVarsVariable, cel.MapType(text, text)),
 		DeclareStringMapper(markFunction, Mark), DeclareStringMapper(markAddressFunction, MarkAddress), DeclareStringMapper(unmarkFunction, Unmark),

@@ -105,7 +105,8 @@ func replaceMatches(text string, pattern *regexp.Regexp, replacement string) (st
 				b.WriteByte('$')
 			}
 		}
-		if last = m[1]; b.Len() > maxResultBytes {
+		last = m[1]
+		if b.Len() > maxResultBytes {
 			return "", fmt.Errorf("the result of %s() is longer than %d bytes", replaceMatchesFunction, maxResultBytes)
 		}
 	}
@@ -123,7 +124,8 @@ func markedOffsets(plain, text string) []int {
 			at[i+j] = offset
 		}
 		_, m := utf8.DecodeRuneInString(text[offset:])
-		i, offset = i+n, offset+m
+		i += n
+		offset += m
 	}
 	at[len(plain)] = offset
 	return at

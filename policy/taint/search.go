@@ -31,7 +31,8 @@ func findRanges(text, substr []rune, n int) [][2]int {
 
 // replaceText is like strings.Replace, but ignores markers when searching and preserves them in the result.
 func replaceText(text, substr, by string, n int) string {
-	marked, replacement := []rune(text), []rune(by)
+	marked := []rune(text)
+	replacement := []rune(by)
 	var out []rune
 	last := 0
 	for _, match := range findRanges([]rune(Unmark(text)), []rune(substr), n) {

@@ -30,7 +30,8 @@ func fromDomains(h header.Header) (domains []string, problem string, hidden bool
 		for domain := range header.AuthorDomains(f.Value()) {
 			found = true
 			if domain == "" {
-				problem, hidden = "invalid domain in the From header", true
+				problem = "invalid domain in the From header"
+				hidden = true
 				continue
 			}
 			if slices.Contains(domains, domain) {
@@ -64,7 +65,8 @@ func (m *message) checkDMARC(ctx context.Context, r *Results) DMARC {
 	if len(domains) == 0 {
 		return DMARC{Result: otherwise, Reason: problem}
 	}
-	all, by := make([]dmarc.Finding, len(domains)), r.identities()
+	all := make([]dmarc.Finding, len(domains))
+	by := r.identities()
 	var wg sync.WaitGroup
 	for i, domain := range domains {
 		wg.Go(func() {
@@ -78,13 +80,15 @@ func (m *message) checkDMARC(ctx context.Context, r *Results) DMARC {
 	of := ""
 	for i, domain := range domains {
 		found := all[i]
-		if of == "" || found.Result > worst.Result || found.Result == worst.Result && strictness(found.Policy) > strictness(worst.Policy) {
-			worst, of = found, domain
+		if of == "" || found.Result > worst.Result || (found.Result == worst.Result && strictness(found.Policy) > strictness(worst.Policy)) {
+			worst = found
+			of = domain
 		}
 	}
 	d := DMARC{Result: dmarcResultNames[worst.Result], Policy: string(worst.Policy), Domain: of, Reason: worst.Reason}
 	if problem != "" && worst.Result != dmarc.Fail {
-		d.Result, d.Reason = otherwise, problem
+		d.Result = otherwise
+		d.Reason = problem
 	}
 	return d
 }

@@ -48,7 +48,8 @@ func (c *Checker) CheckSPF(ctx context.Context, ip netip.Addr, helo string, send
 	defer cancel()
 	found := SPF{Helo: sender.IsNull(), Domain: helo}
 	if !found.Helo {
-		found.Domain, found.Sender = sender.Domain, sender.String()
+		found.Domain = sender.Domain
+		found.Sender = sender.String()
 		if name, err := sender.HostName(); err == nil {
 			found.Domain = name
 		}
@@ -56,6 +57,8 @@ func (c *Checker) CheckSPF(ctx context.Context, ip netip.Addr, helo string, send
 	v := spf.Check(ctx, c.o.Resolver.ForClients(), spf.Query{
 		IP: ip, Local: sender.Local, Domain: found.Domain, Helo: helo, Receiver: c.o.Hostname, Now: c.o.Now(),
 	})
-	found.Result, found.Reason, found.Explanation = string(v.Result), v.Reason, v.Explanation
+	found.Result = string(v.Result)
+	found.Reason = v.Reason
+	found.Explanation = v.Explanation
 	return found
 }

@@ -144,14 +144,16 @@ func (r *Results) Stamp(h header.Header) header.Header {
 // parseAuthservID returns the authserv-id at the start of value, without comments and quotes. It returns "" if
 // there is none, as in "spf=pass".
 func parseAuthservID(value string) string {
-	depth, quoted := 0, false
+	depth := 0
+	quoted := false
 	var id strings.Builder
 read:
 	for i := 0; i < len(value); i++ {
 		c := value[i]
 		switch {
 		case c == '\\' && i+1 < len(value):
-			if i++; depth == 0 {
+			i++
+			if depth == 0 {
 				id.WriteByte(value[i])
 			}
 		case c == '"' && depth == 0:

@@ -84,7 +84,8 @@ func (m *message) startKeyLookups(ctx context.Context) *sync.WaitGroup {
 	m.signatures = make([]pendingSignature, min(len(fields), maxSignatures))
 	for i := range m.signatures {
 		s := &m.signatures[i]
-		if s.ReceivedSignature, s.err = dkim.ParseSignature(fields[i]); s.err != nil {
+		s.ReceivedSignature, s.err = dkim.ParseSignature(fields[i])
+		if s.err != nil {
 			continue
 		}
 		wg.Go(func() { s.records, s.lookupErr = m.lookupTXT(ctx, dkim.RecordName(s.Selector, s.Domain)) })
@@ -141,15 +142,19 @@ func (m *message) verifyDKIM() []Signature {
 		}
 		switch {
 		case s.lookupErr != nil:
-			found.Result, found.Reason = TempError, dns.FailureReason(s.lookupErr)
+			found.Result = TempError
+			found.Reason = dns.FailureReason(s.lookupErr)
 		case err == nil:
 			found.Result = Pass
 		case errors.Is(err, dkim.ErrPartialBody):
-			found.Result, found.Reason = Policy, err.Error()
+			found.Result = Policy
+			found.Reason = err.Error()
 		case errors.Is(err, dkim.ErrBadSignature), errors.Is(err, dkim.ErrBodyChanged):
-			found.Result, found.Reason = Fail, err.Error()
+			found.Result = Fail
+			found.Reason = err.Error()
 		default:
-			found.Result, found.Reason = PermError, err.Error()
+			found.Result = PermError
+			found.Reason = err.Error()
 		}
 		all = append(all, found)
 	}
@@ -175,7 +180,8 @@ func (m *message) verifyARC(ctx context.Context) ARC {
 	status, reason, err := m.chain.Verify(ctx, m.header, m.bodyHashes[form], lookup, m.now)
 	found.Result = string(status)
 	if err != nil {
-		found.Result, reason = TempError, errors.New(dns.FailureReason(err))
+		found.Result = TempError
+		reason = errors.New(dns.FailureReason(err))
 	}
 	if reason != nil {
 		found.Reason = reason.Error()

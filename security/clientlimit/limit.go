@@ -31,7 +31,8 @@ func (l *Limit) Acquire(client string) (release func(), ok bool) {
 	return sync.OnceFunc(func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if l.active[client]--; l.active[client] == 0 {
+		l.active[client]--
+		if l.active[client] == 0 {
 			delete(l.active, client)
 		}
 	}), true

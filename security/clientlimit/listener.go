@@ -62,7 +62,8 @@ func Listen(l net.Listener, o Options) *Listener {
 func (l *Listener) SetLimits(limit, perClient int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.o.MaxTotal, l.o.MaxPerClient = limit, perClient
+	l.o.MaxTotal = limit
+	l.o.MaxPerClient = perClient
 }
 
 // Accept implements net.Listener.
@@ -102,7 +103,7 @@ func (l *Listener) admit(c *connection) (evicted *connection, reason string) {
 				busiest = client
 			}
 		}
-		if own := len(l.clients[c.client]); busiest == c.client || own > 0 && len(l.clients[busiest]) <= own+1 {
+		if own := len(l.clients[c.client]); busiest == c.client || (own > 0 && len(l.clients[busiest]) <= own+1) {
 			return c, "all"
 		}
 		evicted = l.clients[busiest][0]
@@ -121,7 +122,8 @@ func (l *Listener) removeLocked(c *connection) {
 		return
 	}
 	l.total--
-	if l.clients[c.client] = slices.Delete(conns, i, i+1); len(conns) == 1 {
+	l.clients[c.client] = slices.Delete(conns, i, i+1)
+	if len(conns) == 1 {
 		delete(l.clients, c.client)
 	}
 }

@@ -103,7 +103,8 @@ func (b *BodyHasher) Write(p []byte) (int, error) {
 			b.cr = true
 			p = p[1:]
 		case c == '\n' && b.cr:
-			b.cr, b.whitespace = false, false
+			b.cr = false
+			b.whitespace = false
 			b.pendingCRLFs++
 			p = p[1:]
 		case (c == ' ' || c == '\t') && b.form == Relaxed:
@@ -184,7 +185,8 @@ func (b *BodyHasher) writeBuffered(p []byte) {
 // 3.4.4).
 func (b *BodyHasher) Sum() []byte {
 	b.flushBareCR()
-	b.pendingCRLFs, b.whitespace = 0, false
+	b.pendingCRLFs = 0
+	b.whitespace = false
 	if b.nonEmpty || b.form == Simple {
 		b.writeBuffered([]byte("\r\n"))
 	}

@@ -118,17 +118,21 @@ func (c *Chain) addField(f header.Field, found map[int]*arcSet) error {
 		s = &arcSet{}
 		found[i] = s
 	}
-	field, into := &s.seal, &s.sealTags
+	field := &s.seal
+	into := &s.sealTags
 	switch {
 	case strings.EqualFold(name, arcMessageSignatureName):
-		field, into = &s.message, &s.messageTags
+		field = &s.message
+		into = &s.messageTags
 	case strings.EqualFold(name, arcResultsName):
-		field, into = &s.results, &s.resultsTags
+		field = &s.results
+		into = &s.resultsTags
 	}
 	if *field != "" {
 		return fmt.Errorf("the header %s appears twice with i=%d", name, i)
 	}
-	*field, *into = f, tags
+	*field = f
+	*into = tags
 	return nil
 }
 
@@ -177,7 +181,8 @@ func (c *Chain) CheckStructure() (s ChainStatus, reason error) {
 // Verify validates the chain (RFC 8617, section 5.2), given the header and the body hash in the
 // canonicalization that Body returns. why explains a ChainFail. err is a temporary failure to look up a key.
 func (c *Chain) Verify(ctx context.Context, h header.Header, bodyHash []byte, lookup TXTLookup, now time.Time) (s ChainStatus, reason, err error) {
-	if s, reason = c.CheckStructure(); s != ChainPass {
+	s, reason = c.CheckStructure()
+	if s != ChainPass {
 		return s, reason, nil
 	}
 	reason = c.verifySignatures(ctx, h, bodyHash, lookup, now)
@@ -228,7 +233,7 @@ func verifyARCMessageSignature(ctx context.Context, s *arcSet, h header.Header, 
 	form, ok := ParseCanonPair(c)
 	fields, named := tags["h"]
 	names := strings.Split(fields, ":")
-	if !ok || present && c == "" || !named || slices.ContainsFunc(names, func(n string) bool { return strings.EqualFold(n, arcSealName) }) {
+	if !ok || (present && c == "") || !named || slices.ContainsFunc(names, func(n string) bool { return strings.EqualFold(n, arcSealName) }) {
 		return errors.New("invalid canonicalization (c=) or list of signed headers (h=)") // section 4.1.2
 	}
 	if _, part := tags["l"]; part {
@@ -270,7 +275,8 @@ func verifyARCSignature(ctx context.Context, tags map[string]string, hash []byte
 	err = ErrNoRecord
 	for _, record := range records {
 		var key *PublicKey
-		if key, err = ParseRecord(record); err == nil {
+		key, err = ParseRecord(record)
+		if err == nil {
 			return key.Verify(tags["a"], hash, tags["b"])
 		}
 	}

@@ -123,7 +123,8 @@ func (s *KeyFileCache[T]) readIfChanged(path string, cachedStamp fileutil.Stamp)
 	if err != nil {
 		return value, stamp, fmt.Errorf("cannot read the key: %w", err)
 	}
-	if value, err = s.parse(textfile.Decode(text)); err != nil {
+	value, err = s.parse(textfile.Decode(text))
+	if err != nil {
 		return value, stamp, fmt.Errorf("cannot read the key %s: %w", path, err)
 	}
 	return value, stamp, nil

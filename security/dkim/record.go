@@ -112,7 +112,8 @@ func parsePublic(kind string, data []byte) (*PublicKey, error) {
 func parseRSA(data []byte) (*PublicKey, error) {
 	key, err := x509.ParsePKIXPublicKey(data)
 	if err != nil {
-		if key, err = x509.ParsePKCS1PublicKey(data); err != nil {
+		key, err = x509.ParsePKCS1PublicKey(data)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -22,7 +22,8 @@ func (c *Chain) Seal(h header.Header, found ChainStatus, bodyHash []byte, authse
 	var next arcSet
 	next.results = arcResultsField(instance, authservID, found, results)
 	var err error
-	if next.message, err = s.ARCMessageSignature(h, instance, bodyHash, now); err != nil {
+	next.message, err = s.ARCMessageSignature(h, instance, bodyHash, now)
+	if err != nil {
 		return nil, err
 	}
 	t := newTagWriter(arcSealName)
@@ -36,7 +37,8 @@ func (c *Chain) Seal(h header.Header, found ChainStatus, bodyHash []byte, authse
 	if found == ChainFail {
 		sets = 0 // a failed chain is not covered by the seal (section 5.1.2)
 	}
-	if next.seal, err = t.SignFields(s.Key, c.sealedFields(sets, &next)); err != nil {
+	next.seal, err = t.SignFields(s.Key, c.sealedFields(sets, &next))
+	if err != nil {
 		return nil, err
 	}
 	return header.Header{next.seal, next.message, next.results}, nil
@@ -85,7 +87,9 @@ func containsFold(list []string, s string) bool {
 // splitResults splits s at semicolons that are outside quoted strings and comments.
 func splitResults(s string) []string {
 	var parts []string
-	start, depth, quoted := 0, 0, false
+	start := 0
+	depth := 0
+	quoted := false
 	for i := 0; i < len(s); i++ {
 		switch c := s[i]; {
 		case c == '\\':

@@ -113,7 +113,7 @@ func (s *Signature) validate() error {
 	}
 	_, domain, ok := cutLast(s.Identity, "@")
 	domain = strings.ToLower(domain)
-	if !ok || domain != s.Domain && !strings.HasSuffix(domain, "."+s.Domain) || !isValidDomain(domain) {
+	if !ok || (domain != s.Domain && !strings.HasSuffix(domain, "."+s.Domain)) || !isValidDomain(domain) {
 		return fmt.Errorf("cannot sign the message: the identity %q is not within the domain %s (RFC 6376, section 3.5)", s.Identity, s.Domain)
 	}
 	return nil

@@ -53,8 +53,11 @@ func ParseSignature(f header.Field) (*ReceivedSignature, error) {
 	if err != nil {
 		return s, err
 	}
-	s.Domain, s.Selector = strings.ToLower(tags["d"]), strings.ToLower(tags["s"])
-	s.Algorithm, s.Value, s.bodyHash = tags["a"], tags["b"], tags["bh"]
+	s.Domain = strings.ToLower(tags["d"])
+	s.Selector = strings.ToLower(tags["s"])
+	s.Algorithm = tags["a"]
+	s.Value = tags["b"]
+	s.bodyHash = tags["bh"]
 	_, s.hasBodyLength = tags["l"]
 	for _, name := range []string{"v", "a", "b", "bh", "d", "h", "s"} {
 		if tags[name] == "" {
@@ -62,7 +65,8 @@ func ParseSignature(f header.Field) (*ReceivedSignature, error) {
 		}
 	}
 	var ok bool
-	if s.canon, ok = ParseCanonPair(tags["c"]); !ok {
+	s.canon, ok = ParseCanonPair(tags["c"])
+	if !ok {
 		return s, errors.New("unknown canonicalization (c=)")
 	}
 	switch {
@@ -79,10 +83,11 @@ func ParseSignature(f header.Field) (*ReceivedSignature, error) {
 	if !slices.ContainsFunc(s.names, func(n string) bool { return strings.EqualFold(n, "From") }) {
 		return s, errors.New("the From header is not signed")
 	}
-	if s.identity = s.Domain; tags["i"] != "" {
+	s.identity = s.Domain
+	if tags["i"] != "" {
 		_, domain, at := cutLast(tags["i"], "@")
 		s.identity = strings.ToLower(domain)
-		if !at || s.identity != s.Domain && !strings.HasSuffix(s.identity, "."+s.Domain) {
+		if !at || (s.identity != s.Domain && !strings.HasSuffix(s.identity, "."+s.Domain)) {
 			return s, errors.New("identity (i=) is outside the signing domain")
 		}
 	}
@@ -121,7 +126,8 @@ func (r *ReceivedSignature) Verify(h header.Header, bodyHash []byte, records []s
 	err := errNoKey
 	hash := hashHeader(h, r.names, r.canon.Header, stripSignatureValue(r.field))
 	for _, record := range records[:min(len(records), maxKeyRecords)] {
-		if err = r.verifyWithRecord(hash, record); err == nil {
+		err = r.verifyWithRecord(hash, record)
+		if err == nil {
 			break
 		}
 	}

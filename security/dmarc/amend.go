@@ -69,9 +69,11 @@ func WithTag(text, name, value string) string {
 	found := false
 	for tag := range strings.SplitSeq(text, ";") {
 		if key, _, _ := strings.Cut(tag, "="); strings.EqualFold(trimWSP(key), name) {
-			tag, found = name+"="+value, true
+			tag = name + "=" + value
+			found = true
 		}
-		if tag = trimWSP(tag); tag != "" {
+		tag = trimWSP(tag)
+		if tag != "" {
 			tags = append(tags, tag)
 		}
 	}

@@ -63,7 +63,8 @@ func Check(ctx context.Context, resolver dns.ClientResolver, author string, iden
 		if err == nil && !id.Unknown {
 			return Finding{Result: Pass, Policy: policy}
 		}
-		f.Result, f.Reason = Unknown, "temporary failure while checking "+id.Domain
+		f.Result = Unknown
+		f.Reason = "temporary failure while checking " + id.Domain
 	}
 	return f
 }
@@ -170,7 +171,8 @@ func (t *tree) findPolicy(author string) (*record, Policy, error) {
 	}
 	exists := true
 	if r.np != "" {
-		if exists, err = t.exists(author); err != nil {
+		exists, err = t.exists(author)
+		if err != nil {
 			return nil, "", err
 		}
 	}
@@ -208,7 +210,8 @@ func (t *tree) aligned(author string, id Identity, r *record) (bool, error) {
 	if domain != org && !strings.HasSuffix(domain, "."+org) {
 		return false, nil
 	}
-	if found, err = t.walk(domain); err != nil {
+	found, err = t.walk(domain)
+	if err != nil {
 		return false, err
 	}
 	return organizationalDomain(domain, found) == org, nil

@@ -40,7 +40,8 @@ func parseRecord(text string) *record {
 	tags := map[string]string{}
 	for tag := range strings.SplitSeq(rest, ";") {
 		name, value, _ := strings.Cut(tag, "=")
-		if name = strings.ToLower(trimWSP(name)); tags[name] == "" {
+		name = strings.ToLower(trimWSP(name))
+		if tags[name] == "" {
 			tags[name] = trimWSP(value)
 		}
 	}
@@ -50,10 +51,12 @@ func parseRecord(text string) *record {
 		strictDKIM: strings.EqualFold(tags["adkim"], "s"), strictSPF: strings.EqualFold(tags["aspf"], "s"),
 		testing: strings.EqualFold(tags["t"], "y"),
 	}
-	if !r.p.valid() || r.sp != "" && !r.sp.valid() || r.np != "" && !r.np.valid() {
+	if !r.p.valid() || (r.sp != "" && !r.sp.valid()) || (r.np != "" && !r.np.valid()) {
 		// An invalid policy counts as p=none if the record requests reports (section 4.10.1).
 		r.invalid = !strings.Contains(tags["rua"], ":")
-		r.p, r.sp, r.np = PolicyNone, "", ""
+		r.p = PolicyNone
+		r.sp = ""
+		r.np = ""
 	}
 	return r
 }

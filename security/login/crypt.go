@@ -33,7 +33,8 @@ const (
 // constantTimeEqual compares a and b without revealing through timing where they differ or whether their
 // lengths match.
 func constantTimeEqual(a, b []byte) bool {
-	x, y := sha256.Sum256(a), sha256.Sum256(b)
+	x := sha256.Sum256(a)
+	y := sha256.Sum256(b)
 	return subtle.ConstantTimeCompare(x[:], y[:]) == 1
 }
 
@@ -93,7 +94,8 @@ func parseSHACrypt(digest func() hash.Hash, parts []string) (PasswordHash, error
 		if err != nil {
 			return PasswordHash{}, ErrUnknownHash
 		}
-		rounds, parts = max(n, minRounds), parts[1:]
+		rounds = max(n, minRounds)
+		parts = parts[1:]
 	}
 	if len(parts) != 2 || len(parts[1]) != (digest().Size()*8+5)/6 {
 		return PasswordHash{}, ErrUnknownHash
@@ -147,7 +149,8 @@ func parseScrypt(parts []string) (PasswordHash, error) {
 	if len(parts) != 2 || len(parts[0]) < digits || len(parts[1]) != 43 {
 		return PasswordHash{}, ErrUnknownHash
 	}
-	setting, salt := parts[0][:digits], []byte(parts[0][digits:])
+	setting := parts[0][:digits]
+	salt := []byte(parts[0][digits:])
 	n, ok := decodeCryptInt(setting[:1])
 	r, ok2 := decodeCryptInt(setting[1:6])
 	p, ok3 := decodeCryptInt(setting[6:])

@@ -107,7 +107,8 @@ func (d *Dovecot) connection(ctx context.Context) (*dovecotConn, error) {
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", server, err))
 	}
-	l.err, l.failedAt = errors.Join(errs...), time.Now()
+	l.err = errors.Join(errs...)
+	l.failedAt = time.Now()
 	return nil, l.err
 }
 

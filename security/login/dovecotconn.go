@@ -61,7 +61,7 @@ func dialDovecot(ctx context.Context, server string) (*dovecotConn, error) {
 	c.lines.Buffer(nil, maxLineBytes)
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	err = c.handshake()
-	if !stop() && err == nil || ctx.Err() != nil {
+	if (!stop() && err == nil) || ctx.Err() != nil {
 		err = errors.New("timed out waiting for Dovecot's greeting")
 	}
 	if err != nil {
@@ -147,7 +147,8 @@ func (c *dovecotConn) isClosed() bool {
 // request sends an AUTH request and returns the fields of its response. If it times out and the server has
 // sent nothing in the meantime, it closes the connection so that the next request reconnects.
 func (c *dovecotConn) request(ctx context.Context, payload string) ([]string, error) {
-	response, start := make(chan []string, 1), time.Now()
+	response := make(chan []string, 1)
+	start := time.Now()
 	c.mu.Lock()
 	if c.pending == nil {
 		defer c.mu.Unlock()

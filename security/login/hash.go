@@ -83,7 +83,7 @@ func checkLocked(text string) error {
 		return errNoPassword
 	}
 	rest := strings.TrimLeft(first, "!*")
-	if rest == "" || first == "x" || len(rest) < len(first) && (modularCryptPattern.MatchString(rest) || schemePattern.MatchString(rest)) {
+	if rest == "" || first == "x" || (len(rest) < len(first) && (modularCryptPattern.MatchString(rest) || schemePattern.MatchString(rest))) {
 		return errAccountLocked
 	}
 	return nil

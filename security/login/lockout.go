@@ -99,17 +99,23 @@ func (t *Lockout) recentLocked(client string, now time.Time) []time.Time {
 // evictLocked removes one key from a random sample: the one with the fewest recent failures or, among equals,
 // the oldest last failure.
 func (t *Lockout) evictLocked(now time.Time) {
-	victim, failures, newest, sampled := "", 0, time.Time{}, 0
+	victim := ""
+	failures := 0
+	newest := time.Time{}
+	sampled := 0
 	for client := range t.failures { // map order is random
 		all := t.recentLocked(client, now)
 		end := time.Time{}
 		if len(all) > 0 {
 			end = all[len(all)-1]
 		}
-		if sampled == 0 || len(all) < failures || len(all) == failures && end.Before(newest) {
-			victim, failures, newest = client, len(all), end
+		if sampled == 0 || len(all) < failures || (len(all) == failures && end.Before(newest)) {
+			victim = client
+			failures = len(all)
+			newest = end
 		}
-		if sampled++; sampled == evictionSample {
+		sampled++
+		if sampled == evictionSample {
 			break
 		}
 	}
@@ -142,7 +148,8 @@ func (t *Lockout) addStrikeLocked(at clientAccount) {
 	if !known {
 		return
 	}
-	if t.knownClients[at] = strikes + 1; strikes+1 >= maxStrikes {
+	t.knownClients[at] = strikes + 1
+	if strikes+1 >= maxStrikes {
 		delete(t.knownClients, at)
 	}
 }

@@ -139,7 +139,8 @@ func (l *Logins) Check(ctx context.Context, names []string, client netip.Addr, n
 		var hedge <-chan time.Time
 		if next < len(sources) {
 			go func(s *Source) { results <- s.verify(ctx, a) }(sources[next])
-			next, running = next+1, running+1
+			next++
+			running++
 			if next < len(sources) {
 				hedge = time.After(hedgeDelay)
 			}
@@ -211,7 +212,8 @@ func (l *Logins) orderedSources(names []string, now time.Time) (sources []*Sourc
 
 // shouldWarn reports whether a warning about the source is due, and if so records it as logged.
 func (s *Source) shouldWarn() bool {
-	now, last := time.Now().UnixNano(), s.warnedAtNanos.Load()
+	now := time.Now().UnixNano()
+	last := s.warnedAtNanos.Load()
 	return now-last > int64(warnInterval) && s.warnedAtNanos.CompareAndSwap(last, now)
 }
 
@@ -220,7 +222,8 @@ func (s *Source) shouldWarn() bool {
 func (s *Source) verify(ctx context.Context, a Attempt) sourceResult {
 	timeoutCtx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
-	x, start := sourceResult{Source: s}, time.Now()
+	x := sourceResult{Source: s}
+	start := time.Now()
 	a.Exact = s.Exact
 	x.Result, x.err = s.Backend.Check(timeoutCtx, a)
 	x.duration = time.Since(start)
@@ -229,7 +232,8 @@ func (s *Source) verify(ctx context.Context, a Attempt) sourceResult {
 		x.Login = mail.FoldLogin(x.Login)
 		s.failedAtNanos.Store(0)
 	case ctx.Err() == nil:
-		x.Result, x.err = Result{}, fmt.Errorf("authentication backend %s: %w", s.Name, x.err)
+		x.Result = Result{}
+		x.err = fmt.Errorf("authentication backend %s: %w", s.Name, x.err)
 		s.failedAtNanos.Store(time.Now().UnixNano())
 	}
 	return x
@@ -304,7 +308,7 @@ func (s *Source) allowsSender(ctx context.Context, login string, a mail.Address,
 	return slices.ContainsFunc(strings.FieldsFunc(text, isSeparator), func(name string) bool {
 		name = mail.FoldLogin(name)
 		local, _, _ := strings.Cut(name, "@")
-		return name == login || name == record.account || record.ignoresDomain && local == record.account
+		return name == login || name == record.account || (record.ignoresDomain && local == record.account)
 	}), err
 }
 

@@ -57,7 +57,8 @@ func (l *Logins) PasswordFingerprint(ctx context.Context, source, login string) 
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
-	if fingerprint, err = f.Fingerprint(ctx, login); fingerprint == disabledFingerprint {
+	fingerprint, err = f.Fingerprint(ctx, login)
+	if fingerprint == disabledFingerprint {
 		fingerprint = ""
 	}
 	return fingerprint, true, err

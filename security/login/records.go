@@ -107,7 +107,8 @@ func (l *Logins) recordSuccess(ctx context.Context, x sourceResult, clientName s
 func (l *Logins) AccountNames(names []string, login string, domains []string) []string {
 	var all []string
 	add := func(name string) {
-		if name = mail.FoldLogin(name); name != "" && !slices.Contains(all, name) {
+		name = mail.FoldLogin(name)
+		if name != "" && !slices.Contains(all, name) {
 			all = append(all, name)
 		}
 	}
@@ -179,7 +180,7 @@ func (l *Logins) IsStillValid(ctx context.Context, names []string, login string,
 		checkCtx, cancel := context.WithTimeout(ctx, s.Timeout)
 		fingerprint, err := m.Fingerprint(checkCtx, login)
 		cancel()
-		if err != nil || fingerprint == x.fingerprint && !at.Before(x.since) {
+		if err != nil || (fingerprint == x.fingerprint && !at.Before(x.since)) {
 			return true
 		}
 	}

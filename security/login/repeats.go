@@ -22,12 +22,14 @@ func (t *Lockout) RecordWrongPassword(client, name, password string) (repeated b
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.seen == nil {
-		r.key, r.seen = []byte(rand.Text()), map[[sha256.Size]byte]struct{}{}
+		r.key = []byte(rand.Text())
+		r.seen = map[[sha256.Size]byte]struct{}{}
 	}
 	mac := hmac.New(sha256.New, r.key)
 	fmt.Fprintf(mac, "%q %q %q", client, name, password)
 	digest := [sha256.Size]byte(mac.Sum(nil))
-	if _, repeated = r.seen[digest]; repeated {
+	_, repeated = r.seen[digest]
+	if repeated {
 		return true
 	}
 	if len(r.seen) >= maxLockoutEntries {

@@ -76,7 +76,8 @@ func (s *Saslauthd) roundTrip(ctx context.Context, a Attempt) (string, error) {
 	}
 	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
-	user, realm := a.Login, ""
+	user := a.Login
+	realm := ""
 	if at := strings.LastIndexByte(user, '@'); at > 0 {
 		user, realm = user[:at], user[at+1:] // as libsasl does; saslauthd -r joins them
 	}

@@ -79,7 +79,7 @@ func parseScheme(name, encoding, text string, allowPlaintext bool) (PasswordHash
 // length decides.
 func decodeDigest(text, encoding string, size int) ([]byte, error) {
 	decoders := []func(string) ([]byte, error){base64.StdEncoding.DecodeString, base64.RawStdEncoding.DecodeString}
-	if encoding == "HEX" || encoding == "" && len(text) == 2*size {
+	if encoding == "HEX" || (encoding == "" && len(text) == 2*size) {
 		decoders = []func(string) ([]byte, error){hex.DecodeString, base64.StdEncoding.DecodeString}
 	}
 	for _, f := range decoders {
@@ -99,7 +99,8 @@ func parsePBKDF2(digest func() hash.Hash, text string) (PasswordHash, error) {
 	parts := strings.Split(text, "$")
 	switch {
 	case len(parts) == 5 && parts[0] == "" && parts[1] == "1":
-		count, salt = parts[3], []byte(parts[2])
+		count = parts[3]
+		salt = []byte(parts[2])
 		want, err = hex.DecodeString(parts[4])
 	case len(parts) == 3:
 		adapted := strings.NewReplacer(".", "+", "=", "")

@@ -23,8 +23,11 @@ func checkAccountStatus(text string, now time.Time) error {
 	}
 	if days, ok := parseNumbers(fields); ok && len(fields) == 7 {
 		today := int(now.Unix() / (24 * 60 * 60))
-		changed, maxAge, after, end := days[0], days[2], days[4], days[5]
-		if end >= 0 && today >= end || changed == 0 || changed > 0 && maxAge >= 0 && today > changed+maxAge+max(after, 0) {
+		changed := days[0]
+		maxAge := days[2]
+		after := days[4]
+		end := days[5]
+		if (end >= 0 && today >= end) || changed == 0 || (changed > 0 && maxAge >= 0 && today > changed+maxAge+max(after, 0)) {
 			return errAccountExpired
 		}
 		return nil
@@ -45,7 +48,8 @@ func parseNumbers(fields []string) (all []int, ok bool) {
 		n := -1
 		if f != "" {
 			var err error
-			if n, err = strconv.Atoi(f); err != nil {
+			n, err = strconv.Atoi(f)
+			if err != nil {
 				return nil, false
 			}
 		}

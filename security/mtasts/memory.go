@@ -57,12 +57,14 @@ func (m *MemoryCache) Store(_ context.Context, domain string, r CachedPolicy) {
 
 // evictLocked removes the policy that expires first among a sample of 16.
 func (m *MemoryCache) evictLocked() {
-	victim, sampled := "", 0
+	victim := ""
+	sampled := 0
 	for domain, r := range m.policies { // map order is random
 		if sampled == 0 || r.Until.Before(m.policies[victim].Until) {
 			victim = domain
 		}
-		if sampled++; sampled == 16 {
+		sampled++
+		if sampled == 16 {
 			break
 		}
 	}

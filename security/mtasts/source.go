@@ -105,7 +105,8 @@ func (s *Source) Policy(ctx context.Context, domain string) Result {
 	cached, ok := s.cachedPolicy(ctx, domain, id)
 	if id != "" && !(ok && cached.ID == id) {
 		var fresh CachedPolicy
-		if fresh, err = s.fetchOnce(ctx, domain, id, cached); err == nil {
+		fresh, err = s.fetchOnce(ctx, domain, id, cached)
+		if err == nil {
 			return Result{Policy: &fresh.Policy, Fetched: fresh.Fetched}
 		}
 	} else if !errors.Is(err, ErrBadRecord) {
@@ -132,11 +133,11 @@ func (s *Source) cachedPolicy(ctx context.Context, domain, id string) (CachedPol
 	now := s.o.Now()
 	cached, ok := s.memory.Load(ctx, domain)
 	ok = ok && now.Before(cached.Until)
-	if s.o.Shared == nil || ok && (id == "" || cached.ID == id) {
+	if s.o.Shared == nil || (ok && (id == "" || cached.ID == id)) {
 		return cached, ok
 	}
 	shared, known := s.o.Shared.Load(ctx, domain)
-	if !known || !now.Before(shared.Until) || ok && !shared.Fetched.After(cached.Fetched) {
+	if !known || !now.Before(shared.Until) || (ok && !shared.Fetched.After(cached.Fetched)) {
 		return cached, ok
 	}
 	s.memory.Store(ctx, domain, shared)
@@ -196,7 +197,8 @@ func (s *Source) runFetch(ctx context.Context, f *flight, domain, id string) {
 	}()
 	f.err = ErrFetch // the result if fetch panics
 	policy, err := s.fetcher.fetch(ctx, domain)
-	if f.err = err; err != nil {
+	f.err = err
+	if err != nil {
 		return
 	}
 	now := s.o.Now()

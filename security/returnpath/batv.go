@@ -133,7 +133,7 @@ func splitBATVTag(a mail.Address) (val string, plain mail.Address, ok bool) {
 		return "", mail.Address{}, false
 	}
 	val, local, ok := strings.Cut(a.Local[len(batvPrefix):], "=")
-	if !ok || len(val) != batvTagLength && len(val) != batvTagLength+batvIDLength || local == "" {
+	if !ok || (len(val) != batvTagLength && len(val) != batvTagLength+batvIDLength) || local == "" {
 		return "", mail.Address{}, false
 	}
 	if _, err := mail.ParseMessageID(val[batvTagLength:]); err != nil && len(val) > batvTagLength {

@@ -199,7 +199,8 @@ func (r *SRSRewriter) isFresh(stamp string, now time.Time) bool {
 		return false
 	}
 	stamp = strings.ToUpper(stamp)
-	high, low := strings.IndexByte(srsTimestampAlphabet, stamp[0]), strings.IndexByte(srsTimestampAlphabet, stamp[1])
+	high := strings.IndexByte(srsTimestampAlphabet, stamp[0])
+	low := strings.IndexByte(srsTimestampAlphabet, stamp[1])
 	if high < 0 || low < 0 {
 		return false
 	}

@@ -44,7 +44,8 @@ func Amend(ctx context.Context, resolver dns.ClientResolver, domain string, reco
 	}
 	a.dropDeadTerms()
 	a.fitLookupLimit()
-	if a.Err = a.err; !a.changed && len(add) == 0 {
+	a.Err = a.err
+	if !a.changed && len(add) == 0 {
 		return a.Amendment
 	}
 	if a.dropped && a.all == "-all" {
@@ -96,7 +97,8 @@ type term struct {
 func (a *amender) merge(text string, several bool) {
 	r, err := parseRecord(text)
 	if err != nil {
-		a.Problems, a.changed = append(a.Problems, "the syntax is invalid at "+err.Error()), true
+		a.Problems = append(a.Problems, "the syntax is invalid at "+err.Error())
+		a.changed = true
 		text = a.correctSyntax(text)
 		r, _ = parseRecord(text) // correctSyntax keeps only valid terms
 	}
@@ -153,7 +155,8 @@ var spaceAfterColon = regexp.MustCompile(`(?i)\b((?:ipv?[46]|include|exists):) +
 // invalid terms.
 func (a *amender) correctSyntax(text string) string {
 	valid := version
-	if text = spaceAfterColon.ReplaceAllString(text[len(version):], "$1"); !strings.Contains(text, "%") {
+	text = spaceAfterColon.ReplaceAllString(text[len(version):], "$1")
+	if !strings.Contains(text, "%") {
 		text = strings.ReplaceAll(text, ",", " ") // only a macro can contain a comma
 	}
 	for field := range strings.FieldsSeq(text) {
@@ -175,7 +178,8 @@ func (a *amender) correctSyntax(text string) string {
 
 // omit records that the new record lacks a term.
 func (a *amender) omit(source, reason string) {
-	a.changed, a.dropped = true, true
+	a.changed = true
+	a.dropped = true
 	a.Cautions = append(a.Cautions, fmt.Sprintf("It omits %q, which %s.", source, reason))
 }
 
@@ -196,7 +200,7 @@ func (a *amender) dropDeadTerms() {
 		if t.fault != "" {
 			a.Problems = append(a.Problems, t.fault)
 		}
-		dead := t.missing || voids > maxVoidLookups && t.voids > 0 && t.mechanism != "include"
+		dead := t.missing || (voids > maxVoidLookups && t.voids > 0 && t.mechanism != "include")
 		if dead {
 			a.omit(t.source, "allows nobody")
 		}
@@ -207,10 +211,12 @@ func (a *amender) dropDeadTerms() {
 // fitLookupLimit replaces terms by the networks that they stand for, if that brings the record within the limit.
 // It starts with a and mx, because the networks of an include can change without the owner's knowledge.
 func (a *amender) fitLookupLimit() {
-	lookups, avoidable := a.redirect.lookups, 0
+	lookups := a.redirect.lookups
+	avoidable := 0
 	canCopy := func(t *term) bool { return t.lookups > 0 && !t.opaque && len(t.networks) <= maxCopiedNetworks }
 	for i := range a.terms {
-		if lookups += a.terms[i].lookups; canCopy(&a.terms[i]) {
+		lookups += a.terms[i].lookups
+		if canCopy(&a.terms[i]) {
 			avoidable += a.terms[i].lookups
 		}
 	}
@@ -261,12 +267,14 @@ func networkTerms(qualifier string, networks []netip.Prefix) (terms []string) {
 			if err != nil || last.Bits() != p.Bits() || !parent.Contains(p.Addr()) {
 				break
 			}
-			p, joined = parent, joined[:len(joined)-1]
+			p = parent
+			joined = joined[:len(joined)-1]
 		}
 		joined = append(joined, p)
 	}
 	for _, p := range joined {
-		mechanism, network := "ip6:", p.String()
+		mechanism := "ip6:"
+		network := p.String()
 		if p.Addr().Is4() {
 			mechanism = "ip4:"
 		}

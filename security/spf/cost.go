@@ -26,8 +26,11 @@ type cost struct {
 
 // add adds the cost of a term of an included record.
 func (c *cost) add(other cost) {
-	c.lookups, c.voids, c.networks = c.lookups+other.lookups, c.voids+other.voids, append(c.networks, other.networks...)
-	c.opaque, c.fault = c.opaque || other.opaque, cmp.Or(c.fault, other.fault)
+	c.lookups += other.lookups
+	c.voids += other.voids
+	c.networks = append(c.networks, other.networks...)
+	c.opaque = c.opaque || other.opaque
+	c.fault = cmp.Or(c.fault, other.fault)
 }
 
 // costWalker follows all terms of a record, whereas an evaluation stops at the first match.
@@ -56,11 +59,13 @@ func (s *costWalker) termCost(d directive, domain string) cost {
 		c.lookups++
 		return c
 	}
-	c, hosts := cost{lookups: 1}, []string{name}
+	c := cost{lookups: 1}
+	hosts := []string{name}
 	if d.mechanism == "mx" {
 		var err error
 		hosts, err = s.resolver.LookupMX(s.ctx, name)
-		if s.recordFailure(&c, err); len(hosts) > maxHosts {
+		s.recordFailure(&c, err)
+		if len(hosts) > maxHosts {
 			return cost{lookups: 1, opaque: true, fault: fmt.Sprintf("%s has more than %d MX hosts", name, maxHosts)}
 		}
 	}
@@ -75,7 +80,7 @@ func (s *costWalker) termCost(d directive, domain string) cost {
 			}
 		}
 	}
-	if !c.opaque && (len(hosts) == 0 || d.mechanism == "a" && len(c.networks) == 0) {
+	if !c.opaque && (len(hosts) == 0 || (d.mechanism == "a" && len(c.networks) == 0)) {
 		c.voids = 1
 	}
 	return c
@@ -86,14 +91,16 @@ func (s *costWalker) recordCost(name string) (c cost) {
 	if slices.Contains(s.path, name) {
 		return cost{opaque: true, missing: true, fault: "the record of " + name + " includes itself"}
 	}
-	if s.records++; s.records > maxWalkedRecords {
+	s.records++
+	if s.records > maxWalkedRecords {
 		return cost{opaque: true}
 	}
 	r, err := s.lookupRecord(name)
 	if p, ok := errors.AsType[*evaluationError](err); ok {
 		return cost{opaque: true, fault: p.reason}
 	}
-	if s.recordFailure(&c, err); err != nil {
+	s.recordFailure(&c, err)
+	if err != nil {
 		return c
 	}
 	if r == nil {
@@ -118,7 +125,8 @@ func (s *costWalker) recordFailure(c *cost, err error) {
 	if err == nil || isNegative(err) {
 		return
 	}
-	if c.opaque = true; s.err == nil {
+	c.opaque = true
+	if s.err == nil {
 		s.err = err
 	}
 }

@@ -45,7 +45,7 @@ func parseMacroString(s string, explanation bool) (macroString, error) {
 			at = len(s)
 		}
 		if at > 0 {
-			if strings.ContainsFunc(s[:at], func(r rune) bool { return r < ' ' || r >= 0x7f || r == ' ' && !explanation }) {
+			if strings.ContainsFunc(s[:at], func(r rune) bool { return r < ' ' || r >= 0x7f || (r == ' ' && !explanation) }) {
 				return nil, errCharacter
 			}
 			t = append(t, macroPiece{literal: s[:at]})
@@ -53,7 +53,7 @@ func parseMacroString(s string, explanation bool) (macroString, error) {
 			continue
 		}
 		p, rest, err := parseMacro(s[1:])
-		if err != nil || strings.IndexByte(explanationLetters, p.letter) >= 0 && !explanation {
+		if err != nil || (strings.IndexByte(explanationLetters, p.letter) >= 0 && !explanation) {
 			return nil, errMacro
 		}
 		t = append(t, p)
@@ -86,7 +86,8 @@ func parseMacro(s string) (p macroPiece, rest string, err error) {
 		p.delimiters = "."
 	}
 	if found[2] != "" {
-		if p.keep, err = strconv.Atoi(found[2]); err != nil || p.keep == 0 {
+		p.keep, err = strconv.Atoi(found[2])
+		if err != nil || p.keep == 0 {
 			return macroPiece{}, "", errMacro
 		}
 	}

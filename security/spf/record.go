@@ -99,11 +99,13 @@ func parseDirective(term string) (directive, error) {
 			err = errCharacter
 		}
 	case "include", "exists":
-		if err = d.parseTarget(rest); rest == "" {
+		err = d.parseTarget(rest)
+		if rest == "" {
 			err = errDomain
 		}
 	case "a", "mx":
-		if rest, err = d.cutPrefixLengths(rest); err == nil {
+		rest, err = d.cutPrefixLengths(rest)
+		if err == nil {
 			err = d.parseTarget(rest)
 		}
 	case "ptr":
@@ -167,7 +169,8 @@ func parseNet(mechanism, s string) (netip.Prefix, error) {
 	}
 	n := addr.BitLen()
 	if found {
-		if n, err = parsePrefixLength(length, n); err != nil {
+		n, err = parsePrefixLength(length, n)
+		if err != nil {
 			return netip.Prefix{}, err
 		}
 	}

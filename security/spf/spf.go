@@ -195,7 +195,8 @@ func isNegative(err error) bool {
 
 // countLookupTerm counts a term that needs DNS, and fails once the limit is exceeded.
 func (e *evaluation) countLookupTerm() error {
-	if e.terms++; e.terms > maxLookupTerms {
+	e.terms++
+	if e.terms > maxLookupTerms {
 		return permanentError(fmt.Sprintf("the SPF record needs more than %d DNS lookups", maxLookupTerms))
 	}
 	return nil
@@ -208,7 +209,8 @@ func (e *evaluation) checkLookup(found int, err error) error {
 		return err
 	}
 	if found == 0 {
-		if e.voids++; e.voids > maxVoidLookups {
+		e.voids++
+		if e.voids > maxVoidLookups {
 			return permanentError(fmt.Sprintf("more than %d DNS lookups for the SPF record found nothing (void lookups)", maxVoidLookups))
 		}
 	}

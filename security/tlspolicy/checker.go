@@ -35,7 +35,8 @@ func (c *Checker) now() time.Time {
 func (c *Checker) Policy(ctx context.Context, d Requirements) *Policy {
 	if d.Sender == TLSOptional {
 		// RFC 8689, section 4.2.2: ignore the domain's policies.
-		d.DANE, d.STS = DANEOff, false
+		d.DANE = DANEOff
+		d.STS = false
 	}
 	p := &Policy{Requirements: d, checker: c}
 	if c == nil {
@@ -44,7 +45,8 @@ func (c *Checker) Policy(ctx context.Context, d Requirements) *Policy {
 	}
 	if d.STS && d.Domain != "" && c.STS != nil {
 		result := c.STS.Policy(ctx, d.Domain)
-		p.stsErr, p.fetchedAt = result.Err, result.Fetched
+		p.stsErr = result.Err
+		p.fetchedAt = result.Fetched
 		if result.Policy != nil && result.Policy.Mode != mtasts.None {
 			p.sts = result.Policy
 		}
@@ -107,7 +109,7 @@ func (p *Policy) RuleFor(ctx context.Context, host string, port uint16) (*Rule, 
 
 // applyDANE looks up the host's TLSA records, if DANE applies, and raises the rule's level accordingly.
 func (p *Policy) applyDANE(ctx context.Context, r *Rule, port uint16) error {
-	if p.DANE != DANEOn && p.DANE != DANERequire || !p.Secure {
+	if (p.DANE != DANEOn && p.DANE != DANERequire) || !p.Secure {
 		return nil
 	}
 	if p.unsigned {
@@ -121,7 +123,8 @@ func (p *Policy) applyDANE(ctx context.Context, r *Rule, port uint16) error {
 		}
 	}
 	var err error
-	if r.dane, err = findDANEPolicy(ctx, p.checker.Resolver, hop); err != nil {
+	r.dane, err = findDANEPolicy(ctx, p.checker.Resolver, hop)
+	if err != nil {
 		return err
 	}
 	switch r.dane.Kind {
@@ -154,7 +157,8 @@ func (p *Policy) rejection(text string) *Rejection {
 func (p *Policy) stsPolicy() tlsrpt.Policy {
 	out := tlsrpt.Policy{Type: tlsrpt.STS, Domain: p.Domain}
 	if p.sts != nil {
-		out.Strings, out.MX = p.sts.Lines, p.sts.MX
+		out.Strings = p.sts.Lines
+		out.MX = p.sts.MX
 	}
 	return out
 }

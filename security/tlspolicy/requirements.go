@@ -116,7 +116,7 @@ func (p *Policy) KeySuffix(hosts []string) string {
 	case p.DANE == DANEOn && p.Secure:
 		parts = append(parts, "dane")
 	}
-	if p.enforced() || p.sts != nil && p.Sender == RequireTLS {
+	if p.enforced() || (p.sts != nil && p.Sender == RequireTLS) {
 		parts = append(parts, "sts")
 		var disallowed []string
 		for _, host := range hosts {

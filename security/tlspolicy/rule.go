@@ -65,7 +65,7 @@ func (r *Rule) Config(base *tls.Config) *tls.Config {
 // certificate. For WebPKI, crypto/tls rechecks the original certificate's name and expiry. DANE, and reports
 // on an MTA-STS policy in testing mode, need the current certificate.
 func (r *Rule) AllowsResumption() bool {
-	return r.level == verified || r.level < verified && r.policy.sts == nil
+	return r.level == verified || (r.level < verified && r.policy.sts == nil)
 }
 
 // Verification returns how the server is verified, for the delivery history: "dane", "verified" or

@@ -53,7 +53,7 @@ func (r *Report) Compressed() ([]byte, error) {
 // filename returns the attachment's file name (RFC 8460, section 5.1).
 func (r *Report) filename() string {
 	unique := strings.Map(func(c rune) rune {
-		if c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' {
+		if (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') {
 			return c
 		}
 		return '-'

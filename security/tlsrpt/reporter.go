@@ -108,7 +108,8 @@ func NewReporter() *Reporter { return &Reporter{tally: NewTally()} }
 func (r *Reporter) Set(o Options) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.o, r.enabled = o.withDefaults(), o.From != ""
+	r.o = o.withDefaults()
+	r.enabled = o.From != ""
 }
 
 // options returns the current options and whether reporting is enabled.
@@ -186,7 +187,8 @@ func (r *Reporter) queueReports(ctx context.Context, o Options, day Day) {
 	by := o.Node
 	if o.Ledger != nil {
 		var all bool
-		if domains, all = o.Ledger.Collect(ctx, day); all {
+		domains, all = o.Ledger.Collect(ctx, day)
+		if all {
 			by = "cluster"
 		}
 	}

@@ -51,7 +51,8 @@ func (t *Tally) Count(now time.Time, s Session) {
 		one.Summary.Failed = 1
 		one.Failures = []FailureCount{{Failure: *s.Failed, Sessions: 1}}
 	}
-	day, domain := DayOf(now), strings.ToLower(s.Domain)
+	day := DayOf(now)
+	domain := strings.ToLower(s.Domain)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.days[day] == nil {

@@ -60,7 +60,8 @@ func hashKey(key string) string {
 // Parse parses a key file into a map from key hash to application. Invalid lines are skipped, and all of them
 // are reported in the error.
 func Parse(text []byte) (map[string]string, error) {
-	all, n := map[string]string{}, 0
+	all := map[string]string{}
+	n := 0
 	var errs []error
 	for line := range strings.Lines(string(text)) {
 		n++
@@ -119,7 +120,8 @@ func Open(path string, log *slog.Logger) (*File, error) {
 func (f *File) SetPath(path string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.path, f.checkedAt = path, time.Time{}
+	f.path = path
+	f.checkedAt = time.Time{}
 }
 
 // reload reads the file if it has changed. It fails only if the file is unreadable.
@@ -136,7 +138,8 @@ func (f *File) reload() error {
 		return fmt.Errorf("cannot read the API key file: %w", err)
 	}
 	f.stamp = stamp
-	if f.applications, err = Parse(text); err != nil {
+	f.applications, err = Parse(text)
+	if err != nil {
 		f.log.Error("ignoring invalid lines in the API key file; the other keys remain valid", "file", f.path, "error", err)
 	}
 	return nil
@@ -188,7 +191,8 @@ func (f *File) refreshLocked() {
 	case err.Error() == f.lastError: // a file that was being replaced would be back by now
 		if errors.Is(err, fs.ErrNotExist) && f.applications != nil {
 			f.log.Error("the API key file is gone; all API requests are rejected until it is restored", "file", f.path)
-			f.applications, f.stamp = nil, fileutil.Stamp{}
+			f.applications = nil
+			f.stamp = fileutil.Stamp{}
 		}
 	default:
 		f.lastError = err.Error()

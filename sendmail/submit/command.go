@@ -19,7 +19,8 @@ type Invocation struct {
 
 // applyListenerSettings adjusts the recipients and the generated From field as the node's EHLO reply requests.
 func (t *transfer) applyListenerSettings(s *session, host string, total *Result) (err error) {
-	settings, call := strings.Fields(s.extensions[submission.CommandKeyword]), t.m.Invocation
+	settings := strings.Fields(s.extensions[submission.CommandKeyword])
+	call := t.m.Invocation
 	if call == nil {
 		return nil
 	}

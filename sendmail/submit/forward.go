@@ -160,7 +160,8 @@ func (f *Forwarder) forwardAccount(ctx context.Context, slots *semaphore.Weighte
 func (f *Forwarder) scanIfLockHeld() (map[uint32][]string, error) {
 	if f.lock == nil {
 		var err error
-		if f.lock, err = f.Dir.lock(); err != nil {
+		f.lock, err = f.Dir.lock()
+		if err != nil {
 			f.Log.Error("failed to list the drop directory", "folder", f.Dir, "error", err)
 			return nil, err
 		}
@@ -181,11 +182,13 @@ func (f *Forwarder) filesByOwner() (map[uint32][]string, error) {
 		f.Log.Error("failed to list the drop directory", "folder", f.Dir, "error", err)
 		return nil, err
 	}
-	owners, waiting := make(map[string]uint32, len(all)), map[uint32][]string{}
+	owners := make(map[string]uint32, len(all))
+	waiting := map[uint32][]string{}
 	for _, name := range all {
 		owner, known := f.owners[name]
 		if !known {
-			if owner, err = f.Dir.ownerUID(name); err != nil {
+			owner, err = f.Dir.ownerUID(name)
+			if err != nil {
 				continue // the file's owner has removed it
 			}
 		}
@@ -244,7 +247,8 @@ func (f *Forwarder) forwardMessage(ctx context.Context, name string) (remains bo
 	defer w.Close()
 	recipientCount := len(w.To)
 	unconfirmed := len(w.Unconfirmed)
-	if w.To = f.pendingRecipients(name, w.To); len(w.To) > 0 {
+	w.To = f.pendingRecipients(name, w.To)
+	if len(w.To) > 0 {
 		r, err := f.Sender(w.Owner).Send(ctx, &w.Message)
 		log := f.Log.With("file", name, "account", w.Owner, "from", w.From)
 		if err != nil && !IsInvalidMessage(err) {
@@ -257,7 +261,7 @@ func (f *Forwarder) forwardMessage(ctx context.Context, name string) (remains bo
 		}
 		f.markDone(name, r.Accepted)
 		w.Unconfirmed = r.Unconfirmed
-		if err != nil || len(r.Rejected) > 0 && w.From == "" && len(r.Remaining) == 0 {
+		if err != nil || (len(r.Rejected) > 0 && w.From == "" && len(r.Remaining) == 0) {
 			log.Warn("a message from the drop directory was rejected and cannot be bounced; setting its file aside", "refused", fmt.Sprint(r.Rejected), "error", err)
 			return false, f.Dir.setAside(name)
 		}
@@ -311,7 +315,8 @@ func (f *Forwarder) removeSubmitted(name string, w *MessageFile, remaining []str
 	if len(remaining) > 0 {
 		rest := w.Message
 		rest.To = remaining
-		if err = f.Dir.writeMessage(fileHeader{Message: rest, Owner: &w.Owner}); err == nil {
+		err = f.Dir.writeMessage(fileHeader{Message: rest, Owner: &w.Owner})
+		if err == nil {
 			f.markDone(name, remaining)
 		}
 	}

@@ -134,7 +134,8 @@ func parseAddress(s string) (mail.Address, error) {
 	if err == nil || strings.Contains(strings.TrimPrefix(s, `"`), "@") {
 		return a, err
 	}
-	if a, err = mail.ParseAddress(s + "@domain.example"); err != nil {
+	a, err = mail.ParseAddress(s + "@domain.example")
+	if err != nil {
 		return mail.Address{}, err
 	}
 	a.Domain = ""

@@ -103,7 +103,8 @@ func (s *session) handshake(n *Node, host string) error {
 	if err := secured.Handshake(); err != nil {
 		return fmt.Errorf("STARTTLS failed: %w", err)
 	}
-	s.conn, s.text = secured, textproto.NewConn(secured)
+	s.conn = secured
+	s.text = textproto.NewConn(secured)
 	return s.hello(host)
 }
 
@@ -156,7 +157,8 @@ func (s *session) readReply() (mail.Reply, error) {
 	s.broken = s.broken || code == 421
 	r := mail.Reply{Code: code, Text: text}
 	if m := enhancedCodePattern.FindStringSubmatch(text); m != nil {
-		r.Enhanced, r.Text = m[1], enhancedCodePattern.ReplaceAllString(text, "")
+		r.Enhanced = m[1]
+		r.Text = enhancedCodePattern.ReplaceAllString(text, "")
 	}
 	return r, nil
 }

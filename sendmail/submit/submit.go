@@ -167,7 +167,8 @@ func (t *transfer) submitTo(ctx context.Context, g greetingResult, host string, 
 	// Recipients beyond the node's limit are sent in further transactions.
 	for _, pending := range groupRecipients(t.remaining, total.Unconfirmed) {
 		for len(pending) > 0 && !s.broken {
-			if pending, err = t.runTransaction(s, pending, total); err != nil {
+			pending, err = t.runTransaction(s, pending, total)
+			if err != nil {
 				cause = err
 			}
 		}

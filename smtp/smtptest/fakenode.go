@@ -103,14 +103,17 @@ func (n *FakeNode) Serve(conn net.Conn) {
 				reply = strings.Replace(reply, "\r\n", "\r\n250-"+n.Extension+"\r\n", 1)
 			}
 		case "MAIL":
-			m, reply = NodeMessage{From: strings.TrimPrefix(rest, "FROM:")}, "250 2.1.0 Ok"
+			m = NodeMessage{From: strings.TrimPrefix(rest, "FROM:")}
+			reply = "250 2.1.0 Ok"
 		case "RCPT":
 			n.rcpts.Add(1)
-			if reply = n.rcptReply(strings.TrimPrefix(rest, "TO:"), len(m.To)); reply[0] == '2' {
+			reply = n.rcptReply(strings.TrimPrefix(rest, "TO:"), len(m.To))
+			if reply[0] == '2' {
 				m.To = append(m.To, strings.TrimPrefix(rest, "TO:"))
 			}
 		case "DATA":
-			if reply = n.receiveData(c, &m); reply == "" {
+			reply = n.receiveData(c, &m)
+			if reply == "" {
 				return
 			}
 		case "QUIT":

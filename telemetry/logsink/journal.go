@@ -45,13 +45,15 @@ func (j *journalSink) Write(p []byte) (int, error) {
 // send writes one entry, connecting first if necessary. After an error the next call reconnects.
 func (j *journalSink) send(entry []byte) (err error) {
 	if j.conn == nil {
-		if j.conn, err = net.DialTimeout("unixgram", j.socket, dialTimeout); err != nil {
+		j.conn, err = net.DialTimeout("unixgram", j.socket, dialTimeout)
+		if err != nil {
 			j.conn = nil
 			return err
 		}
 	}
 	_ = j.conn.SetWriteDeadline(time.Now().Add(sendTimeout))
-	if _, err = j.conn.Write(entry); err != nil {
+	_, err = j.conn.Write(entry)
+	if err != nil {
 		_ = j.conn.Close()
 		j.conn = nil
 	}

@@ -95,11 +95,14 @@ func (o Options) forEachLine(text []byte, f func(line) error) (n int, err error)
 	for rawLine := range bytes.Lines(text) {
 		l := line{severity: 6, program: defaultProgram, pid: fmt.Sprint(os.Getpid()), text: bytes.TrimSuffix(rawLine, []byte("\n"))}
 		if len(l.text) > 3 && l.text[0] == '<' && l.text[2] == '>' {
-			l.severity, l.text = int(l.text[1]-'0'), l.text[3:]
+			l.severity = int(l.text[1] - '0')
+			l.text = l.text[3:]
 		}
 		if head, rest, found := bytes.Cut(l.text, []byte("]: ")); o.Tagged && found {
 			if program, pid, found := bytes.Cut(head, []byte("[")); found {
-				l.program, l.pid, l.text = string(program), string(pid), rest
+				l.program = string(program)
+				l.pid = string(pid)
+				l.text = rest
 			}
 		}
 		if err := f(l); err != nil {

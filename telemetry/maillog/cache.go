@@ -66,7 +66,8 @@ func (m *messageState) bouncedRecipients(e *event.Bounced) []uint32 {
 func (m *messageState) apply(r state.Record) {
 	switch e := r.Event.(type) {
 	case *event.Accepted:
-		m.from, m.acceptedAt = e.Envelope.From, r.At
+		m.from = e.Envelope.From
+		m.acceptedAt = r.At
 		for i := range e.Envelope.Recipients {
 			m.to = append(m.to, recipient{address: e.Envelope.Recipients[i].Address.String(), pending: true})
 		}

@@ -127,7 +127,8 @@ func (eximFormat) arrivalFields(e *event.Accepted) string {
 // eximClientName formats a client's DNS name and HELO name for the H= field.
 func eximClientName(name, helo string) string {
 	var b strings.Builder
-	if name = strings.TrimSuffix(name, "."); name != "" {
+	name = strings.TrimSuffix(name, ".")
+	if name != "" {
 		b.WriteString(escapeHost(name) + " ")
 	}
 	if helo != "" && !strings.EqualFold(helo, name) {
@@ -142,7 +143,8 @@ func eximCipher(tls string) string { return escapeWord(strings.Join(strings.Fiel
 // eximRecipient formats recipient n, followed by the original address if it results from an alias.
 func eximRecipient(m *messageState, n uint32) string {
 	to, original := m.recipientAt(n)
-	if to = escapeWord(to); original != "" {
+	to = escapeWord(to)
+	if original != "" {
 		to += " <" + escapeWord(original) + ">"
 	}
 	return to
@@ -208,9 +210,11 @@ func eximFailureText(m *messageState, n uint32, a *event.Attempt, kind event.Err
 
 // rejectionLines returns the Exim log line for a rejection, a discard or a failed login.
 func (eximFormat) rejectionLines(message string, f logAttrs) []logLine {
-	reply, from := f.reply(), escapeWord(f["from"])
+	reply := f.reply()
+	from := escapeWord(f["from"])
 	client := "H=" + eximClientName("", f["helo"]) + "[" + escapeWord(f["client"]) + "]"
-	rejected, sender := "rejected", " F="+cmp.Or(from, "<>")
+	rejected := "rejected"
+	sender := " F=" + cmp.Or(from, "<>")
 	if reply.Transient() {
 		rejected = "temporarily rejected"
 	}

@@ -21,7 +21,8 @@ func (a logAttrs) reply() mail.Reply {
 	}
 	r := mail.Reply{Code: int(code[0]-'0')*100 + int(code[1]-'0')*10 + int(code[2]-'0'), Text: rest}
 	if enhanced, rest, _ := strings.Cut(rest, " "); strings.Count(enhanced, ".") == 2 && strings.Trim(enhanced, "0123456789.") == "" {
-		r.Enhanced, r.Text = enhanced, rest
+		r.Enhanced = enhanced
+		r.Text = rest
 	}
 	return r
 }

@@ -147,7 +147,8 @@ func (l *Log) Run(ctx context.Context) error {
 func (l *Log) writeQueued() {
 	l.mu.Lock()
 	all := l.waiting
-	l.waiting, l.records = nil, 0
+	l.waiting = nil
+	l.records = 0
 	l.mu.Unlock()
 	for _, h := range all {
 		if len(h.records) == 0 {

@@ -97,7 +97,8 @@ func (p postfixFormat) eventLines(m *messageState, r state.Record) []logLine {
 
 // arrivalLines returns the lines that Postfix's daemons log for a new message.
 func (p postfixFormat) arrivalLines(e *event.Accepted) []logLine {
-	id, c := e.ID.Hex(), &e.Client
+	id := e.ID.Hex()
+	c := &e.Client
 	var list []logLine
 	if e.Cause == "" {
 		if c.IP == "" {
@@ -121,7 +122,8 @@ func (p postfixFormat) arrivalLines(e *event.Accepted) []logLine {
 // postfixRecipient formats recipient n for the to= field, adding orig_to= if it results from an alias.
 func postfixRecipient(m *messageState, n uint32) string {
 	to, original := m.recipientAt(n)
-	if to = escapeWord(to); original != "" {
+	to = escapeWord(to)
+	if original != "" {
 		to += ">, orig_to=<" + escapeWord(original)
 	}
 	return to
@@ -179,7 +181,8 @@ func formatSeconds(d time.Duration) string {
 func (postfixFormat) rejectionLines(message string, f logAttrs) []logLine {
 	reply := f.reply()
 	client := "unknown[" + escapeWord(f["client"]) + "]"
-	from, to := escapeWord(f["from"]), escapeWord(f["to"])
+	from := escapeWord(f["from"])
+	to := escapeWord(f["to"])
 	if from == "<>" {
 		from = ""
 	}

@@ -51,7 +51,7 @@ func (f sharedFixture) usedIn(t *testing.T, name, text string) bool {
 	return false
 }
 
-// isTestCode reports whether a file is a test, or is below a directory such as internal/test or smtp/smtptest.
+// isTestCode reports whether a file is a test, or is below a directory such as test or smtp/smtptest.
 func isTestCode(name string) bool {
 	return strings.HasSuffix(name, "_test.go") || strings.Contains(name, "test/")
 }

@@ -84,7 +84,8 @@ type lockstepConn struct {
 // Write discards b and makes the second reply available.
 func (c *lockstepConn) Write(b []byte) (int, error) {
 	if c.next != nil {
-		c.Reader, c.next = c.next, nil
+		c.Reader = c.next
+		c.next = nil
 	}
 	return len(b), nil
 }
@@ -145,7 +146,8 @@ func (c *countingReader) Read(b []byte) (int, error) {
 func (l *limitCase) check() string {
 	const allowance = 1 << 19 // allowance for buffers and sockets
 	text := func(length int) string { return l.prefix + strings.Repeat(l.shape, length/len(l.shape)) + l.suffix }
-	short, err := strings.NewReader(text(l.maxBytes*8/10)), error(nil)
+	short := strings.NewReader(text(l.maxBytes * 8 / 10))
+	err := error(nil)
 	baseline := measureCost(func() { err = l.read(short) })
 	if err != nil {
 		return fmt.Sprintf("input below the limit of %d bytes was rejected: %v", l.maxBytes, err)

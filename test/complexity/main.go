@@ -29,7 +29,7 @@ func main() {
 	flag.Parse()
 	failures := 0
 	for _, r := range allCases() {
-		if !strings.Contains(r.name, *of) || r.name == planted && *of == "" {
+		if !strings.Contains(r.name, *of) || (r.name == planted && *of == "") {
 			continue
 		}
 		if *length > 0 {
@@ -92,13 +92,15 @@ func nthWord(i int) string {
 // checkGrowth compares the cost of parsing a short and a long input of the given shape. It describes the costs
 // if they grow faster than linearly, and returns "" otherwise.
 func (r *parserCase) checkGrowth(shape string) string {
-	small, large := r.buildInput(shape, shortLength), r.buildInput(shape, lengthFactor*shortLength)
+	small := r.buildInput(shape, shortLength)
+	large := r.buildInput(shape, lengthFactor*shortLength)
 	if !r.warmedUp { // exclude one-time initialization
 		r.warmedUp = true
 		r.read(small)
 	}
 	none := measureCost(func() { r.read(r.buildInput(shape, 0)) })
-	a, b := measureCost(func() { r.read(small) }), measureCost(func() { r.read(large) })
+	a := measureCost(func() { r.read(small) })
+	b := measureCost(func() { r.read(large) })
 	for _, x := range []struct {
 		unit              string
 		none, small, more uint64
@@ -117,7 +119,8 @@ func (r *parserCase) slowestShape(length int) (slowest string) {
 	longest := time.Duration(-1)
 	for _, shape := range r.shapes {
 		if cost := r.timeParse(shape, length); cost > longest {
-			longest, slowest = cost, shape
+			longest = cost
+			slowest = shape
 		}
 	}
 	return slowest

@@ -68,7 +68,8 @@ func runFilter(f filter.Filter) error {
 		return err
 	}
 	defer func() { _ = scan.Close() }()
-	if _, err = io.WriteString(scan, "X: a\r\n\r\n"); err != nil {
+	_, err = io.WriteString(scan, "X: a\r\n\r\n")
+	if err != nil {
 		return err
 	}
 	_, err = scan.Finish(ctx)

@@ -234,7 +234,8 @@ func (f *diskFile) Write(p []byte) (int, error) {
 	if _, isWAL := f.File.(*logFile); isWAL && err != nil && f.disk.isExiting() {
 		err = nil // otherwise haltRotation could block the rest of the node on Pebble's commit lock
 	}
-	if f.failed.Store(err != nil); err != nil {
+	f.failed.Store(err != nil)
+	if err != nil {
 		return 0, err
 	}
 	return f.File.Write(p)

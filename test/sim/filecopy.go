@@ -26,7 +26,8 @@ func (d *Disk) copyTree(to vfs.FS, path string, pause func()) error {
 		return vfs.CopyAcrossFS(d.mem, path, to, path)
 	}
 	names, err := d.mem.List(path)
-	if err = errors.Join(err, to.MkdirAll(path, 0o700)); err != nil {
+	err = errors.Join(err, to.MkdirAll(path, 0o700))
+	if err != nil {
 		return err
 	}
 	for _, name := range names {

@@ -30,7 +30,8 @@ func (w *stallWatch) sample() bool {
 	if used == w.cpuTime && allThreadsSleep(w.pid) {
 		w.idle++
 	} else {
-		w.cpuTime, w.idle = used, 0
+		w.cpuTime = used
+		w.idle = 0
 	}
 	return w.idle >= stallSamples
 }

@@ -97,7 +97,8 @@ func runChild(t *testing.T) (string, error) {
 	var text bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), os.Args[0], childArgs(t)...)
 	cmd.Env = append(os.Environ(), childVariable+"=1")
-	cmd.Stdout, cmd.Stderr = &text, &text
+	cmd.Stdout = &text
+	cmd.Stderr = &text
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

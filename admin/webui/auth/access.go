@@ -88,7 +88,7 @@ func (t ticket) matches(entry string) bool {
 	switch {
 	case entry == "*":
 		return !t.GroupsOnly
-	case slices.Contains(t.Groups, entry) || !named && slices.Contains(t.Groups, group):
+	case slices.Contains(t.Groups, entry) || (!named && slices.Contains(t.Groups, group)):
 		return true
 	case t.Unverified, !named && (group != entry || t.SelfAsserted):
 		return false
@@ -257,7 +257,7 @@ func (a *Authenticator) isRevoked(t ticket) bool {
 		return false
 	}
 	at, blocked := a.o.Revoked(t.Name)
-	return blocked && t.Role == "" || !at.IsZero() && !t.Since.After(at)
+	return (blocked && t.Role == "") || (!at.IsZero() && !t.Since.After(at))
 }
 
 // isBlocked reports whether a name must not log in.
@@ -305,7 +305,8 @@ func (a *Authenticator) credentialsValid(ctx context.Context, t ticket) bool {
 	if a.o.FingerprintValid == nil {
 		return false
 	}
-	now, key := time.Now(), t.Name+" "+t.CredentialFingerprint
+	now := time.Now()
+	key := t.Name + " " + t.CredentialFingerprint
 	a.mu.Lock()
 	at, known := a.confirmedAt[key]
 	a.mu.Unlock()
@@ -318,7 +319,8 @@ func (a *Authenticator) credentialsValid(ctx context.Context, t ticket) bool {
 	if a.confirmedAt == nil || len(a.confirmedAt) >= maxFingerprints {
 		a.confirmedAt = map[string]time.Time{}
 	}
-	if delete(a.confirmedAt, key); valid {
+	delete(a.confirmedAt, key)
+	if valid {
 		a.confirmedAt[key] = now
 	}
 	return valid
@@ -335,7 +337,7 @@ func (a *Authenticator) LoginWithLink(w http.ResponseWriter, r *http.Request) bo
 	if a.o.Keys.verifyToken(r.Context(), purposeLink, r.FormValue("key"), &t) != nil || time.Now().After(t.Until) {
 		return false
 	}
-	if a.isRevoked(t) || a.o.HasAccess != nil && !a.o.HasAccess(t.Name, t.Until.Add(-linkLifetime)) {
+	if a.isRevoked(t) || (a.o.HasAccess != nil && !a.o.HasAccess(t.Name, t.Until.Add(-linkLifetime))) {
 		a.recordLogin(r, api.WebLogin{User: t.Name, Method: "link"}, ErrRevoked)
 		return false
 	}
@@ -351,7 +353,8 @@ func (a *Authenticator) startSession(w http.ResponseWriter, r *http.Request, t t
 	if t.Since.IsZero() {
 		t.Since = time.Now()
 	}
-	t.ID, t.Until = rand.Text(), time.Now().Add(sessionLifetime).Truncate(time.Second)
+	t.ID = rand.Text()
+	t.Until = time.Now().Add(sessionLifetime).Truncate(time.Second)
 	if t.NotRecheckable {
 		t.Until = time.Now().Add(uncheckedSessionLifetime).Truncate(time.Second)
 	}

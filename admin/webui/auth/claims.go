@@ -62,7 +62,7 @@ func (c claims) list(name string) (all []string) {
 // isIncomplete reports whether the name claim, the groups claim or the email address's verification status is
 // missing.
 func (c claims) isIncomplete(name, groups string) bool {
-	return c.text(name) == "" || c.find(groups) == nil || c.text(emailClaim) != "" && c.verification() == nil
+	return c.text(name) == "" || c.find(groups) == nil || (c.text(emailClaim) != "" && c.verification() == nil)
 }
 
 // add copies the claims that c lacks from more. It uses a verification status only together with the address that it
@@ -104,7 +104,7 @@ func isTrue(value any) bool {
 // omitsGroups reports whether the provider has left out the groups because there are too many. Entra ID then only refers
 // to them (OpenID Connect Core 1.0, section 5.6.2).
 func (c claims) omitsGroups(groups string) bool {
-	return c.find(groups) == nil && (c.find("_claim_names."+groups) != nil || groups == defaultGroupClaim && isTrue(c["hasgroups"]))
+	return c.find(groups) == nil && (c.find("_claim_names."+groups) != nil || (groups == defaultGroupClaim && isTrue(c["hasgroups"])))
 }
 
 // groups returns the groups in a claim. Keycloak sends paths, so a top-level group also counts without its slash.

@@ -107,7 +107,8 @@ func (a *Authenticator) BeginOpenID(w http.ResponseWriter, r *http.Request, to s
 	}
 	e := authState{State: rand.Text(), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), To: to, Until: time.Now().Add(authStateLifetime)}
 	if scope := a.o.OpenID.groupScope(provider); scope != "" && !r.URL.Query().Has(plainParameter) {
-		config.Scopes, e.GroupScope = append(config.Scopes, scope), true
+		config.Scopes = append(config.Scopes, scope)
+		e.GroupScope = true
 	}
 	// The return from the provider is cross-site, so a Strict cookie would be withheld.
 	http.SetCookie(w, a.newCookie(authStateCookie, a.o.Keys.signToken(purposeAuthState, e), authStateLifetime, http.SameSiteLaxMode))
@@ -195,7 +196,8 @@ func (o *OpenID) identify(ctx context.Context, code string, e *authState) (t tic
 	if err := id.Claims(&received); err != nil {
 		return t, nil, fmt.Errorf("cannot parse the claims from OpenID provider %s: %w", o.Name(), err)
 	}
-	name, groups := cmp.Or(o.NameClaim, emailClaim), cmp.Or(o.GroupClaim, defaultGroupClaim)
+	name := cmp.Or(o.NameClaim, emailClaim)
+	groups := cmp.Or(o.GroupClaim, defaultGroupClaim)
 	if received.isIncomplete(name, groups) && provider.UserInfoEndpoint() != "" {
 		more, err := o.fetchUserInfo(ctx, provider, token, id.Subject)
 		if err != nil {
@@ -207,7 +209,8 @@ func (o *OpenID) identify(ctx context.Context, code string, e *authState) (t tic
 		claimsErr = fmt.Errorf("OpenID provider %s has left out your groups because there are too many; "+
 			"ask an administrator to make it send only the groups that are assigned to this application", o.Name())
 	}
-	t.Name, t.Groups = received.text(name), received.groups(groups)
+	t.Name = received.text(name)
+	t.Groups = received.groups(groups)
 	address := received.text(emailClaim)
 	switch {
 	case t.Name == "" && claimsErr != nil:

@@ -72,19 +72,22 @@ func (f *PasswordFile) reportLocked() {
 // ReadHashes parses lines of a name, a colon or space, and a hash. It skips invalid lines and names that occur
 // more than once, and returns an error that lists them all.
 func ReadHashes(text []byte) (map[string]string, error) {
-	hashes, seen := map[string]string{}, map[string]bool{}
+	hashes := map[string]string{}
+	seen := map[string]bool{}
 	var errs []error
 	n := 0
 	for line := range strings.Lines(string(text)) {
 		n++
-		if line = strings.TrimSpace(line); line == "" || strings.HasPrefix(line, "#") {
+		line = strings.TrimSpace(line)
+		if line == "" || strings.HasPrefix(line, "#") {
 			continue
 		}
 		name, hash, ok := strings.Cut(line, ":")
 		if !ok {
 			name, hash, ok = strings.Cut(line, " ")
 		}
-		name, hash = mail.FoldLogin(name), strings.TrimSpace(hash)
+		name = mail.FoldLogin(name)
+		hash = strings.TrimSpace(hash)
 		switch {
 		case !ok || name == "" || hash == "":
 			errs = append(errs, fmt.Errorf("line %d: expected NAME:HASH; generate a hash with openssl passwd -6", n))
@@ -94,7 +97,8 @@ func ReadHashes(text []byte) (map[string]string, error) {
 			errs = append(errs, fmt.Errorf("line %d: duplicate user %s", n, name))
 			continue
 		}
-		seen[name], hashes[name] = true, hash
+		seen[name] = true
+		hashes[name] = hash
 	}
 	return hashes, errors.Join(errs...)
 }
@@ -150,7 +154,8 @@ func (a *Authenticator) Login(w http.ResponseWriter, r *http.Request, name, pass
 	if !login.WellFormed(name, password) { // hashing a very long password costs as much as many attempts
 		return ErrBadCredentials
 	}
-	client, start := clientlimit.RequestAddr(r), time.Now()
+	client := clientlimit.RequestAddr(r)
+	start := time.Now()
 	key := lockoutKey(client, name)
 	if !a.o.FailedLogins.BeginAttempt(key, start) {
 		return ErrLockedOut
@@ -264,7 +269,8 @@ func (a *Authenticator) checkUnlessLockedOut(ctx context.Context, client netip.A
 	if lockedOut, err := lockouts.IsLockedOut(ctx, client, name); lockedOut || err != nil {
 		return t, cmp.Or(err, ErrLockedOut)
 	}
-	if t, err = a.checkPassword(ctx, client, name, password); err == nil {
+	t, err = a.checkPassword(ctx, client, name, password)
+	if err == nil {
 		lockouts.RecordAttempt(ctx, client, name, t.Name != "")
 	}
 	return t, err

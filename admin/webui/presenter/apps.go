@@ -82,7 +82,8 @@ func NewAppsPage(c Clock, all []AppInput, responded bool) Apps {
 		out.Headline = NewLine("The HTTP API is not enabled")
 		out.Detail = NewLine("To let applications send mail over HTTP, add an api section to the configuration and create a key with “quorumta api key”.")
 	case len(all) == 0:
-		out.Headline, out.Detail = NewLine("No application has an API key"), NewLine("Create a key with “quorumta api key”.")
+		out.Headline = NewLine("No application has an API key")
+		out.Detail = NewLine("Create a key with “quorumta api key”.")
 	case n == 1:
 		out.Headline = NewLine("1 webhook is failing")
 	case n > 1:
@@ -95,14 +96,16 @@ func NewAppsPage(c Clock, all []AppInput, responded bool) Apps {
 func NewAppPage(c Clock, a *AppInput) App {
 	out := App{Headline: NewLine(Untrusted(a.Name), " receives delivery events by webhook"), Others: a.Suppressed - len(a.Suppressions)}
 	if len(a.Webhooks) == 0 {
-		out.Headline, out.Detail = NewLine(Untrusted(a.Name), " has no webhook"), NewLine("The application can poll the API for delivery events instead.")
+		out.Headline = NewLine(Untrusted(a.Name), " has no webhook")
+		out.Detail = NewLine("The application can poll the API for delivery events instead.")
 	}
 	for i := range a.Webhooks {
 		w := &a.Webhooks[i]
 		row := WebhookRow{Name: w.Name, Host: w.Host, Events: strings.Join(w.Events, ", "), Response: decisiveResponse(w), State: State("OK/delivered")}
 		switch {
 		case w.At == nil && w.Waiting == 0:
-			row.State, row.At = State("No events yet/next"), "–"
+			row.State = State("No events yet/next")
+			row.At = "–"
 		case webhookFailing(w):
 			row.State = State("Failing/failed")
 			out.Headline = NewLine("Webhook ", Untrusted(w.Name), " of ", Untrusted(a.Name), " is failing")

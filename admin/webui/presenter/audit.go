@@ -56,7 +56,8 @@ func NewAuditPage(c Clock, day, class, description string, all *api.AuditRespons
 	for i := range all.Records {
 		row := auditRow(c, &all.Records[i])
 		if day := c.Day(all.Records[i].At.Time); day != last {
-			row.Day, last = day, day
+			row.Day = day
+			last = day
 		}
 		out.Rows = append(out.Rows, row)
 	}
@@ -92,7 +93,7 @@ func auditRow(c Clock, a *api.AuditRecord) AuditRow {
 		row.Action = NewLine(row.Action, " ", affected[0], " as ", affected[1])
 	case a.Class == "loss" && a.Count > 0:
 		row.Action = NewLine("Lost ", strconv.Itoa(a.Count), " audit records")
-	case strings.HasPrefix(a.Action, "queue ") && a.Action != "queue release --restored" && (a.Count > 1 || len(affected) == 0 && a.Error == "" && a.Class != "read"):
+	case strings.HasPrefix(a.Action, "queue ") && a.Action != "queue release --restored" && (a.Count > 1 || (len(affected) == 0 && a.Error == "" && a.Class != "read")):
 		row.Action = NewLine(row.Action, " ", FormatMessageCount(uint64(a.Count)))
 		if shown := affected[:min(len(affected), maxShownNames)]; len(shown) == a.Count && a.Count > 0 {
 			row.Action = NewLine(row.Action, ": ", joinList(maxShownNames, shown))
@@ -109,7 +110,8 @@ func auditRow(c Clock, a *api.AuditRecord) AuditRow {
 		row.Detail = NewLine(Untrusted(c.Localize(detail)))
 	}
 	if a.Error != "" {
-		row.Failed, row.Unknown = NewLine(DiagnosticText(a.Error)), a.OutcomeUnknown
+		row.Failed = NewLine(DiagnosticText(a.Error))
+		row.Unknown = a.OutcomeUnknown
 	}
 	return row
 }

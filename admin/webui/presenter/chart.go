@@ -151,7 +151,8 @@ type chartFrame struct {
 // newChartFrame returns the frame for data. A week starts at midnight so that its days line up with their labels.
 func newChartFrame(c Clock, data *api.Chart) chartFrame {
 	f := chartFrame{clock: c, points: data.Points, step: time.Duration(data.StepSeconds) * time.Second, slots: len(data.Points)}
-	if f.days = f.step*time.Duration(f.slots) > 2*24*time.Hour; f.days {
+	f.days = f.step*time.Duration(f.slots) > 2*24*time.Hour
+	if f.days {
 		f.points = f.points[max(0, slices.IndexFunc(f.points, func(p api.ChartPoint) bool { return c.daysFromToday(p.At.Time) > -7 })):]
 	}
 	return f
@@ -196,7 +197,8 @@ func (f *chartFrame) draw(title string, scaled func(lowest, highest uint64) scal
 		chart.Names = append(chart.Names, string(s))
 		for i := range f.points {
 			if n, known := s.value(&f.points[i]); known {
-				if highest = max(highest, n); lowest == 0 || n < lowest {
+				highest = max(highest, n)
+				if lowest == 0 || n < lowest {
 					lowest = n
 				}
 			}
@@ -215,16 +217,20 @@ func (f *chartFrame) draw(title string, scaled func(lowest, highest uint64) scal
 	for i, drawing := 0, false; i < len(f.points); i++ {
 		step := Step{X: i * stepWidth, At: f.format(f.points[i].At.Time, f.clock.At)}
 		if i == len(f.points)-1 && !f.lastStepComplete {
-			step.At, chart.Bars = step.At+", so far", bars.String()
+			step.At = step.At + ", so far"
+			chart.Bars = bars.String()
 		}
 		step.Tip = step.At
 		for k, s := range all {
 			n, known := s.value(&f.points[i])
-			text, y := "–", 100.0
+			text := "–"
+			y := 100.0
 			if known {
-				text, y = sc.text(n), 100-100*sc.height(n)
+				text = sc.text(n)
+				y = 100 - 100*sc.height(n)
 			}
-			step.Values, step.Tip = append(step.Values, text), step.Tip+"\n"+string(s)+": "+text
+			step.Values = append(step.Values, text)
+			step.Tip = step.Tip + "\n" + string(s) + ": " + text
 			switch {
 			case k == 0 && n > 0: // keep every nonzero value visible
 				fmt.Fprintf(&bars, "M%d 100V%.1fh%dV100z", step.X+1, min(y, 99), stepWidth-2)
@@ -246,7 +252,8 @@ func (f *chartFrame) draw(title string, scaled func(lowest, highest uint64) scal
 	if f.lastStepComplete {
 		chart.Bars = bars.String()
 	}
-	chart.Open, chart.Line = bars.String()[len(chart.Bars):], line.String()
+	chart.Open = bars.String()[len(chart.Bars):]
+	chart.Line = line.String()
 	for day := 1; f.days && day < 7; day++ {
 		chart.Midnights += fmt.Sprintf("M%d 0V100", day*chart.Width/7)
 	}
@@ -275,8 +282,10 @@ func (f *chartFrame) drawUndelivered(sc scale) (failed, deferred string) {
 func (f *chartFrame) sum(s series) (total, highest uint64, at time.Time) {
 	for i := range f.points {
 		n, _ := s.value(&f.points[i])
-		if total += n; n > highest {
-			highest, at = n, f.points[i].At.Time
+		total += n
+		if n > highest {
+			highest = n
+			at = f.points[i].At.Time
 		}
 	}
 	return total, highest, at

@@ -69,7 +69,8 @@ func NewChartsPage(c Clock, q api.ChartRequest, data *api.Chart, canOperate bool
 		out.Spans = slices.Insert(out.Spans, 0, Filter{Name: "15 minutes", To: ChartsURL("", "", api.PeriodLive), Current: q.Period == api.PeriodLive})
 	}
 	if q.Period == api.PeriodLive {
-		out.Headline, out.Charts = NewLine("All mail in the last 15 minutes"), liveCharts(c, data)
+		out.Headline = NewLine("All mail in the last 15 minutes")
+		out.Charts = liveCharts(c, data)
 		out.Actions[0].To = TopURL(api.TopRequest{GroupBy: "sender", Period: "hour"})
 		out.Note = NewLine("Data as of ", c.WithSeconds(data.AsOf.Time), ". The last bar is hollow because its interval is still in progress.")
 		return out

@@ -61,6 +61,7 @@ func clientRow(c Clock, m *api.MailClient) ClientRow {
 		senders[i] = Untrusted(s.String())
 	}
 	shown := min(len(senders), maxShownSenders)
-	row.Senders, row.MoreSenders = joinList(shown, senders[:shown]), joinList(maxFoldedSenders, senders[shown:])
+	row.Senders = joinList(shown, senders[:shown])
+	row.MoreSenders = joinList(maxFoldedSenders, senders[shown:])
 	return row
 }

@@ -185,9 +185,11 @@ func FormatMessageCount(n uint64) string { return Plural(n, "message", "messages
 // FormatSize formats a size in bytes with a decimal unit: "18 KB".
 func FormatSize(n int64) string {
 	units := []string{"B", "KB", "MB", "GB", "TB"}
-	v, i := float64(n), 0
+	v := float64(n)
+	i := 0
 	for v >= 1000 && i < len(units)-1 {
-		v, i = v/1000, i+1
+		v = v / 1000
+		i++
 	}
 	if v < 10 && i > 0 && v != float64(int(v)) {
 		return fmt.Sprintf("%.1f %s", v, units[i])

@@ -64,7 +64,8 @@ func NodeRows(c Clock, s *api.Status) []Node {
 		}
 		switch {
 		case !n.Alive:
-			row.State, row.Free = State("Down/failed"), "–"
+			row.State = State("Down/failed")
+			row.Free = "–"
 			for _, a := range s.Alerts {
 				if a.Name == NodeDownAlert && a.Subject == n.Name {
 					row.Since = " " + c.Since(a.Since.Time)
@@ -131,7 +132,8 @@ func NewClusterPage(c Clock, s *api.Status, canOperate bool) Cluster {
 				n.StopURL = "/node/" + n.Name + "/stop"
 			}
 		default:
-			no, reason = append(no, Piece{Text: n.Name}), strings.TrimPrefix(n.Stop, "No: ")
+			no = append(no, Piece{Text: n.Name})
+			reason = strings.TrimPrefix(n.Stop, "No: ")
 		}
 	}
 	switch {
@@ -152,7 +154,8 @@ func NewClusterPage(c Clock, s *api.Status, canOperate bool) Cluster {
 	}
 	out.Stop = out.Headline
 	if slices.ContainsFunc(s.Shards, func(sh api.Shard) bool { return sh.Leader == "" }) {
-		out.Headline, out.Detail = NewLine(RevealHidden(s.Verdict())), NewLine(out.Stop, ". ", out.Detail)
+		out.Headline = NewLine(RevealHidden(s.Verdict()))
+		out.Detail = NewLine(out.Stop, ". ", out.Detail)
 	}
 	out.Alerts = unconfirmedPushIssues(c, s)
 	for _, a := range mergeNodeNotices(s.Problems) {
@@ -211,7 +214,8 @@ func shardRow(s *api.Status, sh *api.Shard) Shard {
 			late = append(late, fmt.Sprintf("%s is %s log entries behind", r.Node, FormatCount(sh.Applied-r.Applied)))
 		}
 	}
-	row.Replicas, row.Lag = strings.Join(names, ", "), cmp.Or(strings.Join(late, ", "), "none")
+	row.Replicas = strings.Join(names, ", ")
+	row.Lag = cmp.Or(strings.Join(late, ", "), "none")
 	return row
 }
 

@@ -38,9 +38,11 @@ func NewConfigurationsPage(c Clock, status *api.Status) Configurations {
 	case status.Outdated:
 		out.Detail = NewLine("The latest pushed configuration is outdated: the nodes' files have replaced it.")
 	case u != nil && u.RollbackReason != "":
-		out.Headline, out.Detail = NewLine("Configuration ", u.Number, " was rolled back"), NewLine("Reason: ", DiagnosticText(u.RollbackReason), ".")
+		out.Headline = NewLine("Configuration ", u.Number, " was rolled back")
+		out.Detail = NewLine("Reason: ", DiagnosticText(u.RollbackReason), ".")
 	case u != nil:
-		out.Headline, out.Unconfirmed = NewLine("Configuration ", u.Number, " is awaiting confirmation"), u.Number
+		out.Headline = NewLine("Configuration ", u.Number, " is awaiting confirmation")
+		out.Unconfirmed = u.Number
 		out.Detail = NewLine(fmt.Sprintf("Unless you confirm it, it is rolled back %s. It is rolled back sooner if more than %.0f%% of recipients and logins are rejected or more than %.0f%% of first delivery attempts fail.",
 			c.In(u.Until.Time), 100*u.Limits.Rejected, 100*u.Limits.Undelivered))
 	case newest.ConfirmedBy != "":

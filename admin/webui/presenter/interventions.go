@@ -39,9 +39,11 @@ func operatorHeadline(recipients *recipientStates, history []api.Event) (headlin
 	if e == nil {
 		return NewLine("No longer in the queue"), nil
 	}
-	headline, more = NewLine("Removed by ", Untrusted(e.By)), NewLine(endSentence(reasonSentence(e.Reason)), "The sender was not notified.")
+	headline = NewLine("Removed by ", Untrusted(e.By))
+	more = NewLine(endSentence(reasonSentence(e.Reason)), "The sender was not notified.")
 	if e.Event == "bounced" {
-		headline, more = NewLine("Bounced by ", Untrusted(e.By)), reasonSentence(e.Reason)
+		headline = NewLine("Bounced by ", Untrusted(e.By))
+		more = reasonSentence(e.Reason)
 	}
 	if reached := recipients.inState("delivered"); len(reached) > 0 {
 		headline = NewLine(headline, " for ", listAddresses(recipients.inState("removed", "bounced")), "; delivered to ", listAddresses(reached))

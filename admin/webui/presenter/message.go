@@ -83,7 +83,9 @@ func NewMessagePage(c Clock, id mail.MessageID, show *api.ShowResponse, expandRe
 		m.Recipients = append(m.Recipients, Recipient{Address: recipient.address, For: recipient.replaces, State: recipient.displayState(), Note: recipient.details.Note(), Security: security[recipient.address]})
 	}
 	if b := acceptedEvent(id, show); b != nil {
-		m.Subject, m.Owner, m.Facts = b.Subject, b.Owner, messageFacts(id, b)
+		m.Subject = b.Subject
+		m.Owner = b.Owner
+		m.Facts = messageFacts(id, b)
 		m.addOmitted(b.Acceptance)
 	}
 	m.StatusSummary = customerSummary(c, id, show, f)
@@ -206,7 +208,8 @@ func upcomingRows(c Clock, m *api.Message) []TimelineRow {
 			recipients = append(recipients, Untrusted(r.Address))
 			attempt = earlier(attempt, until)
 		}
-		warning, failure = earlier(warning, r.WaitReason.WarnAt), earlier(failure, r.WaitReason.Expires)
+		warning = earlier(warning, r.WaitReason.WarnAt)
+		failure = earlier(failure, r.WaitReason.Expires)
 	}
 	var rows []TimelineRow
 	add := func(t *api.Time, word string, text Line) {
@@ -226,7 +229,7 @@ func upcomingRows(c Clock, m *api.Message) []TimelineRow {
 
 // earlier returns the earlier of two optional times.
 func earlier(a, b *api.Time) *api.Time {
-	if a == nil || b != nil && b.Before(a.Time) {
+	if a == nil || (b != nil && b.Before(a.Time)) {
 		return b
 	}
 	return a
@@ -266,7 +269,8 @@ func recentRetryNote(c Clock, history []api.Event) Line {
 	for i := range history {
 		switch e := &history[i]; {
 		case e.Event == "retried":
-			tried, firstDeferral = e, nil
+			tried = e
+			firstDeferral = nil
 		case e.Event == "deferred" && firstDeferral == nil:
 			firstDeferral = e
 		}
@@ -370,7 +374,8 @@ func nextAttemptNote(c Clock, queued []*api.Recipient) Line {
 
 // completedHeadline returns the headline and details for a message that has left the queue.
 func completedHeadline(c Clock, recipients *recipientStates, history []api.Event) (headline, more Line) {
-	delivered, failed := recipients.inState("delivered"), recipients.inState("failed", "expired")
+	delivered := recipients.inState("delivered")
+	failed := recipients.inState("failed", "expired")
 	all := recipients.finalCount()
 	var end time.Time
 	for i := range history {

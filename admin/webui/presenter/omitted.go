@@ -44,7 +44,8 @@ func omittedNote(list []api.OmittedRecipient, more int) (note Line) {
 		}
 		note = NewLine(note, Untrusted(x.Address), " (", x.State, ")")
 	}
-	if more += max(len(list)-maxShownNames, 0); more > 0 {
+	more += max(len(list)-maxShownNames, 0)
+	if more > 0 {
 		note = NewLine(note, " and ", FormatCount(uint64(more)), " more")
 	}
 	return note

@@ -145,7 +145,8 @@ func backlogRows(c Clock, b *api.Backlog) (rows []WaitingRow, note string) {
 
 // remainingDomainsRow sums the domains beyond the first maxShownSites into one row.
 func remainingDomainsRow(c Clock, b *api.Backlog) WaitingRow {
-	n, oldest := 0, c.Now
+	n := 0
+	oldest := c.Now
 	var next *api.Time
 	for _, w := range b.Domains[maxShownSites:] {
 		n += w.Recipients

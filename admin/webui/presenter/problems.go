@@ -105,18 +105,22 @@ func problemSites(all []api.Site) []api.Site {
 // siteIssue describes the problem of a destination, its effect and the next step.
 func siteIssue(c Clock, site *api.Site, since time.Time, known []api.Site, b *api.Backlog) Issue {
 	index := indexSites(known)
-	name, page := NewLine(Untrusted(index.name(site))), index.pageURL(site)
+	name := NewLine(Untrusted(index.name(site)))
+	page := index.pageURL(site)
 	if domain := soleDomain(site, waitingOf(b)); domain != "" && site.Recent != nil && site.Recent.Configured {
 		name = NewLine(name, " (next hop for ", Untrusted(domain), ")")
 	} else if domain != "" { // users know the domain better than its MX hosts
-		name, page = NewLine(Untrusted(domain)), SiteURL(domain)
+		name = NewLine(Untrusted(domain))
+		page = SiteURL(domain)
 	}
 	t := Issue{Class: "deferred", Title: NewLine(name, " ", describeProblem(site)), Advice: siteAdvice(site), Link: NewLine(TextLink(page, "View destination"))}
-	if t.Text = NewLine(". "); site.FailingSince != nil || site.BackoffUntil == nil {
+	t.Text = NewLine(". ")
+	if site.FailingSince != nil || site.BackoffUntil == nil {
 		t.Text = NewLine(" (", c.Since(since), "). ")
 	}
 	if site.State() == api.SiteRejecting {
-		t.Class, t.Text = "failed", NewLine(t.Text, "It has accepted none of its last ", FormatCount(uint64(site.Recent.Undelivered)), " recipients. ")
+		t.Class = "failed"
+		t.Text = NewLine(t.Text, "It has accepted none of its last ", FormatCount(uint64(site.Recent.Undelivered)), " recipients. ")
 	}
 	if amount := waitingOf(b).ForHop(site.Key); amount.MayHaveMail() {
 		t.Text = NewLine(t.Text, describeAmount(amount), ". ")
@@ -143,7 +147,8 @@ func soleDomain(site *api.Site, w *api.WaitingMail) string {
 		domains = append(domains, w.Hop(site.Key).Domain) // "" if there are several, or they are unknown
 	}
 	slices.Sort(domains)
-	if domains = slices.Compact(domains); len(domains) != 1 {
+	domains = slices.Compact(domains)
+	if len(domains) != 1 {
 		return ""
 	}
 	return domains[0]
@@ -159,7 +164,8 @@ func lastFailure(site *api.Site) (kind, reply string) {
 	} else if site.State() == api.SiteUnknown {
 		_, reply, _ = strings.Cut(site.LastReason(), ": ")
 	} else if last := site.LastFailure(); last != nil {
-		kind, reply = last.Error, last.Reply
+		kind = last.Error
+		reply = last.Reply
 	}
 	return kind, reply
 }
@@ -170,7 +176,8 @@ func problemStart(site *api.Site) time.Time {
 	if site.Recent != nil && start == nil {
 		start = site.Recent.Since
 	}
-	if start = cmp.Or(start, site.BackoffUntil); start == nil {
+	start = cmp.Or(start, site.BackoffUntil)
+	if start == nil {
 		return time.Time{}
 	}
 	return start.Time
@@ -266,7 +273,9 @@ func backlogIssue(c Clock, reason backlogReason, group []api.DomainBacklog, canO
 	var next *api.Time
 	recipients := uint64(0)
 	for _, w := range group {
-		domains, next, recipients = append(domains, Untrusted(w.Domain)), earlier(next, w.NextAttempt), recipients+uint64(w.Deferred)
+		domains = append(domains, Untrusted(w.Domain))
+		next = earlier(next, w.NextAttempt)
+		recipients += uint64(w.Deferred)
 	}
 	first := &group[0]
 	t := Issue{Class: "deferred", Title: NewLine("Mail to ", joinList(maxShownNames, domains), " is deferred: ", reason.text), Advice: NewLine(deferralAdvice(first.Error, first.Reply))}
@@ -286,7 +295,8 @@ func backlogIssue(c Clock, reason backlogReason, group []api.DomainBacklog, canO
 	}
 	t.Link = NewLine(TextLink(SearchURL(query), "View messages"))
 	if reason.rolledBack != 0 {
-		t.Title, t.Advice = NewLine("Mail to ", joinList(maxShownNames, domains), " is waiting for a retry"), retryAdvice(reason.rolledBack)
+		t.Title = NewLine("Mail to ", joinList(maxShownNames, domains), " is waiting for a retry")
+		t.Advice = retryAdvice(reason.rolledBack)
 		if canOperate {
 			t.Link = NewLine(TextLink("/act/retry?q="+escape(query), "Retry now…"))
 		}

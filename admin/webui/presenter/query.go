@@ -63,10 +63,12 @@ func DescribeQuery(query string) Line {
 // countPhrase is like DescribeQuery, but with the count n, as in "3 held messages".
 func countPhrase(n uint64, query string) Line {
 	k, subject := describeSearch(query)
-	number, noun := FormatCount(n), "messages"
+	number := FormatCount(n)
+	noun := "messages"
 	switch n {
 	case 0:
-		number, noun = "No", "messages"
+		number = "No"
+		noun = "messages"
 	case 1:
 		noun = "message"
 	}

@@ -68,7 +68,8 @@ func recipientStatesOf(show *api.ShowResponse) *recipientStates {
 		if r.AfterDelivery {
 			recipient.state = "bounce_received"
 		}
-		f.all, f.byAddress[r.Address] = append(f.all, recipient), cmp.Or(f.byAddress[r.Address], recipient)
+		f.all = append(f.all, recipient)
+		f.byAddress[r.Address] = cmp.Or(f.byAddress[r.Address], recipient)
 	}
 	return f
 }

@@ -27,7 +27,8 @@ func NewRejectionsPage(c Clock, query string, interpretation []string, r *api.Re
 	for i := range r.Rejections {
 		n += uint64(r.Rejections[i].Count)
 	}
-	switch out.Headline = NewLine(Plural(n, "rejection", "rejections")); {
+	out.Headline = NewLine(Plural(n, "rejection", "rejections"))
+	switch {
 	case r.Cursor != "":
 		out.Headline = NewLine("The latest ", out.Headline)
 		out.Refused.PageLinks = []Button{{Name: "Show older", To: SearchURL(query) + "&cursor=" + escape(r.Cursor)}}
@@ -50,7 +51,8 @@ func NewRejectionsPage(c Clock, query string, interpretation []string, r *api.Re
 
 // AddRejections adds the newest matching rejections and discards to the results of a message search.
 func (f *SearchPage) AddRejections(c Clock, query string, r *api.Rejections) {
-	if f.Refused = rejectionList(c, r); r.Cursor != "" {
+	f.Refused = rejectionList(c, r)
+	if r.Cursor != "" {
 		f.Refused.PageLinks = []Button{{Name: "View all rejections", To: SearchURL(query + " is:refused")}}
 	}
 	if len(r.Rejections) > 0 && r.Rejections[0].Client != "" && strings.Contains(query, r.Rejections[0].Client) {
@@ -88,7 +90,8 @@ func rejectionRow(c Clock, r *api.Rejection) SearchRow {
 	}
 	verb := " was rejected"
 	if isGreylisting("", r.Reply) {
-		row.State, verb = stateGreylisted, " was greylisted"
+		row.State = stateGreylisted
+		verb = " was greylisted"
 	}
 	if r.Stage == "tls" || r.Stage == "session" {
 		row.State = stateAborted
@@ -118,7 +121,8 @@ func rejectionRow(c Clock, r *api.Rejection) SearchRow {
 	if r.Discarded {
 		row.Last = discardNote(r)
 	}
-	if row.Reason = NewLine(cmp.Or(stages[r.Stage], "The command"), verb); r.Rule != "" {
+	row.Reason = NewLine(cmp.Or(stages[r.Stage], "The command"), verb)
+	if r.Rule != "" {
 		row.Reason = NewLine(row.Reason, " by the rule “", Untrusted(r.Rule), "”")
 	}
 	if r.Count > 1 && r.Since != nil {

@@ -10,7 +10,7 @@ import (
 // that kind of failure and no node runs that configuration since its rollback. Otherwise it returns 0. s and
 // failed may be nil.
 func rolledBackConfig(s *api.Status, kind string, failed *api.Time) uint64 {
-	if s == nil || failed == nil || !isLocalKind(kind) && kind != "auth_failed" && kind != "tls" && kind != "tls_required" {
+	if s == nil || failed == nil || (!isLocalKind(kind) && kind != "auth_failed" && kind != "tls" && kind != "tls_required") {
 		return 0
 	}
 	return s.RolledBackAt(failed.Time)

@@ -186,7 +186,9 @@ func (f *SearchPage) AddSuggestions(queries []string) {
 // LatestMailPage builds the search page for an empty query, from the results of that query.
 func LatestMailPage(c Clock, s *api.Search) SearchPage {
 	out := NewSearchPage(c, "", s, false) // bulk actions need a query
-	out.Notes, out.Filters, out.Help = nil, nil, searchExamples()
+	out.Notes = nil
+	out.Filters = nil
+	out.Help = searchExamples()
 	if len(s.Messages) > 0 {
 		out.Headline = NewLine("Latest mail")
 	}
@@ -264,7 +266,8 @@ func foundRow(c Clock, m *api.Found) SearchRow {
 	if m.From == "" || m.From == "<>" {
 		from = NewLine("Null sender")
 	}
-	if r.Addresses = NewLine(from, " to ", recipients); m.Owner != "" {
+	r.Addresses = NewLine(from, " to ", recipients)
+	if m.Owner != "" {
 		r.Addresses = NewLine(r.Addresses, " · ", Untrusted(m.Owner))
 	}
 	if note := omittedNote(m.Omitted, m.MoreOmitted); note != nil {

@@ -77,7 +77,9 @@ type SiteInput struct {
 // UseHost makes the page describe the destinations in k.Nodes instead of a domain. all holds every
 // destination.
 func (k *SiteInput) UseHost(all SitesByNode) {
-	k.host, k.Latest, k.Outcomes = k.Name, nil, nil
+	k.host = k.Name
+	k.Latest = nil
+	k.Outcomes = nil
 	if sites := k.Nodes.merged().Sites; len(sites) > 0 {
 		x := &sites[0]
 		if len(x.Hosts) > 0 && !slices.Contains(x.Hosts, k.Name) { // the name is a key, a provider or a host with a port
@@ -125,7 +127,7 @@ func (k *SiteInput) findHops(all SitesByNode) {
 // IsNextHop reports whether the name is that of a destination, or of a next hop for which mail waits.
 func (k *SiteInput) IsNextHop() bool {
 	w := waitingOf(k.Backlog)
-	return k.Nodes.HasMatch() || w != nil && slices.ContainsFunc(w.Hops, func(h api.HopBacklog) bool { return netutil.NextHopMatches(h.Key, k.Name) })
+	return k.Nodes.HasMatch() || (w != nil && slices.ContainsFunc(w.Hops, func(h api.HopBacklog) bool { return netutil.NextHopMatches(h.Key, k.Name) }))
 }
 
 // NextHops returns the keys of the next hops that the domain's mail waits for, as far as they are known.
@@ -206,7 +208,7 @@ func hasFailedState(m *api.Found) bool { return m.State == "failed" || m.State =
 // destination is failing, but not by replies to the recipients of other domains.
 func pageProblem(input *SiteInput, sites []api.Site) *api.Site {
 	for i := range sites {
-		if x := &sites[i]; isFailing(x) || input.NameKind() == "host" && x.IsProblem() {
+		if x := &sites[i]; isFailing(x) || (input.NameKind() == "host" && x.IsProblem()) {
 			return x
 		}
 	}
@@ -217,16 +219,18 @@ func pageProblem(input *SiteInput, sites []api.Site) *api.Site {
 func NewSitePage(c Clock, input *SiteInput, canOperate bool) Site {
 	all := input.Nodes.merged()
 	all.Suspensions = slices.DeleteFunc(slices.Clone(all.Suspensions), func(o api.SiteSuspension) bool { return o.Subject != "site" && o.Subject != "domain" })
-	name, problem := Untrusted(SiteName(input.Name)), pageProblem(input, all.Sites)
+	name := Untrusted(SiteName(input.Name))
+	problem := pageProblem(input, all.Sites)
 	out := Site{Headline: idleHeadline(input, name, all.Sites), Limits: limitRows(input.Nodes, all.Sites), Overrides: describeOverrides(c, all)}
 	out.Hosts, out.Rules = hostRows(c, all.Sites)
 	hasMail := input.Queued != nil && len(input.Queued.Messages) > 0
 	deferrals := groupReplies(c, input.Queued, input.QueuedQuery(), stateDeferred, func(*api.Found) bool { return true })
-	out.Replies, out.NoReplies = append(deferrals, rejectionRows(c, input, all.Sites)...), NewLine("No mail has recently been deferred or rejected here.")
+	out.Replies = append(deferrals, rejectionRows(c, input, all.Sites)...)
+	out.NoReplies = NewLine("No mail has recently been deferred or rejected here.")
 	if input.NameKind() == "host" && problem == nil && len(deferrals) == 0 {
 		out.Replies = append(pastDeferralRows(c, all.Sites), out.Replies...)
 	}
-	if input.Queued != nil && input.Queued.Cursor != "" || input.Latest != nil && input.Latest.Cursor != "" {
+	if (input.Queued != nil && input.Queued.Cursor != "") || (input.Latest != nil && input.Latest.Cursor != "") {
 		out.Sample = "Based on the latest 100 messages."
 	}
 	limiting := slices.ContainsFunc(all.Sites, func(x api.Site) bool { return x.State() == api.SiteLimiting })
@@ -250,7 +254,8 @@ func NewSitePage(c Clock, input *SiteInput, canOperate bool) Site {
 	var failing *api.Site
 	if problem != nil && isFailing(problem) {
 		host, reply, _ := strings.Cut(problem.Reason, ": ")
-		failing, out.NoReplies = problem, NewLine("No host is available. The last attempt, at ", Untrusted(host), ", failed: ", replyText("", reply), ".")
+		failing = problem
+		out.NoReplies = NewLine("No host is available. The last attempt, at ", Untrusted(host), ", failed: ", replyText("", reply), ".")
 	}
 	out.Detail = siteDetails(c, input, failing)
 	if problem != nil {

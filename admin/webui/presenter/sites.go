@@ -185,7 +185,8 @@ func (e SitesByNode) MergeOverrides(others SitesByNode) {
 	more := others.merged()
 	for _, s := range e {
 		if s != nil {
-			s.Suspensions, s.Reroutes = append(slices.Clip(s.Suspensions), more.Suspensions...), more.Reroutes
+			s.Suspensions = append(slices.Clip(s.Suspensions), more.Suspensions...)
+			s.Reroutes = more.Reroutes
 		}
 	}
 }

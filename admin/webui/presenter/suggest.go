@@ -25,10 +25,12 @@ func Suggest(typed string, names []string) []string {
 	if utf8.RuneCountInString(typed) > maxTypedRunes {
 		return nil
 	}
-	frequency, distances := map[string]int{}, map[string]int{}
+	frequency := map[string]int{}
+	distances := map[string]int{}
 	for _, name := range names {
 		name = strings.ToLower(name)
-		if frequency[name]++; frequency[name] > 1 {
+		frequency[name]++
+		if frequency[name] > 1 {
 			continue
 		}
 		if longer := utf8.RuneCountInString(name) - utf8.RuneCountInString(typed); max(longer, -longer) <= maxEdits {

@@ -18,7 +18,7 @@ func suspensionIssues(c Clock, s *api.Sites, w *api.WaitingMail, canOperate bool
 			t.Advice = NewLine(describeAmount(w.ForSuspension(o)), ". Delivery resumes automatically ", c.In(o.Until.Time), ".")
 		}
 		switch {
-		case o.Subject == "site" || o.Subject == "domain" && !canOperate: // keep the link to the destination
+		case o.Subject == "site" || (o.Subject == "domain" && !canOperate): // keep the link to the destination
 		case canOperate:
 			t.Link = NewLine(TextLink(resumeURL(o), "Resume…"))
 		default:

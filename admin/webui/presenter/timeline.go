@@ -54,7 +54,8 @@ func Timeline(c Clock, id mail.MessageID, history []api.Event, expandRepeats boo
 		r := &t.rows[i]
 		r.Time = c.WithSeconds(r.At)
 		if d := c.Day(r.At); d != day {
-			r.Day, day = d, d
+			r.Day = d
+			day = d
 		}
 	}
 	return t.rows
@@ -179,12 +180,14 @@ func (t *timelineBuilder) collapseRepeat(recipients string, e *api.Event) bool {
 		return false
 	}
 	if last.row < 0 {
-		last.row, last.since = len(t.rows), e.At.Time
+		last.row = len(t.rows)
+		last.since = e.At.Time
 		t.appendRow(e, deferralState(e), nil)
 	}
 	last.count++
 	row := &t.rows[last.row]
-	row.At, row.Node = e.At.Time, e.Node
+	row.At = e.At.Time
+	row.Node = e.Node
 	times := "once more, with the same result"
 	if last.count > 1 {
 		times = FormatCount(last.count) + " more times " + t.clock.Since(last.since) + ", with the same result"

@@ -125,7 +125,7 @@ func NewTopPage(c Clock, q api.TopRequest, top *api.TopResponse) Top {
 	list := columnsOf(q.GroupBy)
 	for i, col := range list {
 		current := col.order == cmp.Or(q.Order, list[0].order)
-		out.Columns = append(out.Columns, Column{Name: col.name, To: TopURL(api.TopRequest{GroupBy: q.GroupBy, Period: q.Period, Order: col.order}), Current: current, Wide: i > 0 && !current && !col.compared || i > 1 && !current && q.Order != ""})
+		out.Columns = append(out.Columns, Column{Name: col.name, To: TopURL(api.TopRequest{GroupBy: q.GroupBy, Period: q.Period, Order: col.order}), Current: current, Wide: (i > 0 && !current && !col.compared) || (i > 1 && !current && q.Order != "")})
 	}
 	// If the previous period is empty, the cluster may not have existed then, so do not compare.
 	earlier := slices.ContainsFunc(top.Rows, func(r api.TopRow) bool { return r.Previous != nil && *r.Previous != api.Counts{} })
@@ -143,7 +143,8 @@ func NewTopPage(c Clock, q api.TopRequest, top *api.TopResponse) Top {
 	}
 	out.Note = NewLine("Counted from ", c.At(top.Since.Time), " to ", c.WithSeconds(top.AsOf.Time), ".")
 	if earlier {
-		out.Issues, out.Legend = anomalies(q, top), "The smaller figures are for the previous "+q.Period+"."
+		out.Issues = anomalies(q, top)
+		out.Legend = "The smaller figures are for the previous " + q.Period + "."
 	}
 	if top.NameCount > maxTopRows {
 		out.Note = NewLine(out.Note, " Showing the top ", maxTopRows, " of ", FormatCount(uint64(top.NameCount)), ".")
@@ -156,7 +157,8 @@ func NewTopPage(c Clock, q api.TopRequest, top *api.TopResponse) Top {
 // small values.
 func anomalies(q api.TopRequest, top *api.TopResponse) (all []Issue) {
 	const minCount, noticed, maxIssues = 20, 1000, 5
-	byDestination, total := q.GroupBy == "domain" || q.GroupBy == "host", uint64(0)
+	byDestination := q.GroupBy == "domain" || q.GroupBy == "host"
+	total := uint64(0)
 	for i := range top.Rows {
 		total += top.Rows[i].Recipients
 	}

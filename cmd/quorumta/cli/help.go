@@ -33,7 +33,10 @@ func HelpFormat() kong.Option { return kong.Help(printHelp) }
 
 // printHelp lists only the top-level commands for the program itself, and all subcommands for a command.
 func printHelp(o kong.HelpOptions, k *kong.Context) error {
-	o.Compact, o.FlagsLast, o.WrapUpperBound, o.ValueFormatter = true, true, 120, helpWithDefault
+	o.Compact = true
+	o.FlagsLast = true
+	o.WrapUpperBound = 120
+	o.ValueFormatter = helpWithDefault
 	o.NoExpandSubcommands = k.Selected() == nil
 	for _, f := range k.Flags() {
 		f.PlaceHolder = flagPlaceholder(f)

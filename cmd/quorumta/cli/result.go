@@ -42,10 +42,11 @@ func RunChange(ctx context.Context, t *Target, s Streams, confirmation string, r
 	}
 	defer client.Close()
 	done, err := request(client, ctx)
-	if err != nil || done.Matched == 0 && len(done.Warnings) > 0 {
+	if err != nil || (done.Matched == 0 && len(done.Warnings) > 0) {
 		confirmation = ""
 	} else if done.Matched == 1 && done.Changed == 0 && len(done.Skipped) == 1 && len(done.Skipped[0].IDs) == 0 && !t.JSON {
-		confirmation, done.Skipped = UnchangedPrefix+" "+done.Skipped[0].Reason, nil
+		confirmation = UnchangedPrefix + " " + done.Skipped[0].Reason
+		done.Skipped = nil
 	}
 	return PrintResult(s, t.JSON, done, confirmation, err)
 }

@@ -130,7 +130,8 @@ func (c *issueCmd) Run(ctx context.Context, s cli.Streams) error {
 		return verifyGrant(ctx, &c.Target, s, c.Dir, kindCertificate, q)
 	}
 	var key *ecdsa.PrivateKey
-	if key, q.Key, err = newKey(c.Dir); err != nil {
+	key, q.Key, err = newKey(c.Dir)
+	if err != nil {
 		return err
 	}
 	send := func(client *api.Client, ctx context.Context) (grantResult, error) {

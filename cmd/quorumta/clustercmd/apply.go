@@ -43,7 +43,8 @@ func (c *ApplyCommand) Run(ctx context.Context, s cli.Streams) error {
 	t := &cli.Target{Config: c.Config, JSON: c.JSON}
 	q := api.PushRequest{CheckOnly: c.Check, Force: c.Force, KeepUsers: c.KeepUsers, By: cli.CurrentUser(), FromNodeDirectory: true, Interactive: true}
 	var err error
-	if q.ConfirmSeconds, err = parseConfirm(c.Confirm); err != nil {
+	q.ConfirmSeconds, err = parseConfirm(c.Confirm)
+	if err != nil {
 		return err
 	}
 	if c.Discard {

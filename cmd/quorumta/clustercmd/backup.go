@@ -58,7 +58,8 @@ func (c *backupCmd) Run(ctx context.Context, s cli.Streams) error {
 	var rate value.Size
 	if c.Rate != "" {
 		var err error
-		if rate, err = value.ParseSize(c.Rate); err != nil {
+		rate, err = value.ParseSize(c.Rate)
+		if err != nil {
 			return cli.UsageError{Text: "--rate " + c.Rate + ": " + err.Error()}
 		}
 	}
@@ -84,7 +85,8 @@ func (c *backupCmd) Run(ctx context.Context, s cli.Streams) error {
 	}
 	defer func() { _ = os.Remove(partial) }()
 	omitted, err := client.Backup(ctx, f, api.BackupRequest{BytesPerSecond: int64(rate), Secrets: c.WithSecrets}, progressPrinter(c.unlessQuiet(s.Err)))
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+	err = errors.Join(err, f.Sync(), f.Close())
+	if err != nil {
 		return fmt.Errorf("backup failed: %w", err)
 	}
 	f, err = os.Open(partial) // mounted cloud storage cannot read a file that is open for writing
@@ -92,7 +94,8 @@ func (c *backupCmd) Run(ctx context.Context, s cli.Streams) error {
 		return fmt.Errorf("cannot open the backup to verify it: %w", err)
 	}
 	done, err := verifyBackup(f, c.File)
-	if err = errors.Join(err, f.Close()); err != nil {
+	err = errors.Join(err, f.Close())
+	if err != nil {
 		return fmt.Errorf("backup failed: %w", err)
 	}
 	if err := commitFile(partial, c.File); err != nil {
@@ -124,7 +127,8 @@ func (c *backupCmd) stream(ctx context.Context, s cli.Streams, rate int64) error
 	omitted, err := client.Backup(ctx, io.MultiWriter(s.Binary, w), api.BackupRequest{BytesPerSecond: rate, Secrets: c.WithSecrets}, progressPrinter(c.unlessQuiet(s.Err)))
 	_ = w.Close()
 	verifying.Wait()
-	if err = cmp.Or(err, verifyErr); err != nil {
+	err = cmp.Or(err, verifyErr)
+	if err != nil {
 		return fmt.Errorf("backup failed; discard the output: %w", err)
 	}
 	done.recordOmitted(c.unlessQuiet(s.Err), omitted)
@@ -233,7 +237,8 @@ func seekableInput(name string) (path string, release func(), err error) {
 	if err != nil {
 		return "", nil, fmt.Errorf("cannot create a temporary file for standard input: %w", err)
 	}
-	if err = os.Remove(f.Name()); err == nil {
+	err = os.Remove(f.Name())
+	if err == nil {
 		_, err = io.Copy(f, os.Stdin)
 	}
 	if err != nil {

@@ -136,7 +136,8 @@ func printStatus(s cli.Streams, status *api.Status) error {
 // formatCounts formats a shard's term, commit index, applied index and queue size, with "-" for those that are
 // unknown.
 func formatCounts(sh api.Shard) string {
-	position, queued := "-\t-\t-", "-"
+	position := "-\t-\t-"
+	queued := "-"
 	if sh.Term > 0 || sh.Applied > 0 {
 		position = fmt.Sprintf("%d\t%d\t%d", sh.Term, sh.Commit, sh.Applied)
 	}
@@ -208,7 +209,8 @@ func printNodes(w io.Writer, status *api.Status, now time.Time) {
 	if status.Unconfirmed != nil {
 		all = append(all, describeUnconfirmed(status.Unconfirmed))
 	}
-	if all = append(all, tokenLines(status.Nodes, now)...); len(all) > 0 {
+	all = append(all, tokenLines(status.Nodes, now)...)
+	if len(all) > 0 {
 		fmt.Fprintln(w, "\n"+strings.Join(all, "\n"))
 	}
 }

@@ -149,7 +149,8 @@ func (c *rollbackCmd) Run(ctx context.Context, s cli.Streams) error {
 			return err
 		}
 		var reject bool
-		if c.Number, reject, err = api.PlanRollback(status.Configurations, status.Unconfirmed); err != nil {
+		c.Number, reject, err = api.PlanRollback(status.Configurations, status.Unconfirmed)
+		if err != nil {
 			return err
 		}
 		if reject {
@@ -467,7 +468,8 @@ func configLabel(local api.LocalStatus) string {
 // configWarnings returns warnings for a node that is not running the pushed configuration that it should, or that
 // needs a reload or restart.
 func configWarnings(local api.LocalStatus, status *api.Status) (warnings []string) {
-	c, all := local.Configuration, status.Configurations
+	c := local.Configuration
+	all := status.Configurations
 	if c == nil {
 		return nil
 	}

@@ -47,7 +47,8 @@ func newKey(dir string) (key *ecdsa.PrivateKey, public []byte, err error) {
 	if err := requireAbsent(dir); err != nil {
 		return nil, nil, err
 	}
-	if key, err = pki.NewKey(); err != nil {
+	key, err = pki.NewKey()
+	if err != nil {
 		return nil, nil, err
 	}
 	public, err = x509.MarshalPKIXPublicKey(&key.PublicKey)
@@ -123,7 +124,7 @@ func (c credentials) compare(a *api.Access, kind string, q api.AccessRequest) er
 		return err
 	}
 	_, err = ca.Verify(x509.VerifyOptions{Roots: c.roots, CurrentTime: ca.NotBefore})
-	if err != nil || c.certificate != nil && c.certificate.CheckSignatureFrom(ca) != nil {
+	if err != nil || (c.certificate != nil && c.certificate.CheckSignatureFrom(ca) != nil) {
 		return errors.New("it was written for a CA that the cluster has replaced")
 	}
 	return nil

@@ -111,10 +111,12 @@ func (c *diffCmd) previewImpact(ctx context.Context, s cli.Streams, text string,
 	}
 	defer client.Close()
 	out := bufio.NewWriter(s.Out)
-	lines, lastReport := json.NewEncoder(out), time.Now()
+	lines := json.NewEncoder(out)
+	lastReport := time.Now()
 	var result *api.Preview
 	err = client.Preview(ctx, api.PreviewRequest{Text: text, Since: *since, Until: until, Details: c.Details}, func(p *api.PreviewPart) error {
-		if result = p.Preview; p.ReplayedUntil != nil && time.Since(lastReport) >= progressInterval {
+		result = p.Preview
+		if p.ReplayedUntil != nil && time.Since(lastReport) >= progressInterval {
 			lastReport = time.Now()
 			fmt.Fprintln(s.Err, "replayed mail up to", p.ReplayedUntil.Local().Format(time.DateTime))
 		}

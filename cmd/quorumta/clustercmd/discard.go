@@ -79,7 +79,8 @@ func becomeWriterOf(mainPath string) error {
 		}
 		group := int(stat.Gid)
 		if account, err := user.LookupId(fmt.Sprint(stat.Uid)); err == nil {
-			if group, err = strconv.Atoi(account.Gid); err != nil {
+			group, err = strconv.Atoi(account.Gid)
+			if err != nil {
 				return err
 			}
 		}

@@ -117,7 +117,8 @@ func describeUnsharedCertificates(f *config.File) (notes []string) {
 	since, err := os.Stat(config.DirectoryStatePath(f.Path()))
 	if err != nil {
 		settings, _ := config.LastGoodPaths(f.Path(), "")
-		if since, err = os.Stat(settings); err != nil {
+		since, err = os.Stat(settings)
+		if err != nil {
 			return nil
 		}
 	}

@@ -115,7 +115,8 @@ func (p *briefPreview) adviseUndo(ctx context.Context, command string, q api.Pus
 		done, err := p.client.Push(ctx, q)
 		return err == nil && !slices.ContainsFunc(done.Nodes, func(n api.NodePushResult) bool { return n.Invalid || (n.StopsMail != "" && !q.Force) })
 	}
-	keepingUsers, forced := q, q
+	keepingUsers := q
+	forced := q
 	keepingUsers.KeepUsers = true
 	forced.Force = true
 	switch {

@@ -23,7 +23,8 @@ func (c *renewCmd) Run(ctx context.Context, s cli.Streams) error {
 		cli.ChangeResult
 	}
 	renew := func(client *api.Client, ctx context.Context) (r result, err error) {
-		if r.RenewResponse, err = client.Renew(ctx, api.RenewRequest{Node: c.Node, By: cli.CurrentUser()}); err != nil {
+		r.RenewResponse, err = client.Renew(ctx, api.RenewRequest{Node: c.Node, By: cli.CurrentUser()})
+		if err != nil {
 			return r, err
 		}
 		for _, m := range r.Members {

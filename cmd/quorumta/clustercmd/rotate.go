@@ -49,7 +49,8 @@ func (c *rotateCmd) Run(ctx context.Context, s cli.Streams) error {
 			return c.verify(ctx, s, request.Name)
 		}
 		var err error
-		if key, request.Key, err = newKey(c.Dir); err != nil {
+		key, request.Key, err = newKey(c.Dir)
+		if err != nil {
 			return err
 		}
 	}

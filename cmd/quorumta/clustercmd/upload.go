@@ -43,7 +43,8 @@ func uploadDirectory(ctx context.Context, client *api.Client, s cli.Streams, mai
 		return "", shared, err
 	}
 	defer func() { _ = dir.Close() }()
-	if text, shared, err = readConfig(mainPath); err != nil || len(shared.Text) == 0 {
+	text, shared, err = readConfig(mainPath)
+	if err != nil || len(shared.Text) == 0 {
 		return text, shared, err // the node rejects a file without cluster-wide settings
 	}
 	if err := adjust(dir); err != nil {

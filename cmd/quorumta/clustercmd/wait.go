@@ -53,7 +53,8 @@ func (c *waitCmd) Run(ctx context.Context, s cli.Streams) error {
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(ctx, c.Wait)
 	defer cancel()
-	goal, reason := api.CatchUpGoal{}, "the node did not respond"
+	goal := api.CatchUpGoal{}
+	reason := "the node did not respond"
 	startedAt := time.Now()
 	for {
 		c.waited = time.Since(startedAt)
@@ -66,7 +67,8 @@ func (c *waitCmd) Run(ctx context.Context, s cli.Streams) error {
 		case c.Node != "" && status.Control.Leader != "" && len(status.Shards) > 0 && !isMember(status, c.Node):
 			return fmt.Errorf("%q is not a member of the cluster; run quorumta cluster status to list the nodes", c.Node)
 		default:
-			if reason = c.obstacle(status, goal); reason == "" {
+			reason = c.obstacle(status, goal)
+			if reason == "" {
 				return c.printReady(s, status)
 			}
 		}

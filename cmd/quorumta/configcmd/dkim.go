@@ -134,7 +134,8 @@ func testedNetworks(f *config.File) (nets []string, others bool) {
 
 // unsignedWarning returns a line about the new rule if clients that it does not cover may be able to relay.
 func unsignedWarning(f *config.File, rule string) string {
-	covered, signed := relayingNets(f), "bounces and authenticated mail"
+	covered := relayingNets(f)
+	signed := "bounces and authenticated mail"
 	isLeftOut := func(name string) bool {
 		return !slices.ContainsFunc(covered, func(whole string) bool { return whole == name || isPartOf(f, name, whole) })
 	}
@@ -182,7 +183,8 @@ func (c *dkimCreateCmd) Run(ctx context.Context, s cli.Streams) error {
 	if err != nil {
 		return err
 	}
-	if c.Selector = strings.ToLower(c.Selector); c.Selector != "" && !value.IsHostName(c.Selector) {
+	c.Selector = strings.ToLower(c.Selector)
+	if c.Selector != "" && !value.IsHostName(c.Selector) {
 		return cli.UsageError{Text: fmt.Sprintf("--selector %q: use letters, digits, hyphens and dots", c.Selector)}
 	}
 	d, err := c.edit(ctx)
@@ -191,7 +193,7 @@ func (c *dkimCreateCmd) Run(ctx context.Context, s cli.Streams) error {
 	}
 	defer d.close()
 	existing, computed := d.signingRules(domain)
-	i := slices.IndexFunc(existing, func(r signingRule) bool { return r.Selector == c.Selector || c.Ensure && c.Selector == "" })
+	i := slices.IndexFunc(existing, func(r signingRule) bool { return r.Selector == c.Selector || (c.Ensure && c.Selector == "") })
 	var r keyResult
 	switch {
 	case i < 0:
@@ -269,7 +271,8 @@ type dkimListCmd struct {
 // Run prints the records of the keys.
 func (c *dkimListCmd) Run(s cli.Streams) (err error) {
 	if c.Domain != "" {
-		if c.Domain, err = parseDomain(c.Domain); err != nil {
+		c.Domain, err = parseDomain(c.Domain)
+		if err != nil {
 			return err
 		}
 	}
@@ -333,7 +336,8 @@ func (c *dkimRemoveCmd) Run(ctx context.Context, s cli.Streams) error {
 			others = append(others, x)
 			continue
 		}
-		if d.text, err = config.RemoveEntry(d.text, "dkim", x.Rule); err != nil {
+		d.text, err = config.RemoveEntry(d.text, "dkim", x.Rule)
+		if err != nil {
 			return err
 		}
 		r = keyResult{x, cli.ResultIfChanged(true)}

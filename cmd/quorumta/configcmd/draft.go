@@ -61,10 +61,12 @@ func (c SourceFlags) read() (d *draft, err error) {
 		path = filepath.Join(c.Dir, store.MainFile)
 	}
 	d = &draft{secrets: map[string][]byte{}}
-	if d.text, err = textfile.Read(path); err != nil {
+	d.text, err = textfile.Read(path)
+	if err != nil {
 		return nil, fmt.Errorf("cannot read the configuration: %w", err)
 	}
-	if d.file, err = config.DecodeLeniently(d.text, path, ""); err != nil {
+	d.file, err = config.DecodeLeniently(d.text, path, "")
+	if err != nil {
 		return nil, err
 	}
 	if d.file.Cluster.Witness {
@@ -74,7 +76,8 @@ func (c SourceFlags) read() (d *draft, err error) {
 	if c.Dir == "" && d.file.StoredSetID() != "" {
 		dir = store.SourceDir(d.file)
 	}
-	if d.root, err = os.OpenRoot(dir); err != nil {
+	d.root, err = os.OpenRoot(dir)
+	if err != nil {
 		return nil, fmt.Errorf("cannot read the configuration's files; run the command as root: %w", err)
 	}
 	return d, nil
@@ -102,7 +105,8 @@ func (c SourceFlags) editWith(ctx context.Context, policy editPolicy) (*draft, e
 		client.Close()
 		return nil, err
 	}
-	if d.client, d.status = client, status; !isStandalone(d.file, status) {
+	d.client, d.status = client, status
+	if !isStandalone(d.file, status) {
 		nodePart, shared, err := config.ReadParts(d.file.Path())
 		if err != nil {
 			d.close()

@@ -24,7 +24,8 @@ func (d *draft) writeInPlace(ctx context.Context, w io.Writer) error {
 	if _, err := config.DecodeLeniently(d.text, d.file.Path(), ""); err != nil {
 		return fmt.Errorf("nothing was changed, because the result would be invalid: %w", err)
 	}
-	mainPath, files := filepath.Base(d.file.Path()), maps.Clone(d.secrets)
+	mainPath := filepath.Base(d.file.Path())
+	files := maps.Clone(d.secrets)
 	names := slices.Sorted(maps.Keys(files))
 	if isExport(d.root) {
 		for _, name := range names {
@@ -34,7 +35,8 @@ func (d *draft) writeInPlace(ctx context.Context, w io.Writer) error {
 		}
 	}
 	if old, _ := textfile.Read(d.file.Path()); !bytes.Equal(old, d.text) {
-		files[mainPath], names = d.text, append(names, mainPath) // last, because it refers to the others
+		files[mainPath] = d.text
+		names = append(names, mainPath) // last, because it refers to the others
 	}
 	var undo []func() error
 	fail := func(err error) error {
@@ -99,7 +101,8 @@ func (d *draft) reloadFiles(ctx context.Context, names []string) error {
 func (d *draft) replaceFile(name string, content []byte) (restore func() error, err error) {
 	oldInfo, err := d.root.Lstat(name)
 	if errors.Is(err, fs.ErrNotExist) {
-		if oldInfo, err = d.root.Stat(filepath.Base(d.file.Path())); err == nil {
+		oldInfo, err = d.root.Stat(filepath.Base(d.file.Path()))
+		if err == nil {
 			err = d.makeParent(name, oldInfo)
 		}
 		if err != nil {
@@ -142,7 +145,8 @@ func (d *draft) writeFile(name string, content []byte, mode fs.FileMode, owner f
 		return err
 	}
 	_, err = f.Write(content)
-	if err = errors.Join(err, chownIfRoot(f, owner), f.Chmod(mode), f.Sync(), f.Close()); err == nil {
+	err = errors.Join(err, chownIfRoot(f, owner), f.Chmod(mode), f.Sync(), f.Close())
+	if err == nil {
 		err = d.root.Rename(temporary, name)
 	}
 	if err != nil {

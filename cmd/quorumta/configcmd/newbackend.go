@@ -60,7 +60,8 @@ func (c passwordTableFlags) editNewBackend(ctx context.Context) *draft {
 	if c.Dir != "" || !c.selectsNewBackend(ctx, d) {
 		return nil
 	}
-	if d.root, err = os.OpenRoot(filepath.Dir(d.file.Path())); err != nil { // read may have opened the stored files
+	d.root, err = os.OpenRoot(filepath.Dir(d.file.Path()))
+	if err != nil { // read may have opened the stored files
 		return nil
 	}
 	d.awaitsApply = true

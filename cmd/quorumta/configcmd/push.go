@@ -70,7 +70,8 @@ func awaitsPeers(status *api.Status, start time.Time) bool {
 	if !status.Starting || time.Since(start) > peerTimeout {
 		return false
 	}
-	alive, full := 0, 0
+	alive := 0
+	full := 0
 	for _, n := range status.Nodes {
 		if n.Witness {
 			continue
@@ -259,7 +260,8 @@ func Upload(ctx context.Context, client *api.Client, dir *store.Directory) (id s
 	if err != nil {
 		return "", err
 	}
-	if staged, err = client.StageFiles(ctx, api.StageRequest{Manifest: m.Encode()}); err != nil {
+	staged, err = client.StageFiles(ctx, api.StageRequest{Manifest: m.Encode()})
+	if err != nil {
 		return "", err
 	}
 	id = m.ID()

@@ -71,7 +71,8 @@ func (c passwordTableFlags) selectFile(d *draft) (name string, err error) {
 
 // load returns the path and the text of the table.
 func (c passwordTableFlags) load(d *draft) (name string, text []byte, err error) {
-	if name, err = c.selectFile(d); err != nil {
+	name, err = c.selectFile(d)
+	if err != nil {
 		return "", nil, err
 	}
 	text, err = d.readFile(name)
@@ -94,9 +95,11 @@ func (c passwordFlags) readPassword(ctx context.Context, s cli.Streams, user str
 		content, err = os.ReadFile(c.PasswordFile)
 		password = cli.FirstLine(content)
 	default:
-		if password, err = cli.ReadSecret(ctx, s.Err, "New password for "+user); err == nil && password != "" && cli.StdinIsTerminal() {
+		password, err = cli.ReadSecret(ctx, s.Err, "New password for "+user)
+		if err == nil && password != "" && cli.StdinIsTerminal() {
 			var confirmation string
-			if confirmation, err = cli.ReadSecret(ctx, s.Err, "Repeat the password"); err == nil && confirmation != password {
+			confirmation, err = cli.ReadSecret(ctx, s.Err, "Repeat the password")
+			if err == nil && confirmation != password {
 				err = errors.New("the passwords differ; nothing was changed")
 			}
 		}
@@ -179,7 +182,8 @@ func (c passwordTableFlags) editNewUser(ctx context.Context, user string) (userC
 // findUser reads the entry of the named user. It closes d if that fails.
 func (c passwordTableFlags) findUser(d *draft, user string) (u userChange, err error) {
 	u.draft = d
-	if u.file, u.table, err = c.load(u.draft); err != nil {
+	u.file, u.table, err = c.load(u.draft)
+	if err != nil {
 		u.close()
 		return u, err
 	}
@@ -305,7 +309,8 @@ func (c *userRemoveCmd) Run(ctx context.Context, s cli.Streams) error {
 		return err
 	}
 	defer u.close()
-	r, text := userResult{Name: name, ChangeResult: cli.ResultIfChanged(u.exists)}, "removed user "+name
+	r := userResult{Name: name, ChangeResult: cli.ResultIfChanged(u.exists)}
+	text := "removed user " + name
 	switch {
 	case u.exists:
 		u.secrets[u.file] = table.Replace(u.table, name, "")

@@ -75,7 +75,8 @@ func runLoadDemo(ctx context.Context, o options, out io.Writer) error {
 // prepareDirectory creates the directory for the nodes and announces their start. cleanup removes the directory
 // unless it is to be kept.
 func prepareDirectory(o options, out io.Writer) (dir string, cleanup func(), err error) {
-	if dir, err = os.MkdirTemp("", "quorumta-demo-"); err != nil {
+	dir, err = os.MkdirTemp("", "quorumta-demo-")
+	if err != nil {
 		return "", nil, fmt.Errorf("cannot create a temporary directory for the demo: %w", err)
 	}
 	nodes := fmt.Sprintf("%d nodes on this machine, each with its own process and data directory", o.Nodes)

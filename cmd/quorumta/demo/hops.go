@@ -49,10 +49,13 @@ func newNextHops() (*nextHops, error) {
 		return nil, err
 	}
 	h.server = smtp.NewServer(smtp.BackendFunc(func(*smtp.Conn) (smtp.Session, error) { return &nextHopSession{}, nil }))
-	h.server.Domain, h.server.AllowInsecureAuth = "mx."+acceptingDomain, true
+	h.server.Domain = "mx." + acceptingDomain
+	h.server.AllowInsecureAuth = true
 	h.server.EnableSMTPUTF8 = true
-	h.server.ReadTimeout, h.server.WriteTimeout = 2*time.Minute, time.Minute
-	h.server.MaxMessageBytes, h.server.MaxRecipients = 50<<20, 1000
+	h.server.ReadTimeout = 2 * time.Minute
+	h.server.WriteTimeout = time.Minute
+	h.server.MaxMessageBytes = 50 << 20
+	h.server.MaxRecipients = 1000
 	h.server.ErrorLog = log.New(io.Discard, "", 0) // nodes are killed: connections break
 	return h, nil
 }

@@ -84,7 +84,8 @@ func startWebDemo(ctx context.Context, binary, dir string, nodes int) (*webDemo,
 	shop := &shopApp{WebhookAddress: hops.UnreachableAddress()}
 	known := filepath.Join(dir, "applications")
 	var line string
-	if shop.Key, line, err = keys.Generate("shop", "demo"); err != nil {
+	shop.Key, line, err = keys.Generate("shop", "demo")
+	if err != nil {
 		return nil, err
 	}
 	if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(known, []byte(line+"\n"), 0o600)); err != nil {
@@ -225,7 +226,8 @@ func (s *webDemo) injectButtons(r *http.Response) error {
 	if i := bytes.Index(text, []byte("<header>")); i >= 0 {
 		text = slices.Concat(text[:i], s.renderButtons(), text[i:])
 	}
-	r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(text)), int64(len(text))
+	r.Body = io.NopCloser(bytes.NewReader(text))
+	r.ContentLength = int64(len(text))
 	r.Header.Set("Content-Length", strconv.Itoa(len(text)))
 	return nil
 }

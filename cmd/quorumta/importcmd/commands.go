@@ -83,7 +83,8 @@ func (c *eximCmd) Run(s cli.Streams, checker Checker) error {
 	source := exim.Source{Path: absolutePath(c.Config), Hostname: host, OmitUnsupported: c.LeaveOut, SendmailSocket: c.sendmailSocket(), Program: exim.FindProgram(), Resolve: migrate.ResolveNames}
 	if c.Node != "" {
 		if f, err := config.LoadAny(c.Node, ""); err == nil { // writeResult reports an unreadable file
-			source.Certificate, source.Key = f.TLS.Cert, f.TLS.Key
+			source.Certificate = f.TLS.Cert
+			source.Key = f.TLS.Key
 		}
 	}
 	result, err := exim.Convert(source)

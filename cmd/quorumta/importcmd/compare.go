@@ -93,7 +93,8 @@ func (c *compareCmd) Run(ctx context.Context, s cli.Streams) error {
 	}
 	out := &x.comparison
 	out.NotCovered = x.notCovered(c.Logs)
-	if out.UnknownSenders = v.UnknownSender; out.Recipients+out.UnknownSenders == 0 && x.deferred {
+	out.UnknownSenders = v.UnknownSender
+	if out.Recipients+out.UnknownSenders == 0 && x.deferred {
 		return fmt.Errorf("%s: every delivery was deferred, so there is no result to compare; add later log files", strings.Join(c.Logs, ", "))
 	} else if out.Recipients+out.UnknownSenders == 0 {
 		return fmt.Errorf("%s: no Postfix, Exim or Sendmail mail records found; check that these are mail log files", strings.Join(c.Logs, ", "))
@@ -162,7 +163,8 @@ func (c *comparer) cachedResult(r *migrate.LogRecipient) (*routingResult, error)
 		return nil, err
 	}
 	if err != nil { // a node would defer the mail
-		now.reply, now.decidedBy = "451 4.3.0 "+err.Error(), evaluationFailed
+		now.reply = "451 4.3.0 " + err.Error()
+		now.decidedBy = evaluationFailed
 	}
 	if len(c.cache) >= maxCachedResults {
 		clear(c.cache)
@@ -223,7 +225,8 @@ func (c *comparer) compareRecipient(r migrate.LogRecipient) error {
 // findExtraRecipients records a difference for each address that would now receive the message but did not
 // according to the log.
 func (c *comparer) findExtraRecipients(all []migrate.LogRecipient) error {
-	got, changed := map[string]bool{}, map[string]bool{}
+	got := map[string]bool{}
+	changed := map[string]bool{}
 	for i := range all {
 		got[strings.ToLower(all[i].To)] = true
 		if now, err := c.resultFor(&all[i]); err != nil || now.hopsFor(all[i].To) == nil {

@@ -93,7 +93,8 @@ func readNeed(n config.FileRef) (map[string][]byte, error) {
 	contents := map[string][]byte{}
 	for _, path := range paths {
 		relativePath, _ := filepath.Rel(n.Path, path) // both are absolute
-		if contents[relativePath], err = os.ReadFile(path); err != nil {
+		contents[relativePath], err = os.ReadFile(path)
+		if err != nil {
 			return nil, err
 		}
 	}

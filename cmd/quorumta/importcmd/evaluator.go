@@ -60,37 +60,45 @@ func newEvaluator(f *config.File, probing bool) (*evaluator, error) {
 		return nil, err
 	}
 	meter := noop.NewMeterProvider().Meter("")
-	if j.resolver.Resolver, err = dns.New(settings, 0, meter); err != nil {
+	j.resolver.Resolver, err = dns.New(settings, 0, meter)
+	if err != nil {
 		return nil, err
 	}
 	tables, err := compile.NewTableCache(meter)
 	if err != nil {
 		return nil, err
 	}
-	if j.opened, err = tables.Open(f); err != nil {
+	j.opened, err = tables.Open(f)
+	if err != nil {
 		return nil, err
 	}
-	if j.connect, err = compile.Stage(f, f.Policy.Connect, config.ConnectVariableGroups()...); err != nil {
+	j.connect, err = compile.Stage(f, f.Policy.Connect, config.ConnectVariableGroups()...)
+	if err != nil {
 		return nil, err
 	}
-	if j.rcpt, err = compile.Stage(f, f.Policy.RCPT); err != nil {
+	j.rcpt, err = compile.Stage(f, f.Policy.RCPT)
+	if err != nil {
 		return nil, err
 	}
-	if j.rewrites, err = compile.Rewrites(f); err != nil {
+	j.rewrites, err = compile.Rewrites(f)
+	if err != nil {
 		return nil, err
 	}
 	j.outgoing.Rewrites = j.rewrites
-	if j.outgoing.Edits, err = compile.HeaderEdits(f); err != nil {
+	j.outgoing.Edits, err = compile.HeaderEdits(f)
+	if err != nil {
 		return nil, err
 	}
 	options := route.Options{Resolver: j.resolver}
 	if probing {
 		options.Resolver = stubResolver{}
 	}
-	if j.table, err = compile.Routers(f, options, j.opened.Tables, slog.New(slog.DiscardHandler)); err != nil {
+	j.table, err = compile.Routers(f, options, j.opened.Tables, slog.New(slog.DiscardHandler))
+	if err != nil {
 		return nil, err
 	}
-	if j.sources = j.policySources(); probing { // the old server makes these queries now, too
+	j.sources = j.policySources()
+	if probing { // the old server makes these queries now, too
 		j.sources.DNSBL, j.sources.SPF = j.resolver.blocklists(), j.resolver.checkSPF
 	}
 	return j, nil
@@ -190,16 +198,20 @@ func (e *evaluator) policyInput(ctx context.Context, r *migrate.LogRecipient) (*
 	f := &policy.Input{ClientName: strings.ToLower(r.Name), Helo: r.Helo, Login: strings.ToLower(r.Login), TLS: r.TLS, Listener: e.listenerFor(r), Size: r.Size, Recipients: 1}
 	f.ClientIP, _ = netip.ParseAddr(r.IP)
 	if f.Helo == "" && r.Rejection == "" { // the log omits the HELO name, but it was accepted
-		if f.Helo = r.Name; f.Helo == "" {
+		f.Helo = r.Name
+		if f.Helo == "" {
 			f.Helo = "[" + r.IP + "]"
 		}
 	}
 	var err error
-	if f.Sender, err = mail.ParseAddress(r.Sender); err != nil {
+	f.Sender, err = mail.ParseAddress(r.Sender)
+	if err != nil {
 		return nil, err
 	}
-	if f.Rcpt = mail.Address(e.file.Postmaster); r.Original != "" {
-		if f.Rcpt, err = mail.ParseAddress(r.Original); err != nil {
+	f.Rcpt = mail.Address(e.file.Postmaster)
+	if r.Original != "" {
+		f.Rcpt, err = mail.ParseAddress(r.Original)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -223,13 +235,15 @@ func (e *evaluator) evaluate(ctx context.Context, r *migrate.LogRecipient) (rout
 	}
 	isPostmaster := strings.EqualFold(f.Rcpt.Local, "postmaster") && strings.EqualFold(f.Rcpt.Domain, e.file.Hostname)
 	if isPostmaster { // always accepted (RFC 5321, section 4.5.1)
-		f.Rcpt, out.decidedBy = mail.Address(e.file.Postmaster), "rule postmaster"
+		f.Rcpt = mail.Address(e.file.Postmaster)
+		out.decidedBy = "rule postmaster"
 	}
 	to := []mail.Recipient{{Address: f.Rcpt}}
 	if !f.ClientIP.IsValid() && !isPostmaster { // mail from a local program has no client to check
 		to[0].Address = e.rewriteAddress(f, f.Rcpt, rewrite.EnvelopeTo)
 	} else if !isPostmaster {
-		if to, err = e.applyPolicy(f, &out); err != nil || out.reply != "" {
+		to, err = e.applyPolicy(f, &out)
+		if err != nil || out.reply != "" {
 			out.unknowns = e.sortedUnknowns()
 			return out, err
 		}
@@ -238,7 +252,8 @@ func (e *evaluator) evaluate(ctx context.Context, r *migrate.LogRecipient) (rout
 	out.sender = f.Sender.String()
 	for _, x := range to {
 		input := *f
-		if input.Rcpt = x.Address; r.Rejection == "" {
+		input.Rcpt = x.Address
+		if r.Rejection == "" {
 			err = cmp.Or(err, e.routeRecipient(ctx, &out, route.Request{Input: &input}, map[string]bool{}))
 		}
 	}
@@ -253,7 +268,8 @@ const sizeAllowanceBytes = 2_000
 // returns the recipients to route, or none if the mail is rejected, deferred or discarded.
 func (e *evaluator) applyPolicy(f *policy.Input, out *routingResult) ([]mail.Recipient, error) {
 	if limit := int64(e.file.Limits.MessageSize); limit > 0 && f.Size > limit+sizeAllowanceBytes {
-		out.decidedBy, out.reply = "limits.message", fmt.Sprintf("552 5.3.4 more than %d bytes", limit)
+		out.decidedBy = "limits.message"
+		out.reply = fmt.Sprintf("552 5.3.4 more than %d bytes", limit)
 		return nil, nil
 	}
 	o, err := rules.Decide(e.connect, &policy.Input{ClientIP: f.ClientIP, ClientName: f.ClientName, Listener: f.Listener, Fields: policy.Fields{Queries: f.Queries}}, nil)
@@ -261,8 +277,10 @@ func (e *evaluator) applyPolicy(f *policy.Input, out *routingResult) ([]mail.Rec
 	if err == nil && o.Verdict != policy.Reject && o.Verdict != policy.Defer {
 		f.Rcpt = e.rewriteAddress(f, f.Rcpt, rewrite.SMTP)
 		f.Vars = o.Vars
-		if o, err = rules.Decide(e.rcpt, f, nil); o.Verdict == "" {
-			if o.Decision = o.IfRejected; o.Verdict == "" {
+		o, err = rules.Decide(e.rcpt, f, nil)
+		if o.Verdict == "" {
+			o.Decision = o.IfRejected
+			if o.Verdict == "" {
 				o.Verdict = policy.Reject
 			}
 		}
@@ -271,7 +289,8 @@ func (e *evaluator) applyPolicy(f *policy.Input, out *routingResult) ([]mail.Rec
 	if err != nil {
 		return nil, err
 	}
-	out.decidedBy, out.held = "rule "+o.Rule, o.Verdict == policy.Hold
+	out.decidedBy = "rule " + o.Rule
+	out.held = o.Verdict == policy.Hold
 	switch o.Verdict {
 	case policy.Reject, policy.Defer:
 		if o.Reply.Code == 0 {
@@ -307,7 +326,8 @@ var errLoop = errors.New("alias loop detected")
 // routeRecipient routes a recipient, expanding aliases recursively, and records the next hops or the failure
 // in out.
 func (e *evaluator) routeRecipient(ctx context.Context, out *routingResult, q route.Request, seen map[string]bool) error {
-	if out.routedCount++; len(q.Ancestors) > 30 || out.routedCount > maxRouted {
+	out.routedCount++
+	if len(q.Ancestors) > 30 || out.routedCount > maxRouted {
 		return errLoop
 	}
 	d := e.table.Route(ctx, q)
@@ -348,7 +368,8 @@ func (e *evaluator) routeRecipient(ctx context.Context, out *routingResult, q ro
 		}
 	default:
 		out.decidedBy = "router " + d.Router
-		out.failure, out.deferred = d.Reply.String(), d.Kind == route.Defer
+		out.failure = d.Reply.String()
+		out.deferred = d.Kind == route.Defer
 		out.routes = append(out.routes, migrate.ProbeRoute{Hop: map[bool]string{false: migrate.HopBounced, true: migrate.HopDeferred}[out.deferred]})
 	}
 	return nil
@@ -384,7 +405,8 @@ func (e *evaluator) firstHop(t route.Target) string {
 	if len(t.Hosts) == 0 {
 		return migrate.HopLocal
 	}
-	name, port := strings.TrimSuffix(t.Hosts[0].Name, "."), strconv.Itoa(int(t.Hosts[0].Port))
+	name := strings.TrimSuffix(t.Hosts[0].Name, ".")
+	port := strconv.Itoa(int(t.Hosts[0].Port))
 	if domain, ok := strings.CutSuffix(name, mxSuffix); ok {
 		return migrate.MXHop(domain, port)
 	}

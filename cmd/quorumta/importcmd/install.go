@@ -64,7 +64,8 @@ func (c *installCmd) Run(s cli.Streams, checker Checker) error {
 	if err != nil {
 		return err
 	}
-	text, done := []byte(m.String()), "Installed "+c.Config
+	text := []byte(m.String())
+	done := "Installed " + c.Config
 	if !bytes.Equal(old, text) {
 		backup, err := w.add(c.Config+".before-import", old)
 		if err != nil {
@@ -158,7 +159,8 @@ func newNodeWriter(node *config.File) (*nodeWriter, error) {
 	}
 	runAs := file
 	if node.User != "" {
-		if runAs, err = runas.LookupUser(node.User); err != nil {
+		runAs, err = runas.LookupUser(node.User)
+		if err != nil {
 			return nil, err
 		}
 	} else if data, err := runas.FileOwner(node.DataDir); err == nil && data.UID() != 0 {

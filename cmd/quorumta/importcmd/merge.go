@@ -42,7 +42,8 @@ func readConfiguration(path string) (c configuration, err error) {
 	if err != nil {
 		return c, err
 	}
-	if c.File, err = config.Decode(text, path, config.Options{}); err != nil {
+	c.File, err = config.Decode(text, path, config.Options{})
+	if err != nil {
 		return c, err
 	}
 	c.sections, err = readSections(path)
@@ -91,7 +92,8 @@ func newMergedConfig(imported, node configuration) *mergedConfig {
 	if m.trialDir != "" {
 		generated, _ = readSections(filepath.Join(m.trialDir, "quorumta.yaml")) // without it, every section counts as edited
 	}
-	importedSections, nodeSections := imported.allSections(), node.allSections()
+	importedSections := imported.allSections()
+	nodeSections := node.allSections()
 	for _, key := range operatingKeys {
 		if text := strings.TrimSpace(importedSections.only(key).String()); len(nodeSections.only(key)) > 0 && (text == "" || text == strings.TrimSpace(generated.only(key).String())) {
 			m.keptKeys = append(m.keptKeys, key)
@@ -104,11 +106,14 @@ func newMergedConfig(imported, node configuration) *mergedConfig {
 	}
 	rest := imported.sections.without(m.keptKeys...)
 	if m.trialDir != "" {
-		socket, drop := defaultSendmailSocket, value.DropDir
+		socket := defaultSendmailSocket
+		drop := value.DropDir
 		if l := localListener(node.File); l != nil {
-			socket, drop = l.Address, l.DropDir()
+			socket = l.Address
+			drop = l.DropDir()
 		} else if len(node.Cluster.Members) > 1 && strings.HasPrefix(node.Cluster.Listen, "127.") { // the nodes share a machine
-			socket, drop = filepath.Join(home, trialSocket), filepath.Join(home, trialDrop)
+			socket = filepath.Join(home, trialSocket)
+			drop = filepath.Join(home, trialDrop)
 		}
 		rest.replacePath(filepath.Join(m.trialDir, trialSocket), socket)
 		rest.replacePath(filepath.Join(m.trialDir, trialDrop), drop)

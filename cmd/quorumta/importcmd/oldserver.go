@@ -44,7 +44,8 @@ func queryOldServer(ctx context.Context, r *migrate.LogRecipient) string {
 func eximReply(ctx context.Context, r *migrate.LogRecipient) string {
 	program, err := exec.LookPath("exim4")
 	if err != nil {
-		if program, err = exec.LookPath("exim"); err != nil {
+		program, err = exec.LookPath("exim")
+		if err != nil {
 			return "Exim is not installed on this machine"
 		}
 	}

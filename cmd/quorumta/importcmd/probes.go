@@ -42,7 +42,8 @@ var generatedFrom = regexp.MustCompile(`\A# Generated from (.+) by quorumta impo
 
 // oldConfiguration returns the old mail server's name and configuration file.
 func (c *compareCmd) oldConfiguration() (program, path string, err error) {
-	if path = c.Old; path == "" {
+	path = c.Old
+	if path == "" {
 		text, err := textfile.Read(c.Config)
 		if err != nil {
 			return "", "", err
@@ -159,7 +160,7 @@ func (e *evaluator) listenerAt(address string) string {
 		func(l value.Listener) bool { return l.Address == address },
 		func(l value.Listener) bool { return strings.HasSuffix(l.Address, ":"+port) },
 		func(l value.Listener) bool {
-			return l.Name == "port"+port || servicePorts[l.Name] == ":"+port || l.Name == "smtp" && port == "25"
+			return l.Name == "port"+port || servicePorts[l.Name] == ":"+port || (l.Name == "smtp" && port == "25")
 		},
 	} {
 		if i := slices.IndexFunc(e.file.Listeners, matches); i >= 0 {
@@ -223,21 +224,25 @@ func (c *compareCmd) runProbes(ctx context.Context, f *config.File, s cli.Stream
 // summarizeProbes counts the outcomes and groups the differences.
 func summarizeProbes(all []probeResult, path string) *probeComparison {
 	out := &probeComparison{Probes: len(all), NotCompared: map[string]int{}}
-	differences, expected := map[string]*differenceGroup{}, map[string]*differenceGroup{}
-	accepted, formless := 0, 0
+	differences := map[string]*differenceGroup{}
+	expected := map[string]*differenceGroup{}
+	accepted := 0
+	formless := 0
 	for _, p := range all {
 		if p.before.Reply == "" && p.after.Reply == "" && p.outcome != migrate.ProbeNotCompared {
 			accepted++
 		}
 		p.before.Reply = addressInReply.ReplaceAllString(p.before.Reply, "") // so that similar rejections form a group
-		before, now := p.before.String(), p.after.String()
+		before := p.before.String()
+		now := p.after.String()
 		switch p.outcome {
 		case migrate.ProbeSame:
 			if p.decidedBy == evaluationFailed {
 				out.NotCompared["the new configuration failed with "+p.after.Reply]++
 				continue
 			}
-			if out.Same++; p.before.Outbound == nil && p.after.Outbound != nil {
+			out.Same++
+			if p.before.Outbound == nil && p.after.Outbound != nil {
 				formless++
 			}
 			continue
@@ -245,12 +250,14 @@ func summarizeProbes(all []probeResult, path string) *probeComparison {
 			out.NotCompared[cmp.Or(p.before.UnknownReason, p.after.UnknownReason, "the old mail server did not report a route")]++
 			continue
 		case migrate.SenderDiffers:
-			before, now = "sent from "+cmp.Or(p.before.Sender, "<>"), "sent from "+cmp.Or(p.after.Sender, "<>")
+			before = "sent from " + cmp.Or(p.before.Sender, "<>")
+			now = "sent from " + cmp.Or(p.after.Sender, "<>")
 		case migrate.MessageDiffers:
 			before, now = p.before.Outbound.Difference(p.after.Outbound)
 			p.decidedBy = "rewrites and header_edits"
 		}
-		name, groups := before+"\x00"+now+"\x00"+p.decidedBy, differences
+		name := before + "\x00" + now + "\x00" + p.decidedBy
+		groups := differences
 		if p.expected {
 			groups = expected
 		}

@@ -37,14 +37,16 @@ func (r *resolver) trackQuery(query func() error) error {
 	r.mu.Lock()
 	abandoned := r.failureTime > maxFailureTime
 	r.mu.Unlock()
-	start, err := time.Now(), dns.ErrTemporary
+	start := time.Now()
+	err := dns.ErrTemporary
 	if !abandoned {
 		err = query()
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if errors.Is(err, dns.ErrTemporary) || errors.Is(err, context.DeadlineExceeded) {
-		r.failed, r.failureTime = true, r.failureTime+time.Since(start)
+		r.failed = true
+		r.failureTime += time.Since(start)
 	} else {
 		r.failureTime = 0
 	}
@@ -55,7 +57,8 @@ func (r *resolver) trackQuery(query func() error) error {
 func (r *resolver) checkAndClearFailed() (failed bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	failed, r.failed = r.failed, false
+	failed = r.failed
+	r.failed = false
 	return failed
 }
 
@@ -123,7 +126,8 @@ func (r *resolver) blocklists() func(ctx context.Context, zone, key string) (str
 // checkSPF returns the SPF result for the client and sender, and records a DNS failure.
 func (r *resolver) checkSPF(ctx context.Context, f *policy.Input) (result string, err error) {
 	err = r.trackQuery(func() error {
-		if result = authresults.New(authresults.Options{Resolver: r.Resolver}).CheckSPF(ctx, f.ClientIP, f.Helo, f.Sender).Result; result == authresults.TempError {
+		result = authresults.New(authresults.Options{Resolver: r.Resolver}).CheckSPF(ctx, f.ClientIP, f.Helo, f.Sender).Result
+		if result == authresults.TempError {
 			return dns.ErrTemporary
 		}
 		return nil

@@ -143,7 +143,8 @@ func describeDifference(r *migrate.LogRecipient, newResult *routingResult) (befo
 			return "", ""
 		}
 	}
-	if before = "sent to " + old.String(); hops != nil && !newResult.held {
+	before = "sent to " + old.String()
+	if hops != nil && !newResult.held {
 		return before, "sent to " + hops[0].String()
 	}
 	if len(newResult.nextHops) > 0 && !newResult.held {

@@ -36,7 +36,8 @@ func readSections(path string) (sections, error) {
 	root, err := parseRoot(text)
 	if err == nil && (root.Style == yaml.FlowStyle || root.Column != 1) {
 		root.Style = 0
-		if text, err = config.MarshalYAML(root); err == nil {
+		text, err = config.MarshalYAML(root)
+		if err == nil {
 			root, err = parseRoot(text)
 		}
 	}
@@ -48,7 +49,9 @@ func readSections(path string) (sections, error) {
 		lines = lines[:i]
 	}
 	var all sections
-	key, begin, keys := "", 0, config.Schema()
+	key := ""
+	begin := 0
+	keys := config.Schema()
 	add := func(end int) {
 		if end > begin {
 			all = append(all, section{key, strings.Join(lines[begin:end], "\n") + "\n", path, begin + 1})
@@ -60,7 +63,8 @@ func readSections(path string) (sections, error) {
 			end--
 		}
 		add(end)
-		key, begin = keys.StandardName("", root.Content[i].Value), end
+		key = keys.StandardName("", root.Content[i].Value)
+		begin = end
 	}
 	add(len(lines))
 	return all, nil

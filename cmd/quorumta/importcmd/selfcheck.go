@@ -52,7 +52,8 @@ func newTempConfig() (*tempConfig, error) {
 // result. Unless LeaveOut is set, it also removes the rules that defer mail
 // in place of unconvertible restrictions, wherever that does not create an open relay.
 func (o *outputFlags) validate(r *migrate.Result, checker Checker, nodeSection string) (migrate.CheckResult, error) {
-	name, leaveOut := cmp.Or(o.Out, "quorumta.yaml"), o.LeaveOut
+	name := cmp.Or(o.Out, "quorumta.yaml")
+	leaveOut := o.LeaveOut
 	s, err := newTempConfig()
 	if err != nil {
 		return migrate.CheckResult{}, err
@@ -84,10 +85,10 @@ func (o *outputFlags) validate(r *migrate.Result, checker Checker, nodeSection s
 // that "import install" replaces, and temporary ones.
 func (o *outputFlags) reportSandboxLimits(r *migrate.Result, f *config.File, name string) {
 	needs := slices.DeleteFunc(compile.FileRefs(f), func(n config.FileRef) bool {
-		return n.Kind == schema.Output || n.NodeSpecific || strings.HasPrefix(n.Path, absolutePath(name)+".") || o.Node != "" && filepath.Dir(n.Path) == o.nodeDir()
+		return n.Kind == schema.Output || n.NodeSpecific || strings.HasPrefix(n.Path, absolutePath(name)+".") || (o.Node != "" && filepath.Dir(n.Path) == o.nodeDir())
 	})
 	for _, b := range sandbox.PackagedUnit().BlockedPaths(append(needs, f.IndirectFileRefs()...)) {
-		if !sandbox.IsBelow(b.Path, os.TempDir(), "/tmp") || b.Kind == schema.Socket && filepath.Dir(b.Path) == "/tmp" {
+		if !sandbox.IsBelow(b.Path, os.TempDir(), "/tmp") || (b.Kind == schema.Socket && filepath.Dir(b.Path) == "/tmp") {
 			r.AddEntry(migrate.ReportEntry{File: b.Path, Line: 1, Option: b.Key, Outcome: migrate.Stricter, Reason: "this path " + b.Reason})
 		}
 	}

@@ -25,7 +25,8 @@ func (r *restoreRun) readBackup(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if r.routerIDs, err = store.FloatingAddresses(head.Metadata); err != nil {
+	r.routerIDs, err = store.FloatingAddresses(head.Metadata)
+	if err != nil {
 		return err
 	}
 	ring, err := r.loadKeys(ctx, head.Keys)

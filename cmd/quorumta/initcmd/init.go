@@ -100,14 +100,17 @@ func (c *Command) Run(ctx context.Context, s cli.Streams) error {
 	if err != nil {
 		return err
 	}
-	if p.Nodes = nodes; isPackageInstalled() {
+	p.Nodes = nodes
+	if isPackageInstalled() {
 		p.ServiceUser = serviceAccount
 	}
-	if p.Certificate, err = c.mailCertificate(s.Err, p.Hostnames()...); err != nil {
+	p.Certificate, err = c.mailCertificate(s.Err, p.Hostnames()...)
+	if err != nil {
 		return err
 	}
 	if len(nodes) == 1 && c.Smarthost == "" && c.Postmaster == "" && isPackageInstalled() { // otherwise mail from cron could not be delivered
-		p.Mailboxes, p.Aliases = true, systemAliasesPath()
+		p.Mailboxes = true
+		p.Aliases = systemAliasesPath()
 	}
 	if err := c.checkPublicHostnames(p.Hostnames()); err != nil {
 		return err

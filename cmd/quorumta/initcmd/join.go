@@ -95,17 +95,21 @@ func (c *Command) join(ctx context.Context, s cli.Streams) error {
 
 // joinToken returns the token from --token or standard input.
 func (c *Command) joinToken(ctx context.Context, s cli.Streams) (t api.JoinToken, err error) {
-	text, source := c.Token, "--token"
+	text := c.Token
+	source := "--token"
 	if text == "" {
 		source = "the join token"
-		if text, err = cli.ReadSecret(ctx, s.Err, "Join token (from quorumta cluster token)"); err != nil {
+		text, err = cli.ReadSecret(ctx, s.Err, "Join token (from quorumta cluster token)")
+		if err != nil {
 			return t, err
 		}
 	}
-	if text = strings.TrimSpace(text); text == "" {
+	text = strings.TrimSpace(text)
+	if text == "" {
 		return t, cli.UsageError{Text: "--join needs a token; run quorumta cluster token on a member of the cluster, and enter the result or pass it with --token"}
 	}
-	if t, err = api.ParseJoinToken(text); err != nil {
+	t, err = api.ParseJoinToken(text)
+	if err != nil {
 		return t, cli.UsageError{Text: source + ": " + err.Error()}
 	}
 	return t, nil

@@ -115,7 +115,7 @@ func (c *Command) startService(ctx context.Context, s cli.Streams, config string
 	systemctl := func(args ...string) *exec.Cmd { return exec.CommandContext(ctx, "systemctl", args...) }
 	const unit = "quorumta.service"
 	_ = os.Remove(failedStartFile) // it usually does not exist
-	if !written && (!hasSystemd() || systemctl("is-enabled", unit).Run() == nil && systemctl("is-active", unit).Run() == nil) {
+	if !written && (!hasSystemd() || (systemctl("is-enabled", unit).Run() == nil && systemctl("is-active", unit).Run() == nil)) {
 		_, err = fmt.Fprintln(s.Out, cli.UnchangedPrefix, config, "is already set up")
 		return false, err
 	}
@@ -156,7 +156,9 @@ func joinLocalNode(ctx context.Context, n setup.JoinOptions) (*setup.Admission, 
 	if err != nil {
 		return nil, err
 	}
-	n.Dir, n.FilesDir, n.Home = dir, settingsDir, setup.InstallDirs{State: setup.StateDir, Run: setup.RunDir}
+	n.Dir = dir
+	n.FilesDir = settingsDir
+	n.Home = setup.InstallDirs{State: setup.StateDir, Run: setup.RunDir}
 	if name, err := migrate.FullHostname(); err == nil && value.IsHostName(name) && !strings.HasPrefix(name, "localhost") && (n.Name == "" || strings.Contains(name, ".")) {
 		n.Hostname = name
 	}
@@ -249,17 +251,20 @@ func (c *Command) localHostname() (string, error) {
 // alias file.
 func (c *Command) planLocalNode(ctx context.Context, s cli.Streams) (m setup.Machine, err error) {
 	m = setup.Machine{User: serviceAccount, InstallDirs: setup.InstallDirs{State: setup.StateDir, Run: setup.RunDir}}
-	if m.Hostname, err = c.localHostname(); err != nil {
+	m.Hostname, err = c.localHostname()
+	if err != nil {
 		return m, err
 	}
 	nodes := setup.PlanMachineNode(cmp.Or(c.Host, "127.0.0.1"), c.Port)
-	if nodes[0].Zone, err = singleNodeZone(c.Zone); err != nil {
+	nodes[0].Zone, err = singleNodeZone(c.Zone)
+	if err != nil {
 		return m, err
 	}
 	if err := c.checkPublicHostnames(m.Hostnames()); err != nil {
 		return m, err
 	}
-	if m.Plan, err = c.buildPlan(ctx, s); err != nil {
+	m.Plan, err = c.buildPlan(ctx, s)
+	if err != nil {
 		return m, err
 	}
 	m.Dir, m.Nodes, m.Aliases = settingsDir, nodes, systemAliasesPath()

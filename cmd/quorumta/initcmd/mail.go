@@ -24,13 +24,16 @@ import (
 // buildPlan returns the settings that a new cluster has wherever its files are written. It may prompt for secrets.
 func (c *Command) buildPlan(ctx context.Context, s cli.Streams) (p setup.Plan, err error) {
 	p = setup.Plan{Dir: c.Dir, Domain: c.Domain, Postmaster: c.Postmaster, Signed: c.Signed, Submission: c.Submission, Web: c.Web, FallbackQueue: c.FallbackQueue, OpenRelay: c.OpenRelay, Now: time.Now()}
-	if p.Trust, err = c.parseTrustedNetworks(); err != nil {
+	p.Trust, err = c.parseTrustedNetworks()
+	if err != nil {
 		return p, err
 	}
-	if p.Smarthost, err = parseSmarthost(s.Err, c.Smarthost); err != nil {
+	p.Smarthost, err = parseSmarthost(s.Err, c.Smarthost)
+	if err != nil {
 		return p, err
 	}
-	if p.DKIM, err = c.signingKeys(p.Now); err != nil {
+	p.DKIM, err = c.signingKeys(p.Now)
+	if err != nil {
 		return p, err
 	}
 	p.Login, err = c.smarthostLogin(ctx, s)
@@ -119,7 +122,8 @@ func (c *Command) alertWebhookURL(ctx context.Context, s cli.Streams) (url strin
 func (c *Command) signingKeys(now time.Time) (keys []setup.SigningKey, err error) {
 	for _, text := range c.DKIM {
 		k := setup.SigningKey{Selector: setup.DefaultSelector(now)}
-		if k.Domain, err = setup.ParseSigningDomain(text); err != nil {
+		k.Domain, err = setup.ParseSigningDomain(text)
+		if err != nil {
 			return nil, cli.UsageError{Text: "--dkim: " + err.Error()}
 		}
 		if slices.ContainsFunc(keys, func(x setup.SigningKey) bool { return x.Domain == k.Domain }) {

@@ -72,7 +72,8 @@ func (c *Command) restore(ctx context.Context, s cli.Streams) error {
 	if err := os.MkdirAll(r.machine.Dir, 0o755); err != nil {
 		return err
 	}
-	if r.dir.Root, err = os.OpenRoot(r.machine.Dir); err != nil {
+	r.dir.Root, err = os.OpenRoot(r.machine.Dir)
+	if err != nil {
 		return err
 	}
 	defer func() { _ = r.dir.Close() }()
@@ -120,7 +121,8 @@ func (r *restoreRun) planMachine() (err error) {
 	m := &r.machine
 	m.Now = time.Now()
 	m.Domain = r.Domain
-	if m.Hostname, err = r.localHostname(); err != nil {
+	m.Hostname, err = r.localHostname()
+	if err != nil {
 		return err
 	}
 	name := cmp.Or(r.Name, "n1")
@@ -149,7 +151,8 @@ func (r *restoreRun) planMachine() (err error) {
 		m.Nodes = setup.PlanNodesOnOneHost(1, host, r.Port)
 	}
 	m.Nodes[0].Name = name
-	if m.Nodes[0].Zone, err = singleNodeZone(r.Zone); err != nil {
+	m.Nodes[0].Zone, err = singleNodeZone(r.Zone)
+	if err != nil {
 		return err
 	}
 	m.Certificate, err = r.mailCertificate(r.log, m.Hostname)
@@ -271,7 +274,8 @@ func (r *restoreRun) writePending(generated string) error {
 	}
 	saved := *r.saved
 	saved.Text = cmp.Or(saved.Text, string(text))
-	if text, err = saved.AdaptToMachine(target); err != nil {
+	text, err = saved.AdaptToMachine(target)
+	if err != nil {
 		return err
 	}
 	return r.dir.write(pendingFile, text)

@@ -15,7 +15,8 @@ func placeInZones(nodes []setup.Node, zones []string) error {
 	for _, z := range zones {
 		name, zone, namesNode := strings.Cut(z, "=")
 		if !namesNode {
-			name, zone = "", z
+			name = ""
+			zone = z
 		}
 		if !value.IsZone(zone) {
 			return cli.UsageError{Text: fmt.Sprintf("--zone %s: %q is not a valid zone name: %s", z, zone, value.ZoneNameHint)}

@@ -128,7 +128,8 @@ func (a agent) grantTokens(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("cannot create a join token for %s: %w", name, err)
 		}
-		if grants[name], err = json.Marshal(joinGrant{Token: t.Token, Issued: time.Now(), Address: a.file.Cluster.Members[a.Node], CAKey: caKey}); err != nil {
+		grants[name], err = json.Marshal(joinGrant{Token: t.Token, Issued: time.Now(), Address: a.file.Cluster.Members[a.Node], CAKey: caKey})
+		if err != nil {
 			return err
 		}
 	}

@@ -58,7 +58,7 @@ func (in installation) isServing() bool { return slices.ContainsFunc(in.pods, ku
 
 // isBootstrapped reports whether the cluster is known to have existed.
 func (in installation) isBootstrapped() bool {
-	return in.isServing() || in.oldFirst == "no" || in.state != nil && in.state.Data[keyBootstrap] != bootstrapAllowed
+	return in.isServing() || in.oldFirst == "no" || (in.state != nil && in.state.Data[keyBootstrap] != bootstrapAllowed)
 }
 
 // Run fails if the release is unsafe to apply, and otherwise creates the objects that its pods need.
@@ -84,7 +84,8 @@ func (c *checkCmd) Run(ctx context.Context, s cli.Streams, check Checker) error 
 	waitCtx, cancel := context.WithTimeout(ctx, c.Wait)
 	defer cancel()
 	err = r.retry(waitCtx, func() (err error) {
-		if in, err = r.readInstallation(ctx); err == nil {
+		in, err = r.readInstallation(ctx)
+		if err == nil {
 			err = r.checkSize(in)
 		}
 		if err == nil && !c.SkipHealth && !c.Maintenance {
@@ -100,10 +101,12 @@ func (c *checkCmd) Run(ctx context.Context, s cli.Streams, check Checker) error 
 
 // readInstallation reads the installation.
 func (r *release) readInstallation(ctx context.Context) (in installation, err error) {
-	if in.state, err = findObject[configMap](ctx, r.api, r.stateName()); err != nil {
+	in.state, err = findObject[configMap](ctx, r.api, r.stateName())
+	if err != nil {
 		return in, err
 	}
-	if in.statefulSet, err = findObject[statefulSet](ctx, r.api, r.Name); err != nil {
+	in.statefulSet, err = findObject[statefulSet](ctx, r.api, r.Name)
+	if err != nil {
 		return in, err
 	}
 	if in.statefulSet != nil {
@@ -120,7 +123,8 @@ func (c *checkCmd) validate(ctx context.Context, check Checker, f *config.File, 
 	reinstalled := in.statefulSet == nil && (in.isBootstrapped() || r.Founded)
 	q := CheckRequest{NoSecrets: !in.isServing(), AllowDefects: c.SkipDefects || reinstalled || c.isRollback(in)}
 	if in.statefulSet != nil {
-		if q.Baseline, err = r.writeBaseline(ctx, in, filepath.Join(r.Volume, "installed")); err != nil {
+		q.Baseline, err = r.writeBaseline(ctx, in, filepath.Join(r.Volume, "installed"))
+		if err != nil {
 			return err
 		}
 	}
@@ -255,7 +259,7 @@ func (c *checkCmd) createMissing(ctx context.Context, in installation, f *config
 	if err := r.api.Create(ctx, kubeSecret{ObjectMeta: r.newMeta(r.joinName())}); err != nil {
 		return err
 	}
-	if state[keyTrusted] != "" || in.state != nil && in.state.Data[keyTrusted] != "" {
+	if state[keyTrusted] != "" || (in.state != nil && in.state.Data[keyTrusted] != "") {
 		r.warnOfOldTrust()
 	}
 	if in.state == nil {

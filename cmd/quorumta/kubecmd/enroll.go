@@ -98,7 +98,8 @@ func (p *preparation) stageBootstrap(ctx context.Context, dir string) error {
 func (p *preparation) join(ctx context.Context, dir string) error {
 	var certErr error
 	if p.secret != nil {
-		if certErr = p.joinWithCertificate(ctx, dir); certErr == nil {
+		certErr = p.joinWithCertificate(ctx, dir)
+		if certErr == nil {
 			return nil
 		}
 		certErr = fmt.Errorf("with the certificate in the Secret: %w", certErr)

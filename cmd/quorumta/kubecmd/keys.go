@@ -92,7 +92,8 @@ func (k fileContents) issue(ca *pki.Authority, subject control.Certificate, host
 	if err != nil {
 		return err
 	}
-	if k[subject.Name+".key"], err = pki.KeyPEM(key); err != nil {
+	k[subject.Name+".key"], err = pki.KeyPEM(key)
+	if err != nil {
 		return err
 	}
 	k[subject.Name+".pem"], err = ca.Sign(&key.PublicKey, subject, hosts, time.Now())

@@ -43,7 +43,8 @@ type kubeClient struct {
 
 // newInClusterClient returns a kubeClient that uses the pod's service account.
 func newInClusterClient(namespace string) (*kubeClient, error) {
-	host, port := os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT")
+	host := os.Getenv("KUBERNETES_SERVICE_HOST")
+	port := os.Getenv("KUBERNETES_SERVICE_PORT")
 	if host == "" || port == "" {
 		return nil, errors.New("this command runs only in a Kubernetes pod: KUBERNETES_SERVICE_HOST or KUBERNETES_SERVICE_PORT is not set")
 	}
@@ -141,7 +142,8 @@ func (c *kubeClient) call(ctx context.Context, method, path string, in, out any)
 func (c *kubeClient) newRequest(ctx context.Context, method, path string, in any) (req *http.Request, err error) {
 	var body []byte
 	if in != nil {
-		if body, err = json.Marshal(in); err != nil {
+		body, err = json.Marshal(in)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -149,7 +151,8 @@ func (c *kubeClient) newRequest(ctx context.Context, method, path string, in any
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the service account's token: %w", err)
 	}
-	if req, err = http.NewRequestWithContext(ctx, method, c.URL+path, bytes.NewReader(body)); err != nil {
+	req, err = http.NewRequestWithContext(ctx, method, c.URL+path, bytes.NewReader(body))
+	if err != nil {
 		return nil, err
 	}
 	req.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))

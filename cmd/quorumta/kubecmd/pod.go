@@ -133,7 +133,7 @@ func (r *release) retry(ctx context.Context, attempt func() error) error {
 		if err == nil {
 			return nil
 		}
-		if last == nil || ctx.Err() == nil && err.Error() != last.Error() {
+		if last == nil || (ctx.Err() == nil && err.Error() != last.Error()) {
 			last = err
 			r.logf("waiting: %v", err)
 		}

@@ -92,14 +92,16 @@ func (p *preparation) readClusterState(ctx context.Context, machine string) erro
 		return err
 	}
 	secret, err := findObject[kubeSecret](ctx, p.api, p.Node)
-	if p.state, p.secret = state.Data, nil; secret != nil {
+	p.state, p.secret = state.Data, nil
+	if secret != nil {
 		p.secret = secret.Data
 	}
 	if err != nil || p.ZoneLabel == "" {
 		return err
 	}
 	m, err := getObject[kubeNode](ctx, p.api, machine)
-	if p.zone = m.Labels[p.ZoneLabel]; err == nil && p.zone == "" {
+	p.zone = m.Labels[p.ZoneLabel]
+	if err == nil && p.zone == "" {
 		return fmt.Errorf("the machine %s has no label %s, which zones.enabled requires", machine, p.ZoneLabel)
 	}
 	return err

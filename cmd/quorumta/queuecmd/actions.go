@@ -44,7 +44,8 @@ func (c *actionArgs) actionRequest(action api.Action, id mail.MessageID, sel api
 
 // parseTarget returns the message IDs on the command line or, if there are none, the selection.
 func (c *actionArgs) parseTarget() (ids []mail.MessageID, sel api.Selection, err error) {
-	switch sel, err = c.parseSelection(); {
+	sel, err = c.parseSelection()
+	switch {
 	case err != nil:
 		return nil, sel, err
 	case len(c.IDs) == 0 && sel.Empty() && !c.All:

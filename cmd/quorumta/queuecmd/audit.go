@@ -36,9 +36,11 @@ func (*auditCmd) Validate(k *kong.Context) error {
 
 // Run fetches up to --limit matching audit log entries and prints them.
 func (c *auditCmd) Run(ctx context.Context, s cli.Streams) error {
-	q, now := api.AuditRequest{Query: strings.Join(c.Words, " "), Classes: c.Class}, time.Now()
+	q := api.AuditRequest{Query: strings.Join(c.Words, " "), Classes: c.Class}
+	now := time.Now()
 	var err error
-	if q.Since, q.Until, err = cli.ParseTimeRange(c.Since, c.Until, now); err != nil {
+	q.Since, q.Until, err = cli.ParseTimeRange(c.Since, c.Until, now)
+	if err != nil {
 		return err
 	}
 	if c.Follow || c.Cursor != "" || c.CursorFile != "" {
@@ -60,7 +62,8 @@ func (c *auditCmd) Run(ctx context.Context, s cli.Streams) error {
 			return err
 		}
 		page.Records = append(all.Records, page.Records...)
-		if all = page; all.More {
+		all = page
+		if all.More {
 			q.Until = &all.Records[len(all.Records)-1].At
 		}
 	}
@@ -79,7 +82,8 @@ func printAuditLog(s cli.Streams, page *api.AuditResponse, now time.Time) error 
 	}
 	for i := range page.Records {
 		a := &page.Records[i]
-		command, affected := a.Command(), strings.Join(a.Affected[:min(len(a.Affected), 2)], ", ")
+		command := a.Command()
+		affected := strings.Join(a.Affected[:min(len(a.Affected), 2)], ", ")
 		if a.Arguments != "" {
 			command += " (" + a.Arguments + ")"
 		}

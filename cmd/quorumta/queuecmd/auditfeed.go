@@ -44,10 +44,12 @@ func (c *auditCmd) printFeed(ctx context.Context, s cli.Streams, since *api.Time
 		return cli.UsageError{Text: "--follow, --cursor and --cursor-file cannot be combined with --until, --class or search words; filter the output instead"}
 	}
 	f := auditFeed{auditCmd: c, streams: s, since: since}
-	if f.cursor, err = c.firstCursor(); err != nil {
+	f.cursor, err = c.firstCursor()
+	if err != nil {
 		return err
 	}
-	if f.client, err = c.Dial(); err != nil {
+	f.client, err = c.Dial()
+	if err != nil {
 		return err
 	}
 	defer f.client.Close()
@@ -67,7 +69,7 @@ func (c *auditCmd) printFeed(ctx context.Context, s cli.Streams, since *api.Time
 			return err
 		}
 		connected = true
-		if err := f.print(page); err != nil || !c.Follow && len(page.Records) == 0 {
+		if err := f.print(page); err != nil || (!c.Follow && len(page.Records) == 0) {
 			return err
 		}
 	}
@@ -132,7 +134,8 @@ func (f *auditFeed) print(page *api.AuditFeed) error {
 	if _, err := lines.WriteTo(f.streams.Out); err != nil {
 		return err
 	}
-	if f.cursor = page.Cursor; f.CursorFile != "" && len(page.Records) > 0 {
+	f.cursor = page.Cursor
+	if f.CursorFile != "" && len(page.Records) > 0 {
 		if err := f.saveCursor(f.cursor); err != nil {
 			return fmt.Errorf("cannot save the cursor %s: %w", f.cursor, err)
 		}

@@ -78,7 +78,7 @@ func (r *clientRuleSet) warnings() (notes []string) {
 	for i := range r.list.Clients {
 		c := &r.list.Clients[i]
 		addr, _ := netip.ParseAddr(c.Address) // a local program has no address
-		public = public || c.Login == "" && c.Certificate == "" && addr.IsGlobalUnicast() && !addr.IsPrivate()
+		public = public || (c.Login == "" && c.Certificate == "" && addr.IsGlobalUnicast() && !addr.IsPrivate())
 		wholeDomains = wholeDomains || slices.ContainsFunc(c.Senders, func(s api.ClientSender) bool { return s.Domain != "" })
 	}
 	if public && len(r.selected.Networks) == 0 {
@@ -104,7 +104,8 @@ func (r *clientRuleSet) trafficByIdentity() []*clientTraffic {
 			g = &clientTraffic{name: name, condition: condition, example: c, addresses: map[string]bool{}, domains: map[string]bool{}}
 			byCondition[condition] = g
 		}
-		g.messages, g.plaintext = g.messages+c.Messages, g.plaintext || c.TLSMessages < c.Messages
+		g.messages += c.Messages
+		g.plaintext = g.plaintext || c.TLSMessages < c.Messages
 		if c.Last.After(g.last) {
 			g.last = c.Last.Time
 		}
@@ -162,7 +163,8 @@ func (g *clientTraffic) conditions() (all []string) {
 			for size := 0; n < len(values) && size < maxListBytes; n++ {
 				size += len(celString(values[n])) + len(", ")
 			}
-			all, values = append(all, client+" && "+variable+" in "+celStringList(values[:n])), values[n:]
+			all = append(all, client+" && "+variable+" in "+celStringList(values[:n]))
+			values = values[n:]
 		}
 	}
 	// In a literal list, the check of the configuration would take an asterisk for a mistaken wildcard.

@@ -62,7 +62,8 @@ func (c *ClientsCommand) Run(ctx context.Context, s cli.Streams) error {
 		notes := list.DescribeCoverage(time.Local)
 		if c.Rules {
 			rules := clientRuleSet{list: list, selected: selected, dryRun: c.DryRun}
-			if err = rules.write(s.Out); err == nil {
+			err = rules.write(s.Out)
+			if err == nil {
 				notes = append(notes, rules.warnings()...)
 			}
 		} else {

@@ -73,7 +73,7 @@ func (r *deliveryConverter) toDelivery(e *api.Event) (*deliveryRecord, error) {
 		return nil, nil
 	}
 	kind := deliveryTypes[e.Event]
-	if kind == "" || e.Event == "in_doubt" && e.Node == "" { // no attempt was made: the client was told to resubmit
+	if kind == "" || (e.Event == "in_doubt" && e.Node == "") { // no attempt was made: the client was told to resubmit
 		return nil, nil
 	}
 	accepted, err := r.acceptedEvent(e.ID)
@@ -82,11 +82,21 @@ func (r *deliveryConverter) toDelivery(e *api.Event) (*deliveryRecord, error) {
 	}
 	d := &deliveryRecord{Type: kind, MsgID: e.ID, Recipient: e.Recipient, ActionTime: e.At.Unix()}
 	if a := e.AttemptDetails; a != nil {
-		d.Router, d.Transport, d.Host, d.IP, d.Message = a.Router, a.Transport, a.Host, a.IP, cmp.Or(a.Reply, a.Error)
+		d.Router = a.Router
+		d.Transport = a.Transport
+		d.Host = a.Host
+		d.IP = a.IP
+		d.Message = cmp.Or(a.Reply, a.Error)
 	}
 	if b := accepted.Acceptance; b != nil {
-		d.Sender, d.SenderAuth, d.SenderIP, d.SenderHost = b.From, b.Login, b.Client, b.Helo
-		d.Size, d.Subject, d.HeaderID, d.SendTime = b.Size, b.Subject, b.HeaderID, accepted.At.Unix()
+		d.Sender = b.From
+		d.SenderAuth = b.Login
+		d.SenderIP = b.Client
+		d.SenderHost = b.Helo
+		d.Size = b.Size
+		d.Subject = b.Subject
+		d.HeaderID = b.HeaderID
+		d.SendTime = accepted.At.Unix()
 		d.Domain = b.From[strings.LastIndexByte(b.From, '@')+1:]
 	}
 	return d, nil

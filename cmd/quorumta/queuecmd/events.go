@@ -38,9 +38,11 @@ func (*eventsCmd) Validate(k *kong.Context) error {
 
 // setFilters copies the time range, sender and recipient flags into q.
 func (c *eventsCmd) setFilters(q *api.EventsRequest, now time.Time) error {
-	q.Recipient, q.Sender = c.Recipient, c.Sender
+	q.Recipient = c.Recipient
+	q.Sender = c.Sender
 	var err error
-	if q.Since, q.Until, err = cli.ParseTimeRange(c.Since, c.Until, now); err != nil {
+	q.Since, q.Until, err = cli.ParseTimeRange(c.Since, c.Until, now)
+	if err != nil {
 		return err
 	}
 	if c.Follow && c.Until != "" {

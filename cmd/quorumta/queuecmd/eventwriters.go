@@ -57,7 +57,8 @@ type jsonWriter struct{ to io.Writer }
 
 // Write implements eventWriter.
 func (w jsonWriter) Write(e *api.NumberedEvent) error {
-	r, line := newEventRow(e), []byte{'{'}
+	r := newEventRow(e)
+	line := []byte{'{'}
 	for _, c := range EventColumns {
 		value := c.extract(r)
 		if isNull(value) {
@@ -128,9 +129,11 @@ type parquetWriter struct {
 
 // newParquetWriter returns a writer for a Zstandard-compressed Parquet file with a schema built from EventColumns.
 func newParquetWriter(to io.Writer) *parquetWriter {
-	group, named := parquet.Group{}, map[string]*EventColumn{}
+	group := parquet.Group{}
+	named := map[string]*EventColumn{}
 	for i, c := range EventColumns {
-		named[c.Name], group[c.Name] = &EventColumns[i], map[ColumnType]parquet.Node{
+		named[c.Name] = &EventColumns[i]
+		group[c.Name] = map[ColumnType]parquet.Node{
 			ColumnText: parquet.Optional(parquet.String()), ColumnNumber: parquet.Optional(parquet.Int(64)),
 			ColumnTime: parquet.Optional(parquet.Timestamp(parquet.Millisecond)), ColumnList: parquet.List(parquet.String()),
 		}[c.Type]

@@ -33,9 +33,12 @@ func (c *eventsCmd) export(ctx context.Context, s cli.Streams, client *api.Clien
 		s.Out = s.Binary
 	}
 	out := bufio.NewWriterSize(s.Out, 256<<10)
-	table, rows, lastReport := newEventWriter(c.Format, out), 0, time.Now()
+	table := newEventWriter(c.Format, out)
+	rows := 0
+	lastReport := time.Now()
 	write := func(e *api.NumberedEvent) error {
-		if rows++; rows%1000 == 0 && time.Since(lastReport) >= progressInterval {
+		rows++
+		if rows%1000 == 0 && time.Since(lastReport) >= progressInterval {
 			lastReport = time.Now()
 			fmt.Fprintln(s.Err, rows, "events exported so far")
 		}
@@ -68,7 +71,8 @@ func forEachEvent(ctx context.Context, client *api.Client, q api.EventPageReques
 				return err
 			}
 		}
-		if q.Cursor, q.Since = page.Cursor, nil; !page.More {
+		q.Cursor, q.Since = page.Cursor, nil
+		if !page.More {
 			return nil
 		}
 	}

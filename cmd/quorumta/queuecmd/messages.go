@@ -83,7 +83,8 @@ func (c *listCmd) Run(ctx context.Context, s cli.Streams) error {
 			return err
 		}
 		all.Messages = append(all.Messages, page.Messages...)
-		all.Cursor, all.Stale = page.Cursor, page.Stale
+		all.Cursor = page.Cursor
+		all.Stale = page.Stale
 		if page.Cursor == "" || (c.Limit > 0 && len(all.Messages) >= c.Limit) {
 			break
 		}

@@ -95,7 +95,7 @@ func dropZeros(n *yaml.Node) {
 	var kept []*yaml.Node
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		v := n.Content[i+1]
-		if zero := v.Value == "" || v.Tag != "!!str" && (v.Value == "0" || v.Value == "false"); !zero || len(v.Content) > 0 {
+		if zero := v.Value == "" || (v.Tag != "!!str" && (v.Value == "0" || v.Value == "false")); !zero || len(v.Content) > 0 {
 			kept = append(kept, n.Content[i], v)
 		}
 	}

@@ -51,12 +51,12 @@ The most recent matching rejections are listed too, and so is mail that a rule o
 // EscapeNegatedTerms returns args with the leading hyphen of negated search terms, such as "-is:delivered", replaced so
 // that they are not parsed as flags. Arguments that are not search queries are unchanged.
 func EscapeNegatedTerms(args []string) []string {
-	if len(args) == 0 || args[0] != "search" && args[0] != "queue" {
+	if len(args) == 0 || (args[0] != "search" && args[0] != "queue") {
 		return args
 	}
 	typed := append([]string{}, args...)
 	for i, arg := range typed {
-		isQuery := args[0] == "search" || i > 0 && (args[i-1] == "--search" || args[i-1] == "--query")
+		isQuery := args[0] == "search" || (i > 0 && (args[i-1] == "--search" || args[i-1] == "--query"))
 		if rest, ok := strings.CutPrefix(arg, "-"); ok && isQuery && len(rest) > 1 && rest[0] != '-' {
 			typed[i] = "−" + rest // U+2212 MINUS SIGN also negates a search term
 		}
@@ -109,7 +109,8 @@ func (c *searchCmd) Run(ctx context.Context, s cli.Streams) error {
 		}
 		more := c.needsNextPage(page, q.Limit, len(all.Messages))
 		page.Messages = append(all.Messages, page.Messages...)
-		all, q.Cursor = page, page.Cursor
+		all = page
+		q.Cursor = page.Cursor
 		if !more {
 			break
 		}

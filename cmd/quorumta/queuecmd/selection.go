@@ -42,9 +42,11 @@ func (c *selectionFlags) parseSelection() (api.Selection, error) {
 	case "in flight", "in-flight":
 		s.State = "in_flight"
 	case "restored":
-		s.State, s.Restored = "", true
+		s.State = ""
+		s.Restored = true
 	case "pending": // the recipient state in JSON output
-		s.State, s.If = "", query.PendingIf(c.If)
+		s.State = ""
+		s.If = query.PendingIf(c.If)
 	}
 	if c.Age != "" {
 		age, err := timeutil.ParseDuration(c.Age)

@@ -141,7 +141,8 @@ func formatWaitingCount(all *api.Sites, a api.WaitingCount) string {
 
 // formatSiteState returns a destination's state, followed by the failure that explains it.
 func formatSiteState(site *api.Site) string {
-	state, reason := site.State(), site.Reason
+	state := site.State()
+	reason := site.Reason
 	if last := site.LastFailure(); reason == "" && last != nil && state != api.SiteHealthy {
 		reason = strings.TrimPrefix(last.Host+": "+last.Reply, ": ")
 	}
@@ -207,7 +208,10 @@ type suspensionArgs struct {
 // sendSuspension fills in the subject of the suspend or resume request q, sends it, and prints done as the
 // confirmation.
 func (c *suspensionArgs) sendSuspension(ctx context.Context, s cli.Streams, q api.SuspendRequest, confirmation string) error {
-	q.Subject, q.Name, q.By, q.Reason = "site", c.Name, cli.CurrentUser(), c.Reason
+	q.Subject = "site"
+	q.Name = c.Name
+	q.By = cli.CurrentUser()
+	q.Reason = c.Reason
 	switch {
 	case c.Sender:
 		q.Subject = "sender"

@@ -53,7 +53,8 @@ func asOf(from queueReader, at *api.Time) time.Time {
 // removes the file on failure. keyFile, unless it is "", has the encryption keys of a backup.
 func saveContent(ctx context.Context, from queueReader, id mail.MessageID, path, keyFile string) (err error) {
 	if b, ok := from.(*backup.File); ok {
-		if b.Keys, err = (encryption.KeySource{File: keyFile}).Load(ctx); err != nil {
+		b.Keys, err = (encryption.KeySource{File: keyFile}).Load(ctx)
+		if err != nil {
 			return err
 		}
 	}

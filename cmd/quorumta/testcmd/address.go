@@ -63,11 +63,13 @@ func (m *messageFlags) policyInput(to mail.Address) (*policy.Input, error) {
 	f.Header = func() (map[string]string, error) { return header.ValuesByName([]byte(text.String())), nil }
 	var err error
 	if m.Client != "" {
-		if f.ClientIP, err = netip.ParseAddr(m.Client); err != nil {
+		f.ClientIP, err = netip.ParseAddr(m.Client)
+		if err != nil {
 			return nil, cli.UsageError{Text: "--client " + m.Client + ": not a valid IP address"}
 		}
 	}
-	if f.Sender, err = mail.ParseAddress(m.Sender); err != nil {
+	f.Sender, err = mail.ParseAddress(m.Sender)
+	if err != nil {
 		return nil, cli.UsageError{Text: fmt.Sprintf("--sender %s: %v", m.Sender, err)}
 	}
 	return f, nil
@@ -198,7 +200,8 @@ func newSimulator(f *config.File, warnings io.Writer) (*simulator, error) {
 		return nil, err
 	}
 	t := &simulator{seen: map[string]bool{}}
-	if t.resolver, err = dns.New(settings, 0, noop.NewMeterProvider().Meter("")); err != nil {
+	t.resolver, err = dns.New(settings, 0, noop.NewMeterProvider().Meter(""))
+	if err != nil {
 		return nil, err
 	}
 	log := slog.New(slog.NewTextHandler(warnings, nil))
@@ -206,7 +209,8 @@ func newSimulator(f *config.File, warnings io.Writer) (*simulator, error) {
 	if err != nil {
 		return nil, err
 	}
-	if t.table, err = compile.Routers(f, route.Options{Resolver: t.resolver, MemberAt: newLoopGuard(f).MemberAt}, opened.Tables, log); err != nil {
+	t.table, err = compile.Routers(f, route.Options{Resolver: t.resolver, MemberAt: newLoopGuard(f).MemberAt}, opened.Tables, log)
+	if err != nil {
 		return nil, err
 	}
 	return t, t.setUpTracer(f, log)
@@ -253,7 +257,8 @@ func (s *simulator) routeChild(ctx context.Context, parent route.Request, c rout
 		handling = inherited
 	}
 	input := *parent.Input
-	input.Rcpt, input.Data = c.Address, handling.Data
+	input.Rcpt = c.Address
+	input.Data = handling.Data
 	ancestors := append([]route.Ancestor{{Address: parent.Input.Rcpt, Router: router}}, parent.Ancestors...)
 	return s.route(ctx, route.Request{Input: &input, Item: c.Item, Ancestors: ancestors, Explain: true}, handling)
 }
@@ -266,7 +271,8 @@ func (a *routeResult) addFailure(err error) {
 	}
 	a.Result, a.Reply = "defer", "451 4.3.5 "+err.Error()
 	if r, ok := errors.AsType[*outgoing.PrepareError](err); ok {
-		if a.Reply = r.Reply.String(); r.Reply.Permanent() {
+		a.Reply = r.Reply.String()
+		if r.Reply.Permanent() {
 			a.Result = "fail"
 		}
 	}
@@ -278,7 +284,9 @@ func (a *routeResult) addHandling(handling mail.Handling) {
 		to := handling.ErrorsTo.String()
 		a.ErrorsTo = &to
 	}
-	a.HeadersAdd, a.HeadersRemove, a.Data = handling.Add, handling.Remove, handling.Data
+	a.HeadersAdd = handling.Add
+	a.HeadersRemove = handling.Remove
+	a.Data = handling.Data
 }
 
 // printTree prints a routing result and its expansions as an indented tree.

@@ -59,7 +59,8 @@ func checkTargetCredentials(target route.Target) error {
 // failsForAll returns the last error if check fails for every alternative, and otherwise nil.
 func failsForAll[T any](alternatives []T, check func(T) error) (err error) {
 	for _, x := range alternatives {
-		if err = check(x); err == nil {
+		err = check(x)
+		if err == nil {
 			break
 		}
 	}

@@ -55,7 +55,8 @@ func printDomainReport(w io.Writer, r *api.DomainReport) error {
 		if len(f.Nodes) > 0 {
 			f.Text = strings.Join(f.Nodes, ", ") + ": " + f.Text
 		}
-		if line(f.Result, f.Check, f.Text); f.Advice != "" {
+		line(f.Result, f.Check, f.Text)
+		if f.Advice != "" {
 			line("", "", f.Advice)
 		}
 		for text := range strings.Lines(f.Policy) {

@@ -46,7 +46,8 @@ func mayShareHosts(a, b *config.Router) bool {
 	if cmp.Or(a.Transport, "smtp") != cmp.Or(b.Transport, "smtp") || b.Redirect != nil || b.Accept != "" || b.MX != nil || b.Copy != "" {
 		return false
 	}
-	ours, theirs := slices.Concat(a.Hosts...), slices.Concat(b.Hosts...)
+	ours := slices.Concat(a.Hosts...)
+	theirs := slices.Concat(b.Hosts...)
 	isConstant := func(hosts []string) bool { return len(hosts) > 0 && !strings.Contains(strings.Join(hosts, " "), "${") }
 	return !isConstant(ours) || !isConstant(theirs) || slices.ContainsFunc(ours, func(host string) bool { return slices.Contains(theirs, host) })
 }

@@ -65,10 +65,12 @@ func (s *simulator) setUpTracer(f *config.File, log *slog.Logger) error {
 		WithEgress: func(x route.Target, f *policy.Input) (route.Target, error) { return sites.WithEgress(x, f, "") },
 		Caveat:     func(rule string, dest limit.Destination) string { return limitCaveat(f, rule, dest) },
 	}
-	if s.tracer.Limits, err = compile.Sites(f, log); err != nil {
+	s.tracer.Limits, err = compile.Sites(f, log)
+	if err != nil {
 		return err
 	}
-	if s.retries, err = compile.Retry(f); err != nil {
+	s.retries, err = compile.Retry(f)
+	if err != nil {
 		return err
 	}
 	// Signing keys and secrets may be readable only by the relay's user. Routes can be shown without them, so
@@ -91,7 +93,8 @@ func (s *simulator) previewDelivery(ctx context.Context, q route.Request, handli
 	from := handling.ReturnPath(q.Input.Sender)
 	p := &deliveryPreview{ReturnPath: from.String(), Retry: s.summarizeRetryRules(q.Input)}
 	if s.outgoingErr != nil {
-		if p.PrepareError = s.outgoingErr.Error(); !s.noSecrets {
+		p.PrepareError = s.outgoingErr.Error()
+		if !s.noSecrets {
 			p.failure = s.outgoingErr
 		}
 		return p
@@ -115,7 +118,8 @@ func (s *simulator) previewDelivery(ctx context.Context, q route.Request, handli
 		UTF8: s.utf8, Untrusted: func() bool { return s.isUntrusted(q.Input) },
 	})
 	if err != nil {
-		if p.PrepareError = err.Error(); given["from"] != "" || !author.IsNull() { // real mail has an author
+		p.PrepareError = err.Error()
+		if given["from"] != "" || !author.IsNull() { // real mail has an author
 			p.failure = err
 		}
 		return p
@@ -140,7 +144,8 @@ func (s *simulator) previewDelivery(ctx context.Context, q route.Request, handli
 func signatureTags(field string) string {
 	var words []string
 	for tag := range strings.SplitSeq(field, ";") {
-		if tag = strings.TrimSpace(tag); strings.HasPrefix(tag, "d=") || strings.HasPrefix(tag, "s=") || strings.HasPrefix(tag, "a=") {
+		tag = strings.TrimSpace(tag)
+		if strings.HasPrefix(tag, "d=") || strings.HasPrefix(tag, "s=") || strings.HasPrefix(tag, "a=") {
 			words = append(words, tag)
 		}
 	}
@@ -156,7 +161,9 @@ func (s *simulator) summarizeRetryRules(f *policy.Input) []retrySummary {
 		if !ok {
 			continue // quota_<time>, which depends on the mailbox
 		}
-		e.Recipient, e.Sender, e.Now = f.Rcpt, f.Sender, time.Now()
+		e.Recipient = f.Rcpt
+		e.Sender = f.Sender
+		e.Now = time.Now()
 		plan := s.retries.Plan(e)
 		i := slices.IndexFunc(list, func(r retrySummary) bool { return r.Rule == plan.Rule })
 		if i < 0 {
@@ -164,7 +171,8 @@ func (s *simulator) summarizeRetryRules(f *policy.Input) []retrySummary {
 			for _, step := range plan.Steps {
 				r.Steps = append(r.Steps, step.String())
 			}
-			i, list = len(list), append(list, r)
+			i = len(list)
+			list = append(list, r)
 		}
 		list[i].Errors = append(list[i].Errors, name)
 	}
@@ -189,7 +197,8 @@ func (p *deliveryPreview) lines() []string {
 		lines = append(lines, "cannot prepare the message for sending: "+p.PrepareError)
 	}
 	for _, r := range p.Retry {
-		name, steps := "retry rule "+r.Rule, strings.Join(r.Steps, ", ")
+		name := "retry rule " + r.Rule
+		steps := strings.Join(r.Steps, ", ")
 		if r.Rule == "" {
 			name = "default retry schedule"
 		}

@@ -82,11 +82,13 @@ func (c *retryCmd) buildError() (retry.Error, error) {
 		address = "*@" + address
 	}
 	var err error
-	if e.Recipient, err = mail.ParseAddress(address); err != nil {
+	e.Recipient, err = mail.ParseAddress(address)
+	if err != nil {
 		return e, cli.UsageError{Text: fmt.Sprintf("%s: %v", c.Address, err)}
 	}
 	if c.Sender != "" {
-		if e.Sender, err = mail.ParseAddress(c.Sender); err != nil {
+		e.Sender, err = mail.ParseAddress(c.Sender)
+		if err != nil {
 			return e, cli.UsageError{Text: fmt.Sprintf("--sender %s: %v", c.Sender, err)}
 		}
 	}
@@ -111,7 +113,9 @@ func (c *retryCmd) simulateRetries(retryRules *retry.Rules, e retry.Error, now t
 		out.Attempts = append(out.Attempts, retryAttempt{
 			At: api.Time{Time: p.Due}, AfterSeconds: int64(p.Due.Sub(now) / time.Second), Step: p.Steps[p.Step].String(),
 		})
-		e.Since, e.FirstFailed, e.Now = now, now, p.Due
+		e.Since = now
+		e.FirstFailed = now
+		e.Now = p.Due
 	}
 	if first.Warnings != nil {
 		warnings = first.Warnings

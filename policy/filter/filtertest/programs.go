@@ -22,7 +22,8 @@ func StartProgram(t testing.TB, program string, args ...string) {
 	var text syncBuffer
 	cmd := exec.Command(program, args...)
 	cmd.Env = append(os.Environ(), "LC_ALL=C", "TMPDIR="+sharedTempDir(t))
-	cmd.Stdout, cmd.Stderr = &text, &text
+	cmd.Stdout = &text
+	cmd.Stderr = &text
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.WaitDelay = time.Second
 	if err := cmd.Start(); err != nil {
@@ -75,7 +76,8 @@ func WaitUntilReady(t testing.TB, f filter.Filter) {
 	t.Helper()
 	var err error
 	for start := time.Now(); time.Since(start) < startupTimeout; time.Sleep(100 * time.Millisecond) {
-		if _, err = Scan(t, f, SampleMail(), strings.NewReader("Subject: is anybody there?\r\n\r\n")); err == nil {
+		_, err = Scan(t, f, SampleMail(), strings.NewReader("Subject: is anybody there?\r\n\r\n"))
+		if err == nil {
 			return
 		}
 	}

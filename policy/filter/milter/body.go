@@ -41,7 +41,8 @@ func (b *body) add(p []byte) error {
 		}
 		b.afterCR = c == '\r'
 	}
-	if b.size += int64(len(lines)); b.size > maxBodyBytes {
+	b.size += int64(len(lines))
+	if b.size > maxBodyBytes {
 		return errBodyTooLarge
 	}
 	b.buffered = append(b.buffered, lines...)
@@ -54,11 +55,13 @@ func (b *body) add(p []byte) error {
 // flush moves the buffered data to a temporary file.
 func (b *body) flush() (err error) {
 	if b.file == nil {
-		if b.file, err = tempfile.Create(b.dir, "body-*"); err != nil {
+		b.file, err = tempfile.Create(b.dir, "body-*")
+		if err != nil {
 			return fmt.Errorf("cannot store the milter's replacement message body: %w", err)
 		}
 	}
-	if _, err = b.file.Write(b.buffered); err != nil {
+	_, err = b.file.Write(b.buffered)
+	if err != nil {
 		return fmt.Errorf("cannot store the milter's replacement message body: %w", err)
 	}
 	b.buffered = b.buffered[:0]

@@ -77,7 +77,8 @@ func (f *Filter) NotifyRejected(ctx context.Context, m *filter.Mail, to mail.Rec
 func (f *Filter) UnknownCommand(ctx context.Context, m *filter.Mail, command string) (policy.Decision, error) {
 	var x response
 	t, err := f.withSession(ctx, m.Session, func(t *session) (err error) {
-		if err = t.sendClient(m); err == nil && !t.clientAccepted && t.clientVerdict.Verdict == "" {
+		err = t.sendClient(m)
+		if err == nil && !t.clientAccepted && t.clientVerdict.Verdict == "" {
 			x, err = t.command(noUnknown, noReplyUnknown, cmdUnknown, "", cString(command))
 		}
 		return err
@@ -98,7 +99,8 @@ func (f *Filter) Begin(ctx context.Context, m *filter.Mail) (filter.Scan, error)
 	t, err := f.withSession(ctx, m.Session, func(t *session) error {
 		rejection, err := t.sendEnvelope(m)
 		if err == nil && !t.done && rejection.Verdict != "" {
-			t.verdict, t.done = rejection, true
+			t.verdict = rejection
+			t.done = true
 		}
 		l.session = t
 		if err == nil {
@@ -134,7 +136,8 @@ func (f *Filter) withSession(ctx context.Context, v *filter.Session, send func(*
 		return nil, err
 	}
 	t := newSession(c)
-	if err = t.negotiate(); err == nil {
+	err = t.negotiate()
+	if err == nil {
 		f.ignoresRejected.Store(t.protocolFlags&wantsRejectedRcpt == 0)
 		err = send(t)
 	}

@@ -179,7 +179,8 @@ func (sc *scan) Finish(ctx context.Context) (filter.Finding, error) {
 	f := filter.Finding{Decision: sc.verdict}
 	if !sc.done {
 		var err error
-		if f, err = sc.endMessage(); err != nil {
+		f, err = sc.endMessage()
+		if err != nil {
 			return filter.Finding{}, sc.Fail(err)
 		}
 		sc.inMessage = false
@@ -210,7 +211,8 @@ func (sc *scan) endMessage() (f filter.Finding, err error) {
 			}
 			continue
 		}
-		if total += len(data) + 1; total > maxChangeBytes {
+		total += len(data) + 1
+		if total > maxChangeBytes {
 			return f, sc.ProtocolError(fmt.Sprintf("more than %d bytes of modifications", maxChangeBytes))
 		}
 		known, err := sc.recordModification(&f, response, data)
@@ -238,7 +240,8 @@ func (sc *scan) recordModification(f *filter.Finding, response byte, data []byte
 		if len(data) < 4 {
 			return false, sc.ProtocolError(errIncompleteModification.Error())
 		}
-		at, data = int(min(binary.BigEndian.Uint32(data), maxChangeBytes)), data[4:]
+		at = int(min(binary.BigEndian.Uint32(data), maxChangeBytes))
+		data = data[4:]
 	}
 	args := splitCStrings(data)
 	switch response {
@@ -259,7 +262,8 @@ func (sc *scan) recordModification(f *filter.Finding, response byte, data []byte
 		f.Edits = append(f.Edits, e)
 		return true, nil
 	case respQuarantine:
-		f.Found, f.Decision = mail.Printable(args[0]), policy.Decision{Verdict: policy.Hold}
+		f.Found = mail.Printable(args[0])
+		f.Decision = policy.Decision{Verdict: policy.Hold}
 		return true, nil
 	case respSender, respAddRcpt, respAddRcptArgs, respDelRcpt: // envelope changes are handled below
 	default:
@@ -267,10 +271,11 @@ func (sc *scan) recordModification(f *filter.Finding, response byte, data []byte
 	}
 	a, err := sc.parseAddress(args[0])
 	switch {
-	case err != nil || a.IsNull() && response != respSender:
+	case err != nil || (a.IsNull() && response != respSender):
 		return false, sc.ProtocolError("invalid address " + args[0])
 	case response == respSender:
-		f.Sender, f.Parameters.Mail = &a, ""
+		f.Sender = &a
+		f.Parameters.Mail = ""
 		if len(args) > 1 {
 			f.Parameters.Mail = args[1]
 		}
@@ -280,7 +285,8 @@ func (sc *scan) recordModification(f *filter.Finding, response byte, data []byte
 			f.RemoveRecipient(same)
 		}
 	default:
-		if f.AddRecipient(a); response == respAddRcptArgs && len(args) > 1 {
+		f.AddRecipient(a)
+		if response == respAddRcptArgs && len(args) > 1 {
 			f.SetRcptParameters(a, args[1])
 		}
 	}

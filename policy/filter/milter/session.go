@@ -142,7 +142,7 @@ func parseReply(lines string) (policy.Decision, bool) {
 			return d, false
 		}
 		code, err := strconv.Atoi(line[:3])
-		if class := code / 100; err != nil || class != 4 && class != 5 {
+		if class := code / 100; err != nil || (class != 4 && class != 5) {
 			return d, false
 		}
 		do, one, err := policy.ParseVerdict(strings.TrimSpace(line[:3] + " " + strings.TrimLeft(line[3:], " -")))
@@ -152,7 +152,8 @@ func parseReply(lines string) (policy.Decision, bool) {
 		if d.Verdict != "" {
 			one.Text = d.Reply.Text + " " + one.Text
 		}
-		d.Verdict, d.Reply = do, one
+		d.Verdict = do
+		d.Reply = one
 	}
 	return d, d.Verdict != ""
 }
@@ -179,12 +180,14 @@ func (s *session) macroNames(at stage) []string {
 // sendClient sends the connect and HELO commands, unless the milter already has this information.
 func (s *session) sendClient(m *filter.Mail) error {
 	c := m.Client
-	c.Login, c.Mechanism = "", "" // these are sent with the message
+	c.Login = ""
+	c.Mechanism = "" // these are sent with the message
 	if s.clientSent && s.client == c {
 		return nil
 	}
 	if !s.clientSent {
-		a, family := clientIP(&c), "4"
+		a := clientIP(&c)
+		family := "4"
 		if a.Is6() {
 			family = "6"
 		}
@@ -195,7 +198,8 @@ func (s *session) sendClient(m *filter.Mail) error {
 		}
 		s.recordClientVerdict(x)
 	}
-	s.clientSent, s.client = true, c
+	s.clientSent = true
+	s.client = c
 	if s.clientVerdict.Verdict != "" || s.clientAccepted || c.Helo == "" {
 		return nil
 	}
@@ -208,18 +212,21 @@ func (s *session) sendClient(m *filter.Mail) error {
 // Sendmail and Postfix.
 func (s *session) recordClientVerdict(x response) {
 	if x.Verdict != policy.Discard {
-		s.clientVerdict, s.clientAccepted = x.Decision, x.accepted
+		s.clientVerdict = x.Decision
+		s.clientAccepted = x.accepted
 	}
 }
 
 // sendEnvelope sends the client, sender and recipients that the milter has not seen yet. It returns the first
 // rejection or deferral of a recipient.
 func (s *session) sendEnvelope(m *filter.Mail) (rejection policy.Decision, err error) {
-	if err = s.sendClient(m); err != nil {
+	err = s.sendClient(m)
+	if err != nil {
 		return rejection, err
 	}
 	if !s.continuesMessage(m) {
-		if err = s.beginMessage(m); err != nil {
+		err = s.beginMessage(m)
+		if err != nil {
 			return rejection, err
 		}
 	}
@@ -239,7 +246,8 @@ func (s *session) sendEnvelope(m *filter.Mail) (rejection policy.Decision, err e
 			continue
 		}
 		s.to = append(s.to, r.Address)
-		s.verdict, s.done = x.Decision, x.accepted || x.Verdict != ""
+		s.verdict = x.Decision
+		s.done = x.accepted || x.Verdict != ""
 	}
 	return rejection, nil
 }
@@ -264,8 +272,12 @@ func (s *session) beginMessage(m *filter.Mail) error {
 	if s.inMessage {
 		s.send(cmdAbort)
 	}
-	s.inMessage, s.id, s.from, s.to = true, m.ID, m.Envelope.From, nil
-	s.verdict, s.done = s.clientVerdict, s.clientAccepted || s.clientVerdict.Verdict != ""
+	s.inMessage = true
+	s.id = m.ID
+	s.from = m.Envelope.From
+	s.to = nil
+	s.verdict = s.clientVerdict
+	s.done = s.clientAccepted || s.clientVerdict.Verdict != ""
 	if s.done {
 		return nil
 	}
@@ -277,7 +289,8 @@ func (s *session) beginMessage(m *filter.Mail) error {
 		data = append(data, cString("SMTPUTF8"))
 	}
 	x, err := s.command(noMail, noReplyMail, cmdMail, s.macros(atMail, m, mail.Address{}), data...)
-	s.verdict, s.done = x.Decision, x.accepted || x.Verdict != ""
+	s.verdict = x.Decision
+	s.done = x.accepted || x.Verdict != ""
 	return err
 }
 

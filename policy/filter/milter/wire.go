@@ -139,7 +139,8 @@ func (w *wire) receive() (response byte, data []byte, err error) {
 		if n == 0 || n > maxPacketBytes {
 			return 0, nil, w.ProtocolError(fmt.Sprintf("invalid packet length %d", n))
 		}
-		response, data = head[4], make([]byte, n-1)
+		response = head[4]
+		data = make([]byte, n-1)
 		if _, err := io.ReadFull(w.in, data); err != nil {
 			return 0, nil, explainEOF(err)
 		}

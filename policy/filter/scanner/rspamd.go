@@ -88,7 +88,8 @@ func (f *Rspamd) Begin(ctx context.Context, m *filter.Mail) (filter.Scan, error)
 // rspamdRequestHeader returns the HTTP headers that describe the client and the envelope (rspamd's manual, "HTTP
 // headers"). Each value is kept on one line, because some are untrusted.
 func rspamdRequestHeader(m *filter.Mail) http.Header {
-	c, h := &m.Client, http.Header{"Host": {"rspamd"}, "Connection": {"close"}}
+	c := &m.Client
+	h := http.Header{"Host": {"rspamd"}, "Connection": {"close"}}
 	set := func(name, value string) {
 		if value != "" {
 			h[name] = append(h[name], mail.Printable(value))
@@ -108,7 +109,8 @@ func rspamdRequestHeader(m *filter.Mail) http.Header {
 	written := 0
 	for _, r := range m.Envelope.Recipients {
 		to := r.Address.String()
-		if written += len(to) + len("Rcpt: <>\r\n"); written > maxRecipientBytes {
+		written += len(to) + len("Rcpt: <>\r\n")
+		if written > maxRecipientBytes {
 			break
 		}
 		set("Rcpt", "<"+to+">")

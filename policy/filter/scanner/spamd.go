@@ -65,7 +65,8 @@ func (f *Spamd) Begin(ctx context.Context, m *filter.Mail) (filter.Scan, error) 
 		return nil, err
 	}
 	l := &spamdScan{c, bufio.NewWriter(c)}
-	before, length := traceFields(m, f.now()), ""
+	before := traceFields(m, f.now())
+	length := ""
 	if m.Size > 0 {
 		length = fmt.Sprintf("Content-length: %d\r\n", int64(len(before))+m.Size)
 	}
@@ -123,7 +124,8 @@ func (s *spamdScan) Write(p []byte) (int, error) {
 // Finish implements filter.Scan.
 func (s *spamdScan) Finish(ctx context.Context) (f filter.Finding, err error) {
 	s.conn.BindContext(ctx)
-	if err = s.out.Flush(); err == nil {
+	err = s.out.Flush()
+	if err == nil {
 		err = s.conn.CloseWrite()
 	}
 	if err == nil {
@@ -166,7 +168,8 @@ func (s *spamdScan) readReply() (f filter.Finding, err error) {
 		}
 		_, numbers, _ := strings.Cut(value, ";")
 		score, _, _ := strings.Cut(numbers, "/")
-		if f.Score, err = strconv.ParseFloat(strings.TrimSpace(score), 64); err != nil || math.IsNaN(f.Score) || math.IsInf(f.Score, 0) {
+		f.Score, err = strconv.ParseFloat(strings.TrimSpace(score), 64)
+		if err != nil || math.IsNaN(f.Score) || math.IsInf(f.Score, 0) {
 			break
 		}
 		f.Found = mail.Printable(strings.ReplaceAll(strings.TrimSpace(names), ",", " "))

@@ -99,7 +99,8 @@ func (f *sqliteConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	var info os.FileInfo
 	if f.path != "" {
 		var err error
-		if info, err = os.Stat(f.path); err != nil {
+		info, err = os.Stat(f.path)
+		if err != nil {
 			return nil, err
 		}
 	}

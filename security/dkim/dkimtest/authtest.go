@@ -116,7 +116,9 @@ func runChild(path string) error {
 		return err
 	}
 	cmd := exec.Command(job.Command[0], job.Command[1:]...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
+	cmd.Stdin = os.Stdin
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
 	var exit *exec.ExitError
 	if err := cmd.Run(); errors.As(err, &exit) {
 		os.Exit(max(1, exit.ExitCode()))
