@@ -23,6 +23,7 @@ import (
 	"quorumta/admin/rejectlog"
 	"quorumta/admin/stats"
 	"quorumta/cluster"
+	"quorumta/internal/formatversion"
 	"quorumta/internal/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
@@ -83,7 +84,7 @@ func openNode(t *testing.T, withRecords bool) *testNode {
 		Name: "n1", Listen: "n1:7900", Members: map[string]string{"n1": "n1:7900"},
 		ClusterID: "c1", Incarnations: map[string]string{"n1": "i1"}, Shards: 2,
 		Dir: "data", FS: vfs.NewMem(), Network: sim.NewNetwork().Host("n1"), MemoryBytes: 8 << 20,
-		MaxFormatVersion: event.NewestVersion, Log: log, OnFatal: func(err error) { t.Error(err) },
+		MaxFormatVersion: formatversion.Newest, Log: log, OnFatal: func(err error) { t.Error(err) },
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 	"quorumta/admin/api"
 	"quorumta/admin/audit"
 	"quorumta/cluster/control"
+	"quorumta/internal/formatversion"
 )
 
 // withAudit returns another server for the node, with an audit log.
@@ -96,7 +97,7 @@ func TestRevokingAName(t *testing.T) {
 	s.SetWebUsers(func(_ context.Context, name string) WebUser {
 		return map[string]WebUser{"Lena": KnownWebUser, "sso": PossibleWebUser}[name]
 	})
-	wait(t, func() bool { return h.node.Map().FormatVersion >= revocationFormatVersion })
+	wait(t, func() bool { return h.node.Map().FormatVersion >= formatversion.Revocations })
 	client := s.ClientFor("root", api.Permissions{Role: string(control.RoleAdmin)})
 	for _, q := range []api.AccessRequest{{Name: "lena", Role: "admin"}, {Name: "spare", Role: "admin", By: "lena"}} {
 		if _, err := client.Grant(ctx, q); err != nil {

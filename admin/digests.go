@@ -9,14 +9,12 @@ import (
 	"quorumta/admin/api"
 	"quorumta/cluster/control"
 	"quorumta/internal/encryption"
+	"quorumta/internal/formatversion"
 	"quorumta/queue/state"
 )
 
 // A configuration's digest covers its inline passwords, and a viewer can read the rest of its text. Only admins
 // therefore get the digest itself. Other callers get a keyed hash of it, which can be compared but confirms no guess.
-
-// keyedDigestsFormatVersion is the first format version in which a restricted witness expects keyed digests.
-const keyedDigestsFormatVersion = 12
 
 // processKey keys the digests on a node that has no active encryption key.
 type processKey struct {
@@ -67,7 +65,7 @@ func (k digestKey) applyToLocal(local *api.LocalStatus) {
 // localStatusFor returns this node's status as the named member may see it.
 func (s *Server) localStatusFor(member string) api.LocalStatus {
 	local := s.localStatus()
-	if m := s.node.Map(); m.Restricted(member) && m.FormatVersion >= keyedDigestsFormatVersion {
+	if m := s.node.Map(); m.Restricted(member) && m.FormatVersion >= formatversion.KeyedDigests {
 		s.newDigestKey().applyToLocal(&local)
 	}
 	return local

@@ -16,6 +16,7 @@ import (
 	"quorumta/admin/api"
 	"quorumta/cluster"
 	"quorumta/cluster/control"
+	"quorumta/internal/formatversion"
 	"quorumta/internal/goroutine"
 )
 
@@ -89,8 +90,8 @@ func (s *Server) authorize(next http.Handler, conns *connTracker) http.Handler {
 				s.deny(w, r, principal, required)
 				return
 			}
-			if s.node.Map().FormatVersion < control.LimitedAccessVersion { // an older member would ignore the limit in an RPC
-				s.writeError(w, r, failedPreconditionf("access that is limited to applications needs format version %d; ask a cluster administrator to finish the upgrade", control.LimitedAccessVersion))
+			if s.node.Map().FormatVersion < formatversion.LimitedAccess { // an older member would ignore the limit in an RPC
+				s.writeError(w, r, failedPreconditionf("access that is limited to applications needs format version %d; ask a cluster administrator to finish the upgrade", formatversion.LimitedAccess))
 				return
 			}
 			h = limited

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"quorumta/admin/api"
+	"quorumta/internal/formatversion"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
@@ -39,12 +40,9 @@ func (s *Server) checkHosts(hosts []string) error {
 	return nil
 }
 
-// protectedRerouteFormatVersion is the format version from which on all nodes keep the protections of rerouted mail.
-const protectedRerouteFormatVersion = 13
-
 // warnOfOlderNodes adds a warning to the result of a reroute, which may be nil, during an upgrade.
 func (s *Server) warnOfOlderNodes(result *api.Result, hosts []string) {
-	if formatVersion := s.node.Map().FormatVersion; result != nil && len(hosts) > 0 && formatVersion > 0 && formatVersion < protectedRerouteFormatVersion {
+	if formatVersion := s.node.Map().FormatVersion; result != nil && len(hosts) > 0 && formatVersion > 0 && formatVersion < formatversion.ProtectedReroutes {
 		result.Warn("the upgrade is not finished; nodes that run an older version reroute without requiring TLS, and defer the mail if you give a TLS mode")
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"quorumta/cluster/control"
 	"quorumta/cluster/group"
 	"quorumta/internal/errutil"
+	"quorumta/internal/formatversion"
 	"quorumta/mail"
 )
 
@@ -23,8 +24,6 @@ import (
 const (
 	// revocationsItem is the name of the item.
 	revocationsItem = "revocations"
-	// revocationFormatVersion is the first format version in which every member enforces it.
-	revocationFormatVersion = 11
 	// maxRevocations and maxNameBytes limit its size.
 	maxRevocations = 2000
 	maxNameBytes   = 254
@@ -132,7 +131,7 @@ func (s *Server) revokeAccess(ctx context.Context, q *api.RevokeRequest) (*api.R
 	by := actorName(ctx, q.By)
 	done := &api.Result{}
 	user := s.findWebUser(ctx, q.Name)
-	canBlock := user != NoWebUser && m.FormatVersion >= revocationFormatVersion
+	canBlock := user != NoWebUser && m.FormatVersion >= formatversion.Revocations
 	if user != NoWebUser && !canBlock {
 		done.RemainingAccess = []string{"web UI logins and sessions, until the upgrade is finished: remove the name from web.roles and web.teams, or run quorumta cluster upgrade finish and repeat this command"}
 	}

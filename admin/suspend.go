@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"quorumta/admin/api"
+	"quorumta/internal/formatversion"
 	"quorumta/internal/netutil"
 	"quorumta/internal/textutil"
 	"quorumta/mail"
-	"quorumta/queue/event"
 	"quorumta/queue/search"
 	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
@@ -61,7 +61,7 @@ func (s *Server) checkApplicationSubject(q *api.SuspendRequest) error {
 	if _, err := mail.ParseApplication(q.Name); err != nil {
 		return invalidArgumentf("%v", err)
 	}
-	if !q.Resume && s.node.Map().FormatVersion < event.ApplicationsVersion { // older nodes would keep delivering
+	if !q.Resume && s.node.Map().FormatVersion < formatversion.Applications { // older nodes would keep delivering
 		return invalidArgumentf("applications cannot be suspended until 'quorumta cluster upgrade finish' has been run; suspend the login, which also matches an API key's name, or the sender instead")
 	}
 	return nil

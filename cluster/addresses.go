@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorumta/cluster/control"
+	"quorumta/internal/formatversion"
 )
 
 const (
@@ -154,10 +155,10 @@ func (b *addressBook) redirectLocked(r *memberRoute, address string, now time.Ti
 }
 
 // RecordDepartures records which members were removed between two cluster maps, and lets them connect for
-// departureGrace. From control.CertificatesVersion on this is unnecessary: a removed member learns of its removal when
+// departureGrace. From formatversion.Certificates on this is unnecessary: a removed member learns of its removal when
 // its connection is rejected.
 func (b *addressBook) RecordDepartures(old, next control.Map, now time.Time) {
-	if next.FormatVersion >= control.CertificatesVersion {
+	if next.FormatVersion >= formatversion.Certificates {
 		return
 	}
 	b.mu.Lock()

@@ -11,6 +11,7 @@ import (
 	"quorumta/cluster/health"
 	"quorumta/internal/encryption"
 	"quorumta/internal/errutil"
+	"quorumta/internal/formatversion"
 )
 
 // KeySource supplies a full node's encryption keys. Its methods must not block, and are called concurrently.
@@ -76,7 +77,7 @@ func (n *Node) wantsKeys() bool { return n.o.Keys != nil && !n.o.Witness && n.o.
 
 // awaitsKey reports whether this node belongs to a new cluster that is meant to encrypt from the start.
 func (n *Node) awaitsKey(c *mapSnapshot) bool {
-	return (c.AwaitsKey || (c.Version == 0 && c.FormatVersion >= control.EncryptionVersion)) && n.wantsKeys()
+	return (c.AwaitsKey || (c.Version == 0 && c.FormatVersion >= formatversion.Encryption)) && n.wantsKeys()
 }
 
 // MissingKey returns an error that wraps encryption.ErrNoKey if this is a full node that lacks a needed key.
@@ -114,7 +115,7 @@ func (n *Node) lacksKeysToLead() bool {
 // bootstrapMap returns the map that this node commits if the control group has none yet.
 func (n *Node) bootstrapMap() control.Map {
 	m := n.Map()
-	m.AwaitsKey = n.wantsKeys() && !m.Encrypted() && m.FormatVersion >= control.EncryptionVersion
+	m.AwaitsKey = n.wantsKeys() && !m.Encrypted() && m.FormatVersion >= formatversion.Encryption
 	return m
 }
 

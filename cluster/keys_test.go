@@ -20,6 +20,7 @@ import (
 	"quorumta/cluster/controller"
 	"quorumta/cluster/wire"
 	"quorumta/internal/encryption"
+	"quorumta/internal/formatversion"
 	"quorumta/internal/rpc"
 	"quorumta/internal/testenv"
 )
@@ -49,7 +50,7 @@ func newKeyFiles() keyFiles { return keyFiles{"n1": {}, "n2": {}, "n3": {}, "w":
 
 // tune gives a node its keys, and a format version that has encryption.
 func (f keyFiles) tune(name string, o *cluster.Options) {
-	o.Keys, o.MaxFormatVersion = f[name], control.EncryptionVersion
+	o.Keys, o.MaxFormatVersion = f[name], formatversion.Encryption
 }
 
 // awaitActive waits until every running node has the key as the active one.
@@ -230,7 +231,7 @@ func withRestrictedWitness(t *testing.T, f func(w *world, log *syncedText)) {
 		}
 	}, func(w *world) {
 		w.names, w.nodes["w"] = append(w.names, "w"), &machine{name: "w", incarnation: "iw", joins: true, witness: true, fs: newMemDisk()}
-		x := control.Member{Name: "w", Incarnation: "iw", Address: "w:7900", MaxFormatVersion: control.EncryptionVersion, Witness: true}
+		x := control.Member{Name: "w", Incarnation: "iw", Address: "w:7900", MaxFormatVersion: formatversion.Encryption, Witness: true}
 		w.within(time.Minute, "the witness has joined", func() bool { return w.node("n1").Join(w.t.Context(), x) == nil })
 		w.start("w")
 		w.awaitPlacement(2, 3)

@@ -22,6 +22,7 @@ import (
 	"quorumta/cluster/wire"
 	"quorumta/internal/encryption"
 	"quorumta/internal/errutil"
+	"quorumta/internal/formatversion"
 	"quorumta/internal/rpc"
 )
 
@@ -68,21 +69,6 @@ type local struct {
 
 // localOf returns the node with access to its store and replicas.
 func localOf(n *Node) *local { return n.local.(*local) }
-
-// Format versions that change how nodes store or exchange data. Until the cluster reaches one, its nodes can
-// be downgraded to a version without that feature.
-const (
-	// valueSeparationVersion is the first format version that stores large values in separate files.
-	valueSeparationVersion = 4
-	// framedVersion is the first format version that sends AppendEntries in our own framing.
-	framedVersion = 5
-	// adaptiveTimeoutVersion is the first format version in which a leader may request a longer heartbeat
-	// timeout from its followers. An older version would forget its promise after a restart.
-	adaptiveTimeoutVersion = 7
-	// earlyElectionVersion is the first format version in which a leader may be elected while an earlier lease is
-	// valid. An older version would not wait for that lease.
-	earlyElectionVersion = 10
-)
 
 // newNode creates the parts of a node that need no disk access.
 func newNode(o Options) *Node {
@@ -139,7 +125,7 @@ func Open(o Options) (*Node, error) {
 	}
 	localOf(n).store, err = store.Open(store.Options{
 		Dir: o.Dir, FS: o.FS, MemoryBytes: o.MemoryBytes, BallastBytes: ballastSize(o.MinFreeBytes), Log: o.Log, OnFatal: n.fatal, OnSynced: n.disk.RecordSync,
-		UseBulkFiles:  func() bool { return n.clusterMap.Current().FormatVersion >= valueSeparationVersion },
+		UseBulkFiles:  func() bool { return n.clusterMap.Current().FormatVersion >= formatversion.ValueSeparation },
 		FormatVersion: func() int { return n.clusterMap.Current().FormatVersion },
 	})
 	if err != nil {

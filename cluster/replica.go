@@ -16,6 +16,7 @@ import (
 	"quorumta/cluster/store"
 	"quorumta/cluster/wire"
 	"quorumta/internal/errutil"
+	"quorumta/internal/formatversion"
 )
 
 // replica is this node's open replica of a shard.
@@ -167,13 +168,13 @@ func (n *local) openStores(shard ShardID) (spec group.Options, err error) {
 		OnDisqualified:       func(reason error) { n.recordDisqualified(shard, reason) },
 		IsAssigned:           func(id raft.ServerID) bool { return n.isAssigned(shard, id) },
 		Connect:              func(lost func(string)) *wire.Layer { return n.port.Open(shard, lost) },
-		Framed:               func() bool { return n.clusterMap.Current().FormatVersion >= framedVersion },
+		Framed:               func() bool { return n.clusterMap.Current().FormatVersion >= formatversion.FramedAppends },
 		Peers:                groupPeers{n.Node},
 		Promises:             groupPeers{n.Node}.promises(shard),
-		EarlyElections:       func() bool { return n.clusterMap.Current().FormatVersion >= earlyElectionVersion },
+		EarlyElections:       func() bool { return n.clusterMap.Current().FormatVersion >= formatversion.EarlyElection },
 		HeartbeatTimeout:     n.o.HeartbeatTimeout,
 		MaxHeartbeatTimeout:  n.o.maxHeartbeatTimeout,
-		AdaptiveTimeout:      func() bool { return n.clusterMap.Current().FormatVersion >= adaptiveTimeoutVersion },
+		AdaptiveTimeout:      func() bool { return n.clusterMap.Current().FormatVersion >= formatversion.AdaptiveTimeout },
 		TrailingBytes:        n.o.TrailingBytes,
 		SnapshotBytes:        n.o.SnapshotBytes,
 		MajorityHasSlowDisks: n.majorityHasSlowDisks,

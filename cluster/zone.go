@@ -12,11 +12,9 @@ import (
 	"quorumta/cluster/group"
 	"quorumta/cluster/health"
 	"quorumta/internal/errutil"
+	"quorumta/internal/formatversion"
 	"quorumta/internal/timeutil"
 )
-
-// zonedVersion is the first format version that supports the messages that reduce traffic between zones.
-const zonedVersion = 7
 
 // otherZone returns the member's zone if both nodes have zones, they differ, and the format version supports
 // zones. Otherwise it returns "".
@@ -24,7 +22,7 @@ func (n *Node) otherZone(member string) string {
 	m := n.clusterMap.Current()
 	self, _ := m.Member(n.o.Name)
 	remote, _ := m.Member(member)
-	if m.FormatVersion < zonedVersion || self.Zone == "" || self.Zone == remote.Zone {
+	if m.FormatVersion < formatversion.ZoneMessages || self.Zone == "" || self.Zone == remote.Zone {
 		return ""
 	}
 	return remote.Zone
@@ -103,7 +101,7 @@ func (n *Node) checkSecondZone(shard ShardID) error {
 	switch {
 	case !oneZone:
 		return nil
-	case n.clusterMap.Current().FormatVersion < zonedVersion:
+	case n.clusterMap.Current().FormatVersion < formatversion.ZoneMessages:
 		return fmt.Errorf("shard %d: %w; the nodes' zones are unknown until you run 'quorumta cluster upgrade finish'", shard, ErrOneZone)
 	}
 	return fmt.Errorf("shard %d: %w", shard, ErrOneZone)

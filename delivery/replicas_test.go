@@ -15,9 +15,9 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
 	"quorumta/delivery/transport/smtpclient"
+	"quorumta/internal/formatversion"
 	"quorumta/internal/testenv"
 	"quorumta/queue"
-	"quorumta/queue/event"
 	"quorumta/test/sim"
 )
 
@@ -70,7 +70,7 @@ func openReplicatedQueues(t *testing.T, queueOptions queue.Options, change func(
 	for _, name := range names {
 		node, err := cluster.Open(cluster.Options{
 			Name: name, Listen: members[name], Members: members, FirstStart: &cluster.FirstStart{Initial: names}, ClusterID: "c1", Shards: 1,
-			MaxFormatVersion: event.NewestVersion, Dir: "data", FS: vfs.NewMem(), Network: c.network.Host(name), MemoryBytes: 8 << 20, Log: slog.New(slog.DiscardHandler),
+			MaxFormatVersion: formatversion.Newest, Dir: "data", FS: vfs.NewMem(), Network: c.network.Host(name), MemoryBytes: 8 << 20, Log: slog.New(slog.DiscardHandler),
 		})
 		if err != nil {
 			t.Fatal(err)

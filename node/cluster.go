@@ -17,9 +17,9 @@ import (
 	"quorumta/cluster/control"
 	"quorumta/config"
 	"quorumta/config/value"
+	"quorumta/internal/formatversion"
 	"quorumta/node/recovery"
 	"quorumta/node/setup"
-	"quorumta/queue/event"
 )
 
 // wireCluster opens the node's storage and cluster membership.
@@ -50,7 +50,7 @@ func (n *node) wireCluster() error {
 		ClusterID:        setup.FirstStartClusterID(first, f),
 		Shards:           f.Cluster.Shards,
 		Replication:      f.Cluster.Replicas,
-		MaxFormatVersion: event.NewestVersion,
+		MaxFormatVersion: formatversion.Newest,
 		Dir:              f.DataDir,
 		FS:               n.machine.disk,
 		Network:          n.machine.network,
@@ -189,7 +189,7 @@ func (r enrollMembership) retryWhileBootstrapping(ctx context.Context, decide fu
 // checkWitnessSupport rejects a witness while some members may not support witnesses. Such a member could
 // admit it as a full node.
 func checkWitnessSupport(m control.Map, x control.Member) error {
-	if !x.Witness || m.FormatVersion >= control.CertificatesVersion {
+	if !x.Witness || m.FormatVersion >= formatversion.Certificates {
 		return nil
 	}
 	_, err := m.Join(x, func(string) bool { return false })

@@ -14,6 +14,7 @@ import (
 	"quorumta/cluster"
 	"quorumta/config/value"
 	"quorumta/delivery/suspension"
+	"quorumta/internal/formatversion"
 	"quorumta/mail"
 	"quorumta/node/readiness"
 	"quorumta/queue/fallback"
@@ -73,7 +74,7 @@ func (n *node) checkFallbackEligible() error {
 	switch {
 	case n.cluster.Map().Version == 0:
 		return errors.New("this node has never reached a quorum")
-	case n.formatVersion() < fallback.FormatVersion:
+	case n.formatVersion() < formatversion.FallbackQueue:
 		return errors.New("fallback_queue is not active yet; run quorumta cluster upgrade finish once all nodes are upgraded")
 	case !n.isConfigured() && n.pushes.RunsUnconfirmed():
 		return errors.New("this node has started with an unconfirmed configuration")

@@ -9,6 +9,7 @@ import (
 
 	"quorumta/cluster/control"
 	"quorumta/cluster/identity"
+	"quorumta/internal/formatversion"
 )
 
 func TestUpgradeNotesEndWithTheUpgrade(t *testing.T) {
@@ -20,7 +21,7 @@ cluster: {members: {n1: "127.0.0.1:7900"}, tls: {ca: x, cert: x, key: x}}
 routers: [{name: out, mx: {}}]
 `
 	// Version 0 stands for a node that has never run.
-	for version, want := range map[int]bool{0: false, safeDefaultsVersion - 1: true, safeDefaultsVersion: false} {
+	for version, want := range map[int]bool{0: false, formatversion.SafeDefaults - 1: true, formatversion.SafeDefaults: false} {
 		dir := t.TempDir()
 		files := map[string][]byte{"quorumta.yaml": []byte(settings), "x": nil}
 		if version > 0 {

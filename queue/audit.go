@@ -6,6 +6,7 @@ import (
 	"hash/fnv"
 	"time"
 
+	"quorumta/internal/formatversion"
 	"quorumta/internal/rpc"
 	"quorumta/queue/event"
 	"quorumta/queue/query"
@@ -21,7 +22,7 @@ const (
 )
 
 // AuditLogEnabled reports whether the cluster's format version has the numbered audit log.
-func (q *Queue) AuditLogEnabled() bool { return q.o.FormatVersion() >= event.AuditVersion }
+func (q *Queue) AuditLogEnabled() bool { return q.o.FormatVersion() >= formatversion.Audit }
 
 // AuditEpoch returns the epoch of the records that this cluster appends.
 func (q *Queue) AuditEpoch() uint32 {

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/internal/formatversion"
 	"quorumta/mail"
 	"quorumta/queue/batch"
 	"quorumta/queue/event"
@@ -68,7 +69,7 @@ func (q *Queue) DeadLetterExpiry(u *state.Undelivered) time.Time {
 // Undelivered returns the record of a message that is retained because its sender has not been told about a
 // failure, or nil if it has none.
 func (q *Queue) Undelivered(ctx context.Context, id mail.MessageID) (*state.Undelivered, error) {
-	if q.o.FormatVersion() < event.DeadLettersVersion {
+	if q.o.FormatVersion() < formatversion.DeadLetters {
 		return nil, nil
 	}
 	page, _, err := q.queries.Retained(ctx, id.Shard(), query.RetainedQuery{ID: id, Only: query.FailedRecipients}, query.RetainedCursor{})
@@ -85,7 +86,7 @@ func (q *Queue) EachRetained(ctx context.Context, s query.RetainedQuery, f func(
 	switch {
 	case len(shards) == 0:
 		return query.ErrNoMap
-	case q.o.FormatVersion() < event.DeadLettersVersion:
+	case q.o.FormatVersion() < formatversion.DeadLetters:
 		return leader.ErrTooNew
 	}
 	var errs []error

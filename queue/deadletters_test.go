@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"quorumta/internal/encryption"
+	"quorumta/internal/formatversion"
 	"quorumta/internal/testenv"
 	"quorumta/mail"
 	"quorumta/queue/event"
@@ -186,7 +187,7 @@ func TestMergedBounceDecidesForAllThatItReplaces(t *testing.T) {
 }
 
 func TestNoDeadLettersWithoutRetentionOrBeforeTheUpgrade(t *testing.T) {
-	for _, o := range []Options{{}, {Retention: retain(Retention{Undelivered: time.Hour}), FormatVersion: func() int { return event.DeadLettersVersion - 1 }}} {
+	for _, o := range []Options{{}, {Retention: retain(Retention{Undelivered: time.Hour}), FormatVersion: func() int { return formatversion.DeadLetters - 1 }}} {
 		withFailures(t, o, func(t *testing.T, h failingQueue) {
 			id := h.accept(10, "a@b.example")
 			report := newBounce()

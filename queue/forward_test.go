@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"quorumta/internal/formatversion"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
@@ -39,7 +40,7 @@ func resultForSize(size int64) state.Result {
 func TestForwardedMessagesShareRPCs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		leader := &distantLeader{delay: 200 * time.Millisecond}
-		q := &Queue{o: Options{FormatVersion: func() int { return event.NewestVersion }}}
+		q := &Queue{o: Options{FormatVersion: func() int { return formatversion.Newest }}}
 		q.shards.open(q, leader)
 		defer q.shards.close()
 		var clients sync.WaitGroup

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"quorumta/queue/event"
+	"quorumta/internal/formatversion"
 	"quorumta/queue/kv"
 	"quorumta/queue/state"
 )
@@ -53,7 +53,7 @@ func (q *Queue) EachEntry(prefix string, f func(key, value string, until time.Ti
 func (q *Queue) EntryUsage() []kv.Usage { return q.kv.Usage() }
 
 // EntryBudgetsApply reports whether the cluster's format version has budgets for shared entries.
-func (q *Queue) EntryBudgetsApply() bool { return q.o.FormatVersion() >= event.ApplicationsVersion }
+func (q *Queue) EntryBudgetsApply() bool { return q.o.FormatVersion() >= formatversion.Applications }
 
 // EntryCapacity returns the maximum number of shared entries that the cluster can store until EntryBudgetsApply.
 func (q *Queue) EntryCapacity() int { return len(q.members.Shards()) * state.MaxEntries }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"quorumta/internal/formatversion"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/query"
@@ -66,7 +67,7 @@ func (h *testQueue) changeAll(c Change, s query.Selection) (effects []Effect) {
 
 func TestChangeIsRestrictedToSelectedRecipients(t *testing.T) {
 	reroute := Change{Action: ActionReroute, Hosts: []string{"new"}}
-	for _, level := range []int{13, event.NewestVersion} {
+	for _, level := range []int{13, formatversion.Newest} {
 		h := open(t, 1, Options{FormatVersion: func() int { return level }})
 		h.awaitLeader()
 		for _, c := range []struct {
@@ -92,7 +93,7 @@ func TestChangeIsRestrictedToSelectedRecipients(t *testing.T) {
 					h.changeAll(c.whole, query.Selection{})
 				}
 				want, skipped := c.after, ""
-				if level < event.RecipientsVersion && c.before != "" {
+				if level < formatversion.RecipientActions && c.before != "" {
 					want, skipped = c.before, SkippedUntilUpgrade
 				}
 				effects := h.changeAll(c.change, s)

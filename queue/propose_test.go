@@ -8,6 +8,7 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/group"
+	"quorumta/internal/formatversion"
 	"quorumta/mail"
 	"quorumta/queue/batch"
 	"quorumta/queue/event"
@@ -29,7 +30,7 @@ func (d *remoteLeaderTransport) Call(_ context.Context, _, _ string, request []b
 
 // While the cluster is at format version 6, the leader may be an older member that rejects unknown fields.
 func TestForwardedProposalUsesClusterFormatVersion(t *testing.T) {
-	for _, level := range []int{6, event.NewestVersion} {
+	for _, level := range []int{6, formatversion.Newest} {
 		transport := &remoteLeaderTransport{}
 		all := &shards{q: &Queue{o: Options{FormatVersion: func() int { return level }}}, node: transport}
 		removed := &event.Removed{By: "quorumta", Withdrawn: true}

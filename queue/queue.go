@@ -16,6 +16,7 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/internal/encryption"
+	"quorumta/internal/formatversion"
 	"quorumta/internal/rpc"
 	"quorumta/mail"
 	"quorumta/queue/clock"
@@ -54,7 +55,7 @@ type Options struct {
 	// CompileFilter compiles the expression of a Selection. If it is nil, expressions are rejected.
 	CompileFilter func(expr string) (query.Condition, error)
 	// FormatVersion returns the event format version that the cluster may use. It rises only when every member
-	// supports it and the upgrade is finished. nil means event.NewestVersion.
+	// supports it and the upgrade is finished. nil means formatversion.Newest.
 	FormatVersion func() int
 	// Keys supplies the keys that encrypt content before it is replicated; nil turns encryption off.
 	Keys encryption.Keys
@@ -200,7 +201,7 @@ func (o Options) withDefaults() Options {
 		o.UploadTimeout = time.Hour
 	}
 	if o.FormatVersion == nil {
-		o.FormatVersion = func() int { return event.NewestVersion }
+		o.FormatVersion = func() int { return formatversion.Newest }
 	}
 	if o.Keys == nil {
 		o.Keys = encryption.FixedKeys{}

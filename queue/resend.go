@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorumta/cluster"
+	"quorumta/internal/formatversion"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/leader"
@@ -120,7 +121,7 @@ func (q *Queue) queueCopy(ctx context.Context, original *event.Accepted, plan qu
 		return "", err // the parts are swept like those of any unfinished upload
 	}
 	g := event.Group{ID: a.ID}
-	if q.o.FormatVersion() >= event.DeadLettersVersion {
+	if q.o.FormatVersion() >= formatversion.DeadLetters {
 		resent.OriginalID = original.ID
 		resent.CopyID = a.ID
 		resent.Recipients = plan.Covered

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"quorumta/internal/formatversion"
 	"quorumta/internal/testenv"
 	"quorumta/mail"
 	"quorumta/queue/event"
@@ -68,10 +69,10 @@ func (h *testQueue) awaitSweep() {
 // PROTOCOL 55.
 func TestRetainedContentExpires(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
-	for name, level := range map[string]int{"in time": event.NewestVersion, "at once before the upgrade is finished": event.RetainedContentVersion - 1} {
+	for name, level := range map[string]int{"in time": formatversion.Newest, "at once before the upgrade is finished": formatversion.RetainedContent - 1} {
 		t.Run(name, func(t *testing.T) {
 			keep := time.Second
-			if level < event.RetainedContentVersion {
+			if level < formatversion.RetainedContent {
 				keep = time.Hour
 			}
 			h := open(t, 1, Options{Retention: retain(Retention{Content: keep}), UploadTimeout: 400 * time.Millisecond, FormatVersion: func() int { return level }})

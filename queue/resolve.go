@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"quorumta/internal/formatversion"
 	"quorumta/internal/timeutil"
 	"quorumta/mail"
 	"quorumta/queue/event"
@@ -105,7 +106,7 @@ func (q *Queue) recordInterruption(ctx context.Context, g event.Group) {
 			late.Recipients = append(late.Recipients, recipients...)
 		}
 	}
-	if late.Number == 0 || q.o.FormatVersion() < event.RecipientsVersion {
+	if late.Number == 0 || q.o.FormatVersion() < formatversion.RecipientActions {
 		return
 	}
 	possible := true // also without a replica
@@ -137,7 +138,7 @@ func (q *Queue) outcomeGroup(outcome Outcome) (event.Group, error) {
 			held.Hold = true
 			ev = &held
 		}
-		if d, ok := ev.(*event.Delivered); ok && q.o.FormatVersion() >= event.RecipientsVersion {
+		if d, ok := ev.(*event.Delivered); ok && q.o.FormatVersion() >= formatversion.RecipientActions {
 			prevailing := *d
 			prevailing.OverridesRemoval = true
 			ev = &prevailing

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"quorumta/internal/formatversion"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/kv"
@@ -132,7 +133,7 @@ func TestSharedEntriesRequireFinalizedUpgrade(t *testing.T) {
 			t.Errorf("Note() with an invalid key = %v, want ErrTooLong", err)
 		}
 	}
-	level.Store(event.NewestVersion)
+	level.Store(formatversion.Newest)
 	if err := h.SetEntry(t.Context(), "key", "other", time.Time{}); err != nil {
 		t.Error(err)
 	}

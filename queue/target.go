@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"quorumta/internal/formatversion"
 	"quorumta/mail"
-	"quorumta/queue/event"
 	"quorumta/queue/leader"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
@@ -17,7 +17,9 @@ var ErrUnlocated = errors.New("the command may have missed mail, because routing
 	"for some recipients; repeat it later, or select the mail by domain")
 
 // AllowsRecipientActions reports whether the format version can restrict any action to some recipients of a message.
-func (q *Queue) AllowsRecipientActions() bool { return q.o.FormatVersion() >= event.RecipientsVersion }
+func (q *Queue) AllowsRecipientActions() bool {
+	return q.o.FormatVersion() >= formatversion.RecipientActions
+}
 
 // TargetOf returns the recipients of a message that pass the filters and the scope of s. Its errors are those of
 // Queued.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"quorumta/internal/formatversion"
 	"quorumta/internal/timeutil"
 	"quorumta/queue/event"
 	"quorumta/queue/leader"
@@ -17,7 +18,7 @@ const archiveInterval = 5 * time.Second
 
 // MonthlyTotals returns the cluster's totals of one month. It returns ErrTooNew until the upgrade is finished.
 func (q *Queue) MonthlyTotals(ctx context.Context, query totals.Query) (totals.Summary, error) {
-	if len(q.members.Shards()) > 0 && q.o.FormatVersion() < event.TotalsVersion {
+	if len(q.members.Shards()) > 0 && q.o.FormatVersion() < formatversion.Totals {
 		return totals.Summary{}, leader.ErrTooNew
 	}
 	return q.queries.MonthlyTotals(ctx, query)

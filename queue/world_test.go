@@ -16,6 +16,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"quorumta/cluster"
+	"quorumta/internal/formatversion"
 	"quorumta/internal/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
@@ -107,7 +108,7 @@ func (w *world) start(name string) {
 	o := cluster.Options{
 		Name: name, Listen: name + ":7900", Members: map[string]string{}, Incarnations: map[string]string{},
 		ClusterID: "c1", Shards: w.shards, Dir: "data", FS: disk, Network: w.net.Host(name),
-		MemoryBytes: 8 << 20, MaxFormatVersion: event.NewestVersion, Log: slog.New(slog.DiscardHandler), OnFatal: func(error) {},
+		MemoryBytes: 8 << 20, MaxFormatVersion: formatversion.Newest, Log: slog.New(slog.DiscardHandler), OnFatal: func(error) {},
 	}
 	for _, n := range w.names {
 		o.Members[n], o.Incarnations[n] = n+":7900", "i"+n

@@ -14,8 +14,8 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"quorumta/admin"
+	"quorumta/internal/formatversion"
 	"quorumta/queue"
-	"quorumta/queue/event"
 	"quorumta/queue/kv"
 	"quorumta/queue/state"
 )
@@ -38,7 +38,7 @@ func suppressor(t *testing.T, q *queue.Queue) func(application string, size int)
 // A store that one application has filled at an older format version serves operators and other applications
 // again as soon as the upgrade is finished, and loses nothing.
 func TestUpgradeSeparatesBudgets(t *testing.T) {
-	for _, older := range []int{7, event.ApplicationsVersion - 1} {
+	for _, older := range []int{7, formatversion.Applications - 1} {
 		synctest.Test(t, func(t *testing.T) {
 			var level atomic.Int64
 			level.Store(int64(older))
@@ -53,7 +53,7 @@ func TestUpgradeSeparatesBudgets(t *testing.T) {
 			if err := q.SetOperatorEntry(t.Context(), suspension); !errors.Is(err, kv.ErrFull) {
 				t.Fatalf("at format version %d, NoteBy() = %v, want the shared limit to apply", older, err)
 			}
-			level.Store(event.ApplicationsVersion)
+			level.Store(formatversion.Applications)
 			if err := errors.Join(q.SetOperatorEntry(t.Context(), suspension), q.SetEntry(t.Context(), "audit/other/1", "x", time.Time{}), suppress("shop", 200)); err != nil {
 				t.Errorf("after the upgrade from format version %d: %v", older, err)
 			}
@@ -71,7 +71,7 @@ func TestUpgradeSeparatesBudgets(t *testing.T) {
 func TestSuppressionsAreCountedPerApplication(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var level atomic.Int64
-		level.Store(event.ApplicationsVersion)
+		level.Store(formatversion.Applications)
 		q := newQueueAt(t, func() int { return int(level.Load()) })
 		for i := range maxSuppressed - 1 {
 			if err := q.SetEntry(t.Context(), fmt.Sprint(suppressionPrefix("news"), i), "", time.Time{}); err != nil {
@@ -82,7 +82,7 @@ func TestSuppressionsAreCountedPerApplication(t *testing.T) {
 		if last, more, other := suppress("news", 0), suppress("news", 0), suppress("shop", 0); last != nil || other != nil || !errors.Is(more, kv.ErrFull) {
 			t.Errorf("the last suppression: %v; one more: %v; another application's: %v; want only the second to fail", last, more, other)
 		}
-		level.Store(event.ApplicationsVersion - 1)
+		level.Store(formatversion.Applications - 1)
 		if err := suppress("shop", 0); !errors.Is(err, kv.ErrFull) {
 			t.Errorf("without budgets: %v, want half of the entries to be left to operators", err)
 		}

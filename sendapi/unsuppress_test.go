@@ -5,14 +5,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"quorumta/internal/formatversion"
 	"quorumta/mail"
-	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
 
 func TestOnlyARecentBounceIsAMistakenSuppression(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := newQueueAt(t, func() int { return event.NewestVersion })
+		q := newQueueAt(t, func() int { return formatversion.Newest })
 		const automatic = `{"event_id":"1"}`
 		for name, c := range map[string]struct {
 			value, reason string

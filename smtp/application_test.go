@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"quorumta/internal/formatversion"
 	"quorumta/mail"
 	"quorumta/policy"
-	"quorumta/queue/event"
 	"quorumta/queue/state"
 	"quorumta/smtp"
 	"quorumta/smtp/rules"
@@ -39,11 +39,11 @@ func TestRulesNameTheApplication(t *testing.T) {
 		level                        int
 		connect, rcpt, content, want string
 	}{
-		{event.NewestVersion, "", "", "", "client:127.0.0.1"},
-		{event.NewestVersion, "first", "second", "third", "first"},
-		{event.NewestVersion, "", "To-${rcpt.local}", "third", "to-b"},
-		{event.NewestVersion, "", "", `${header["Subject"]}`, "viagra"},
-		{event.ApplicationsVersion - 1, "first", "", "", "client:127.0.0.1"},
+		{formatversion.Newest, "", "", "", "client:127.0.0.1"},
+		{formatversion.Newest, "first", "second", "third", "first"},
+		{formatversion.Newest, "", "To-${rcpt.local}", "third", "to-b"},
+		{formatversion.Newest, "", "", `${header["Subject"]}`, "viagra"},
+		{formatversion.Applications - 1, "first", "", "", "client:127.0.0.1"},
 	} {
 		h := openAt(t, func() int { return c.level }, withNames(t, c.connect, c.rcpt, c.content, nil))
 		id := idOf(t, h.dialAndGreet().sendTo(spam, "250", "b", "c"))

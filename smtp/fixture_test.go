@@ -17,6 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"quorumta/cluster"
+	"quorumta/internal/formatversion"
 	"quorumta/internal/testenv"
 	"quorumta/mail"
 	"quorumta/policy"
@@ -59,7 +60,7 @@ func (l *logBuffer) String() string {
 // may modify the options.
 func open(t testing.TB, change func(*smtp.Options)) *testServer {
 	t.Helper()
-	return openAt(t, func() int { return event.NewestVersion }, change)
+	return openAt(t, func() int { return formatversion.Newest }, change)
 }
 
 // openAt is like open, with a queue at the given format version.

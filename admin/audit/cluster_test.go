@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"quorumta/cluster"
+	"quorumta/internal/formatversion"
 	"quorumta/internal/testenv"
 	"quorumta/queue"
-	"quorumta/queue/event"
 	"quorumta/test/sim"
 )
 
@@ -63,7 +63,7 @@ func inCluster(t *testing.T, level int, names []string, f func(*testing.T, *test
 		for _, name := range names {
 			node, err := cluster.Open(cluster.Options{
 				Name: name, Listen: members[name], Members: members, Incarnations: incarnations, ClusterID: "c1", Shards: 1, Dir: "data", FS: sim.NewDisk(),
-				Network: c.net.Host(name), MemoryBytes: 8 << 20, MaxFormatVersion: event.NewestVersion, Log: log, OnFatal: func(err error) { t.Error(err) },
+				Network: c.net.Host(name), MemoryBytes: 8 << 20, MaxFormatVersion: formatversion.Newest, Log: log, OnFatal: func(err error) { t.Error(err) },
 			})
 			if err != nil {
 				t.Fatal(err)

@@ -13,7 +13,7 @@ import (
 	"quorumta/queue/event"
 )
 
-// Before event.AuditVersion, a record is a shared key-value entry with the key audit/CATEGORY/MILLISECONDS-ID. The ID
+// Before formatversion.Audit, a record is a shared key-value entry with the key audit/CATEGORY/MILLISECONDS-ID. The ID
 // is in base 36.
 
 const (

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"quorumta/queue/event"
+	"quorumta/internal/formatversion"
 )
 
 const (
@@ -32,7 +32,7 @@ func TestStoredFaultResultsSupportRelease(t *testing.T) {
 	if !*release {
 		t.Skip("run make fault-results")
 	}
-	if err := storedReports(t).CheckRelease(event.NewestVersion); err != nil {
+	if err := storedReports(t).CheckRelease(formatversion.Newest); err != nil {
 		t.Errorf("repeat the fault runs as described in docs/internals/measurements.md:\n%v", err)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"quorumta/internal/formatversion"
 )
 
 // Role is an administrator's permission level. Each role includes the ones before it.
@@ -29,12 +31,6 @@ func (r Role) Includes(other Role) bool {
 // limitedSuffix marks the stored role of an Access that is limited to some applications. Such a role includes no
 // other, so a version or a caller that does not know about limits grants it nothing.
 const limitedSuffix = "-limited"
-
-// LimitedAccessVersion is the first format version that allows Access.Applications.
-const LimitedAccessVersion = 11
-
-// allowVersion is the first format version that allows Access.Allow.
-const allowVersion = 12
 
 // Limited returns the role to store in an Access that has Applications.
 func (r Role) Limited() Role { return r + limitedSuffix }
@@ -72,18 +68,18 @@ type Access struct {
 	By string `json:"by,omitempty"`
 }
 
-var errOldFormat = fmt.Errorf("the cluster's upgrade is not finished: this feature needs format version %d. Check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", CertificatesVersion)
+var errOldFormat = fmt.Errorf("the cluster's upgrade is not finished: this feature needs format version %d. Check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", formatversion.Certificates)
 
 // ErrBootstrapping is returned for decisions that must wait until a new cluster has chosen its format version,
 // which takes about a second.
 var ErrBootstrapping = errors.New("the cluster is still bootstrapping: try again in a moment")
 
-// requireCertifiedVersion returns an error if the map's format version is below CertificatesVersion.
+// requireCertifiedVersion returns an error if the map's format version is below formatversion.Certificates.
 func (m Map) requireCertifiedVersion() error {
 	switch {
 	case m.FormatVersion == 0:
 		return ErrBootstrapping
-	case m.FormatVersion < CertificatesVersion:
+	case m.FormatVersion < formatversion.Certificates:
 		return errOldFormat
 	}
 	return nil
@@ -130,12 +126,12 @@ func (m Map) checkRole(a Access) error {
 		return fmt.Errorf("unknown role %q: use viewer, operator or admin", a.Role)
 	case limited && role == RoleAdmin:
 		return errors.New("an admin cannot be limited to applications: use the viewer or operator role")
-	case limited && m.FormatVersion < LimitedAccessVersion:
-		return fmt.Errorf("the cluster's upgrade is not finished: limiting access to applications needs format version %d. Check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", LimitedAccessVersion)
+	case limited && m.FormatVersion < formatversion.LimitedAccess:
+		return fmt.Errorf("the cluster's upgrade is not finished: limiting access to applications needs format version %d. Check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", formatversion.LimitedAccess)
 	case len(a.Allow) > 0 && a.Role != RoleOperator.Limited():
 		return errors.New("--allow applies only to an operator who is limited to applications: use it with --role operator and --app")
-	case len(a.Allow) > 0 && m.FormatVersion < allowVersion:
-		return fmt.Errorf("the cluster's upgrade is not finished: --allow needs format version %d. Check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", allowVersion)
+	case len(a.Allow) > 0 && m.FormatVersion < formatversion.Privileges:
+		return fmt.Errorf("the cluster's upgrade is not finished: --allow needs format version %d. Check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", formatversion.Privileges)
 	}
 	return nil
 }

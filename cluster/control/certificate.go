@@ -5,12 +5,11 @@ import (
 	"crypto/x509/pkix"
 	"slices"
 	"time"
+
+	"quorumta/internal/formatversion"
 )
 
 const (
-	// CertificatesVersion is the first format version in which the map records certificates, administrators and
-	// CAs.
-	CertificatesVersion = 7
 
 	// Backdating is how long before its issue time a certificate becomes valid, to allow for clock skew. It
 	// applies to certificates that name an incarnation or a person.
@@ -121,7 +120,7 @@ func (m Map) Inherit(previous Map) Map {
 // stripUnsupported clears the fields of x that the map's format version lacks, because older binaries may
 // still be members.
 func (m Map) stripUnsupported(x Member) Member {
-	if m.FormatVersion < CertificatesVersion {
+	if m.FormatVersion < formatversion.Certificates {
 		x.CertifiedIncarnation = ""
 		x.Issued = 0
 		x.Zone = ""

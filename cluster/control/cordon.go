@@ -3,10 +3,9 @@ package control
 import (
 	"fmt"
 	"slices"
-)
 
-// cordonVersion is the format version that introduced the Cordoned and Uncordoned events.
-const cordonVersion = 12
+	"quorumta/internal/formatversion"
+)
 
 // Cordon returns the event that cordons or uncordons a member. It is idempotent.
 func (m Map) Cordon(name string, cordoned bool) ([]Event, error) {
@@ -19,7 +18,7 @@ func (m Map) Cordon(name string, cordoned bool) ([]Event, error) {
 	case !cordoned:
 		return []Event{{Kind: Uncordoned, Name: name}}, nil
 	}
-	if err := m.checkFormatVersion(cordonVersion, "cordoning a node"); err != nil {
+	if err := m.checkFormatVersion(formatversion.Cordon, "cordoning a node"); err != nil {
 		return nil, err
 	}
 	return []Event{{Kind: Cordoned, Name: name}}, nil

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"quorumta/internal/formatversion"
 )
 
 // maxTokens limits the number of unused join tokens.
@@ -29,8 +31,8 @@ func (m Map) Join(member Member, alive func(name string) bool) ([]Event, error) 
 	if member.Witness && m.FormatVersion == 0 {
 		return nil, fmt.Errorf("node %s cannot join as a witness until all initial members have started: %w", member.Name, ErrBootstrapping)
 	}
-	if member.Witness && m.FormatVersion < CertificatesVersion {
-		return nil, fmt.Errorf("node %s cannot join: a witness requires format version %d; check quorumta cluster upgrade status, and finish the upgrade", member.Name, CertificatesVersion)
+	if member.Witness && m.FormatVersion < formatversion.Certificates {
+		return nil, fmt.Errorf("node %s cannot join: a witness requires format version %d; check quorumta cluster upgrade status, and finish the upgrade", member.Name, formatversion.Certificates)
 	}
 	member.Leaving = false
 	member = m.stripUnsupported(member)
@@ -135,9 +137,6 @@ func (m Map) SetShardCount(shards int) ([]Event, error) {
 	return []Event{{Kind: ShardCountSet, Count: shards}}, nil
 }
 
-// replicasVersion is the format version that introduced the ReplicasRaised event.
-const replicasVersion = 12
-
 // RaiseReplicas returns the event that raises the number of replicas per shard. Next then adds them one by one.
 func (m Map) RaiseReplicas(count int) ([]Event, error) {
 	switch {
@@ -148,7 +147,7 @@ func (m Map) RaiseReplicas(count int) ([]Event, error) {
 	case count != 3 && count != 5:
 		return nil, fmt.Errorf("invalid number of replicas %d: use 3 or 5", count)
 	}
-	if err := m.checkFormatVersion(replicasVersion, "raising the number of replicas"); err != nil {
+	if err := m.checkFormatVersion(formatversion.RaisedReplicas, "raising the number of replicas"); err != nil {
 		return nil, err
 	}
 	return []Event{{Kind: ReplicasRaised, Count: count}}, nil

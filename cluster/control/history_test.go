@@ -11,6 +11,7 @@ import (
 
 	"quorumta/cluster/control"
 	"quorumta/cluster/controller"
+	"quorumta/internal/formatversion"
 	"quorumta/internal/testenv"
 )
 
@@ -63,7 +64,7 @@ func (h *history) found(count int) {
 
 func (h *history) newcomer(name string) control.Member {
 	h.generated++
-	return control.Member{Name: name, Incarnation: fmt.Sprint("i", h.generated), Address: name + ":1", MaxFormatVersion: control.CertificatesVersion}
+	return control.Member{Name: name, Incarnation: fmt.Sprint("i", h.generated), Address: name + ":1", MaxFormatVersion: formatversion.Certificates}
 }
 
 func (h *history) boot(x control.Member) {

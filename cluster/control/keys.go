@@ -6,10 +6,8 @@ import (
 	"strings"
 
 	"quorumta/internal/encryption"
+	"quorumta/internal/formatversion"
 )
-
-// EncryptionVersion is the first format version in which the map records encryption keys.
-const EncryptionVersion = 11
 
 // PlaceholderIncarnation is the incarnation of an initial member that the others did not wait for.
 const PlaceholderIncarnation = "absent"
@@ -82,8 +80,8 @@ func (m Map) NextKey(keysByMember map[string][]encryption.KeyID) (encryption.Key
 	if next == 0 {
 		return 0, nil
 	}
-	if m.FormatVersion < EncryptionVersion {
-		return next, fmt.Errorf("encryption needs format version %d; check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", EncryptionVersion)
+	if m.FormatVersion < formatversion.Encryption {
+		return next, fmt.Errorf("encryption needs format version %d; check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", formatversion.Encryption)
 	}
 	return next, m.checkActivation(next, keysByMember, m.PreferredKey)
 }
@@ -151,7 +149,7 @@ func (m Map) NextKeys(reports KeyReports) []Event {
 		case k.State == KeyNeeded:
 			k.State = KeyLogged
 		case reports.MembersKnown && !slices.Contains(reports.Logged, k.ID):
-			if m.FormatVersion >= retiredKeysVersion {
+			if m.FormatVersion >= formatversion.RetiredKeys {
 				retired = append(retired, k.ID)
 			}
 			continue

@@ -3,6 +3,8 @@ package control
 import (
 	"testing"
 	"time"
+
+	"quorumta/internal/formatversion"
 )
 
 // A limited grant is stored under a role that permits nothing by itself, so it stays closed wherever its
@@ -23,12 +25,12 @@ func TestLimitedAccessFailsClosed(t *testing.T) {
 		hash    string
 		granted bool
 	}{
-		{"limited", LimitedAccessVersion, RoleOperator.Limited(), shop, "new", true},
-		{"before the upgrade is finished", LimitedAccessVersion - 1, RoleOperator.Limited(), shop, "new", false},
-		{"applications lost", LimitedAccessVersion, RoleOperator.Limited(), nil, "new", false},
-		{"applications with an unlimited role", LimitedAccessVersion, RoleOperator, shop, "new", false},
-		{"limited admin", LimitedAccessVersion, RoleAdmin.Limited(), shop, "new", false},
-		{"key that is already unlimited", LimitedAccessVersion, RoleOperator.Limited(), shop, "old", false},
+		{"limited", formatversion.LimitedAccess, RoleOperator.Limited(), shop, "new", true},
+		{"before the upgrade is finished", formatversion.LimitedAccess - 1, RoleOperator.Limited(), shop, "new", false},
+		{"applications lost", formatversion.LimitedAccess, RoleOperator.Limited(), nil, "new", false},
+		{"applications with an unlimited role", formatversion.LimitedAccess, RoleOperator, shop, "new", false},
+		{"limited admin", formatversion.LimitedAccess, RoleAdmin.Limited(), shop, "new", false},
+		{"key that is already unlimited", formatversion.LimitedAccess, RoleOperator.Limited(), shop, "old", false},
 	} {
 		m := Map{FormatVersion: c.level, Access: []Access{existing}}
 		events, err := m.Grant(Access{Name: "ann", Role: c.role, Applications: c.apps, Hash: []byte(c.hash), Expires: 2000}, now)
@@ -47,8 +49,8 @@ func TestGrantOfPrivileges(t *testing.T) {
 		hash    string
 		granted bool
 	}{
-		{allowVersion, RoleOperator, "new", true}, {allowVersion - 1, RoleOperator, "new", false},
-		{allowVersion, RoleViewer, "new", false}, {allowVersion, RoleOperator, "old", false},
+		{formatversion.Privileges, RoleOperator, "new", true}, {formatversion.Privileges - 1, RoleOperator, "new", false},
+		{formatversion.Privileges, RoleViewer, "new", false}, {formatversion.Privileges, RoleOperator, "old", false},
 	} {
 		m := Map{FormatVersion: c.level, Access: []Access{existing}}
 		a := Access{Name: "ann", Role: c.role.Limited(), Applications: shop, Allow: []string{"new-recipients"}, Hash: []byte(c.hash), Expires: 2000}

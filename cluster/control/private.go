@@ -6,14 +6,12 @@ import (
 	"slices"
 
 	"quorumta/internal/encryption"
+	"quorumta/internal/formatversion"
 )
 
 // An item's hash confirms a guess at its content, and so does a label such as a configuration's digest. Witnesses
 // and backups have the cluster map, so both fields are encrypted with the content. Item.Private holds the hash
 // followed by the label.
-
-// privateItemsVersion is the first format version that has Item.Private.
-const privateItemsVersion = 12
 
 // privateContext returns the encryption context of x.Private.
 func (x Item) privateContext() string { return "metadata of item " + x.Name }
@@ -60,7 +58,7 @@ func (m Map) DecryptItemMetadata(ring *encryption.Ring) Map {
 func (m Map) EncryptItem(x Item, key *encryption.Key, content []byte) (Item, []byte) {
 	x, content = x.Encrypt(key, content)
 	x.Private = nil
-	if m.FormatVersion >= privateItemsVersion {
+	if m.FormatVersion >= formatversion.PrivateItems {
 		x.Private = key.Seal(x.privateContext(), slices.Concat(x.Hash, []byte(x.Label)))
 	}
 	return x, content
@@ -72,5 +70,5 @@ func (m Map) NeedsEncryption(x Item) bool {
 		return false
 	}
 	privateKey, _ := encryption.SealingKeyID(x.Private)
-	return x.Key != m.ActiveKey || (m.FormatVersion >= privateItemsVersion && privateKey != m.ActiveKey)
+	return x.Key != m.ActiveKey || (m.FormatVersion >= formatversion.PrivateItems && privateKey != m.ActiveKey)
 }

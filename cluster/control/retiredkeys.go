@@ -8,8 +8,6 @@ import (
 )
 
 const (
-	// retiredKeysVersion is the first format version in which the map remembers keys that no data uses.
-	retiredKeysVersion = 12
 	// maxRetiredKeys limits Map.RetiredKeys. It must never change, or replicas would diverge.
 	maxRetiredKeys = 4096
 )

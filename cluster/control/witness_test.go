@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"quorumta/cluster/control"
+	"quorumta/internal/formatversion"
 )
 
 // A witness gets a replica only if the shard could not otherwise survive the loss of a member or zone. Members
@@ -31,7 +32,7 @@ func TestWitnessIsPlacedOnlyWhereNeeded(t *testing.T) {
 		var members, witnesses []control.Member
 		for _, word := range strings.Fields(c.members) {
 			name, zone, _ := strings.Cut(word, "/")
-			x := control.Member{Name: name, Incarnation: "i", Address: name + ":1", MaxFormatVersion: control.CertificatesVersion, Zone: zone, Witness: name >= "v"}
+			x := control.Member{Name: name, Incarnation: "i", Address: name + ":1", MaxFormatVersion: formatversion.Certificates, Zone: zone, Witness: name >= "v"}
 			if x.Witness {
 				witnesses = append(witnesses, x)
 			} else {

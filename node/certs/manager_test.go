@@ -15,6 +15,7 @@ import (
 	"quorumta/cluster"
 	"quorumta/cluster/control"
 	"quorumta/config/value"
+	"quorumta/internal/formatversion"
 	"quorumta/queue"
 )
 
@@ -99,7 +100,7 @@ func TestReloadCancelsBackoff(t *testing.T) {
 func TestFailedFetchIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		discard := slog.New(slog.DiscardHandler)
-		node, err := cluster.Open(cluster.Options{Name: "n1", Shards: 1, MaxFormatVersion: control.CertificatesVersion, FS: vfs.NewMem(), MemoryBytes: 16 << 20, Log: discard})
+		node, err := cluster.Open(cluster.Options{Name: "n1", Shards: 1, MaxFormatVersion: formatversion.Certificates, FS: vfs.NewMem(), MemoryBytes: 16 << 20, Log: discard})
 		if err != nil {
 			t.Fatal(err)
 		}

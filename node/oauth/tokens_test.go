@@ -21,6 +21,7 @@ import (
 	"quorumta/cluster/control"
 	"quorumta/delivery/egress"
 	"quorumta/delivery/egress/oauthtest"
+	"quorumta/internal/formatversion"
 	"quorumta/queue"
 )
 
@@ -66,7 +67,7 @@ func (b *fixture) write(refresh string) {
 
 // startCluster starts a new, empty cluster.
 func (b *fixture) startCluster() {
-	node, err := cluster.Open(cluster.Options{Name: "n1", Shards: 1, MaxFormatVersion: control.CertificatesVersion, FS: vfs.NewMem(), MemoryBytes: 16 << 20, Log: slog.New(slog.DiscardHandler)})
+	node, err := cluster.Open(cluster.Options{Name: "n1", Shards: 1, MaxFormatVersion: formatversion.Certificates, FS: vfs.NewMem(), MemoryBytes: 16 << 20, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		b.t.Fatal(err)
 	}

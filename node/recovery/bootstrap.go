@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/control"
+	"quorumta/internal/formatversion"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 	"quorumta/queue/totals"
@@ -81,7 +82,7 @@ func initialRaftConfig(s control.Shard) raft.Configuration {
 func initialClusterMap(members []control.Member, replication int, shards []uint16) control.Map {
 	m := control.Bootstrap(members, replication, len(shards))
 	m.WantShards = 0
-	m.FormatVersion = event.NewestVersion
+	m.FormatVersion = formatversion.Newest
 	m.NextShardID = 1
 	for i, id := range shards {
 		m.Shards[i].ID = id

@@ -19,8 +19,8 @@ import (
 	"quorumta/cluster/store"
 	"quorumta/config"
 	"quorumta/internal/encryption"
+	"quorumta/internal/formatversion"
 	"quorumta/node/setup"
-	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
 
@@ -109,7 +109,7 @@ func Recover(f *config.File, o Options) (*Recovered, error) {
 		return nil, err
 	}
 	self := control.Member{
-		Name: f.Node, Incarnation: setup.NewIncarnation(), Address: f.Cluster.Members[f.Node], Version: o.Version, MaxFormatVersion: event.NewestVersion,
+		Name: f.Node, Incarnation: setup.NewIncarnation(), Address: f.Cluster.Members[f.Node], Version: o.Version, MaxFormatVersion: formatversion.Newest,
 	}
 	shards := localShards(old)
 	if len(shards) == 0 {

@@ -19,8 +19,8 @@ import (
 	"quorumta/config"
 	configstore "quorumta/config/store"
 	"quorumta/internal/encryption"
+	"quorumta/internal/formatversion"
 	"quorumta/node/setup"
-	"quorumta/queue/event"
 )
 
 // Restored describes the result of a restore on one node.
@@ -240,7 +240,7 @@ func initialMembers(f *config.File, first setup.FirstStart, version string) []co
 	for _, name := range slices.Sorted(maps.Keys(first.Incarnations)) {
 		all = append(all, control.Member{
 			Name: name, Incarnation: first.Incarnations[name], Address: f.Cluster.Members[name],
-			Version: version, MaxFormatVersion: event.NewestVersion,
+			Version: version, MaxFormatVersion: formatversion.Newest,
 		})
 	}
 	return all

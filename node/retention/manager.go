@@ -10,15 +10,13 @@ import (
 	"time"
 
 	"quorumta/cluster/control"
+	"quorumta/internal/formatversion"
 	"quorumta/internal/rpc"
 	"quorumta/internal/timeutil"
 )
 
 const (
 	itemName = "retention"
-	// itemFormatVersion is the first format version in which every member obeys the item. Before it, a node uses its own
-	// settings.
-	itemFormatVersion = 12
 	// methodConfiguredLimits returns the limits in a member's running configuration.
 	methodConfiguredLimits rpc.Method[struct{}, Limits] = "retention.wanted"
 
@@ -99,7 +97,7 @@ func (k *Manager) IsKnown() bool {
 	if !k.synced.Load() {
 		return false
 	}
-	if k.o.Node.Map().FormatVersion < itemFormatVersion {
+	if k.o.Node.Map().FormatVersion < formatversion.ClusterRetention {
 		return k.settled.Load()
 	}
 	stored, _ := k.read()
@@ -150,7 +148,7 @@ func (k *Manager) update(ctx context.Context) error {
 	m := k.o.Node.Map()
 	self, _ := m.Member(k.o.Name)
 	before, number := k.read()
-	if m.FormatVersion < itemFormatVersion || self.Witness || (number == 0 && syncState == OutOfSync) {
+	if m.FormatVersion < formatversion.ClusterRetention || self.Witness || (number == 0 && syncState == OutOfSync) {
 		return nil
 	}
 	now, trusted := k.o.Now()

@@ -9,15 +9,12 @@ import (
 	"quorumta/cluster/control"
 	"quorumta/config"
 	"quorumta/config/store"
+	"quorumta/internal/formatversion"
 )
-
-// workingCopyFormatVersion is the first format version in which nodes unpack a configuration's files into their directories.
-// An older binary would ignore edits of those files.
-const workingCopyFormatVersion = 12
 
 // usesWorkingCopy reports whether the node's directory is a working copy, or is to become one.
 func (r *Manager) usesWorkingCopy() bool {
-	return !r.o.Witness && (r.o.Node.Map().FormatVersion >= workingCopyFormatVersion || r.directory.State() != nil)
+	return !r.o.Witness && (r.o.Node.Map().FormatVersion >= formatversion.WorkingCopy || r.directory.State() != nil)
 }
 
 // installLocked switches the node to a version whose files it has stored. The caller holds r.writing.

@@ -13,6 +13,7 @@ import (
 
 	"quorumta/admin/api"
 	"quorumta/config/store"
+	"quorumta/internal/formatversion"
 )
 
 // editMark starts the text that an edit appends to a file.
@@ -108,7 +109,7 @@ func TestUpgradeReplacesStaleFiles(t *testing.T) {
 			c.mu.Unlock()
 			c.settle()
 		}
-		setLevel(filesFormatVersion)
+		setLevel(formatversion.PushedFiles)
 		n := c.nodes[0]
 		dir := filepath.Dir(n.file)
 		_, err := n.Push(t.Context(), api.PushRequest{Text: n.prepare(1), By: "ann"})
@@ -118,7 +119,7 @@ func TestUpgradeReplacesStaleFiles(t *testing.T) {
 		if got := n.LocalStatus().Ignored; len(got) != 1 || !strings.HasPrefix(got[0], "aliases is ignored") {
 			t.Errorf("before the upgrade, the node reports %q", got)
 		}
-		setLevel(workingCopyFormatVersion)
+		setLevel(formatversion.WorkingCopy)
 		files := readTree(dir)
 		if got := n.LocalStatus(); files["aliases"] != filesOf(1)["aliases"] || len(got.SavedEdits) != 1 || files[got.SavedEdits[0]] != "stale" {
 			t.Errorf("after the upgrade, the node reports %+v and has %q", got, files)

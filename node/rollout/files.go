@@ -16,6 +16,7 @@ import (
 	"quorumta/config"
 	"quorumta/config/store"
 	"quorumta/internal/errutil"
+	"quorumta/internal/formatversion"
 	"quorumta/internal/rpc"
 )
 
@@ -24,8 +25,6 @@ import (
 // Witnesses store only the text.
 
 const (
-	// filesFormatVersion is the first format version in which all members understand pushed files.
-	filesFormatVersion = 11
 	// fileMaintenanceInterval is how often a node repairs and prunes its pushed files.
 	fileMaintenanceInterval = time.Minute
 )
@@ -77,8 +76,8 @@ func (r *Manager) VerifyFiles(f *config.File) error {
 
 // requireFilesFormatVersion returns an error while some members may not understand pushed files.
 func (r *Manager) requireFilesFormatVersion() error {
-	if r.o.Node.Map().FormatVersion < filesFormatVersion {
-		return fmt.Errorf("pushing a directory requires format version %d; upgrade all nodes and run quorumta cluster upgrade finish, or name a single file", filesFormatVersion)
+	if r.o.Node.Map().FormatVersion < formatversion.PushedFiles {
+		return fmt.Errorf("pushing a directory requires format version %d; upgrade all nodes and run quorumta cluster upgrade finish, or name a single file", formatversion.PushedFiles)
 	}
 	return nil
 }
@@ -124,8 +123,8 @@ func (r *Manager) runningFileSetID() string {
 // checkFilesPushable returns an error if shared must not be sent to the members.
 func (r *Manager) checkFilesPushable(shared config.Part) error {
 	f, err := config.DecodeLeniently(shared.Text, r.pushedPath(), "")
-	if err == nil && len(f.SharedSections) > 0 && r.o.Node.Map().FormatVersion < workingCopyFormatVersion {
-		return fmt.Errorf("the key \"shared\" requires format version %d; upgrade all nodes and run quorumta cluster upgrade finish", workingCopyFormatVersion)
+	if err == nil && len(f.SharedSections) > 0 && r.o.Node.Map().FormatVersion < formatversion.WorkingCopy {
+		return fmt.Errorf("the key \"shared\" requires format version %d; upgrade all nodes and run quorumta cluster upgrade finish", formatversion.WorkingCopy)
 	}
 	if shared.FileSetID == "" {
 		return nil

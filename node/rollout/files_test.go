@@ -19,6 +19,7 @@ import (
 	"quorumta/cluster/control"
 	"quorumta/config"
 	"quorumta/config/store"
+	"quorumta/internal/formatversion"
 )
 
 // filesOf returns the files of the configuration with the number c. Two of three configurations have files, and
@@ -230,7 +231,7 @@ func TestFilesAreRefusedBeforeTheUpgradeIsFinished(t *testing.T) {
 		n := c.nodes[0]
 		text := n.prepare(1)
 		c.mu.Lock()
-		n.m.FormatVersion = filesFormatVersion - 1
+		n.m.FormatVersion = formatversion.PushedFiles - 1
 		c.mu.Unlock()
 		if _, err := n.Push(t.Context(), api.PushRequest{Text: text}); err == nil || !strings.Contains(err.Error(), "upgrade finish") {
 			t.Errorf("Push() = %v, want advice to finish the upgrade", err)

@@ -9,6 +9,7 @@ import (
 	"quorumta/admin/api"
 	"quorumta/config"
 	"quorumta/config/store"
+	"quorumta/internal/formatversion"
 )
 
 // LoadedText returns the whole configuration that the node has loaded, if its shared part has this digest.
@@ -38,7 +39,7 @@ func (r *Manager) TextForJoin(ctx context.Context) ([]byte, error) {
 func (r *Manager) StoreForJoin(ctx context.Context) error {
 	m := r.o.Node.Map()
 	h := r.history()
-	if len(m.Members) != 1 || m.FormatVersion < workingCopyFormatVersion || r.mode() == ModeFiles || h.isOnTrial() || (r.mode() == ModePush && r.IsManagedByPush()) {
+	if len(m.Members) != 1 || m.FormatVersion < formatversion.WorkingCopy || r.mode() == ModeFiles || h.isOnTrial() || (r.mode() == ModePush && r.IsManagedByPush()) {
 		return nil
 	}
 	if r.fileDiffersFromRunning() {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"quorumta/cluster/control"
+	"quorumta/internal/formatversion"
 )
 
 // restoreAll stores the items that nextItem returns until the marker is stored, and returns the names and
@@ -30,7 +31,7 @@ func restoreAll(t *testing.T, m control.Map, all []savedItem) (stored []string) 
 }
 
 func TestItemsAreRestoredInOrder(t *testing.T) {
-	first := control.Map{Version: 1, FormatVersion: control.CertificatesVersion, Members: []control.Member{{Name: "n1"}}}
+	first := control.Map{Version: 1, FormatVersion: formatversion.Certificates, Members: []control.Member{{Name: "n1"}}}
 	held := map[uint64][]byte{}
 	for i, text := range []string{"configuration 1", "acme/account a", "configuration 2", "configuration 3"} {
 		name, label, _ := strings.Cut(text, " ")
@@ -48,7 +49,7 @@ func TestItemsAreRestoredInOrder(t *testing.T) {
 		all = append(all, savedItem{x, held[x.Number]})
 	}
 	want := []string{"configuration1", "acme/accounta", "configuration2", "configuration3", carryoverDoneItem}
-	fresh := control.Map{Version: 1, FormatVersion: control.CertificatesVersion, Members: []control.Member{{Name: "n1"}}}
+	fresh := control.Map{Version: 1, FormatVersion: formatversion.Certificates, Members: []control.Member{{Name: "n1"}}}
 	if got := restoreAll(t, fresh, all); !slices.Equal(got, want) {
 		t.Errorf("restored items = %v, want %v", got, want)
 	}

@@ -6,9 +6,6 @@ import (
 	"quorumta/queue/codec"
 )
 
-// AuditVersion is the first format version that allows Audited.
-const AuditVersion = 11
-
 // Audited deletes the oldest records of one class from the audit log and appends new ones, atomically. The group's
 // ID only names the shard. (Level 11.)
 type Audited struct {

@@ -1,7 +1,6 @@
 package event
 
-// hashVersion is the first format version that allows BLAKE3 digests.
-const hashVersion = 6
+import "quorumta/internal/formatversion"
 
 // Digest is the hash of a message's content.
 type Digest struct {
@@ -21,7 +20,7 @@ const (
 
 // HashForVersion returns the hash function for new content at a format version.
 func HashForVersion(formatVersion int) Hash {
-	if formatVersion >= hashVersion {
+	if formatVersion >= formatversion.BLAKE3Digests {
 		return BLAKE3
 	}
 	return SHA256

@@ -3,15 +3,9 @@ package event
 import (
 	"slices"
 
+	"quorumta/internal/formatversion"
 	"quorumta/mail"
 )
-
-// detailedErrorsVersion is the format version that added the error kinds after ErrorInternal.
-const detailedErrorsVersion = 3
-
-// taintMarkersVersion is the first format version that allows taint markers in mail.Handling.Data, and
-// mail.Handling.Vars.
-const taintMarkersVersion = 7
 
 // NewestError is the highest ErrorKind.
 const NewestError = ErrorQuota
@@ -35,20 +29,20 @@ func (k ErrorKind) legacyKind() ErrorKind {
 // while older members remain. It removes newer fields, taint markers and error kinds. It does not modify the
 // events of g.
 func Downgrade(formatVersion int, g Group) Group {
-	if formatVersion >= RecipientsVersion {
+	if formatVersion >= formatversion.RecipientActions {
 		return g
 	}
 	g = withoutRecipientsFields(g)
-	if formatVersion >= failedMailVersion {
+	if formatVersion >= formatversion.FailedMail {
 		return g
 	}
 	g = withoutFailedMailFields(g)
-	if formatVersion >= DeadLettersVersion {
+	if formatVersion >= formatversion.DeadLetters {
 		return g
 	}
 	g = withLinks(g, BounceLink{}, "")
 	g = withoutDelegations(g)
-	if formatVersion >= ApplicationsVersion {
+	if formatVersion >= formatversion.Applications {
 		return g
 	}
 	events := slices.Clone(g.Events)
@@ -56,7 +50,7 @@ func Downgrade(formatVersion int, g Group) Group {
 		events[i] = withoutApplicationFields(ev)
 	}
 	g.Events = events
-	if formatVersion >= taintMarkersVersion {
+	if formatVersion >= formatversion.TaintMarkers {
 		return g
 	}
 	for i, ev := range events {
@@ -75,14 +69,14 @@ func Downgrade(formatVersion int, g Group) Group {
 			downgraded.Withdrawn = false
 			events[i] = &downgraded
 		}
-		if formatVersion < detailedErrorsVersion {
+		if formatVersion < formatversion.DetailedErrors {
 			events[i] = withLegacyErrorKind(events[i])
 		}
 	}
 	return g
 }
 
-// withoutApplicationFields returns a copy of ev without the fields of ApplicationsVersion, or ev if it uses none.
+// withoutApplicationFields returns a copy of ev without the fields of formatversion.Applications, or ev if it uses none.
 func withoutApplicationFields(ev Event) Event {
 	switch e := ev.(type) {
 	case *Accepted:

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"quorumta/internal/formatversion"
 	"quorumta/mail"
 )
 
@@ -21,7 +22,7 @@ func TestNewErrorKindsAreDowngraded(t *testing.T) {
 		group := Group{ID: "0123456789abcdefghjk", Events: []Event{
 			&Deferred{Recipients: []uint32{1}, Error: kind}, &Failed{Recipients: []uint32{2}, Error: kind}, &Expired{Recipients: []uint32{3}, Error: kind},
 		}}
-		for level := 1; level <= NewestVersion; level++ {
+		for level := 1; level <= formatversion.Newest; level++ {
 			want := kind
 			if late, ok := old[kind]; ok && level < 3 {
 				want = late
@@ -45,7 +46,7 @@ func TestNewErrorKindsAreDowngraded(t *testing.T) {
 // The relay's own releases can be recorded at every format version.
 func TestReleasedAtOlderLevels(t *testing.T) {
 	own := &Released{By: "a", KeepRecipientHolds: true}
-	for level := 1; level <= NewestVersion; level++ {
+	for level := 1; level <= formatversion.Newest; level++ {
 		if RequiredVersion(own) > level {
 			t.Errorf("RequiredVersion(Released) is above format version %d", level)
 		}
@@ -62,7 +63,7 @@ func TestReleasedAtOlderLevels(t *testing.T) {
 // A message that got 451 can be removed at every format version, and is marked as recalled from version 7.
 func TestRemovedAtOlderLevels(t *testing.T) {
 	recalled := &Removed{By: "a", Reason: "b", Withdrawn: true}
-	for level := 1; level <= NewestVersion; level++ {
+	for level := 1; level <= formatversion.Newest; level++ {
 		e := Downgrade(level, Group{Events: []Event{recalled}}).Events[0].(*Removed)
 		if RequiredVersion(recalled) > level || e.By != "a" || e.Reason != "b" || e.Withdrawn != (level >= 7) {
 			t.Errorf("Downgrade(%d) = %+v, want Recalled only from version 7", level, e)
@@ -76,7 +77,7 @@ func TestRemovedAtOlderLevels(t *testing.T) {
 // Members that do not support InDoubt without an attempt get a form that they reject.
 func TestDoubtedAtOlderLevels(t *testing.T) {
 	recalled := &InDoubt{Withdrawn: true}
-	for level := 1; level <= NewestVersion; level++ {
+	for level := 1; level <= formatversion.Newest; level++ {
 		e := Downgrade(level, Group{Events: []Event{recalled}}).Events[0].(*InDoubt)
 		if RequiredVersion(recalled) > level || e.Number != 0 || e.Withdrawn != (level >= 7) {
 			t.Errorf("Downgrade(%d) = %+v, want number 0, and Recalled only from version 7", level, e)
@@ -91,7 +92,7 @@ func TestTaintMarkersAreStrippedForOlderVersions(t *testing.T) {
 	group := Group{ID: "0123456789abcdefghjk", Events: []Event{&Expanded{
 		Recipient: 1, Router: "lists", Children: []Child{{Item: "|x"}}, Handling: mail.Handling{Data: marked, Vars: mail.Vars{{Name: "a", Text: "b"}}},
 	}}}
-	for level := 1; level <= NewestVersion; level++ {
+	for level := 1; level <= formatversion.Newest; level++ {
 		want := "team a b,c"
 		if level >= 7 {
 			want = marked
@@ -135,7 +136,7 @@ func TestEventsRequiringFormatVersion9(t *testing.T) {
 func TestDeliveredAtOlderLevels(t *testing.T) {
 	signed := &Delivered{Recipients: []uint32{1}, Attempt: Attempt{Host: "mx"}, DKIM: "s._domainkey.x.example"}
 	group := Group{Events: []Event{signed, signed}}
-	for level := 1; level <= NewestVersion; level++ {
+	for level := 1; level <= formatversion.Newest; level++ {
 		for _, ev := range Downgrade(level, group).Events {
 			if e := ev.(*Delivered); RequiredVersion(signed) > level || len(e.Recipients) != 1 || e.Attempt.Host != "mx" || (e.DKIM != "") != (level >= 11) {
 				t.Errorf("Downgrade(%d) = %+v, want DKIM only from version 11", level, e)
@@ -155,10 +156,10 @@ func TestVersion11FieldsAreRemoved(t *testing.T) {
 			t.Fatal(err)
 		}
 		e := full(k)
-		if !reflect.DeepEqual(Downgrade(ApplicationsVersion, e.Groups[0]), Downgrade(DeadLettersVersion, full(k).Groups[0])) {
+		if !reflect.DeepEqual(Downgrade(formatversion.Applications, e.Groups[0]), Downgrade(formatversion.DeadLetters, full(k).Groups[0])) {
 			t.Errorf("Downgrade(11) changes %s", k)
 		}
-		downgraded := Downgrade(ApplicationsVersion-1, e.Groups[0])
+		downgraded := Downgrade(formatversion.Applications-1, e.Groups[0])
 		if a, ok := downgraded.Events[0].(*Accepted); ok {
 			a.Encryption = Encryption{} // it cannot be removed, so RequiredVersion keeps such an event out of the log
 		}
@@ -189,7 +190,7 @@ func TestVersion12FieldsAreRemoved(t *testing.T) {
 		e := full(k)
 		withoutRestriction(e)
 		before := Encode(e)
-		old := Encode(Entry{Term: e.Term, Groups: []Group{Downgrade(DeadLettersVersion-1, e.Groups[0])}})
+		old := Encode(Entry{Term: e.Term, Groups: []Group{Downgrade(formatversion.DeadLetters-1, e.Groups[0])}})
 		if got, want := hex.EncodeToString(old), strings.TrimSpace(string(text)); got != want {
 			t.Errorf("%s at format version 11:\n got %s\nwant %s", k, got, want)
 		}
@@ -207,7 +208,7 @@ func TestVersion13FieldsAreRemoved(t *testing.T) {
 			t.Fatal(err)
 		}
 		e := full(k)
-		if !reflect.DeepEqual(Downgrade(NewestVersion, e.Groups[0]), full(k).Groups[0]) {
+		if !reflect.DeepEqual(Downgrade(formatversion.Newest, e.Groups[0]), full(k).Groups[0]) {
 			t.Errorf("Downgrade() removed a field of %s at the newest format version", k)
 		}
 		withoutRestriction(e)
@@ -253,8 +254,8 @@ func TestVersion14FieldsAreRemovedOrRefused(t *testing.T) {
 		&Held{Recipients: one}, &Retried{Recipients: one}, &Rerouted{Recipients: one}, &Bounced{Recipients: one},
 		&Dismissed{Recipients: one}, &Released{Recipients: one, Exempt: true}, &Returned{Late: true},
 	} {
-		if level := RequiredVersion(e); level != RecipientsVersion {
-			t.Errorf("RequiredVersion(%+v) = %d, want %d", e, level, RecipientsVersion)
+		if level := RequiredVersion(e); level != formatversion.RecipientActions {
+			t.Errorf("RequiredVersion(%+v) = %d, want %d", e, level, formatversion.RecipientActions)
 		}
 	}
 	release := Group{Events: []Event{&Released{By: "ann", KeepRecipientHolds: true, Reason: "checked"}}}

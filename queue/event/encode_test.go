@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"pgregory.net/rapid"
 
+	"quorumta/internal/formatversion"
 	"quorumta/mail"
 	"quorumta/queue/codec"
 )
@@ -397,7 +398,7 @@ func TestKindsRequireTheirFormatVersion(t *testing.T) {
 		case KindResent, KindBounceCompleted, KindDismissed, KindTotalsCopied, KindTotalsArchived:
 			want = 12
 		}
-		if k.FormatVersion() != want || want > NewestVersion {
+		if k.FormatVersion() != want || want > formatversion.Newest {
 			t.Errorf("%s.FormatVersion() = %d, want %d", k, k.FormatVersion(), want)
 		}
 	}

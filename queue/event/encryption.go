@@ -11,9 +11,6 @@ import (
 	"quorumta/queue/codec"
 )
 
-// EncryptionVersion is the first format version that allows Accepted.Encryption and BodyPart.KeyID.
-const EncryptionVersion = 11
-
 // ChunkOverhead is the most that encryption adds to the Content of a BodyPart or an Accepted. Package content
 // defines the format.
 const ChunkOverhead = 4 + encryption.Overhead

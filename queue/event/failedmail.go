@@ -2,10 +2,6 @@ package event
 
 import "slices"
 
-// failedMailVersion is the first format version that allows Discarded.Failed, and that stores Accepted.OwnClient,
-// ResendOrigin.HasAssignedName and BounceLink.KeepFailed. Before it, Downgrade removes those three.
-const failedMailVersion = 13
-
 // WithKeepFailed returns the group with BounceLink.KeepFailed set to keep in each failure. It does not modify the events
 // of g.
 func WithKeepFailed(g Group, keep bool) Group {
@@ -25,7 +21,7 @@ func WithKeepFailed(g Group, keep bool) Group {
 	return g
 }
 
-// withoutFailedMailFields returns g without the fields of failedMailVersion. It does not modify the events of g.
+// withoutFailedMailFields returns g without the fields of formatversion.FailedMail. It does not modify the events of g.
 func withoutFailedMailFields(g Group) Group {
 	for i, ev := range g.Events {
 		if a, ok := ev.(*Accepted); ok && (a.OwnClient || a.Resent.HasAssignedName) {

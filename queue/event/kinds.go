@@ -1,6 +1,9 @@
 package event
 
-import "quorumta/mail"
+import (
+	"quorumta/internal/formatversion"
+	"quorumta/mail"
+)
 
 // kinds holds the name and constructor of every kind, by number.
 var kinds = [...]struct {
@@ -53,52 +56,17 @@ func (k Kind) String() string {
 	return "unknown"
 }
 
-// NewestVersion is the latest format version (level) that this binary supports. A member stops at an event of a later
-// version, so such events are proposed only after every member supports them and the upgrade is finished.
-//   - 1 is the first release.
-//   - 4 and 5 add no events. From 4, nodes store large values in separate files; from 5, Raft appends use our
-//     own framing (cluster.Options).
-//   - 7 adds certificates in the cluster map (cluster/control), taint markers in router data (mail.TaintBase),
-//     header edits, per-recipient policy actions and deduplication keys.
-//   - 8 adds journal reports, and bounces and complaints in the history.
-//   - 9 adds retained content and recorded policy inputs.
-//   - 10 adds no events. A failed leader is replaced before its lease has ended (PROTOCOL 26).
-//   - 11 adds assigned applications, budgets for shared entries and idempotency keys, the DKIM signatures of a
-//     delivery, encrypted content, and the numbered audit log.
-//   - 12 adds dead letters and daily totals, and records bounces and resends in the history of the original message.
-//   - 13 adds the retention of all failed mail of our own clients, and shows resent mail to its application.
-//   - 14 adds operator actions on single recipients of a message, marks blind copies, and records dismissals,
-//     the reason for a release and the outcome of an attempt whose recipients were removed.
-const NewestVersion = 14
-
-// ApplicationsVersion is the first format version that stores Accepted.AssignedApplication, Application.Budgeted,
-// EntrySet.Budget and Delivered.DKIM. Before it, Downgrade removes them.
-const ApplicationsVersion = 11
-
-// RetainedContentVersion is the first format version that allows Accepted.RetainContent, Accepted.Resent, Accepted.Inputs and
-// Discarded.
-const RetainedContentVersion = 9
-
-// journalVersion is the first format version that allows Accepted.JournalReport, Accepted.Journal,
-// BounceReceived and ComplaintReceived.
-const journalVersion = 8
-
-// policyActionsVersion is the first format version that allows Accepted.Header, Accepted.DedupKey,
-// Accepted.Application, Accepted.PolicyActions and Released.Recipients. An older member would stop at them, or
-// send the message unedited or despite a hold.
-const policyActionsVersion = 7
-
 // FormatVersion returns the format version that introduced the kind.
 func (k Kind) FormatVersion() int {
 	switch {
 	case k >= KindResent:
-		return DeadLettersVersion
+		return formatversion.DeadLetters
 	case k >= KindAudited:
-		return AuditVersion
+		return formatversion.Audit
 	case k >= KindDiscarded:
-		return RetainedContentVersion
+		return formatversion.RetainedContent
 	case k >= KindBounceReceived:
-		return journalVersion
+		return formatversion.Journal
 	case k == KindExpanded:
 		return 3 // in its current form; earlier versions never proposed it
 	case k >= KindEntrySet:
@@ -112,38 +80,38 @@ func (k Kind) FormatVersion() int {
 // RequiredVersion returns the format version that an event requires, based on its kind and the fields that it uses.
 func RequiredVersion(e Event) int {
 	if needsRecipientsVersion(e) {
-		return RecipientsVersion
+		return formatversion.RecipientActions
 	}
 	if a, ok := e.(*Accepted); ok {
 		switch {
 		case a.IsEncrypted():
-			return EncryptionVersion
+			return formatversion.Encryption
 		case a.RetainContent, a.Resent != (ResendOrigin{}), a.Inputs != "":
-			return RetainedContentVersion
+			return formatversion.RetainedContent
 		case a.JournalReport != "", a.Journal:
-			return journalVersion
+			return formatversion.Journal
 		case len(a.Header)+len(a.PolicyActions) > 0, a.DedupKey != (DedupKey{}), a.Application.Name != "":
-			return policyActionsVersion
+			return formatversion.PolicyActions
 		case a.Digest.Algorithm != SHA256:
-			return hashVersion
+			return formatversion.BLAKE3Digests
 		case hasExtendedParameters(&a.Envelope):
 			return 3
 		}
 	}
 	if p, ok := e.(*BodyPart); ok && p.KeyID != 0 {
-		return EncryptionVersion
+		return formatversion.Encryption
 	}
 	if n, ok := e.(*EntrySet); ok && n.Replaces != "" {
-		return rewriteVersion
+		return formatversion.EntryReplacement
 	}
 	if d, ok := e.(*Discarded); ok && d.Failed {
-		return failedMailVersion
+		return formatversion.FailedMail
 	}
 	if r, ok := e.(*Rerouted); ok && r.Reason != "" {
 		return 3
 	}
 	if r, ok := e.(*Released); ok && len(r.Recipients) > 0 {
-		return policyActionsVersion
+		return formatversion.PolicyActions
 	}
 	return e.Kind().FormatVersion()
 }

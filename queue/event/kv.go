@@ -22,9 +22,6 @@ type EntrySet struct {
 	OriginalTime time.Time
 }
 
-// rewriteVersion is the first format version that allows EntrySet.Replaces.
-const rewriteVersion = 12
-
 // WrittenAt returns the time of the entry that the event stores if it is applied at the given time.
 func (e *EntrySet) WrittenAt(applied time.Time) time.Time {
 	if e.Replaces != "" {

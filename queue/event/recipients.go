@@ -2,11 +2,6 @@ package event
 
 import "slices"
 
-// RecipientsVersion is the first format version that allows actions on single recipients and Returned.Late. Before
-// it, Downgrade removes mail.Recipient.Copy, Accepted.Omitted, Delivered.OverridesRemoval, Edited.Removal, the reason for a release
-// and the record of a dismissal.
-const RecipientsVersion = 14
-
 // ActionRecipients returns the recipients to which an operator's action is restricted. It returns nil for an action
 // on the whole message, and for other events.
 func ActionRecipients(ev Event) []uint32 {
@@ -27,7 +22,7 @@ func ActionRecipients(ev Event) []uint32 {
 	return nil
 }
 
-// needsRecipientsVersion reports whether an event uses a field of RecipientsVersion that cannot be omitted.
+// needsRecipientsVersion reports whether an event uses a field of formatversion.RecipientActions that cannot be omitted.
 func needsRecipientsVersion(ev Event) bool {
 	switch e := ev.(type) {
 	case *Released:
@@ -38,7 +33,7 @@ func needsRecipientsVersion(ev Event) bool {
 	return len(ActionRecipients(ev)) > 0
 }
 
-// withoutRecipientsFields returns g without the optional fields of RecipientsVersion. It does not modify the events
+// withoutRecipientsFields returns g without the optional fields of formatversion.RecipientActions. It does not modify the events
 // of g.
 func withoutRecipientsFields(g Group) Group {
 	for i, ev := range g.Events {
@@ -50,7 +45,7 @@ func withoutRecipientsFields(g Group) Group {
 	return g
 }
 
-// eventWithoutRecipientsFields returns a copy of ev without the optional fields of RecipientsVersion, or ev if it uses none.
+// eventWithoutRecipientsFields returns a copy of ev without the optional fields of formatversion.RecipientActions, or ev if it uses none.
 func eventWithoutRecipientsFields(ev Event) Event {
 	switch e := ev.(type) {
 	case *Accepted:

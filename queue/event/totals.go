@@ -5,9 +5,6 @@ import (
 	"quorumta/queue/totals"
 )
 
-// TotalsVersion is the first format version that allows Entry.Wall, TotalsCopied and TotalsArchived.
-const TotalsVersion = 12
-
 // TotalsCopied stores some daily totals of a retiring shard in a shard that stays. It can be repeated. (Level 12.)
 type TotalsCopied struct {
 	// Origin and Version are those of the retiring shard's totals. A row of a later version is not replaced.

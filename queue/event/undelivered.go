@@ -8,10 +8,6 @@ import (
 	"quorumta/queue/codec"
 )
 
-// DeadLettersVersion is the first format version that allows Resent, BounceCompleted and Dismissed, and that stores
-// a BounceLink and Removed.MergedInto. Before it, Downgrade removes those two.
-const DeadLettersVersion = 12
-
 // BounceLink links a failure to the bounces that report it, whose Accepted events are in the same group, and says
 // whether the message is retained.
 type BounceLink struct {

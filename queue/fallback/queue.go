@@ -25,9 +25,6 @@ import (
 )
 
 const (
-	// FormatVersion is the first format version that allows a fallback queue. An older binary would ignore its files.
-	FormatVersion = 13
-
 	maxMessages = 10_000
 	// guaranteedBytes is how much the queue may hold even if that leaves the cluster too little disk space.
 	guaranteedBytes = 1e9

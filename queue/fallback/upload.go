@@ -13,6 +13,7 @@ import (
 
 	"quorumta/internal/encryption"
 	"quorumta/internal/errutil"
+	"quorumta/internal/formatversion"
 	"quorumta/mail"
 	"quorumta/queue/content"
 	"quorumta/queue/event"
@@ -168,7 +169,7 @@ func (u *Upload) writeFile(f *File, s intake.Submission) error {
 // newRecord returns the record for a group, whose content is encrypted unless key is nil. Until an upgrade is finished,
 // the node may return to an older binary, which cannot read a file that has newer fields.
 func (q *Queue) newRecord(key *encryption.Key, g event.Group) record {
-	g = event.Downgrade(max(q.o.FormatVersion(), FormatVersion), g)
+	g = event.Downgrade(max(q.o.FormatVersion(), formatversion.FallbackQueue), g)
 	g.At = q.o.Cluster.Now().UTC().Truncate(time.Millisecond)
 	if key != nil {
 		g = q.crypter.Encrypt(key, g, false)

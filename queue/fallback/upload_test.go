@@ -7,6 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"quorumta/cluster"
+	"quorumta/internal/formatversion"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
@@ -23,12 +24,12 @@ func TestRecordsFollowTheFormatVersion(t *testing.T) {
 		&event.Accepted{Envelope: mail.Envelope{Recipients: []mail.Recipient{blind}}, MoreOmitted: 1, OwnClient: true},
 		&event.Expanded{Children: []event.Child{{Recipient: blind}}},
 	}}
-	for _, level := range []int{1, FormatVersion, event.RecipientsVersion} {
+	for _, level := range []int{1, formatversion.FallbackQueue, formatversion.RecipientActions} {
 		q.o.FormatVersion = func() int { return level }
 		stored := q.newRecord(nil, g).group.Events
 		accepted := stored[0].(*event.Accepted)
 		expanded := stored[1].(*event.Expanded)
-		want := level == event.RecipientsVersion
+		want := level == formatversion.RecipientActions
 		if accepted.HasCopies() != want || (accepted.MoreOmitted > 0) != want || expanded.Children[0].Copy != want || !accepted.OwnClient {
 			t.Errorf("version %d stores %+v and %+v", level, accepted, expanded)
 		}

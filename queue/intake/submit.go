@@ -8,6 +8,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"quorumta/internal/formatversion"
 	"quorumta/internal/timeutil"
 	"quorumta/mail"
 	"quorumta/queue/batch"
@@ -80,7 +81,7 @@ func (u *Upload) buildAccepted(s Submission) *event.Accepted {
 	a.OwnClient = s.OwnClient
 	a.Omitted = s.Omitted
 	a.MoreOmitted = s.MoreOmitted
-	if u.intake.o.FormatVersion() >= event.RetainedContentVersion {
+	if u.intake.o.FormatVersion() >= formatversion.RetainedContent {
 		a.Inputs = s.Inputs
 		if keeps := u.intake.o.RetainsContent; keeps != nil {
 			a.RetainContent = keeps()

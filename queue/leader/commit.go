@@ -11,6 +11,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"quorumta/internal/formatversion"
 	"quorumta/internal/tracing"
 	"quorumta/mail"
 	"quorumta/queue/batch"
@@ -125,7 +126,7 @@ func (l *Leader) commit(groups []batch.PendingGroup) {
 	entry := event.Entry{Term: l.term, Groups: make([]event.Group, len(groups))}
 	stamp, timeline := l.nextTimestamp()
 	at := timeline.ToWall(stamp)
-	if l.opt.FormatVersion() >= event.TotalsVersion {
+	if l.opt.FormatVersion() >= formatversion.Totals {
 		entry.Wall = at
 	}
 	for i, w := range groups {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"quorumta/internal/encryption"
+	"quorumta/internal/formatversion"
 	"quorumta/queue/batch"
 	"quorumta/queue/content"
 	"quorumta/queue/event"
@@ -29,7 +30,7 @@ func (l *Leader) encrypt(formatVersion int, g event.Group) (event.Group, error) 
 		return g, fmt.Errorf("%w: %w", batch.ErrNotProposed, err)
 	case key == nil:
 		return g, nil
-	case formatVersion < event.EncryptionVersion:
+	case formatVersion < formatversion.Encryption:
 		return g, ErrTooNew
 	}
 	compress := l.opt.SpansZones() || l.opt.Shards.RoundTrip(l.shard) >= minCompressRoundTrip

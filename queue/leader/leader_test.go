@@ -14,6 +14,7 @@ import (
 
 	metricnoop "go.opentelemetry.io/otel/metric/noop"
 
+	"quorumta/internal/formatversion"
 	"quorumta/internal/rpc"
 	"quorumta/mail"
 	"quorumta/queue/batch"
@@ -48,7 +49,7 @@ func newShard(t *testing.T) *shard {
 		Shards: s, Members: s, Leaders: s, View: s.view,
 		Spawn:         func(f func()) bool { s.running.Go(f); return true },
 		Withheld:      unconfirmed.New(unconfirmed.Options{}),
-		FormatVersion: func() int { return event.NewestVersion },
+		FormatVersion: func() int { return formatversion.Newest },
 		Attempts:      NewAttemptTable(),
 		Digests:       new(content.Digests),
 		Clock:         clock.NewMonitor(clock.Options{Now: time.Now, OtherMembers: s.uncompared, Log: slog.New(slog.DiscardHandler)}),

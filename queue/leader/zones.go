@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/internal/formatversion"
 	"quorumta/internal/timeutil"
 	"quorumta/mail"
 	"quorumta/queue/batch"
@@ -22,8 +23,6 @@ const (
 	withdrawPause = 20 * time.Millisecond
 	// withdrawnReason is recorded for such a message.
 	withdrawnReason = "no other zone stored it in time"
-	// withdrawnVersion is the first format version with the Recalled field.
-	withdrawnVersion = 7
 	// legacyWithdrawnReason identifies the withdrawal before that version.
 	legacyWithdrawnReason = "no other zone had it, and its client was told to send it again"
 )
@@ -198,7 +197,7 @@ func (l *Leader) notifySubmitter(w zoneWaiter, v batch.Verdict) {
 // resubmission of it has been acknowledged; its outcome is then reported as unknown.
 func (l *Leader) withdraw(groups []zoneWaiter) {
 	reason := withdrawnReason
-	if l.opt.FormatVersion() < withdrawnVersion {
+	if l.opt.FormatVersion() < formatversion.Recall {
 		reason = legacyWithdrawnReason
 	}
 	for len(groups) > 0 {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"quorumta/internal/formatversion"
 	"quorumta/mail"
 	"quorumta/queue/batch"
 	"quorumta/queue/event"
@@ -60,7 +61,7 @@ func (z lateZone) AwaitZones(context.Context, uint16, uint64) (bool, error) {
 // A withdrawn message is not accepted when it is proposed again, even at format version 6, which lacks
 // recalled messages.
 func TestWithdrawnMessageIsNotAcceptedLater(t *testing.T) {
-	for _, level := range []int{6, event.NewestVersion} {
+	for _, level := range []int{6, formatversion.Newest} {
 		s := newShard(t)
 		s.leader.opt.FormatVersion = func() int { return level }
 		s.leader.opt.Zones = oneZone{}

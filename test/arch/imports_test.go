@@ -79,7 +79,8 @@ var pure = map[string][]string{
 	"queue/state":         {"errors", "fmt", "math", "slices", "strings", "strconv", "time", "encoding/binary", "encoding/hex", "bytes", "cmp", "maps", "sort", "crypto/sha256", "google.golang.org/protobuf/encoding/protowire"},
 	"queue/search/syntax": {"fmt", "net/netip", "slices", "strconv", "strings", "time", "unicode", "unicode/utf8", "golang.org/x/net/idna", "golang.org/x/text/cases", "golang.org/x/text/unicode/norm"},
 
-	"delivery/failover": {"net/netip", "slices", "time"},
+	"delivery/failover":      {"net/netip", "slices", "time"},
+	"internal/formatversion": nil,
 }
 
 // clocks lists the functions of package time that read a clock.

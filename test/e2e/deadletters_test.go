@@ -10,7 +10,7 @@ import (
 
 	"quorumta/admin/api"
 	"quorumta/bench/harness"
-	"quorumta/queue/event"
+	"quorumta/internal/formatversion"
 	"quorumta/smtp/smtptest"
 )
 
@@ -31,7 +31,7 @@ func TestDeadLettersAreResentOnce(t *testing.T) {
 	for _, n := range c.Nodes {
 		waitFor(t, "the newest format version", func(ctx context.Context) bool {
 			var u upgrade
-			return n.Query(ctx, &u, "cluster", "upgrade", "status") == nil && u.Level == event.NewestVersion
+			return n.Query(ctx, &u, "cluster", "upgrade", "status") == nil && u.Level == formatversion.Newest
 		})
 	}
 	for i, n := range c.Nodes {

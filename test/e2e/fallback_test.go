@@ -14,7 +14,7 @@ import (
 	"quorumta/admin/api"
 	"quorumta/bench/harness"
 	"quorumta/bench/sink"
-	"quorumta/queue/event"
+	"quorumta/internal/formatversion"
 )
 
 // probeStatus returns the HTTP status of one of a node's probes, or 0.
@@ -60,7 +60,7 @@ func TestStatusReportsAnInactiveFallbackQueue(t *testing.T) {
 	awaitWarnings(3)
 	waitFor(t, "the cluster map to record the new versions", func(ctx context.Context) bool {
 		var u api.Upgrade
-		return c.Nodes[0].Query(ctx, &u, "cluster", "upgrade", "status") == nil && u.CommonFormatVersion == event.NewestVersion
+		return c.Nodes[0].Query(ctx, &u, "cluster", "upgrade", "status") == nil && u.CommonFormatVersion == formatversion.Newest
 	})
 	eventually(t, c.Nodes[0], "cluster", "upgrade", "finish")
 	awaitWarnings(0)

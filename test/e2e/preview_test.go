@@ -18,8 +18,8 @@ import (
 	"quorumta/bench/harness"
 	"quorumta/bench/load"
 	"quorumta/bench/scale"
+	"quorumta/internal/formatversion"
 	"quorumta/internal/testenv"
-	"quorumta/queue/event"
 )
 
 // The replies to clients and the deliveries to next hops match the impact preview.
@@ -39,7 +39,7 @@ func awaitNewestFormat(t *testing.T, c *harness.Cluster) {
 	for _, n := range c.Nodes {
 		waitFor(t, "the newest format version", func(ctx context.Context) bool {
 			var u api.Upgrade
-			return n.Query(ctx, &u, "cluster", "upgrade", "status") == nil && u.FormatVersion == event.NewestVersion
+			return n.Query(ctx, &u, "cluster", "upgrade", "status") == nil && u.FormatVersion == formatversion.Newest
 		})
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 	"quorumta/admin/api"
 	"quorumta/bench/harness"
-	"quorumta/queue/event"
+	"quorumta/internal/formatversion"
 	"quorumta/smtp/smtptest"
 )
 
@@ -61,7 +61,7 @@ func TestRejectionsStatisticsAndAuditLogAreRecorded(t *testing.T) {
 	waitFor(t, "the new cluster to use the newest format version", func(context.Context) bool {
 		var u upgrade
 		decode(t, eventually(t, first, "cluster", "upgrade", "status", "--json"), &u)
-		return u.Level == event.NewestVersion
+		return u.Level == formatversion.Newest
 	})
 	checkResend(t, first, second, hop)
 	checkDomainReroute(t, first, second)

@@ -14,9 +14,9 @@ import (
 	"quorumta/admin/api"
 	"quorumta/bench/harness"
 	"quorumta/bench/load"
+	"quorumta/internal/formatversion"
 	"quorumta/internal/testenv"
 	"quorumta/queue"
-	"quorumta/queue/event"
 )
 
 // lenientRelease is the last release that only warned about defects.
@@ -158,7 +158,7 @@ func upgradeWithDefects(t *testing.T, old string, stored bool) {
 	expectDefects(t, last, "n1, n2, n3, n4")
 	expectBounceIsSkipped(t, last, shared)
 	eventually(t, last, "cluster", "upgrade", "finish")
-	c.awaitFormat(t, event.NewestVersion)
+	c.awaitFormat(t, formatversion.Newest)
 	must(t, "queue", "bounce", "--domain", "gone.example", "--config", last.Config)
 	awaitOneDeadLetter(t, first)
 

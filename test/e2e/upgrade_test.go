@@ -12,8 +12,8 @@ import (
 
 	"quorumta/bench/harness"
 	"quorumta/bench/load"
+	"quorumta/internal/formatversion"
 	"quorumta/internal/testenv"
-	"quorumta/queue/event"
 )
 
 var allReleases = flag.Bool("all-releases", false, "make TestRollingUpgradeUnderLoad upgrade from every release")
@@ -139,30 +139,30 @@ func upgradeUnderLoad(t *testing.T, old string) {
 	}
 	traffic.awaitMail(t)
 	for _, n := range tr.Cluster.Nodes {
-		switchTo(n, binary, version, event.NewestVersion)
+		switchTo(n, binary, version, formatversion.Newest)
 	}
 	for _, n := range tr.Cluster.Nodes {
 		switchTo(n, old, oldVersion, level)
 	}
 	for i, n := range tr.Cluster.Nodes {
-		switchTo(n, binary, version, event.NewestVersion)
+		switchTo(n, binary, version, formatversion.Newest)
 		if i == 0 {
 			var u upgrade
 			decode(t, must(t, "cluster", "upgrade", "finish", "--config", first.Config, "--json"), &u)
-			if u.Level > level || u.Ready != level || u.Newest != event.NewestVersion {
+			if u.Level > level || u.Ready != level || u.Newest != formatversion.Newest {
 				t.Errorf("upgrade finish with old nodes running = %+v, want the format version unchanged", u)
 			}
 		}
 	}
 	before := state()
-	if counted, missing := reportedTotals(t, first); level < event.TotalsVersion && (len(counted) > 0 || !strings.Contains(missing, "upgrade finish")) {
+	if counted, missing := reportedTotals(t, first); level < formatversion.Totals && (len(counted) > 0 || !strings.Contains(missing, "upgrade finish")) {
 		t.Errorf("the report before finishing has %v and the caveat %q, want only the advice to finish", counted, missing)
 	}
 	must(t, "cluster", "upgrade", "finish", "--config", tr.Cluster.Nodes[2].Config)
-	waitFor(t, "the new format version to be enabled", func(context.Context) bool { return state().Level == event.NewestVersion })
+	waitFor(t, "the new format version to be enabled", func(context.Context) bool { return state().Level == formatversion.Newest })
 	waitFor(t, "the report to count new mail and mention the earlier mail", func(context.Context) bool {
 		counted, missing := reportedTotals(t, first)
-		return len(counted) > 0 && strings.Contains(missing, "is not counted") == (level < event.TotalsVersion)
+		return len(counted) > 0 && strings.Contains(missing, "is not counted") == (level < formatversion.Totals)
 	})
 	if before.Level > level {
 		t.Errorf("status before finishing = %+v, want the old format version", before)

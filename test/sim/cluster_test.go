@@ -27,11 +27,11 @@ import (
 	"quorumta/delivery/site"
 	"quorumta/delivery/transport/smtpclient"
 	"quorumta/dns"
+	"quorumta/internal/formatversion"
 	"quorumta/internal/testenv"
 	"quorumta/mail"
 	"quorumta/policy"
 	"quorumta/queue"
-	"quorumta/queue/event"
 	"quorumta/smtp"
 	"quorumta/test/sim"
 )
@@ -147,7 +147,7 @@ func NewCluster(t *testing.T, l layout, random *rand.Rand, log *runLog) *Cluster
 		name := fmt.Sprintf("n%d", i+1)
 		seeds[name] = name + ":7900"
 		c.names = append(c.names, name)
-		c.machines[name] = &machine{name: name, seeds: seeds, disk: stalls.NewDisk(), level: cmp.Or(l.level, event.NewestVersion)}
+		c.machines[name] = &machine{name: name, seeds: seeds, disk: stalls.NewDisk(), level: cmp.Or(l.level, formatversion.Newest)}
 		if l.zones != nil {
 			c.machines[name].zone = l.zones[i]
 		}
@@ -186,7 +186,7 @@ func (c *Cluster) minFormatVersion(upgraded bool) int {
 	c.mu.Lock()
 	names := c.names
 	c.mu.Unlock()
-	minimum, runs := event.NewestVersion, false
+	minimum, runs := formatversion.Newest, false
 	for _, name := range names {
 		if p := c.process(name); p != nil {
 			minimum, runs = min(minimum, p.node.Map().FormatVersion), true

@@ -11,6 +11,7 @@ import (
 
 	"quorumta/cluster/control"
 	"quorumta/internal/encryption"
+	"quorumta/internal/formatversion"
 )
 
 // encryptionStart says when the nodes of a run get their first key.
@@ -209,7 +210,7 @@ func (a *keyAdmin) stop(c *Cluster) {
 
 // check expects a healthy cluster with an empty queue. The newest key must then become the only one in use.
 func (a *keyAdmin) check(c *Cluster) {
-	if a == nil || c.log.failed() || c.newestMap().FormatVersion < control.EncryptionVersion { // the upgrade may have been skipped
+	if a == nil || c.log.failed() || c.newestMap().FormatVersion < formatversion.Encryption { // the upgrade may have been skipped
 		return
 	}
 	if len(a.lines) == 0 { // the run was too short

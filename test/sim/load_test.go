@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"quorumta/internal/encryption"
+	"quorumta/internal/formatversion"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
@@ -141,7 +142,7 @@ func (s *load) draw() *testMessage {
 	if r.IntN(20) == 0 {
 		l.to = append(l.to, "nobody@sink2.example")
 	}
-	l.again = s.again && !s.once.Load() && !l.smtp && s.cluster.minFormatVersion(s.upgraded) == event.NewestVersion // older format versions cannot deduplicate
+	l.again = s.again && !s.once.Load() && !l.smtp && s.cluster.minFormatVersion(s.upgraded) == formatversion.Newest // older format versions cannot deduplicate
 	return l
 }
 

@@ -13,7 +13,7 @@ import (
 	"quorumta/cluster"
 	"quorumta/cluster/control"
 	"quorumta/cluster/health"
-	"quorumta/queue/event"
+	"quorumta/internal/formatversion"
 )
 
 // maxMembers is the largest cluster that the operator builds.
@@ -194,12 +194,12 @@ func (o *operator) upgrade() {
 	for _, name := range o.cluster.names {
 		steps = append(steps, do(func() {
 			m := o.cluster.machines[name]
-			if m == nil || m.level == event.NewestVersion {
+			if m == nil || m.level == formatversion.Newest {
 				return
 			}
 			o.cluster.log.logf("%s is upgraded", name)
 			o.cluster.Stop(name)
-			m.level = event.NewestVersion
+			m.level = formatversion.Newest
 			o.cluster.Start(name)
 		}), o.awaitStable())
 	}
@@ -212,7 +212,7 @@ func finishUpgrade(ctx context.Context, node *cluster.Node) error {
 	if err := node.FinishUpgrade(ctx); err != nil {
 		return err
 	}
-	if m := node.Map(); m.FormatVersion < event.NewestVersion {
+	if m := node.Map(); m.FormatVersion < formatversion.Newest {
 		return fmt.Errorf("the format version is still %d; members: %+v", m.FormatVersion, m.Members)
 	}
 	return nil
@@ -287,7 +287,7 @@ func drawChange(r *rand.Rand, at time.Duration) fault {
 
 // enroll creates the machine for a joining node. It stays idle until the join has been accepted.
 func (c *Cluster) enroll(name string, others map[string]string, witness bool) *machine {
-	m := &machine{name: name, diskID: c.lineage.newDisk(), idle: true, witness: witness, zone: c.zoneFor(name), level: event.NewestVersion, disk: stalls.NewDisk()}
+	m := &machine{name: name, diskID: c.lineage.newDisk(), idle: true, witness: witness, zone: c.zoneFor(name), level: formatversion.Newest, disk: stalls.NewDisk()}
 	m.seeds = maps.Clone(others)
 	m.seeds[name] = name + ":7900"
 	c.log.logf("%s is to join", name)

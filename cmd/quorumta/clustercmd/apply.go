@@ -16,6 +16,7 @@ import (
 	"quorumta/cmd/quorumta/configcmd"
 	"quorumta/config"
 	"quorumta/config/store"
+	"quorumta/internal/formatversion"
 	"quorumta/mail"
 )
 
@@ -226,10 +227,7 @@ func (c *ApplyCommand) restrict(dir *store.Directory, state *config.DirectorySta
 	return dir.Restrict(stored, names)
 }
 
-// partialPushFormatVersion is the first format version whose nodes accept forced reloads and partial pushes.
-const partialPushFormatVersion = 13
-
-// supportsPartialPush reports whether the node with the configuration file main supports partialPushFormatVersion. After a package upgrade, it may
+// supportsPartialPush reports whether the node with the configuration file main supports formatversion.PartialPush. After a package upgrade, it may
 // be older than this command.
 func supportsPartialPush(ctx context.Context, client *api.Client, mainPath string) bool {
 	u, err := client.UpgradeStatus(ctx)
@@ -237,8 +235,8 @@ func supportsPartialPush(ctx context.Context, client *api.Client, mainPath strin
 		return true // an older node then refuses the request
 	}
 	local, _ := config.Locate(mainPath) // without a name, all members must support it
-	return u.CommonFormatVersion >= partialPushFormatVersion || slices.ContainsFunc(u.Members, func(m api.MemberVersion) bool {
-		return m.Node == local.Node && m.FormatVersion >= partialPushFormatVersion
+	return u.CommonFormatVersion >= formatversion.PartialPush || slices.ContainsFunc(u.Members, func(m api.MemberVersion) bool {
+		return m.Node == local.Node && m.FormatVersion >= formatversion.PartialPush
 	})
 }
 

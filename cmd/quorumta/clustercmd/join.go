@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"quorumta/cmd/quorumta/cli"
+	"quorumta/internal/formatversion"
 	"quorumta/internal/version"
 	"quorumta/node/rollout"
 	"quorumta/node/setup"
-	"quorumta/queue/event"
 )
 
 type joinCmd struct {
@@ -36,9 +36,9 @@ func (c *joinCmd) Run(ctx context.Context, s cli.Streams) error {
 	defer cancel()
 	var a *setup.Admission
 	if c.IgnoreMissingFiles {
-		a, err = setup.Rejoin(ctx, f, version.String(), event.NewestVersion)
+		a, err = setup.Rejoin(ctx, f, version.String(), formatversion.Newest)
 	} else {
-		a, err = setup.RejoinIfComplete(ctx, f, version.String(), event.NewestVersion, rollout.AbsentFiles(f))
+		a, err = setup.RejoinIfComplete(ctx, f, version.String(), formatversion.Newest, rollout.AbsentFiles(f))
 	}
 	if err != nil {
 		return err

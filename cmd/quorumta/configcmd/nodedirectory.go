@@ -9,11 +9,9 @@ import (
 	"quorumta/admin/api"
 	"quorumta/config"
 	"quorumta/config/store"
+	"quorumta/internal/formatversion"
 	"quorumta/internal/textfile"
 )
-
-// workingCopyFormatVersion is the first format version in which a configuration can carry its included files.
-const workingCopyFormatVersion = 12
 
 // AwaitApply waits briefly until the node with the configuration file main can take part in a change, and reports
 // whether it keeps plain files instead of versions.
@@ -52,7 +50,7 @@ func AwaitApply(ctx context.Context, client *api.Client, mainPath string) (stand
 // owner of its files.
 func PrepareNodeDirectory(ctx context.Context, client *api.Client, dir *store.Directory, chown bool) error {
 	u, err := client.UpgradeStatus(ctx)
-	if err != nil || u.FormatVersion < workingCopyFormatVersion {
+	if err != nil || u.FormatVersion < formatversion.WorkingCopy {
 		return err
 	}
 	if err := dir.AddIncludes(); err != nil || !chown {

@@ -14,6 +14,7 @@ import (
 	"quorumta/cmd/quorumta/cli"
 	"quorumta/config"
 	"quorumta/config/store"
+	"quorumta/internal/formatversion"
 	"quorumta/mail"
 )
 
@@ -23,8 +24,6 @@ const (
 	settlePause   = 200 * time.Millisecond
 	// peerTimeout is how long it waits for a node that has just started to hear from the others.
 	peerTimeout = 4 * time.Second
-	// pushedFilesFormatVersion is the first format version with pushed files.
-	pushedFilesFormatVersion = 11
 )
 
 // editPolicy says what a command does if another node has edited settings.
@@ -122,7 +121,7 @@ func checkSettled(ctx context.Context, client *api.Client, f *config.File, statu
 	if err != nil {
 		return err
 	}
-	replaces := policy == replaceEdits && digest != "" && u.FormatVersion >= workingCopyFormatVersion
+	replaces := policy == replaceEdits && digest != "" && u.FormatVersion >= formatversion.WorkingCopy
 	for _, n := range status.Nodes {
 		c := n.Configuration
 		if c == nil || !n.Alive || n.Witness {
@@ -139,8 +138,8 @@ func checkSettled(ctx context.Context, client *api.Client, f *config.File, statu
 		}
 		digest = c.Digest
 	}
-	if u.FormatVersion < pushedFilesFormatVersion {
-		return fmt.Errorf("the cluster needs format version %d; upgrade all nodes and run quorumta cluster upgrade finish, or use --dir", pushedFilesFormatVersion)
+	if u.FormatVersion < formatversion.PushedFiles {
+		return fmt.Errorf("the cluster needs format version %d; upgrade all nodes and run quorumta cluster upgrade finish, or use --dir", formatversion.PushedFiles)
 	}
 	return nil
 }

@@ -13,9 +13,9 @@ import (
 	"quorumta/admin/api"
 	"quorumta/cmd/quorumta/cli"
 	"quorumta/cmd/quorumta/floatingcmd"
+	"quorumta/internal/formatversion"
 	"quorumta/internal/version"
 	"quorumta/node/setup"
-	"quorumta/queue/event"
 )
 
 // joinTimeout limits how long the cluster may take to admit a node.
@@ -52,7 +52,7 @@ func (c *Command) join(ctx context.Context, s cli.Streams) error {
 	defer cancel()
 	n := setup.JoinOptions{
 		Cluster: c.Join, Token: t, Dir: c.Dir, Name: c.Name, Host: c.Host, Port: c.Port, Zone: zone, Witness: c.Witness, WantsCAKey: !c.WithoutCAKey,
-		Version: version.String(), FormatVersion: event.NewestVersion, Now: time.Now(), RequireFiles: !c.IgnoreMissingFiles, Certificate: certificate,
+		Version: version.String(), FormatVersion: formatversion.Newest, Now: time.Now(), RequireFiles: !c.IgnoreMissingFiles, Certificate: certificate,
 	}
 	if c.keepalived != nil {
 		n.Members = c.keepalived

@@ -13,9 +13,9 @@ import (
 
 	"quorumta/admin/api"
 	"quorumta/internal/fileutil"
+	"quorumta/internal/formatversion"
 	"quorumta/internal/version"
 	"quorumta/node/setup"
-	"quorumta/queue/event"
 )
 
 const (
@@ -127,7 +127,7 @@ func (p *preparation) joinWithCertificate(ctx context.Context, dir string) error
 	}
 	attempt, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	if _, err := setup.Rejoin(attempt, f, version.String(), event.NewestVersion); err != nil {
+	if _, err := setup.Rejoin(attempt, f, version.String(), formatversion.Newest); err != nil {
 		return err
 	}
 	p.withdrawRequest(ctx)
@@ -170,7 +170,7 @@ func (p *preparation) joinWithGrant(ctx context.Context, g joinGrant, dir string
 	}
 	n := setup.JoinOptions{
 		Cluster: g.Address, Token: t, Dir: filepath.Dir(dir), Name: p.Node, Host: host, Port: port, Hostname: p.file.Hostname,
-		Zone: p.file.Cluster.Zone, Version: version.String(), FormatVersion: event.NewestVersion, Now: time.Now(),
+		Zone: p.file.Cluster.Zone, Version: version.String(), FormatVersion: formatversion.Newest, Now: time.Now(),
 	}
 	if n.Zone == "" {
 		n.Zone = p.zone
