@@ -281,7 +281,7 @@ func (s *Server) bounceMessages(ctx context.Context, q *api.BounceRequest) (*api
 			mu.Lock()
 			t.add(e)
 			if refusal != "" {
-				t.LegacyNotes = append(t.LegacyNotes, refusal)
+				t.BounceErrors = append(t.BounceErrors, refusal)
 			}
 			mu.Unlock()
 		}

@@ -58,7 +58,7 @@ func TestResultsAndDryRuns(t *testing.T) {
 			} else {
 				done, err = client.ApplyAction(ctx, api.ActionRequest{Action: x.action, ID: x.id, Selection: x.selection, DryRun: dry})
 			}
-			if got := summarize(done); err != nil || got != x.want || done.LegacyCount != done.Changed || dry && len(done.Messages) != done.Changed {
+			if got := summarize(done); err != nil || got != x.want || dry && len(done.Messages) != done.Changed {
 				t.Errorf("%+v, dry run %v: %s, %v (%+v)", x, dry, got, err, done)
 			}
 		}

@@ -222,7 +222,7 @@ func TestQueue(t *testing.T) {
 		t.Fatalf("listed message = %+v, want it due, with the submitted sender, client and recipients", m)
 	}
 	n, err := h.client.ApplyAction(ctx, api.ActionRequest{Action: api.ActionHold, Selection: api.Selection{Domain: "two.example"}, By: "somebody", Reason: "a test"})
-	if err != nil || n.LegacyCount != 1 {
+	if err != nil || n.Changed != 1 {
 		t.Fatalf("ApplyAction(hold) = %+v, %v, want 1", n, err)
 	}
 	show, err := h.client.Show(ctx, api.ShowRequest{ID: two})
@@ -237,7 +237,7 @@ func TestQueue(t *testing.T) {
 	if held := show.History[1]; held.Event != "held" || held.Reason != "a test" || held.By != "somebody ("+me.Username+")" {
 		t.Fatalf("event = %+v, want a hold with the reason, the claimed name and the real user", held)
 	}
-	if n, err := h.client.ApplyAction(ctx, api.ActionRequest{Action: api.ActionRemove, ID: one, By: me.Username}); err != nil || n.LegacyCount != 1 {
+	if n, err := h.client.ApplyAction(ctx, api.ActionRequest{Action: api.ActionRemove, ID: one, By: me.Username}); err != nil || n.Changed != 1 {
 		t.Fatalf("ApplyAction(remove) = %+v, %v, want 1", n, err)
 	}
 	show, err = h.client.Show(ctx, api.ShowRequest{ID: one})
@@ -257,7 +257,7 @@ func TestBulkBounceReportsSkippedMessages(t *testing.T) {
 		return nil
 	}
 	done, err := h.client.Bounce(t.Context(), api.BounceRequest{All: true, By: "somebody"})
-	if err != nil || done.LegacyCount != 1 || len(done.Skipped) != 1 || len(done.LegacyNotes) != 1 || !strings.Contains(done.LegacyNotes[0], string(two)+" is being tried") {
+	if err != nil || done.Changed != 1 || len(done.Skipped) != 1 || len(done.BounceErrors) != 1 || !strings.Contains(done.BounceErrors[0], string(two)+" is being tried") {
 		t.Errorf("Bounce(all) = %+v, %v, want %s bounced and %s reported as skipped", done, err, one, two)
 	}
 }

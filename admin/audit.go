@@ -339,7 +339,11 @@ func addCounts(a *audit.Record, result *api.Result) {
 	a.Matched = result.Matched
 	a.UnknownCount = result.UnknownCount
 	a.Warnings = result.Warnings
-	a.Error = cmp.Or(a.Error, strings.Join(result.LegacyNotes, "; "))
+	failures := slices.Concat(result.BounceErrors, result.ImportErrors)
+	if result.Error != "" {
+		failures = append(failures, result.Error)
+	}
+	a.Error = cmp.Or(a.Error, strings.Join(failures, "; "))
 	a.OutcomeUnknown = a.OutcomeUnknown || result.OutcomeUnknown
 	for _, s := range result.Skipped {
 		if a.Skipped == nil {

@@ -97,6 +97,6 @@ func (s *Server) importMessage(ctx context.Context, q *api.ImportRequest) (*api.
 // rejectedImport returns the response for a message that cannot be imported, although others may be.
 func rejectedImport(reason error) *api.Result {
 	done := api.UnchangedResult("rejected by the queue")
-	done.LegacyNotes = []string{reason.Error()}
+	done.ImportErrors = []string{reason.Error()}
 	return done
 }

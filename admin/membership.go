@@ -82,7 +82,7 @@ func (s *Server) setShards(ctx context.Context, q *api.ShardsRequest) (*api.Resu
 	if unchanged {
 		done = api.UnchangedResult("already set to this number")
 	}
-	done.LegacyCount = q.Count
+	done.ShardCount = q.Count
 	return done, nil
 }
 

@@ -35,7 +35,7 @@ func TestPartialBulkActionReportsItsCount(t *testing.T) {
 		go func() { _ = s.Serve(l) }()
 		client := api.DialSocket(socket)
 		got, err := client.ApplyAction(t.Context(), api.ActionRequest{Action: "remove", All: true})
-		if got.LegacyCount != n || !errors.Is(err, api.ErrNoQuorum) || !strings.Contains(err.Error(), intake.ErrUnavailable.Error()) {
+		if got.Changed != n || !errors.Is(err, api.ErrNoQuorum) || !strings.Contains(err.Error(), intake.ErrUnavailable.Error()) {
 			t.Errorf("ApplyAction() = %+v, %v, want %d and ErrNoMajority with the cause", got, err, n)
 		}
 		client.Close()

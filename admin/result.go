@@ -97,6 +97,5 @@ func partialResult(result *api.Result, err error) (*api.Result, error) {
 	}
 	result.Error = errorText(err)
 	result.OutcomeUnknown = result.OutcomeUnknown || mayTakeEffect(err)
-	result.LegacyNotes = append(result.LegacyNotes, result.Error)
 	return result, nil
 }

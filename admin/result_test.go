@@ -35,7 +35,7 @@ func TestUnknownOutcomeReachesClientAndLog(t *testing.T) {
 		if errors.Is(err, api.ErrOutcomeUnknown) != unknown || !errors.Is(err, api.ErrNoQuorum) || strings.Contains(log.String(), "outcome=unknown") != unknown {
 			t.Errorf("%v: Remove() = %v, logged %s; want unknown = %v", cause, err, log.String(), unknown)
 		}
-		if n, err := client.ApplyAction(t.Context(), api.ActionRequest{}); n.LegacyCount != 1 || errors.Is(err, api.ErrOutcomeUnknown) != unknown {
+		if n, err := client.ApplyAction(t.Context(), api.ActionRequest{}); n.Changed != 1 || errors.Is(err, api.ErrOutcomeUnknown) != unknown {
 			t.Errorf("%v: ApplyAction() = %+v, %v; want 1 and unknown = %v", cause, n, err, unknown)
 		}
 		if _, err := client.Status(t.Context()); errors.Is(err, api.ErrOutcomeUnknown) {

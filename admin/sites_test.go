@@ -36,7 +36,7 @@ func TestResumeRetriesTheDestination(t *testing.T) {
 	} {
 		tried = nil
 		n, err := h.client.Suspend(t.Context(), api.SuspendRequest{Subject: x.subject, Name: x.name, Resume: true, By: "ann"})
-		if err != nil || n.LegacyCount != x.count {
+		if err != nil || n.Changed != x.count {
 			t.Errorf("Suspend(resume %s %s) = %+v, %v, want %d", x.subject, x.name, n, err, x.count)
 		}
 		want := map[string]bool{}

@@ -44,7 +44,7 @@ func TestMailqAndEximQueueOptions(t *testing.T) {
 	h := newHost(t)
 	h.configure("nodes: [none]\ndrop: drop\nqueue: queue\nadmin: admin\n")
 	h.serveAPI("queue", map[string]string{"/v1/QueueList": queued})
-	queryErr := h.serveAPI("admin", map[string]string{"/v1/QueueAct": `{"count":1}`, "/v1/QueueShow": `{"history":[
+	queryErr := h.serveAPI("admin", map[string]string{"/v1/QueueAct": `{"matched":1,"changed":1}`, "/v1/QueueShow": `{"history":[
 		{"event":"accepted","at":"2026-12-21T08:00:00Z","from":"ann@x.example","size":10},{"event":"deferred","at":"2026-12-21T08:00:01Z","recipient":"bob@x.example","reply":"451 later"}]}`,
 		"/v1/QueueContent": `{"whole":true,"text":"U3ViamVjdDogb25lDQogdHdvDQpUbzogYm9iDQoNCmhlbGxvG1sySg0K"}`})
 	_, out, _ := h.call("exim -bp", "")

@@ -56,13 +56,13 @@ var ErrPartRejected = errors.New("the part was rejected")
 // ImportPart stores a part of the content of a message that Import then adds.
 func (c *Client) ImportPart(ctx context.Context, q ImportRequest) error {
 	done, err := call(ctx, c, ProcQueueImportPart, &q)
-	if err == nil && len(done.LegacyNotes) > 0 {
-		return errutil.Mark(errors.New(done.LegacyNotes[0]), ErrPartRejected)
+	if err == nil && len(done.ImportErrors) > 0 {
+		return errutil.Mark(errors.New(done.ImportErrors[0]), ErrPartRejected)
 	}
 	return err
 }
 
-// Import adds a message in the state "restored". Result.LegacyNotes has the reason if the queue rejected its events.
+// Import adds a message in the state "restored". Result.ImportErrors has the reason if the queue rejected its events.
 func (c *Client) Import(ctx context.Context, q ImportRequest) (*Result, error) {
 	return call(ctx, c, ProcQueueImport, &q)
 }

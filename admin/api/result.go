@@ -46,10 +46,13 @@ type Result struct {
 	DryRun   bool      `json:"dry_run,omitempty"`
 	Messages []Message `json:"messages,omitempty"`
 
-	// LegacyCount and LegacyNotes are for older clients. LegacyCount is Changed, except that it is the new number of shards after
-	// ClusterShards. LegacyNotes has Error, and the reasons why messages could not be bounced or imported.
-	LegacyCount int      `json:"count,omitempty"`
-	LegacyNotes []string `json:"left,omitempty"`
+	// ShardCount is the number of shards that ClusterShards has set.
+	ShardCount int `json:"shard_count,omitempty"`
+	// BounceErrors says why messages could not be bounced.
+	BounceErrors []string `json:"bounce_errors,omitempty"`
+	// ImportErrors says why a message or part was not imported. Without this key, the commands of earlier releases
+	// would take it for imported.
+	ImportErrors []string `json:"left,omitempty"`
 }
 
 // SkipGroup counts the items that were left as they were for one reason.
@@ -98,7 +101,7 @@ func (d *Result) AddPartial(id mail.MessageID, recipients []string) {
 }
 
 // ChangedResult returns the result of a command that changed n items.
-func ChangedResult(n int) *Result { return &Result{Matched: n, Changed: n, LegacyCount: n} }
+func ChangedResult(n int) *Result { return &Result{Matched: n, Changed: n} }
 
 // UnchangedResult returns the result of a command that left its one item as it was.
 func UnchangedResult(reason string) *Result {
@@ -123,13 +126,14 @@ func (d *Result) Warn(text string) { d.Warnings = append(d.Warnings, text) }
 func (d *Result) Add(o Result) {
 	d.Matched += o.Matched
 	d.Changed += o.Changed
-	d.LegacyCount += o.LegacyCount
 	d.UnknownCount += o.UnknownCount
 	d.OutcomeUnknown = d.OutcomeUnknown || o.OutcomeUnknown
 	d.DryRun = d.DryRun || o.DryRun
 	d.Warnings = append(d.Warnings, o.Warnings...)
 	d.Messages = append(d.Messages, o.Messages...)
-	d.LegacyNotes = append(d.LegacyNotes, o.LegacyNotes...)
+	d.BounceErrors = append(d.BounceErrors, o.BounceErrors...)
+	d.ImportErrors = append(d.ImportErrors, o.ImportErrors...)
+	d.ShardCount = max(d.ShardCount, o.ShardCount)
 	d.Partial = append(d.Partial, o.Partial[:min(len(o.Partial), maxPartial-len(d.Partial))]...)
 	d.PartialCount += o.PartialCount
 	d.IDs = append(d.IDs, o.IDs[:min(len(o.IDs), MaxListedIDs-len(d.IDs))]...)
@@ -206,7 +210,7 @@ const resultHeader = "Quorumta-Result-Bin"
 // AttachTo adds the counts of a command that did not finish to its error response.
 func (d *Result) AttachTo(err *connect.Error) {
 	text, _ := json.Marshal(Result{ // strings and numbers always encode
-		Matched: d.Matched, Changed: d.Changed, LegacyCount: d.LegacyCount, Skipped: d.Skipped, UnknownCount: d.UnknownCount, DryRun: d.DryRun,
+		Matched: d.Matched, Changed: d.Changed, Skipped: d.Skipped, UnknownCount: d.UnknownCount, DryRun: d.DryRun,
 	})
 	err.Meta().Set(resultHeader, connect.EncodeBinaryHeader(text))
 }
@@ -243,15 +247,7 @@ func callChange[Q any](ctx context.Context, c *Client, p Procedure[Q, Result], q
 		d.OutcomeUnknown = errors.Is(err, ErrOutcomeUnknown)
 		return d, err
 	}
-	d := *response
-	if d.Matched == 0 && d.LegacyCount > 0 { // an older version sends only Count, LegacyNotes and Unknown
-		d.Matched = d.LegacyCount
-		d.Changed = d.LegacyCount
-		if string(p) != string(ProcQueueBounce) {
-			d.Error = strings.Join(d.LegacyNotes, "; ")
-		}
-	}
-	return d, d.Err()
+	return *response, response.Err()
 }
 
 // callChangeOne is like change for a procedure that always matches something. An older version sends no counts for

@@ -333,8 +333,8 @@ func (im *importer) commit(ctx context.Context, q api.ImportRequest) error {
 		return fmt.Errorf("%w: its list of recipients is too large", errRejected)
 	}
 	done, err := im.o.Cluster.Import(ctx, q)
-	if err == nil && len(done.LegacyNotes) > 0 {
-		err = fmt.Errorf("%w: %s", errRejected, done.LegacyNotes[0])
+	if err == nil && len(done.ImportErrors) > 0 {
+		err = fmt.Errorf("%w: %s", errRejected, done.ImportErrors[0])
 	}
 	return err
 }

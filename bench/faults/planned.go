@@ -56,7 +56,7 @@ func pushConfiguration(ctx context.Context, r *round) error {
 // rotateCA replaces the cluster's CA and all node certificates. It then installs the certificates, without which a
 // node that loses its data in a later round cannot rejoin.
 func rotateCA(ctx context.Context, r *round) error {
-	if err := r.runCommand(ctx, "cluster", "certificate", "exchange"); err != nil {
+	if err := r.runCommand(ctx, "cluster", "certificate", "rotate"); err != nil {
 		return err
 	}
 	for _, m := range r.members {

@@ -24,7 +24,7 @@ func TestFlagValuesAreUsedOrRefused(t *testing.T) {
 		"audit --class mail --class admin --json --json":      valid,
 		"events --since 2020-01-01T9:00 --until 10:00":        "write it like 2020-01-01T10:00:00",
 		"queue list --limit 1 --limit 50":                     valid,
-		"queue hold --all --why cron --reason incident":       valid,
+		"queue hold --all --reason cron --reason incident":    valid,
 		"rate reset key --rate a --rate b":                    "--rate can be given only once",
 		"events --since 2020-01-01 --until 00:00":             valid,
 		"suppression list --since 2020-01-01 --until 00:00":   valid,

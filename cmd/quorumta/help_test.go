@@ -1,7 +1,6 @@
 package main
 
 import (
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -19,41 +18,6 @@ func runLine(t *testing.T, line string) (stdout, stderr string, status int) {
 	var out, errs strings.Builder
 	status = run(t.Context(), strings.Fields(line), cli.Streams{Out: &out, Err: &errs})
 	return out.String(), errs.String(), status
-}
-
-// An old name selects the same command with the same values as the standard name.
-func TestAliases(t *testing.T) {
-	t.Parallel()
-	parse := func(line string) any {
-		parser, err := kong.New(new(rootCommand), kong.Vars{"version": ""})
-		if err != nil {
-			t.Fatal(err)
-		}
-		k, err := parser.Parse(strings.Fields(line))
-		if err != nil {
-			t.Fatalf("%s: %v", line, err)
-		}
-		return k.Selected().Target.Addr().Interface()
-	}
-	for standard, old := range map[string]string{
-		"web --json":                         "view --json",
-		"cluster config rollback 3":          "cluster config back 3",
-		"cluster certificate rotate --dir d": "cluster certificate exchange --dir d",
-		"queue hold --all --reason spam":     "queue hold --all --why spam",
-		"queue edit ID --reason typo":        "queue edit ID --why typo",
-		"queue resend ID --reason lost":      "queue resend ID --why lost",
-		"site suspend s --reason repair":     "site suspend s --why repair",
-		"site reroute d --reason moved":      "site reroute d --why moved",
-		"demo --web":                         "demo --view",
-	} {
-		if got, want := parse(old), parse(standard); !reflect.DeepEqual(got, want) {
-			t.Errorf("%s is %+v, but %s is %+v", old, got, standard, want)
-		}
-	}
-	for _, role := range []string{"viewer", "operator", "admin", "look", "operate", "administer"} {
-		parse("cluster certificate issue ann --dir d --role " + role)
-		parse("cluster token --name ann --role " + role)
-	}
 }
 
 func TestHelpFitsOnAScreen(t *testing.T) {
@@ -74,7 +38,7 @@ func TestHelpCommand(t *testing.T) {
 	}
 	for _, c := range parser.Model.Leaves(true) {
 		out, errs, status := runLine(t, "help "+c.Path())
-		if status != cli.ExitOK || !strings.HasPrefix(out, "Usage: quorumta "+c.Path()) || strings.Contains(out, "--why") {
+		if status != cli.ExitOK || !strings.HasPrefix(out, "Usage: quorumta "+c.Path()) {
 			t.Errorf("help %s: status %d, want its usage without legacy names:\n%s%s", c.Path(), status, out, errs)
 		}
 		for _, line := range cli.CommandExamples(c) {
@@ -84,8 +48,8 @@ func TestHelpCommand(t *testing.T) {
 		}
 	}
 	out, _, _ := runLine(t, "help cluster")
-	if !strings.Contains(out, "config rollback") || strings.Contains(out, "config back") || strings.Contains(out, "exchange") {
-		t.Errorf("help cluster should list only standard names:\n%s", out)
+	if !strings.Contains(out, "config rollback") {
+		t.Errorf("help cluster should list nested commands:\n%s", out)
 	}
 	out, _, _ = runLine(t, "help queue list")
 	if text := strings.Join(strings.Fields(out), " "); !strings.Contains(text, "--limit=N") || !strings.Contains(text, "Default: 100.") {

@@ -47,7 +47,6 @@ type rootCommand struct {
 	Test        testCmd                  `cmd:"" group:"Diagnostic commands:" help:"Test routing, policy and lookups without sending mail."`
 	Transcript  transcriptCmd            `cmd:"" group:"Diagnostic commands:" help:"Show the live SMTP dialogue of a client, login or next hop." example:"quorumta transcript --client 10.0.0.7\nquorumta transcript --next-hop smtp.isp.example --for 2m"`
 	Web         webCmd                   `cmd:"" group:"Diagnostic commands:" help:"Print a login link for the web UI."`
-	View        webCmd                   `cmd:"" group:"Diagnostic commands:" hidden:"" help:"Alias of quorumta web."`
 	Cluster     clustercmd.Commands      `cmd:"" group:"Cluster commands:" help:"Manage nodes, configuration, certificates and backups."`
 	Encryption  encryptionCommands       `cmd:"" group:"Cluster commands:" help:"Manage the keys for encryption at rest."`
 	Recover     recoverCmd               `cmd:"" group:"Cluster commands:" help:"Rebuild a cluster from one node after permanent loss of quorum." example:"quorumta recover --config /etc/quorumta/quorumta.yaml"`

@@ -28,7 +28,7 @@ func TestParserBuildsOnlyTheInvokedCommand(t *testing.T) {
 		}
 		return lines
 	}
-	for _, command := range []string{"serve", "queue", "api", "search", "web", "view", "version"} {
+	for _, command := range []string{"serve", "queue", "api", "search", "web", "version"} {
 		if got, want := offered("", command, "--help"), offered(command); len(want) == 0 || !slices.Equal(got, want) {
 			t.Errorf("flags built for %s = %q, want %q", command, got, want)
 		}

@@ -22,7 +22,16 @@ func TestOfferedCommands(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	compat.Check(t, "compat/testdata/commands.txt", commandItems(parser.Model.Node, "quorumta"))
+	const baseline = "../../test/compat/testdata/commands.txt"
+	// The release's manual shows none of these aliases.
+	aliases := compat.Withdrawn(t, baseline,
+		`^quorumta (view|cluster config back|cluster certificate exchange)( |$)`,
+		` --(why|query): `,
+		`^quorumta demo --view: `,
+		` --role=(look|operate|administer)$`,
+		` --state=in[ -]flight$`,
+	)
+	compat.Check(t, baseline, commandItems(parser.Model.Node, "quorumta"), aliases...)
 }
 
 // Exit statuses do not change, because scripts depend on them.

@@ -81,7 +81,7 @@ type suppressionRemoveCmd struct {
 	suppressionFlags
 	All    bool   `help:"Remove every suppression, including those that result from complaints. Required unless you select some."`
 	DryRun bool   `help:"Count the suppressions that would be removed, without changing anything."`
-	Reason string `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
+	Reason string `help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
 
 // Run removes the selected suppressions.

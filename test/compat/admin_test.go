@@ -25,12 +25,15 @@ func TestOfferedAdmin(t *testing.T) {
 			return true
 		})
 	}
+	// The release's commands read changed instead of a result's count.
+	changes := Withdrawn(t, "testdata/admin.txt", ` answers \.count: int, may be absent$`)
 	// No node writes quorumta.yaml.undo. The release's commands treat the absent keys as a file that was not saved.
-	Check(t, "testdata/admin.txt", a.items,
+	changes = append(changes,
 		Change{Old: "/v1/ConfigurationImpact takes .save_undo: bool, may be absent"},
 		Change{Old: "/v1/ConfigurationImpact answers .undo_file: string, may be absent"},
 		Change{Old: "/v1/ConfigurationImpact answers .undo_error: string, may be absent"},
 	)
+	Check(t, "testdata/admin.txt", a.items, changes...)
 }
 
 // api collects the admin API's definitions from the source.

@@ -20,6 +20,7 @@ package compat
 import (
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -28,6 +29,26 @@ import (
 // Change is an intended difference from a baseline. Old is a line of the baseline, or "" for an addition that must
 // be checked too. New is the line that replaces it, or "" if the item has been withdrawn.
 type Change struct{ Old, New string }
+
+// Withdrawn returns a Change that withdraws each line of the baseline file that matches one of the regular
+// expressions. It fails the test for an expression that matches no line.
+func Withdrawn(t testing.TB, baselineName string, patterns ...string) (changes []Change) {
+	t.Helper()
+	text, err := os.ReadFile(baselineName)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, pattern := range patterns {
+		lines := regexp.MustCompile(`(?m)^.*(?:`+pattern+`).*$`).FindAllString(string(text), -1)
+		if len(lines) == 0 {
+			t.Errorf("%s: no line matches %q: delete it", baselineName, pattern)
+		}
+		for _, line := range lines {
+			changes = append(changes, Change{Old: line})
+		}
+	}
+	return changes
+}
 
 // Check compares offered with the baseline file named list, and fails the test for each item that is missing
 // or has changed its meaning. An item is either "name: meaning" or just a name.

@@ -16,6 +16,15 @@ var withdrawnKeys = []Change{
 	// No node writes quorumta.yaml.undo.
 	{Old: "milliseconds int, save_undo bool, text string", New: "milliseconds int, text string"},
 	{Old: "impact …, undo_error string, undo_file string, version int", New: "impact …, version int"},
+	// The count of a result doubled changed.
+	{
+		Old: "changed int, count int, dry_run bool, error string, id …, left []string, matched int, messages []…, remaining []string, skipped []…, to []string, unknown bool, unknown_count int, warnings []string",
+		New: "changed int, dry_run bool, error string, id …, left []string, matched int, messages []…, remaining []string, skipped []…, to []string, unknown bool, unknown_count int, warnings []string",
+	},
+	{
+		Old: "changed int, count int, dry_run bool, error string, left []string, matched int, messages []…, remaining []string, skipped []…, unknown bool, unknown_count int, warnings []string",
+		New: "changed int, dry_run bool, error string, left []string, matched int, messages []…, remaining []string, skipped []…, unknown bool, unknown_count int, warnings []string",
+	},
 }
 
 // Every JSON object that the program reads or writes still has its keys: command output, messages between

@@ -312,12 +312,12 @@ func TestCARotationUnderLoad(t *testing.T) {
 	waitFor(t, "load to flow", func(context.Context) bool { return l.Report().Acknowledged > 100 })
 	admin := adminAddress(t, first.Config)
 	old, fresh := filepath.Join(filepath.Dir(filepath.Dir(first.Config)), "admin"), filepath.Join(t.TempDir(), "new")
-	mustFail(t, 2, "--dir", "cluster", "certificate", "exchange", "--admin", admin, "--credentials", old)
+	mustFail(t, 2, "--dir", "cluster", "certificate", "rotate", "--admin", admin, "--credentials", old)
 	must(t, "cluster", "token", "--role", "viewer", "--name", "eve", "--dir", filepath.Join(t.TempDir(), "eve"), "--config", first.Config)
 	must(t, "cluster", "certificate", "renew", "--admin", admin, "--credentials", old) // rewrites the configured certificate files
 	// This certificate is usually issued in the same second as the rotation starts.
-	must(t, "cluster", "certificate", "issue", "otto", "--role", "look", "--dir", filepath.Join(t.TempDir(), "otto"), "--config", first.Config)
-	must(t, "cluster", "certificate", "exchange", "--admin", admin, "--credentials", old, "--dir", fresh, "--name", "anna")
+	must(t, "cluster", "certificate", "issue", "otto", "--role", "viewer", "--dir", filepath.Join(t.TempDir(), "otto"), "--config", first.Config)
+	must(t, "cluster", "certificate", "rotate", "--admin", admin, "--credentials", old, "--dir", fresh, "--name", "anna")
 	var permissions api.AccessList
 	decode(t, must(t, "cluster", "access", "list", "--json", "--config", first.Config), &permissions)
 	for _, a := range permissions.Access {

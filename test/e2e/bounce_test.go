@@ -39,7 +39,7 @@ func TestQueueBounceReturnsMailToSenders(t *testing.T) {
 		t.Helper()
 		return must(t, append(append([]string{"queue", "bounce"}, args...), config...)...)
 	}
-	if out := bounce(ids[0], ids[1], "--why", "the host is gone"); out != "bounce: 2 messages\n" {
+	if out := bounce(ids[0], ids[1], "--reason", "the host is gone"); out != "bounce: 2 messages\n" {
 		t.Errorf("queue bounce printed %q, want 2 messages", out)
 	}
 	mustFail(t, 1, "no sender", append([]string{"queue", "bounce", ids[3]}, config...)...)

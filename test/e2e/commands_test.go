@@ -62,7 +62,7 @@ func TestSiteShowFailsForUnknownName(t *testing.T) {
 	config := c.Nodes[0].Config
 	mustFail(t, 1, "no deliveries, suspensions or throttling for nobody.example", "site", "show", "nobody.example", "--config", config)
 	waitFor(t, "the suspension to be accepted", func(context.Context) bool {
-		_, _, status := command(t, "site", "suspend", "known.example", "--domain", "--why", "a test", "--config", config)
+		_, _, status := command(t, "site", "suspend", "known.example", "--domain", "--reason", "a test", "--config", config)
 		return status == 0
 	})
 	waitFor(t, "the site to be known", func(context.Context) bool {

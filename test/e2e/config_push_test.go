@@ -97,7 +97,7 @@ func TestConfigurationIsPushedUnderLoad(t *testing.T) {
 	}
 	waitFor(t, "the restarted node to apply the configuration", func(context.Context) bool { return nodesOnLatestConfig(status(t, first.Config)) == "n1 n2 n3 " })
 	checkLocalEditIsReported(t, tr.Cluster.Nodes[1].Config, first.Config)
-	must(t, "cluster", "config", "back", "--config", first.Config)
+	must(t, "cluster", "config", "rollback", "--config", first.Config)
 	text, err := os.ReadFile(last.Config)
 	if err != nil || !bytes.Contains(text, []byte("warn_after: [5h]")) || nodesOnLatestConfig(status(t, first.Config)) != "n1 n2 n3 " {
 		t.Errorf("after the rollback, want the previous configuration on all nodes (read error %v):\n%s", err, text)

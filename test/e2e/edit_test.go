@@ -37,14 +37,14 @@ func TestRecipientsAreEdited(t *testing.T) {
 		return true
 	})
 	waitFor(t, "all members to support queue edit", func(context.Context) bool {
-		_, output, status := command(t, append([]string{"queue", "edit", id, "--add", "b@them.example", "--add", "c@them.example", "--why", "they asked"}, config...)...)
+		_, output, status := command(t, append([]string{"queue", "edit", id, "--add", "b@them.example", "--add", "c@them.example", "--reason", "they asked"}, config...)...)
 		if status != 0 && !strings.Contains(output, "format version does not support") {
 			t.Fatal(output)
 		}
 		return status == 0
 	})
 	queue("edit", id, "--add", "b@them.example") // already a recipient
-	queue("edit", id, "--drop", "c@them.example", "--replace", "a@them.example=new=a@them.example", "--why", "left")
+	queue("edit", id, "--drop", "c@them.example", "--replace", "a@them.example=new=a@them.example", "--reason", "left")
 	edit := func(status int, words string, args ...string) {
 		t.Helper()
 		mustFail(t, status, words, append(append([]string{"queue"}, args...), config...)...)
@@ -54,7 +54,7 @@ func TestRecipientsAreEdited(t *testing.T) {
 	edit(2, "nothing to change", "edit", id)
 	edit(2, "--host nobody:x", "reroute", id, "--host", "nobody:x")
 	edit(1, "no such message", "edit", "000"+id[3:], "--drop", "b@them.example")
-	queue("reroute", id, "--host", server.Address, "--why", "the host is gone")
+	queue("reroute", id, "--host", server.Address, "--reason", "the host is gone")
 	// A probe of the new host may have triggered the delivery already.
 	if _, stderr, status := command(t, append([]string{"queue", "retry", id}, config...)...); status != 0 && !strings.Contains(stderr, "no such message in the queue") {
 		t.Fatalf("queue retry: status %d: %s", status, stderr)

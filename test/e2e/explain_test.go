@@ -60,7 +60,7 @@ routers:
 			"the sender gets a delay warning at the first attempt after ",
 		)
 	}
-	must(t, "site", "suspend", "127.0.0.1", "--why", "they asked", "--config", c.Nodes[1].Config)
+	must(t, "site", "suspend", "127.0.0.1", "--reason", "they asked", "--config", c.Nodes[1].Config)
 	awaitExplanation(t, c.Nodes[2].Config, id, "waiting: site 127.0.0.1 is suspended by .*: they asked")
 	var show api.ShowResponse
 	decode(t, must(t, "queue", "show", id, "--routes", "--config", c.Nodes[2].Config, "--json"), &show)

@@ -57,7 +57,7 @@ func TestEventExportIsCompleteDespiteFailures(t *testing.T) {
 	tr := startTrial(t, harness.TrialOptions{Nodes: 3})
 	nodes, dir := tr.Cluster.Nodes, t.TempDir()
 	awaitNewestFormat(t, tr.Cluster)
-	must(t, "cluster", "token", "--role", "look", "--name", "copy", "--dir", filepath.Join(dir, "token"), "--config", nodes[0].Config)
+	must(t, "cluster", "token", "--role", "viewer", "--name", "copy", "--dir", filepath.Join(dir, "token"), "--config", nodes[0].Config)
 	var admins []string
 	for _, n := range nodes {
 		admins = append(admins, adminAddress(t, n.Config))
@@ -167,7 +167,7 @@ func TestQueueListAtShowsPastState(t *testing.T) {
 	}
 	waitFor(t, "all messages to be deferred", func(context.Context) bool { return len(list("--state", "deferred").Messages) == 3 })
 	id := string(list().Messages[1].ID)
-	must(t, "queue", "hold", id, "--why", "a look at it", "--config", n.Config)
+	must(t, "queue", "hold", id, "--reason", "a look at it", "--config", n.Config)
 	old, cutoff := list(), time.Now().Truncate(time.Second).Add(time.Second)
 	at := cutoff.Format("2006-01-02T15:04:05")
 	time.Sleep(time.Until(cutoff) + 10*time.Millisecond) // --at has a resolution of one second

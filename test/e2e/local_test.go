@@ -33,7 +33,7 @@ func TestLocalMailIsSuspendedByItsAccount(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	must(t, "site", "suspend", me.Username, "--login", "--why", "it was hacked", "--config", c.Nodes[0].Config)
+	must(t, "site", "suspend", me.Username, "--login", "--reason", "it was hacked", "--config", c.Nodes[0].Config)
 	conn, err := net.Dial("unix", path)
 	if err != nil {
 		t.Fatal(err)

@@ -116,7 +116,7 @@ type webClient struct {
 }
 
 func logInToWeb(t *testing.T, config string) *webClient {
-	link := regexp.MustCompile(`(http://[^/]+)/\S+`).FindStringSubmatch(must(t, "view", "--config", config))
+	link := regexp.MustCompile(`(http://[^/]+)/\S+`).FindStringSubmatch(must(t, "web", "--config", config))
 	jar, _ := cookiejar.New(nil)
 	v := &webClient{t, &http.Client{Jar: jar}, link[1]}
 	v.text(v.http.Get(link[0]))

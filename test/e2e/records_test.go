@@ -146,7 +146,7 @@ func checkResend(t *testing.T, at, other *harness.Node, hop *deferringHop) {
 		t.Error("KeptUntil = nil, want the content retained")
 	}
 	var created api.ResendResponse
-	decode(t, must(t, "queue", "resend", id, "--to", "good@x.example", "--why", "a typing error", "--json", "--config", at.Config), &created)
+	decode(t, must(t, "queue", "resend", id, "--to", "good@x.example", "--reason", "a typing error", "--json", "--config", at.Config), &created)
 	if accepted := awaitCompleted(t, other, string(created.ID)).History[0]; string(accepted.ResentOf) != id || accepted.Reason != "a typing error" || !slices.Equal(accepted.To, []string{"good@x.example"}) {
 		t.Errorf("first event of the resent message = %+v, %+v; want the original ID, the reason and the new recipient", accepted, accepted.Acceptance)
 	}
@@ -160,7 +160,7 @@ func checkResend(t *testing.T, at, other *harness.Node, hop *deferringHop) {
 		t.Errorf("%d copies arrived, want 2 identical ones", len(copies))
 	}
 	junk := submitTo(t, at, "junk@other.example", "Subject: junk\r\n\r\nx", "later@x.example")
-	must(t, "queue", "remove", junk, "--why", "junk", "--config", at.Config)
+	must(t, "queue", "remove", junk, "--reason", "junk", "--config", at.Config)
 	mustFail(t, 1, "was not retained", "queue", "resend", junk, "--config", at.Config)
 }
 
@@ -170,7 +170,7 @@ func checkDomainReroute(t *testing.T, at, other *harness.Node) {
 	t.Helper()
 	elsewhere := new(smtptest.NextHop)
 	mustFail(t, 1, "a:b:c", "site", "reroute", "new.example", "--host", "a:b:c", "--config", at.Config)
-	must(t, "site", "reroute", "New.example.", "--host", elsewhere.Start(t), "--why", "they move", "--config", at.Config)
+	must(t, "site", "reroute", "New.example.", "--host", elsewhere.Start(t), "--reason", "they move", "--config", at.Config)
 	known := func(rerouted bool) {
 		waitFor(t, "the other node to see the routing change", func(context.Context) bool {
 			// Ignore the column widths, which depend on the destinations listed.

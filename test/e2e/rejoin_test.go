@@ -191,7 +191,7 @@ func TestClusterThatLostItsCAKeyCanGrowAgain(t *testing.T) {
 	if _, warnings, _ := command(t, "cluster", "token", "--config", n2.config); !strings.Contains(warnings, "no running member has the CA key") {
 		t.Errorf("cluster token printed %q, want a warning that the token is unusable", warnings)
 	}
-	must(t, "cluster", "certificate", "exchange", "--config", n2.config)
+	must(t, "cluster", "certificate", "rotate", "--config", n2.config)
 	join(t, member, t.TempDir(), port+4)
 	awaitMembership(t, n2.config, 3, 3, 3)
 	if out := must(t, "cluster", "certificate", "install", "--config", n2.config); !strings.Contains(out, "ca.key") {

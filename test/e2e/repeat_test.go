@@ -86,7 +86,7 @@ func repeatGrants(t *testing.T, local string) {
 	ensureTwice(t, "already exists", issue...)
 	ensureTwice(t, "already exists", "cluster", "token", "--name=bob", "--role=operator", bob, local)
 	before := fileDigests(t, dir)
-	expectChanged(t, false, "cluster", "certificate", "issue", "ann", "--role=look", "--app=login:a,b", "--app=shop", "--ensure", ann, local)
+	expectChanged(t, false, "cluster", "certificate", "issue", "ann", "--role=viewer", "--app=login:a,b", "--app=shop", "--ensure", ann, local)
 	for _, different := range [][]string{
 		{"certificate", "issue", "ann", "--role=viewer", "--app=shop", ann},
 		{"certificate", "issue", "ann", "--role=viewer", ann},

@@ -16,7 +16,7 @@ func TestSuspensionSurvivesRestarts(t *testing.T) {
 	tr := startTrialWith(t, binary, harness.TrialOptions{Nodes: 3, Edit: shortDrain})
 	config := tr.Cluster.Nodes[0].Config
 	waitFor(t, "the suspension to be accepted", func(context.Context) bool { // all members must have reported their format version
-		_, _, status := command(t, "site", "suspend", "sink.example", "--domain", "--why", "their request", "--config", config)
+		_, _, status := command(t, "site", "suspend", "sink.example", "--domain", "--reason", "their request", "--config", config)
 		return status == 0
 	})
 	known := func(context.Context) bool {

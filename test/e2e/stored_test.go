@@ -97,7 +97,7 @@ func writeStores(t *testing.T, r release, program string) {
 		t.Fatal(err, logTails(dir))
 	}
 	first := c.Nodes[0]
-	eventually(t, first, "site", "suspend", "never@us.example", "--sender", "--why", "a mistake")
+	eventually(t, first, "site", "suspend", "never@us.example", "--sender", "--reason", "a mistake")
 	submitAllKinds(t, c)
 	if err := errors.Join(c.Stop(t.Context()), c.Start(t.Context())); err != nil {
 		t.Fatal(err, logTails(dir))
@@ -159,12 +159,12 @@ func submitAllKinds(t *testing.T, c *harness.Cluster) {
 		return c.Query(ctx, &count, "queue", "count") == nil && len(count.Stale) == 0 && count.Deferred == 8
 	})
 	first := c.Nodes[0]
-	eventually(t, first, "site", "suspend", "x.example", "--domain", "--why", "they move")
-	eventually(t, first, "queue", "hold", ids[4], "--why", "to be read")
-	eventually(t, first, "queue", "edit", ids[5], "--add", "later-c@x.example", "--why", "asked for")
-	eventually(t, first, "queue", "reroute", ids[6], "--host", "127.0.0.1:9", "--why", "broken")
-	eventually(t, first, "queue", "remove", ids[7], "--why", "spam")
-	eventually(t, first, "queue", "bounce", ids[8], "--why", "too late")
+	eventually(t, first, "site", "suspend", "x.example", "--domain", "--reason", "they move")
+	eventually(t, first, "queue", "hold", ids[4], "--reason", "to be read")
+	eventually(t, first, "queue", "edit", ids[5], "--add", "later-c@x.example", "--reason", "asked for")
+	eventually(t, first, "queue", "reroute", ids[6], "--host", "127.0.0.1:9", "--reason", "broken")
+	eventually(t, first, "queue", "remove", ids[7], "--reason", "spam")
+	eventually(t, first, "queue", "bounce", ids[8], "--reason", "too late")
 }
 
 // dumpState returns a node's messages, suspensions and events, one JSON object per line.

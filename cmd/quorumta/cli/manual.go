@@ -101,13 +101,12 @@ func flattenCommands(n *kong.Node) []commandDoc {
 }
 
 // enumValues returns the values of an enumerated flag or argument, or nil if it is not enumerated. It omits the
-// empty value and the aliases that the "legacy" tag lists.
+// empty value.
 func enumValues(v *kong.Value) []string {
 	if v.Enum == "" {
 		return nil
 	}
-	legacy := strings.Split(v.Tag.Get("legacy"), ",")
-	return slices.DeleteFunc(v.EnumSlice(), func(s string) bool { return s == "" || slices.Contains(legacy, s) })
+	return slices.DeleteFunc(v.EnumSlice(), func(s string) bool { return s == "" })
 }
 
 // CommandExamples returns the command lines in a command's "example" tag, which has one on each line.

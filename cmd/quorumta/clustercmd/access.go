@@ -94,11 +94,10 @@ func (c *allowCmd) Run(ctx context.Context, s cli.Streams) error {
 }
 
 type certificateCmd struct {
-	Renew    renewCmd   `cmd:"" help:"Renew node certificates without downtime. Nodes also renew them automatically a month before they expire." example:"quorumta cluster certificate renew n2"`
-	Issue    issueCmd   `cmd:"" help:"Issue a client certificate for an administrator and write it to a directory." example:"quorumta cluster certificate issue ann --role operator --dir ann --for 90d"`
-	Rotate   rotateCmd  `cmd:"" help:"Replace the cluster CA without downtime and stop trusting the old one." example:"quorumta cluster certificate rotate --dir new-admin"`
-	Exchange rotateCmd  `cmd:"" hidden:"" help:"Alias of quorumta cluster certificate rotate."`
-	Install  installCmd `cmd:"" help:"After a CA rotation, replace the node's certificate files with the new certificates." example:"quorumta cluster certificate install --config /etc/quorumta/quorumta.yaml"`
+	Renew   renewCmd   `cmd:"" help:"Renew node certificates without downtime. Nodes also renew them automatically a month before they expire." example:"quorumta cluster certificate renew n2"`
+	Issue   issueCmd   `cmd:"" help:"Issue a client certificate for an administrator and write it to a directory." example:"quorumta cluster certificate issue ann --role operator --dir ann --for 90d"`
+	Rotate  rotateCmd  `cmd:"" help:"Replace the cluster CA without downtime and stop trusting the old one." example:"quorumta cluster certificate rotate --dir new-admin"`
+	Install installCmd `cmd:"" help:"After a CA rotation, replace the node's certificate files with the new certificates." example:"quorumta cluster certificate install --config /etc/quorumta/quorumta.yaml"`
 }
 
 // applicationLimit holds the flags that limit a grant. Commands embed a pointer to it, because a slice would make
@@ -111,7 +110,7 @@ type applicationLimit struct {
 type issueCmd struct {
 	cli.Target
 	Name   string            `arg:"" help:"Name of the administrator, as it will appear in the audit log."`
-	Role   string            `help:"Role to grant: viewer (read-only), operator (also manages the queue) or admin (full access)." required:"" enum:"viewer,operator,admin,look,operate,administer" legacy:"look,operate,administer"`
+	Role   string            `help:"Role to grant: viewer (read-only), operator (also manages the queue) or admin (full access)." required:"" enum:"viewer,operator,admin"`
 	Limit  *applicationLimit `embed:""`
 	Dir    string            `help:"Directory to create for the certificate and key. To use them, pass this directory to --credentials." required:""`
 	For    string            `help:"Validity period of the certificate, such as 30d." default:"365d" placeholder:"DURATION"`

@@ -31,7 +31,6 @@ type configCmd struct {
 	Diff     diffCmd                 `cmd:"" help:"Compare a file or directory with the current configuration. Add --since to preview how the changes would affect mail." example:"quorumta cluster config diff mail --since 24h"`
 	Confirm  confirmCmd              `cmd:"" help:"Confirm a pushed configuration and cancel its automatic rollback." example:"quorumta cluster config confirm"`
 	Rollback rollbackCmd             `cmd:"" help:"Roll back all nodes to an earlier configuration." example:"quorumta cluster config rollback\nquorumta cluster config rollback 12"`
-	Back     rollbackCmd             `cmd:"" hidden:"" help:"Alias of quorumta cluster config rollback."`
 }
 
 type pushCmd struct {

@@ -18,7 +18,7 @@ import (
 type tokenCmd struct {
 	cli.Target
 	For    string            `help:"Validity period of the token, such as 15m, 4h or 7d." default:"24h" placeholder:"DURATION"`
-	Role   string            `help:"Create an access token for the admin port with this role: viewer, operator or admin. Default: create a join token." enum:"viewer,operator,admin,look,operate,administer," legacy:"look,operate,administer" default:""`
+	Role   string            `help:"Create an access token for the admin port with this role: viewer, operator or admin. Default: create a join token." enum:"viewer,operator,admin," default:""`
 	Limit  *applicationLimit `embed:""`
 	Name   string            `help:"With --role: name of the token's owner, as it will appear in the audit log."`
 	Dir    string            `help:"With --role: write the token to this new directory, for use with --credentials. Default: print the token."`

@@ -14,7 +14,7 @@ type Command struct {
 	Nodes    int           `help:"Number of nodes; must be odd." default:"3"`
 	For      time.Duration `help:"How long to send mail. Default: 30s, or 60s with --chaos. With --web, the demo runs until you interrupt it."`
 	Chaos    bool          `help:"Make the next hop refuse one node, then kill and restart a node every 20 seconds, while mail is flowing."`
-	Web      bool          `name:"web" aliases:"view" help:"Show the cluster in the web UI, with buttons to kill and restart nodes."`
+	Web      bool          `help:"Show the cluster in the web UI, with buttons to kill and restart nodes."`
 	Rate     float64       `help:"Number of messages to send per second. Each message is 10 KB." default:"200"`
 	Sessions int           `help:"Number of concurrent SMTP connections." default:"20"`
 	Keep     bool          `help:"Keep the configuration, data and logs after the demo ends, and print their location."`

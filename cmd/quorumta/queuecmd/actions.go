@@ -21,7 +21,7 @@ type actionArgs struct {
 	IDs    []string `arg:"" optional:"" name:"id" help:"Message IDs. You can instead select messages with --search, or with flags such as --sender or --domain. A filter on recipients, such as --domain or --state, changes only the recipients that match it."`
 	All    bool     `help:"Apply to every message in the queue. Required unless you select messages by ID or with flags such as --sender."`
 	DryRun bool     `help:"Show which messages would change and which would be skipped, without changing anything. In JSON output, \"changed\" then counts the messages that would change."`
-	Reason string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
+	Reason string   `help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 
 	// scopeName names the mail from which the command selects, unless that is all queued mail.
 	scopeName string

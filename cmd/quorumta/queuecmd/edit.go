@@ -44,7 +44,7 @@ type editCmd struct {
 	Drop    []string `help:"Remove this recipient without notifying the sender. Can be repeated." placeholder:"ADDRESS" sep:"none"`
 	Replace []string `help:"Replace recipient OLD with NEW. Can be repeated." placeholder:"OLD=NEW" sep:"none"`
 	DryRun  bool     `help:"Check the edit and show the message that would change, without changing anything."`
-	Reason  string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
+	Reason  string   `help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
 
 // Run adds, removes or replaces recipients of a queued message.

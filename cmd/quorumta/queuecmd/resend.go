@@ -21,7 +21,7 @@ type resendCmd struct {
 	More        []string `arg:"" optional:"" help:"More message IDs."`
 	All         bool     `help:"Resend every retained message. Without --failed or --dead-letters, this includes recipients that already have it."`
 	DryRun      bool     `help:"Show which messages would be resent, and to whom, without sending anything."`
-	Reason      string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
+	Reason      string   `help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 	Failed      bool     `help:"Send only to the recipients that failed. Without another selection, this selects all retained messages that have one." xor:"recipients"`
 	DeadLetters bool     `help:"Like --failed, but only if the bounce did not reach the sender either." xor:"recipients"`
 	To          []string `help:"Send to this address. Requires exactly one message ID. Can be repeated. Default: all of the original recipients." placeholder:"ADDRESS" sep:"none" xor:"recipients"`

@@ -56,7 +56,7 @@ func EscapeNegatedTerms(args []string) []string {
 	}
 	typed := append([]string{}, args...)
 	for i, arg := range typed {
-		isQuery := args[0] == "search" || (i > 0 && (args[i-1] == "--search" || args[i-1] == "--query"))
+		isQuery := args[0] == "search" || (i > 0 && args[i-1] == "--search")
 		if rest, ok := strings.CutPrefix(arg, "-"); ok && isQuery && len(rest) > 1 && rest[0] != '-' {
 			typed[i] = "−" + rest // U+2212 MINUS SIGN also negates a search term
 		}

@@ -16,10 +16,10 @@ import (
 
 // selectionFlags holds the flags that select messages. A message must match all of them.
 type selectionFlags struct {
-	Search string `help:"Select the queued messages that \"quorumta search\" finds for this query, such as 'from:shop.example is:deferred'." aliases:"query" placeholder:"QUERY"`
+	Search string `help:"Select the queued messages that \"quorumta search\" finds for this query, such as 'from:shop.example is:deferred'." placeholder:"QUERY"`
 	App    string `help:"Select the messages of this application: its name, login:NAME or client:ADDRESS." aliases:"application" placeholder:"NAME"`
 	Login  string `help:"Select messages that were submitted with exactly this user name or API key name." placeholder:"NAME"`
-	State  string `help:"Select messages that have a recipient in this state: due (ready for a delivery attempt), deferred, pending (due or deferred), held, in_flight (being delivered) or restored (paused after a restore, recovery or import)." enum:",due,deferred,held,restored,in_flight,in flight,in-flight,pending" legacy:"in flight,in-flight" default:""`
+	State  string `help:"Select messages that have a recipient in this state: due (ready for a delivery attempt), deferred, pending (due or deferred), held, in_flight (being delivered) or restored (paused after a restore, recovery or import)." enum:",due,deferred,held,restored,in_flight,pending" default:""`
 	Domain string `help:"Select messages that have a queued recipient in this domain."`
 	Sender string `help:"Select messages from this sender address or domain."`
 	Age    string `help:"Select messages that are at least this old, such as 90s, 15m, 4h or 7d." placeholder:"AGE"`
@@ -39,8 +39,6 @@ func (c *selectionFlags) parseSelection() (api.Selection, error) {
 		s.Zone = cli.LocalTimeZone()
 	}
 	switch c.State {
-	case "in flight", "in-flight":
-		s.State = "in_flight"
 	case "restored":
 		s.State = ""
 		s.Restored = true

@@ -202,7 +202,7 @@ type suspensionArgs struct {
 	Sender      bool   `help:"Treat <name> as a sender address or sender domain." xor:"subject"`
 	Domain      bool   `help:"Treat <name> as a recipient domain." xor:"subject"`
 	Login       bool   `help:"Treat <name> as an authenticated user." xor:"subject"`
-	Reason      string `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
+	Reason      string `help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
 
 // sendSuspension fills in the subject of the suspend or resume request q, sends it, and prints done as the
@@ -278,7 +278,7 @@ type siteRerouteCmd struct {
 	TLS    string   `name:"tls" help:"TLS mode for these hosts: off, try, require or verify. Default: what the normal route requires, so that mail waits if the hosts do not meet it." enum:",off,try,require,verify" default:"" placeholder:"MODE"`
 	Clear  bool     `help:"Undo an earlier reroute and return to normal routing."`
 	For    string   `help:"How long to reroute the mail, such as 30m, 4h or 7d. Default: until removed with --clear." placeholder:"DURATION"`
-	Reason string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
+	Reason string   `help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
 
 // Run sets or clears the routing override for a domain.

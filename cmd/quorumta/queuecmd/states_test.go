@@ -31,7 +31,7 @@ func TestListAndStateFlagUseSameNames(t *testing.T) {
 		want  api.Selection
 	}{
 		{selectionFlags{State: "due"}, api.Selection{State: "due"}},
-		{selectionFlags{State: "in flight"}, api.Selection{State: "in_flight"}},
+		{selectionFlags{State: "in_flight"}, api.Selection{State: "in_flight"}},
 		{selectionFlags{State: "restored"}, api.Selection{Restored: true}},
 		{selectionFlags{State: "pending"}, api.Selection{If: `state in ["due", "deferred"] // pending recipient`}},
 		{selectionFlags{State: "pending", If: "size > 1 || tries > 1"}, api.Selection{If: `state in ["due", "deferred"] && (size > 1 || tries > 1) // pending recipient`}},
