@@ -149,7 +149,7 @@ func wait(t *testing.T, yes func() bool) {
 // submit queues a message for two recipients.
 func (h *testNode) submit(t *testing.T, domain string) mail.MessageID {
 	t.Helper()
-	u, err := h.queue.Begin(t.Context(), func(mail.MessageID) []byte { return []byte("Received: here\r\n") })
+	u, err := h.queue.Begin(t.Context(), nil, nil, func(mail.MessageID) []byte { return []byte("Received: here\r\n") })
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,7 +22,7 @@ func (h *testNode) addDeadLetter(t *testing.T, application string) mail.MessageI
 	}
 	from := mail.Address{Local: "a", Domain: application + ".example"}
 	to := []mail.Recipient{{Address: mail.Address{Local: "r", Domain: "one.example"}}, {Address: mail.Address{Local: "r", Domain: "two.example"}}}
-	u, err := h.queue.Begin(t.Context(), func(mail.MessageID) []byte { return []byte("Subject: x\r\n\r\n") })
+	u, err := h.queue.Begin(t.Context(), nil, nil, func(mail.MessageID) []byte { return []byte("Subject: x\r\n\r\n") })
 	check(err)
 	id, err := u.Commit(intake.Submission{Envelope: mail.Envelope{From: from, Recipients: to}, AssignedApplication: mail.NamedApplication(application)})
 	check(err)

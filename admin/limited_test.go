@@ -70,7 +70,7 @@ func (h *testNode) addMail(t *testing.T, application string) (ids []mail.Message
 	t.Helper()
 	domain := application + ".example"
 	for range 4 {
-		u, err := h.queue.Begin(t.Context(), func(mail.MessageID) []byte { return nil })
+		u, err := h.queue.Begin(t.Context(), nil, nil, func(mail.MessageID) []byte { return nil })
 		if err != nil {
 			t.Fatal(err)
 		}

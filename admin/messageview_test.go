@@ -21,7 +21,7 @@ func (h *testNode) submitWithCopies(t *testing.T) mail.MessageID {
 	archive := func(local string) mail.Recipient {
 		return mail.Recipient{Address: mail.Address{Local: local, Domain: "vault.example"}, Notify: mail.NotifyNever, Copy: true}
 	}
-	u, err := h.queue.Begin(t.Context(), func(mail.MessageID) []byte { return []byte("Subject: x\r\n\r\n") })
+	u, err := h.queue.Begin(t.Context(), nil, nil, func(mail.MessageID) []byte { return []byte("Subject: x\r\n\r\n") })
 	if err != nil {
 		t.Fatal(err)
 	}

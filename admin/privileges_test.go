@@ -19,7 +19,7 @@ import (
 // submitToTwo queues a message from an application to a@ and b@x.example. If quarantined is set, a rule holds b.
 func (h *testNode) submitToTwo(t *testing.T, application string, quarantined bool) mail.MessageID {
 	t.Helper()
-	u, err := h.queue.Begin(t.Context(), func(mail.MessageID) []byte { return nil })
+	u, err := h.queue.Begin(t.Context(), nil, nil, func(mail.MessageID) []byte { return nil })
 	if err != nil {
 		t.Fatal(err)
 	}

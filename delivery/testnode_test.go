@@ -192,7 +192,7 @@ func (h *testNode) submitContent(content string, change func(*intake.Submission)
 		change(&s)
 	}
 	for late := time.After(20 * time.Second); ; {
-		u, err := h.Begin(h.t.Context(), func(id mail.MessageID) []byte { return []byte("Received: id " + string(id) + "\r\n") })
+		u, err := h.Begin(h.t.Context(), nil, nil, func(id mail.MessageID) []byte { return []byte("Received: id " + string(id) + "\r\n") })
 		if err == nil {
 			if _, err = u.Write([]byte(content)); err != nil {
 				h.t.Fatal(err)

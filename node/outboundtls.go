@@ -116,7 +116,7 @@ func (s *outboundTLS) submitReport(ctx context.Context, from, to string, content
 	if err != nil {
 		return err
 	}
-	upload, err := s.queue.Begin(ctx, func(mail.MessageID) []byte { return nil })
+	upload, err := s.queue.Begin(ctx, nil, nil, func(mail.MessageID) []byte { return nil })
 	if err != nil {
 		return err
 	}

@@ -43,7 +43,7 @@ func BenchmarkSubmit(b *testing.B) {
 	b.ReportAllocs()
 	b.RunParallel(func(pb *testing.PB) {
 		for pb.Next() {
-			u, err := q.Begin(ctx, received)
+			u, err := q.Begin(ctx, nil, nil, received)
 			if err != nil {
 				b.Error(err)
 				return

@@ -74,9 +74,9 @@ func readBounceResult(r state.Reader, id mail.MessageID) bounceResult {
 	})
 }
 
-// findUnreportedRecipients returns the failed recipients of a message about whom its sender has not been told: those whose bounces
+// UnreportedRecipients returns the failed recipients of a message about whom its sender has not been told: those whose bounces
 // have failed, even if no sweep has recorded that yet, and those whose bounces are still queued.
-func findUnreportedRecipients(r state.Reader, id mail.MessageID) (failedBounces, queuedBounces []uint32) {
+func UnreportedRecipients(r state.Reader, id mail.MessageID) (failedBounces, queuedBounces []uint32) {
 	for _, owed := range state.PendingBounces(r, id) {
 		result := bounceFailed
 		if !owed.Failed {

@@ -16,12 +16,6 @@ import (
 	"quorumta/queue/state"
 )
 
-// UnreportedRecipients returns the failed recipients of a message in a replica whose bounces have failed, and those whose
-// bounces are still queued.
-func UnreportedRecipients(r state.Reader, id mail.MessageID) (bounceFailed, bounceQueued []uint32) {
-	return findUnreportedRecipients(r, id)
-}
-
 // deadLetterRetention returns how long a dead letter is retained. Unlike contentRetention, it does not depend on
 // free disk space.
 func (q *Queue) deadLetterRetention() time.Duration { return q.retention().Undelivered }

@@ -50,7 +50,7 @@ func (h failingQueue) must(err error) {
 // accept queues a message of the given size.
 func (h failingQueue) accept(size int, to ...string) mail.MessageID {
 	h.t.Helper()
-	u, err := h.Begin(h.t.Context(), received)
+	u, err := h.Begin(h.t.Context(), nil, nil, received)
 	h.must(err)
 	_, err = u.Write(bytes.Repeat([]byte("x"), size))
 	h.must(err)

@@ -29,15 +29,6 @@ const (
 	maxOwnerWait = 10 * time.Second
 )
 
-// BeginDeduplicated is Begin with deduplication: if the same message was submitted to any node within the last two
-// hours, Commit returns the first ID. A transaction that produces several messages starts one with BeginDeduplicated
-// and the others with Begin.
-//
-// Unless w is nil, the upload outlasts an outage for as long as w waits.
-func (q *Queue) BeginDeduplicated(ctx context.Context, f *intake.Fingerprint, w intake.OutageWaiter, prefix func(mail.MessageID) []byte) (*intake.Upload, error) {
-	return q.intake.Begin(ctx, f, w, prefix)
-}
-
 // FindByIdempotencyKey returns the ID of the message that was submitted with an idempotency key, or "" if there is none.
 func (q *Queue) FindByIdempotencyKey(ctx context.Context, f *intake.Fingerprint) (mail.MessageID, error) {
 	return q.owners.FindInFormerOwners(ctx, f, 0)

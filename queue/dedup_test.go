@@ -23,7 +23,7 @@ func (w *world) submitOnce(m *member, content string) (mail.MessageID, error) {
 		Recipients: []mail.Recipient{{Address: mail.Address{Local: "to", Domain: "b.example"}}},
 	}
 	fingerprint := intake.NewFingerprint("login ann", &e, "<1@a.example>")
-	u, err := m.queue.BeginDeduplicated(w.t.Context(), fingerprint, nil, func(id mail.MessageID) []byte { return []byte(id) })
+	u, err := m.queue.Begin(w.t.Context(), fingerprint, nil, func(id mail.MessageID) []byte { return []byte(id) })
 	if err != nil {
 		return "", err
 	}

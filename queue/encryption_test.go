@@ -173,7 +173,7 @@ func TestWrongKeyIsATemporaryFailure(t *testing.T) {
 		right := encryption.GenerateKey()
 		active := keys.use(right)
 		id := h.submit(largeSecret, "a@b.example")
-		started, err := h.Begin(t.Context(), received)
+		started, err := h.Begin(t.Context(), nil, nil, received)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -213,7 +213,7 @@ func TestDeduplicationKeyDoesNotConfirmContent(t *testing.T) {
 		var ids [2]mail.MessageID
 		for i := range ids {
 			f := intake.NewFingerprint("ann", &s.Envelope, "<1@a.example>")
-			u, err := h.BeginDeduplicated(t.Context(), f, nil, received)
+			u, err := h.Begin(t.Context(), f, nil, received)
 			if err == nil {
 				_, _ = io.MultiWriter(u, f).Write(smallSecret)
 				ids[i], err = u.Commit(s)

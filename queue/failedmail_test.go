@@ -17,7 +17,7 @@ import (
 // acceptOwn queues a message from one of our own clients.
 func (h failingQueue) acceptOwn(to ...string) mail.MessageID {
 	h.t.Helper()
-	u, err := h.Begin(h.t.Context(), received)
+	u, err := h.Begin(h.t.Context(), nil, nil, received)
 	h.must(err)
 	s := submission(to...)
 	s.OwnClient = true

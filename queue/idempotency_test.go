@@ -27,7 +27,7 @@ func TestIdempotencyKeyStaysWithOwnerShard(t *testing.T) {
 		}
 	}
 	send := func(key string) (mail.MessageID, error) {
-		u, err := h.BeginDeduplicated(t.Context(), intake.IdempotencyKeyFingerprint("shop", key), nil, received)
+		u, err := h.Begin(t.Context(), intake.IdempotencyKeyFingerprint("shop", key), nil, received)
 		if err != nil {
 			return "", err
 		}
@@ -68,7 +68,7 @@ func TestIdempotencyKeyExpiresInFormerOwner(t *testing.T) {
 			elapsed.Add(int64(10 * time.Second))
 			h.Now()
 		}
-		u, err := h.BeginDeduplicated(t.Context(), intake.IdempotencyKeyFingerprint("shop", "reminder"), nil, received)
+		u, err := h.Begin(t.Context(), intake.IdempotencyKeyFingerprint("shop", "reminder"), nil, received)
 		if err != nil {
 			t.Fatal(err)
 		}

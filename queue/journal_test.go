@@ -16,7 +16,7 @@ import (
 // submitJournaled submits a message of the given size with a journal report. drawn receives the ID of every
 // report that is started.
 func (w *world) submitJournaled(m *member, size int, onID func(report mail.MessageID)) (mail.MessageID, error) {
-	u, err := m.queue.Begin(w.t.Context(), func(id mail.MessageID) []byte { return []byte(id) })
+	u, err := m.queue.Begin(w.t.Context(), nil, nil, func(id mail.MessageID) []byte { return []byte(id) })
 	if err != nil {
 		return "", err
 	}

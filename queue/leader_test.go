@@ -484,7 +484,7 @@ func TestInvalidOutcomesAreRejected(t *testing.T) {
 func TestUnfinishedUploadsAreSweptAndHistoryPruned(t *testing.T) {
 	h := open(t, 1, Options{UploadTimeout: 100 * time.Millisecond})
 	o := h.awaitLeader()
-	u, err := h.Begin(t.Context(), received)
+	u, err := h.Begin(t.Context(), nil, nil, received)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -117,7 +117,7 @@ func received(id mail.MessageID) []byte { return []byte("Received: id " + string
 // submit submits a message and returns its id.
 func (h *testQueue) submit(body []byte, to ...string) mail.MessageID {
 	h.t.Helper()
-	u, err := h.Begin(h.t.Context(), received)
+	u, err := h.Begin(h.t.Context(), nil, nil, received)
 	if err != nil {
 		h.t.Fatal(err)
 	}

@@ -45,7 +45,7 @@ func TestPoisonEntryIsSkipped(t *testing.T) {
 		t.Fatal(err)
 	}
 	waitDue(t, successor, 2)
-	follower := h.shards.shard(1).feed.Follow()
+	follower := h.shards.shard(1).feed.Follow(feed.DefaultMaxPending)
 	defer follower.Close()
 	reported, err := follower.Next(t.Context())
 	if err != nil || reported[len(reported)-2].ID != id || reported[len(reported)-2].Event.Kind() != event.KindHeld {

@@ -12,7 +12,7 @@ import (
 
 // submitUndecodable submits a message whose log entry no replica can decode.
 func (w *world) submitUndecodable(m *member) error {
-	u, err := m.queue.Begin(w.t.Context(), func(id mail.MessageID) []byte { return []byte(id) })
+	u, err := m.queue.Begin(w.t.Context(), nil, nil, func(id mail.MessageID) []byte { return []byte(id) })
 	if err != nil {
 		w.t.Fatal(err)
 	}

@@ -26,7 +26,7 @@ func treatedSubmission() intake.Submission {
 }
 
 func (h *testQueue) commit(s intake.Submission) (mail.MessageID, error) {
-	u, err := h.Begin(h.t.Context(), received)
+	u, err := h.Begin(h.t.Context(), nil, nil, received)
 	if err != nil {
 		h.t.Fatal(err)
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"quorumta/queue/event"
+	"quorumta/queue/feed"
 	"quorumta/queue/state"
 )
 
@@ -14,7 +15,7 @@ func TestFollowersReceiveStoredTimestamp(t *testing.T) {
 	h := open(t, 1, Options{})
 	o := h.awaitLeader()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
-	follower := h.shards.shard(1).feed.Follow()
+	follower := h.shards.shard(1).feed.Follow(feed.DefaultMaxPending)
 	defer follower.Close()
 	group := event.Group{ID: id, At: h.clock.Now().Add(-time.Hour), Events: []event.Event{&event.Held{By: "op"}}}
 	entry := event.Encode(event.Entry{Term: o.Term(), Groups: []event.Group{group}})

@@ -295,8 +295,12 @@ func (q *Queue) IsClockTrusted() bool { return q.clock.IsTrusted() }
 // Begin starts a new message. prefix builds the header fields that are stored before the content, given the
 // message's ID. It is called again if the message moves to another shard and gets a new ID. Begin returns
 // ErrUnavailable or ErrDiskFull if no shard accepts mail. It is safe for concurrent use.
-func (q *Queue) Begin(ctx context.Context, prefix func(mail.MessageID) []byte) (*intake.Upload, error) {
-	return q.intake.Begin(ctx, nil, nil, prefix)
+//
+// If f is not nil and the same message was submitted to any node within the last two hours, Commit returns the first
+// ID. A transaction that produces several messages passes f for only one of them. Unless w is nil, the upload outlasts
+// an outage for as long as w waits.
+func (q *Queue) Begin(ctx context.Context, f *intake.Fingerprint, w intake.OutageWaiter, prefix func(mail.MessageID) []byte) (*intake.Upload, error) {
+	return q.intake.Begin(ctx, f, w, prefix)
 }
 
 // SupportsExtendedParameters reports whether the cluster's format version allows REQUIRETLS (RFC 8689) and priorities (RFC 6710)

@@ -118,7 +118,7 @@ func giveUpDuringFailover(t *testing.T, heirGoesOn time.Duration) {
 
 // submitNoting submits a message and stores its latest ID in drawn, since a failure returns none.
 func (w *world) submitNoting(m *member, generated *mail.MessageID) (mail.MessageID, error) {
-	u, err := m.queue.Begin(w.t.Context(), func(id mail.MessageID) []byte {
+	u, err := m.queue.Begin(w.t.Context(), nil, nil, func(id mail.MessageID) []byte {
 		*generated = id
 		return []byte(id)
 	})

@@ -24,7 +24,7 @@ func (h *testQueue) hasContent(id mail.MessageID) (has bool) {
 // submitAndBounce submits a message and bounces it as an operator would.
 func (h *testQueue) submitAndBounce(s intake.Submission) mail.MessageID {
 	h.t.Helper()
-	u, err := h.Begin(h.t.Context(), received)
+	u, err := h.Begin(h.t.Context(), nil, nil, received)
 	if err == nil {
 		_, err = u.Write([]byte("Subject: x\r\n\r\nx\r\n"))
 	}
@@ -54,7 +54,7 @@ func (h *testQueue) awaitSweep() {
 	}
 	for range 2 {
 		before := deletions()
-		u, err := h.Begin(h.t.Context(), received)
+		u, err := h.Begin(h.t.Context(), nil, nil, received)
 		if err == nil {
 			_, err = u.Write(make([]byte, event.MaxPartBytes))
 		}

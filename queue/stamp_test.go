@@ -39,7 +39,7 @@ func TestClockJumpDoesNotExpireOrPrune(t *testing.T) {
 	if err := h.ApplyAction(t.Context(), ActionRemove, old, "op", ""); err != nil {
 		t.Fatal(err)
 	}
-	u, err := h.Begin(t.Context(), received)
+	u, err := h.Begin(t.Context(), nil, nil, received)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,7 +22,7 @@ import (
 
 // trySubmit submits a message.
 func (h *testQueue) trySubmit(body []byte) (mail.MessageID, error) {
-	u, err := h.Begin(h.t.Context(), received)
+	u, err := h.Begin(h.t.Context(), nil, nil, received)
 	if err != nil {
 		return "", err
 	}
@@ -216,7 +216,7 @@ func TestLargeMessageSwitchesShardMidUpload(t *testing.T) {
 		}
 	})
 	h.faults.set(func() { h.faults.accepting = map[uint16]error{2: group.ErrNotLeader} })
-	u, err := h.Begin(t.Context(), received)
+	u, err := h.Begin(t.Context(), nil, nil, received)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -287,7 +287,7 @@ func TestSubmissionFailsWithoutUsableShard(t *testing.T) {
 		if err := h.Ready(); !errors.Is(err, c.want) {
 			t.Errorf("%s: Ready() = %v, want %v", c.name, err, c.want)
 		}
-		if _, err := h.Begin(t.Context(), received); !errors.Is(err, c.want) {
+		if _, err := h.Begin(t.Context(), nil, nil, received); !errors.Is(err, c.want) {
 			t.Errorf("%s: Begin() = %v, want %v", c.name, err, c.want)
 		}
 	}
@@ -299,7 +299,7 @@ func TestSubmissionWithoutLeaderFailsWithinTwoSeconds(t *testing.T) {
 		h := open(t, 2, Options{})
 		h.awaitLeader()
 		h.awaitLeader()
-		u, err := h.Begin(t.Context(), received)
+		u, err := h.Begin(t.Context(), nil, nil, received)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -354,7 +354,7 @@ func TestWriteFailsAfterCommitOrAbort(t *testing.T) {
 			}
 		},
 	} {
-		u, err := h.Begin(t.Context(), received)
+		u, err := h.Begin(t.Context(), nil, nil, received)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -21,7 +21,7 @@ func TestRecipientActionsSurviveFailover(t *testing.T) {
 		}
 		var id mail.MessageID
 		for id == "" || id.Shard() != 1 {
-			u, err := dead.queue.Begin(t.Context(), func(id mail.MessageID) []byte { return []byte(id) })
+			u, err := dead.queue.Begin(t.Context(), nil, nil, func(id mail.MessageID) []byte { return []byte(id) })
 			if err != nil {
 				t.Fatal(err)
 			}

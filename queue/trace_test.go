@@ -33,7 +33,7 @@ func TestFollowersAreInTheTrace(t *testing.T) {
 		_, leader := w.awaitLeader(1)
 		unsampled := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1}})
 		for _, ctx := range []context.Context{t.Context(), trace.ContextWithSpanContext(t.Context(), unsampled)} {
-			u, err := leader.queue.Begin(ctx, func(mail.MessageID) []byte { return nil })
+			u, err := leader.queue.Begin(ctx, nil, nil, func(mail.MessageID) []byte { return nil })
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -137,7 +137,7 @@ func TestTakeoverIsInTheTrace(t *testing.T) {
 		accepting := trace.NewSpanContext(trace.SpanContextConfig{
 			TraceID: trace.TraceID{1}, SpanID: trace.SpanID{2}, TraceFlags: trace.FlagsSampled, TraceState: state, Remote: true,
 		})
-		u, err := leader.queue.Begin(trace.ContextWithSpanContext(t.Context(), accepting), func(mail.MessageID) []byte { return []byte("x") })
+		u, err := leader.queue.Begin(trace.ContextWithSpanContext(t.Context(), accepting), nil, nil, func(mail.MessageID) []byte { return []byte("x") })
 		if err != nil {
 			t.Fatal(err)
 		}

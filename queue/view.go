@@ -59,7 +59,7 @@ func (q *Queue) LocalHistory(id mail.MessageID) []state.Record {
 // implements query.Replicas.
 func (ss *shards) Follow(shard uint16) *feed.Follower[state.Record] {
 	if s := ss.shard(shard); s != nil {
-		return s.feed.Follow()
+		return s.feed.Follow(feed.DefaultMaxPending)
 	}
 	return nil
 }

@@ -224,7 +224,7 @@ func (w *world) submit(m *member, shard uint16) mail.MessageID {
 }
 
 func (w *world) trySubmit(m *member, size int) (mail.MessageID, error) {
-	u, err := m.queue.Begin(w.t.Context(), func(id mail.MessageID) []byte { return []byte(id) })
+	u, err := m.queue.Begin(w.t.Context(), nil, nil, func(id mail.MessageID) []byte { return []byte(id) })
 	if err != nil {
 		return "", err
 	}

@@ -24,7 +24,7 @@ func TestApplicationNeitherSeesNorCancelsACopy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	u, err := q.Begin(t.Context(), func(mail.MessageID) []byte { return []byte("Subject: x\r\n\r\n") })
+	u, err := q.Begin(t.Context(), nil, nil, func(mail.MessageID) []byte { return []byte("Subject: x\r\n\r\n") })
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -78,7 +78,7 @@ func newQueueWith(t *testing.T, o queue.Options) *queue.Queue {
 func send(t *testing.T, q *queue.Queue, application string) {
 	t.Helper()
 	for until := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
-		u, err := q.Begin(t.Context(), func(id mail.MessageID) []byte { return []byte("Message-ID: <" + id + "@x.example>\r\n\r\n") })
+		u, err := q.Begin(t.Context(), nil, nil, func(id mail.MessageID) []byte { return []byte("Message-ID: <" + id + "@x.example>\r\n\r\n") })
 		if err == nil {
 			_, err = u.Commit(intake.Submission{
 				Envelope:    mail.Envelope{Recipients: []mail.Recipient{{Address: mail.Address{Local: "b", Domain: "y.example"}}}},

@@ -17,7 +17,7 @@ import (
 func TestApplicationFollowsItsResentMail(t *testing.T) {
 	q := newQueueWith(t, queue.Options{Retention: func() queue.Retention { return queue.Retention{Failed: time.Hour} }})
 	send(t, q, "other") // waits until the queue is ready
-	u, err := q.Begin(t.Context(), func(mail.MessageID) []byte { return []byte("Subject: x\r\n\r\n") })
+	u, err := q.Begin(t.Context(), nil, nil, func(mail.MessageID) []byte { return []byte("Subject: x\r\n\r\n") })
 	if err != nil {
 		t.Fatal(err)
 	}

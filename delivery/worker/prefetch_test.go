@@ -176,7 +176,7 @@ func TestOperatorActionsApplyToPrefetchedTasks(t *testing.T) {
 				return q.Edit(ctx, id, queue.RecipientEdit{Drop: []mail.Address{to[0].Address}}, "op", "")
 			},
 		} {
-			u, err := q.Begin(ctx, func(mail.MessageID) []byte { return nil })
+			u, err := q.Begin(ctx, nil, nil, func(mail.MessageID) []byte { return nil })
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -142,7 +142,7 @@ func (c *Checker) submit(ctx context.Context, s *Settings, m *message) (mail.Mes
 	if err := m.rewriteEnvelope(s.Rewrites); err != nil {
 		return "", err
 	}
-	upload, err := c.o.Queue.Begin(ctx, func(id mail.MessageID) []byte {
+	upload, err := c.o.Queue.Begin(ctx, nil, nil, func(id mail.MessageID) []byte {
 		return fmt.Appendf(nil, "Received: by %s id %s;\r\n\t%s\r\n", s.File.Hostname, id, m.At.Format(time.RFC1123Z))
 	})
 	if err != nil {

@@ -40,11 +40,11 @@ type Upload struct {
 	size     int64
 }
 
-// Begin starts a message, with the arguments of queue.Queue.BeginDeduplicated. It must end with Commit or Abort.
+// Begin starts a message, with the arguments of queue.Queue.Begin. It must end with Commit or Abort.
 func (q *Queue) Begin(ctx context.Context, f *intake.Fingerprint, w intake.OutageWaiter, prefix func(mail.MessageID) []byte) *Upload {
 	clusterCtx, cancel := context.WithCancel(ctx)
 	u := &Upload{q: q, ctx: ctx, prefix: prefix, cancel: cancel, spool: q.spool.Create()}
-	u.cluster, u.clusterErr = q.o.Cluster.BeginDeduplicated(clusterCtx, f, w, prefix)
+	u.cluster, u.clusterErr = q.o.Cluster.Begin(clusterCtx, f, w, prefix)
 	return u
 }
 

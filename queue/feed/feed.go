@@ -11,8 +11,8 @@ const (
 	// minRetained is the minimum number of recent records retained for new followers: more than one store
 	// batch.
 	minRetained = 1024
-	// defaultMaxPending is how far a follower may fall behind.
-	defaultMaxPending = 32768
+	// DefaultMaxPending is how far a follower may fall behind.
+	DefaultMaxPending = 32768
 )
 
 // ErrBehind means that the follower fell behind and lost records.
@@ -89,11 +89,8 @@ func (f *Feed[R]) Close() {
 	}
 }
 
-// Follow subscribes to the feed, starting with the retained records.
-func (f *Feed[R]) Follow() *Follower[R] { return f.FollowUpTo(defaultMaxPending) }
-
-// FollowUpTo is Follow with a given limit on unread records.
-func (f *Feed[R]) FollowUpTo(maxPending int) *Follower[R] {
+// Follow subscribes to the feed, starting with the retained records. maxPending limits the unread records.
+func (f *Feed[R]) Follow(maxPending int) *Follower[R] {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	w := &Follower[R]{feed: f, pending: slices.Clone(f.recent), maxPending: maxPending, wake: make(chan struct{}, 1)}

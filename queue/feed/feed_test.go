@@ -13,7 +13,7 @@ func records(n int) []string {
 func TestFollowerGetsRetainedThenNewRecords(t *testing.T) {
 	var f Feed[string]
 	f.Publish([]string{"a"})
-	w := f.Follow()
+	w := f.Follow(DefaultMaxPending)
 	defer w.Close()
 	got, err := w.Next(t.Context())
 	if err != nil || len(got) != 1 || got[0] != "a" {
@@ -32,8 +32,8 @@ func TestFollowerGetsRetainedThenNewRecords(t *testing.T) {
 
 func TestMemoryIsBounded(t *testing.T) {
 	var f Feed[string]
-	w := f.Follow()
-	for range 2 * defaultMaxPending / 1000 {
+	w := f.Follow(DefaultMaxPending)
+	for range 2 * DefaultMaxPending / 1000 {
 		f.Publish(records(1000))
 	}
 	if len(f.recent) > 2*minRetained {

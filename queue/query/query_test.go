@@ -85,7 +85,7 @@ func (r replica) Follow(uint16) *feed.Follower[state.Record] {
 	if r.name != "n1" {
 		return nil
 	}
-	return r.nodes.feed.Follow()
+	return r.nodes.feed.Follow(feed.DefaultMaxPending)
 }
 
 func (n *nodes) shards() []uint16 {

@@ -209,7 +209,7 @@ func (g *mailGraph) drawScript(i int) func(context.Context, *queue.Queue) error 
 }
 
 func submitGraphMessage(q *queue.Queue, s intake.Submission) (mail.MessageID, error) {
-	u, err := q.Begin(context.Background(), func(mail.MessageID) []byte { return nil })
+	u, err := q.Begin(context.Background(), nil, nil, func(mail.MessageID) []byte { return nil })
 	if err != nil {
 		return "", err
 	}

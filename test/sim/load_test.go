@@ -233,7 +233,7 @@ func submit(q *queue.Queue, l *testMessage) (mail.MessageID, error) {
 	if l.again {
 		fingerprint = intake.RetryFingerprint(l.id, nil) // unlike equal content, a token also identifies a message that has failed
 	}
-	u, err := q.BeginDeduplicated(context.Background(), fingerprint, nil, func(id mail.MessageID) []byte {
+	u, err := q.Begin(context.Background(), fingerprint, nil, func(id mail.MessageID) []byte {
 		return []byte("Received: with SIM id " + string(id) + "\r\n")
 	})
 	if err != nil {

@@ -90,7 +90,7 @@ func New(o Options) *Index {
 func (x *Index) Follow(id uint16, records *feed.Feed[state.Record]) {
 	x.shards.Lock()
 	defer x.shards.Unlock()
-	x.shards.byID[id] = &shard{index: x, id: id, follower: records.FollowUpTo(maxPendingRecords)}
+	x.shards.byID[id] = &shard{index: x, id: id, follower: records.Follow(maxPendingRecords)}
 }
 
 // Drop stops indexing a shard whose replica has left this node, and deletes its rows.

@@ -189,7 +189,7 @@ func TestBackfillYieldsToMail(t *testing.T) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	records := &feed.Feed[state.Record]{}
-	s.follower = records.Follow()
+	s.follower = records.Follow(feed.DefaultMaxPending)
 	for n := range 2 {
 		records.Publish([]state.Record{*acceptedRecord(n, 1)})
 		if progressed, err := s.indexPending(); !progressed || err != nil {
