@@ -19,8 +19,8 @@ func TestOfferedAdmin(t *testing.T) {
 	}
 	for _, f := range files {
 		ast.Inspect(f, func(n ast.Node) bool {
-			if _, name, args := splitCall(n); (name == "unary" || name == "stream") && len(args) > 2 {
-				a.route(args[0], name == "stream")
+			if _, name, args := splitCall(n); (name == "unaryProcedure" || name == "streamProcedure") && len(args) > 2 {
+				a.route(args[0], name == "streamProcedure")
 			}
 			return true
 		})
