@@ -254,10 +254,10 @@ func TestDocsShortNamesFinds(t *testing.T) {
 // The code reference checks find real problems and nothing else.
 func TestDocsCodeFinds(t *testing.T) {
 	for text, want := range map[string]int{
-		"`go test ./test/arch`\n```\ngo test ./internal/...\n./quorumta\n```":                                                              0,
-		"`go test ./internal/gone`\n```\ngo test ./smtp/gone/... ./queue\n```":                                                             2,
-		"`test/arch/named_test.go: deadCode` `test/arch/pages_test.go: (*page).each` `test/arch` `TestDocsCodeFinds` `text/plain`":         0,
-		"`test/arch/named_test.go: gone` `test/arch/pages_test.go: page.gone` `test/arch/gone.go` `internal/gone` `TestGone`": 5,
+		"`go test ./test/arch`\n```\ngo test ./internal/...\n./quorumta\n```":                                                      0,
+		"`go test ./internal/gone`\n```\ngo test ./smtp/gone/... ./queue\n```":                                                     2,
+		"`test/arch/named_test.go: deadCode` `test/arch/pages_test.go: (*page).each` `test/arch` `TestDocsCodeFinds` `text/plain`": 0,
+		"`test/arch/named_test.go: gone` `test/arch/pages_test.go: page.gone` `test/arch/gone.go` `internal/gone` `TestGone`":      5,
 	} {
 		findings := deadCode([]page{newPage("docs/page.md", text)}, map[string]bool{"TestDocsCodeFinds": true})
 		if len(findings) != want {
