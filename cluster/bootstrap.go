@@ -15,20 +15,6 @@ import (
 	"quorumta/internal/rpc"
 )
 
-// MERGED(bootstrap) lets the initial members of a new cluster agree on its first map.
-//
-// Every empty data directory has its own random incarnation, so the members must learn each other's
-// before they can write a Raft configuration. Each member polls all the others. It bootstraps only
-// when all of them report the same list of incarnations, and adopts the map of any member that has
-// one. A quorum would not be enough: a wiped node and a node that never saw it form a quorum too.
-//
-// Two different first maps are impossible. A list changes only when a member is replaced by a new
-// incarnation, never back again, and a member that has bootstrapped reports its map instead of a list.
-//
-// A cluster that is restored from a backup has its map and incarnations in advance. Its members agree
-// in the same way on a list of restore IDs, and keep it. A directory that is not on the list was
-// restored again later, and must not start.
-
 const (
 	// methodBootstrap is the name of the RPC that Status serves.
 	methodBootstrap rpc.Method[struct{}, bootstrapStatus] = "cluster.bootstrap"
@@ -36,7 +22,7 @@ const (
 	bootstrapRoundTimeout = 2 * time.Second
 )
 
-// bootstrapOptions configure an bootstrapAgreement.
+// bootstrapOptions configure a bootstrapAgreement.
 type bootstrapOptions struct {
 	// Self returns this node as a member.
 	Self func() control.Member
@@ -69,6 +55,18 @@ type bootstrapStatus struct {
 
 // bootstrapAgreement is one node's part in the bootstrap. Status is safe for concurrent use; RunRound is called
 // from one goroutine.
+//
+// Every empty data directory has its own random incarnation, so the members must learn each other's before they can
+// write a Raft configuration. Each member polls all the others. It bootstraps only when all of them report the same
+// list of incarnations, and adopts the map of any member that has one. A quorum would not be enough: a wiped node
+// and a node that never saw it form a quorum too.
+//
+// Two different first maps are impossible. A list changes only when a member is replaced by a new incarnation, never
+// back again, and a member that has bootstrapped reports its map instead of a list.
+//
+// A cluster that is restored from a backup has its map and incarnations in advance. Its members agree in the same
+// way on a list of restore IDs, and keep it. A directory that is not on the list was restored again later, and must
+// not start.
 type bootstrapAgreement struct {
 	o bootstrapOptions
 
@@ -77,7 +75,7 @@ type bootstrapAgreement struct {
 	absent []string
 }
 
-// newBootstrapAgreement returns an bootstrapAgreement that has not heard from any other member.
+// newBootstrapAgreement returns a bootstrapAgreement that has not heard from any other member.
 func newBootstrapAgreement(o bootstrapOptions) *bootstrapAgreement {
 	return &bootstrapAgreement{o: o, absent: slices.Clone(o.Absent)}
 }

@@ -5,8 +5,8 @@
 // proposes. Propose returns when a majority has the entry on stable storage and this node has applied it.
 //
 // The cluster map (package control) is replicated by the control group. Mail never waits for that group: a
-// node works with the last map that it has. It opens and deletes replicas to match the map (package replicas),
-// and each shard's leader changes the shard's Raft configuration to match it (reconciler.go).
+// node works with the last map that it has. It opens and deletes replicas to match the map
+// (controller.Reconciler), and each shard's leader changes its Raft configuration to match it (reconciler.go).
 //
 // The methods of Node are safe for concurrent use unless documented otherwise.
 //

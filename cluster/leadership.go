@@ -59,7 +59,7 @@ func (n *Node) newLeadershipBalancer() *controller.Balancer {
 	})
 }
 
-// leadershipStatus describes a replica for package lead.
+// leadershipStatus describes a replica for controller.Balancer.
 func leadershipStatus(r *replica) controller.GroupStatus {
 	s := r.Status()
 	return controller.GroupStatus{Shard: r.shard, IsLeader: s.IsLeader, Commit: s.Commit, Voters: idStrings(s.Voters), Term: s.Term}

@@ -8,9 +8,6 @@ import (
 	"quorumta/mail"
 )
 
-// MERGED(access) parses the actions of Postfix (access(5)) and Sendmail access tables. It has no mutable
-// state.
-
 // Action is a parsed access table action.
 type Action struct {
 	// Verdict is accept, reject, defer, discard or hold. "" means no decision: evaluation continues with the next

@@ -46,7 +46,7 @@ type Sources struct {
 const defaultLookupTimeout = 10 * time.Second
 
 // QueryCache caches the slow queries of one transaction, so that none runs twice. It belongs to one goroutine. An
-// evaluation without an QueryCache has its own cache and no Sources.
+// evaluation without a QueryCache has its own cache and no Sources.
 type QueryCache struct {
 	ctx     context.Context
 	timeout time.Duration

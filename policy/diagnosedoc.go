@@ -1,8 +1,5 @@
 package policy
 
-// MERGED(diagnose) turns errors from CEL's parser and type checker into messages for administrators, with a
-// suggested fix. It has no mutable state.
-
 // diagnostic is an error in an expression. Line and Column count code points, starting at 1.
 type diagnostic struct {
 	Line, Column int

@@ -9,7 +9,10 @@
 // Networks, lists and tables are bound to their names after compilation, and may be rebound during evaluation
 // when tables are reloaded. An Env and its compiled expressions are safe for concurrent use.
 //
-// Slow queries, such as DNS lookups, run only if the rest of an expression leaves the result open. An Inquiry,
+// Slow queries, such as DNS lookups, run only if the rest of an expression leaves the result open. A QueryCache,
 // which belongs to one goroutine, caches them. Most conditions take a fast path that gives the same result
 // without CEL's interpreter.
+//
+// Errors from CEL's parser and type checker are turned into messages for administrators, with a suggested fix
+// (diagnostic.go). The package also parses the actions of Postfix (access(5)) and Sendmail access tables (Action).
 package policy

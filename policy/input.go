@@ -48,7 +48,7 @@ type Input struct {
 type Fields struct {
 	// Queries runs and caches slow queries.
 	Queries *QueryCache
-	// Span, if not nil, is the parent span of slow queries that are made without an Queries.
+	// Span, if not nil, is the parent span of slow queries that are made without Queries.
 	Span trace.Span
 	// Certificate is the name in the client certificate, if the listener trusts it, for client.certificate.
 	Certificate string

@@ -22,7 +22,7 @@ type tableValue struct {
 }
 
 // tableFunctions declares the operator in and the functions find and get for tables. The variants prefixed
-// with @ keep the taint markers in their results (see package taintflow).
+// with @ keep the taint markers in their results (see package taint).
 func tableFunctions(table *cel.Type) []cel.EnvOption {
 	keys := map[string]*cel.Type{"text": cel.StringType, "ip": ext.IPType, "texts": cel.ListType(cel.StringType)}
 	var in []cel.FunctionOpt

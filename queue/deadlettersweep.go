@@ -18,13 +18,6 @@ import (
 	"quorumta/queue/state"
 )
 
-// MERGED(deadletter) decides how long the content of failed mail is retained.
-//
-// The state retains a message from its first failure, as state.Undelivered, until an event ends that. A shard's
-// leader proposes these events: when it finds that a bounce has ended, when a dead letter has expired, and when
-// the shard retains too much mail of untrusted clients. A leader that does nothing therefore loses nothing, and the
-// limits are not part of the log format.
-
 const (
 	// A sweep reads every undelivered message, so the pause after it grows with their number. That bounds its share of the
 	// CPU time, however many there are.
@@ -59,6 +52,11 @@ type sweeperOptions struct {
 }
 
 // deadLetterSweeper maintains the undelivered messages of the shards that this node leads.
+//
+// The state retains a message from its first failure, as state.Undelivered, until an event ends that. A shard's
+// leader proposes these events: when it finds that a bounce has ended, when a dead letter has expired, and when the
+// shard retains too much mail of untrusted clients. A leader that does nothing therefore loses nothing, and the
+// limits are not part of the log format.
 type deadLetterSweeper struct {
 	o           sweeperOptions
 	deadLetters metric.Int64UpDownCounter

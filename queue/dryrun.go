@@ -7,8 +7,6 @@ import (
 	"quorumta/queue/state"
 )
 
-// MERGED(dryrun) lets events be applied to a shard's state without changing it.
-
 // dryRunRows is a copy-on-write view of a state. It implements state.Reader and state.Writer, and is not safe for
 // concurrent use.
 type dryRunRows struct {

@@ -9,9 +9,6 @@ import (
 	"quorumta/queue/state"
 )
 
-// MERGED(edit) converts an operator's requested changes to a message's recipients into an Edited event. It is
-// pure.
-
 const (
 	// maxEditChanges is how many recipients one edit may name.
 	maxEditChanges = 1000

@@ -13,7 +13,7 @@ import (
 	"quorumta/internal/rpc"
 	"quorumta/queue/batch"
 	"quorumta/queue/event"
-	queueleader "quorumta/queue/leader"
+	"quorumta/queue/leader"
 	"quorumta/queue/state"
 )
 
@@ -61,7 +61,7 @@ func (ss *shards) proposeAll(ctx context.Context, shard uint16, groups []event.G
 	formatVersion := ss.q.o.FormatVersion()
 	downgraded := slices.Clone(groups)
 	for i, g := range groups {
-		if queueleader.CheckFormatVersion(formatVersion, g) == nil { // otherwise the leader reports the error
+		if leader.CheckFormatVersion(formatVersion, g) == nil { // otherwise the leader reports the error
 			downgraded[i] = event.Downgrade(formatVersion, g)
 		}
 	}

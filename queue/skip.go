@@ -10,9 +10,6 @@ import (
 	"quorumta/queue/state"
 )
 
-// MERGED(skip) holds the messages named in a poison log entry, one that panics on apply, when operators decide
-// to skip that entry (PROTOCOL 22). It is pure.
-
 const messageIDLength = 20
 
 // SkipPoisonEntry replaces applying a poison entry: it rejects the groups as state.Malformed, holds the queued messages

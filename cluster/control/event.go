@@ -195,7 +195,7 @@ func (m *Map) applyMember(e Event) error {
 	return nil
 }
 
-// applyShardOpened adds the shard that an ShardOpened event creates.
+// applyShardOpened adds the shard that a ShardOpened event creates.
 func (m *Map) applyShardOpened(e Event) error {
 	if e.Shard != m.NextShardID || e.Shard > LastShard || len(e.Replicas) == 0 {
 		return errInconsistent

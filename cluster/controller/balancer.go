@@ -14,12 +14,6 @@ import (
 	"quorumta/internal/timeutil"
 )
 
-// MERGED(lead) transfers shard leadership: to the node that the cluster map prefers, away from a draining,
-// cordoned or unfit node, or on request.
-//
-// It chooses only healthy, up-to-date voters. After a planned transfer, leadership is not rebalanced for a
-// minute. A shard has at most one transfer in progress, and a Mover is safe for concurrent use.
-
 const (
 	rebalanceInterval = time.Second
 	// transferCooldown is how long leadership stays in place after a planned transfer (PROTOCOL 29). It does not apply

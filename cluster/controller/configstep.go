@@ -2,11 +2,6 @@ package controller
 
 import "slices"
 
-// MERGED(reconcile) moves a group's Raft configuration toward the replicas that the cluster map assigns to it.
-//
-// It makes one change at a time, and never moves to a configuration without a live majority. Next is a pure
-// function that chooses the change, and Run executes it.
-
 // ConfigServer is a replica in a group's configuration.
 type ConfigServer struct {
 	ID    string // Raft ID

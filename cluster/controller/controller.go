@@ -1,8 +1,3 @@
-// Package controller makes the changes to the cluster map that package control decides on.
-//
-// Only the active leader of the control group proposes changes, and other nodes forward their commands to it.
-// A change that was decided on an outdated map is rejected and decided again, so a Controller needs no lock
-// and is safe for concurrent use.
 package controller
 
 import (

@@ -50,7 +50,7 @@ func (c *Controller) reencryptOne(m control.Map) []control.Event {
 	return nil
 }
 
-// storeItem returns the events for a ActionStoreItem command. The leader encrypts the content, so that no item is stored
+// storeItem returns the events for an ActionStoreItem command. The leader encrypts the content, so that no item is stored
 // unencrypted once a key is active, however old the map of the command's sender is.
 func (c *Controller) storeItem(m control.Map, command Command) ([]control.Event, error) {
 	ring := c.o.Ring()

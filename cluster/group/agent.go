@@ -46,7 +46,7 @@ type snapshotStore interface {
 	HasData(id string) bool
 }
 
-// snapshotAgentOptions configures an snapshotAgent. Every field but OnRetentionChanged is required.
+// snapshotAgentOptions configures a snapshotAgent. Every field but OnRetentionChanged is required.
 type snapshotAgentOptions struct {
 	Shard     uint16
 	Snapshots snapshotStore
@@ -70,6 +70,12 @@ type snapshotAgentOptions struct {
 }
 
 // snapshotAgent sends and receives snapshots for one open replica. It is safe for concurrent use.
+//
+// A follower downloads a snapshot in chunks before Raft tells it to install it (PROTOCOL 5). Raft's own request
+// carries only a manifest, so neither side's main loop waits for the data. The agent wraps Raft's snapshot store. On
+// the leader, opening a snapshot pins a view of the state and returns its manifest. The leader then polls the
+// follower, whose snapshotFetcher requests the chunks. Finally the follower's manifestSink accepts the manifest in
+// place of the downloaded data. A replica downloads one snapshot at a time.
 type snapshotAgent struct {
 	o        snapshotAgentOptions
 	layer    replicaCaller

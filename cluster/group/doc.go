@@ -15,10 +15,16 @@
 //   - A replica that was rolled back or has diverged stops (guard.go, compare.go).
 //   - Installing a snapshot over a longer log reopens the replica (open.go).
 //   - A leadership transfer that never completes reopens the replica (leadership.go).
-//   - No Raft future is abandoned (package futures).
+//   - No Raft future is abandoned (futures.go).
 //
 // The active leader changes the Raft configuration one replica at a time (configuration.go), and the lease
 // learns of each change before Raft does. A replica may start empty on a joining node (Options.Joining). Large
-// snapshots are fetched outside Raft (package fetch). An entry that panics when applied stops every replica
-// until it is skipped (package fold, stop.go).
+// snapshots are fetched outside Raft (snapshotagent.go). An entry that panics when applied stops every replica
+// until it is skipped (fsm.go, stop.go).
+//
+// The leader negotiates the heartbeat timeout with its followers (PROTOCOL 50), because responses take long over
+// slow or congested links, and the followers must not elect another leader meanwhile. It derives the timeout from
+// its quorum's latency (timeoutEstimator) and requests it from every follower (timeoutRequester). A follower stores
+// its promise durably (timeoutPromise). Until a follower has agreed, the leader relies only on the minimum timeout.
+// The leader shortens its own lease before it requests a shorter timeout.
 package group

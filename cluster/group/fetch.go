@@ -14,16 +14,6 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// MERGED(fetch) implements snapshot fetching: a follower downloads a snapshot in chunks before Raft tells it
-// to install it (PROTOCOL 5).
-//
-// Raft's own request carries only a manifest, so neither side's main loop waits for the data. An Agent wraps
-// Raft's snapshot store. On the leader, Open pins a view of the state and returns its manifest. Send then
-// polls the follower, whose Fetcher requests the chunks. Finally the follower's Sink accepts the manifest in
-// place of the downloaded data.
-//
-// Agent and Fetcher are safe for concurrent use. A replica downloads one snapshot at a time.
-
 // A request is one byte for its kind, followed by:
 //
 //	'F'  the manifest; the response is a progress in JSON
@@ -41,7 +31,7 @@ const (
 	// fetchRate limits downloads, in bytes per second, to leave disk bandwidth for mail.
 	fetchRate = 64 << 20
 
-	// manifestMagic starts every manifest, but no snapshot stream (see package transfer).
+	// manifestMagic starts every manifest, but no snapshot stream (see package snapshot).
 	manifestMagic = "QTSM"
 	// maxManifestBytes is the maximum size of a manifest.
 	maxManifestBytes = 16 << 20

@@ -18,13 +18,6 @@ import (
 	"quorumta/cluster/store/statedb"
 )
 
-// MERGED(fold) is the finite state machine (FSM) that hashicorp/raft drives: it applies a shard's committed
-// entries to its state.
-//
-// The effects of a batch, the applied index and the running digest are stored atomically. An entry that panics
-// stops the shard, not the node (PROTOCOL 22). A local snapshot holds only metadata, because the state itself
-// is durable (PROTOCOL 2). Entries are applied by one goroutine, in log order.
-
 // ErrDiverged means that the replica's entries contradict those of the others, as they do after disks have been
 // rolled back (PROTOCOL 63). It may hold the only copy of some messages, so it must be neither resumed nor
 // rebuilt.
@@ -56,6 +49,10 @@ type FSMOptions struct {
 
 // FSM applies the committed entries of one shard. Raft calls its methods from one goroutine. Age, LatestConfiguration,
 // Failed, Failures and ClearFailure are safe for concurrent use.
+//
+// The effects of a batch, the applied index and the running digest are stored atomically. An entry that panics stops
+// the shard, not the node (PROTOCOL 22). A local snapshot holds only metadata, because the state itself is durable
+// (PROTOCOL 2). Entries are applied by one goroutine, in log order.
 type FSM struct {
 	o   FSMOptions
 	log *slog.Logger
@@ -112,7 +109,7 @@ type applyResponse struct {
 // Apply implements raft.FSM.
 func (f *FSM) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 
-// ApplyBatch implements raft.BatchingFSM. Each result is a applyResponse, or nil if the entry was not passed to the
+// ApplyBatch implements raft.BatchingFSM. Each result is an applyResponse, or nil if the entry was not passed to the
 // machine or the batch failed.
 func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 	responses := make([]any, len(logs))

@@ -6,9 +6,6 @@ import (
 	"time"
 )
 
-// MERGED(futures) tracks pending Raft futures and this node's leadership transfers. Its types are safe for
-// concurrent use.
-
 // futureTracker counts pending Raft futures. Raft completes them only while its main loop runs, so all must be
 // awaited before Raft is shut down.
 type futureTracker struct {

@@ -10,9 +10,6 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// MERGED(checkpoint) defines the log entries at which all replicas of a shard record a digest, so that they
-// can be compared at the same position.
-
 const (
 	// A checkpoint is stored in an entry's Extensions, which the machine never sees:
 	//
@@ -61,6 +58,9 @@ func newCheckpointEntry(id [16]byte, deep bool) raft.Log {
 }
 
 // checkpointDigests remembers a replica's digests at its most recent checkpoints. It is safe for concurrent use.
+//
+// A checkpoint is a log entry at which all replicas of a shard record a digest, so that they can be compared at the
+// same position.
 type checkpointDigests struct {
 	mu      sync.Mutex // guards the rest
 	records []*checkpointRecord
@@ -106,7 +106,7 @@ func (ds *checkpointDigests) Record(checkpoint []byte, index uint64, chain [32]b
 	ds.changed = make(chan struct{})
 }
 
-// dropView closes the pinned view, if any. The caller must hold Digests.mu.
+// dropView closes the pinned view, if any. The caller must hold checkpointDigests.mu.
 func (r *checkpointRecord) dropView() {
 	if r.view != nil {
 		r.expire.Stop()

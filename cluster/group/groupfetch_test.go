@@ -78,7 +78,7 @@ func (s *sender) another(t *testing.T) *sender {
 	return &sender{pins: s.pins, manifest: &m, stream: s.stream}
 }
 
-// testChunks implements Chunks with package transfer.
+// testChunks implements chunkStore with package snapshot.
 type testChunks struct {
 	pins *snapshot.Pins
 	fs   vfs.FS

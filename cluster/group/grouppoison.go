@@ -8,8 +8,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// MERGED(poison) saves log entries that panic when applied, so that they can be investigated.
-
 // EntryPanicError reports that applying an entry panicked (PROTOCOL 22). Every replica stops at that entry until it is
 // skipped.
 type EntryPanicError struct {

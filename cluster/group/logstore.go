@@ -9,11 +9,6 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// MERGED(journal) is a shard's Raft log store, with guards that hashicorp/raft lacks.
-//
-// It maintains the high-water mark, retains the entry at the newest snapshot, and lets a leader sync its log
-// while it replicates. Entries are appended only by Raft's main loop.
-
 // logPosition identifies a log entry. Positions are ordered by term, then index.
 type logPosition struct{ Term, Index uint64 }
 
@@ -63,6 +58,9 @@ type snapshotPositioner interface {
 
 // guardedLogStore wraps a shard's log for Raft. It maintains the high-water mark, and retains the entry at the
 // snapshot's index, which shows at the next start that the log continues from the snapshot.
+//
+// It maintains the high-water mark, retains the entry at the newest snapshot, and lets a leader sync its log while
+// it replicates. Entries are appended only by Raft's main loop.
 type guardedLogStore struct {
 	shardLog
 	Mark      highWaterMark

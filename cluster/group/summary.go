@@ -7,14 +7,6 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// MERGED(history) identifies the sequence of entries that a replica has committed, so that replicas can tell
-// whether they continue the same one (PROTOCOL 63).
-//
-// Raft assumes that an index and a term identify an entry and everything before it. Once disks have been
-// rolled back, that no longer holds: committed entries are replaced, and a term can be used twice. A history is
-// therefore described by the first entry of each term, whose timestamp tells two uses of the term apart. That
-// description outlives the log, and needs no state machine, so it also works for a witness.
-
 // EntryID identifies a log entry.
 type EntryID struct {
 	Index uint64 `json:"index"`
@@ -54,6 +46,12 @@ type TermStart struct {
 }
 
 // HistorySummary describes a replica's history. Its JSON is sent to other nodes.
+//
+// Replicas compare summaries to tell whether they continue the same history (PROTOCOL 63). Raft assumes that an
+// index and a term identify an entry and everything before it. Once disks have been rolled back, that no longer
+// holds: committed entries are replaced, and a term can be used twice. A history is therefore described by the first
+// entry of each term, whose timestamp tells two uses of the term apart. That description outlives the log, and needs
+// no state machine, so it also works for a witness.
 type HistorySummary struct {
 	// Committed is the last entry that the replica knows to be committed.
 	Committed EntryID `json:"committed"`

@@ -9,15 +9,6 @@ import (
 	"time"
 )
 
-// MERGED(patience) negotiates the heartbeat timeout between a shard's leader and its followers (PROTOCOL 50).
-//
-// Over slow or congested links responses take long, and the followers must not elect another leader meanwhile.
-// The leader derives the timeout from its quorum's latency (Estimator) and requests it from every follower
-// (Leader). A follower stores its promise durably (Promise). Until a follower has agreed, the leader relies
-// only on the minimum timeout. The leader shortens its own lease before it requests a shorter timeout.
-//
-// Leader and Promise are safe for concurrent use; Estimator is not.
-
 // A request is 25 bytes long, and the response is empty:
 //
 //	'P'  term, request number within the term, timeout in nanoseconds; 8 bytes each, big endian

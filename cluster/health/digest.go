@@ -1,7 +1,3 @@
-// Package health compares the replicas of a shard and acts on differences (PROTOCOL 23).
-//
-// A replica that differs from a majority is stopped. If no majority agrees, delivery is paused until one does.
-// The shard's leader runs the comparison, and a Comparer is safe for concurrent use.
 package health
 
 import (

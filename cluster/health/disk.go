@@ -14,11 +14,6 @@ import (
 	"quorumta/internal/timeutil"
 )
 
-// MERGED(disk) monitors the latency and free space of a node's disk (PROTOCOL 30).
-//
-// While a write has been pending for more than a second, the node accepts mail only for shards led by other
-// nodes. If the stall lasts, the node fails. A Watch is safe for concurrent use.
-
 const (
 	diskCheckInterval = 100 * time.Millisecond
 	// How long a write may stall before the node fails. The limit is shorter for a leader, because its shards

@@ -12,10 +12,6 @@ import (
 	"quorumta/internal/timeutil"
 )
 
-// MERGED(peers) monitors the other members of a cluster by requesting a Report from each twice a second.
-//
-// At most one request per member is in flight. Peers is safe for concurrent use.
-
 const (
 	// peerPollInterval is how often each member is polled, timeout limits one poll, and aliveTimeout is how long a member
 	// counts as alive after responding.

@@ -9,9 +9,6 @@ import (
 	"quorumta/cluster/control"
 )
 
-// MERGED(survey) assembles the status of a cluster's members and shards from the cluster map, the members'
-// reports and the local replicas. Its functions are pure.
-
 // NodeStatus is the status of a member.
 type NodeStatus struct {
 	Name    string
@@ -145,7 +142,7 @@ type ShardObservation struct {
 	OneZone bool
 }
 
-// ObservationFromReport builds an ShardObservation from the report of the shard's leader.
+// ObservationFromReport builds a ShardObservation from the report of the shard's leader.
 func ObservationFromReport(leader string, replica ReplicaReport) ShardObservation {
 	s := ShardObservation{Leader: leader, Term: replica.Term, Commit: replica.Commit, Applied: replica.Applied, Heartbeat: time.Duration(replica.HeartbeatMS) * time.Millisecond}
 	if replica.Leadership != nil {

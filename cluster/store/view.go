@@ -69,7 +69,7 @@ func (v *View) header() snapshot.Header {
 	return snapshot.Header{Cluster: h.Cluster, Shard: v.shard, StateID: h.StateID, Applied: h.Applied, Term: h.Term, Chain: h.Chain}
 }
 
-// WriteTo writes the view as a snapshot stream (package stream). Size returns its exact length in advance.
+// WriteTo writes the view as a snapshot stream (package snapshot). Size returns its exact length in advance.
 func (v *View) WriteTo(w io.Writer) (int64, error) {
 	if v.snap == nil {
 		return 0, fmt.Errorf("shard %d is unavailable while its data is being restored from a snapshot", v.shard)
@@ -87,7 +87,7 @@ func (v *View) WriteTo(w io.Writer) (int64, error) {
 }
 
 // WriteFrames writes the stream's frames, without header or trailer, starting with the one whose first key is
-// from. See package transfer.
+// from. See package snapshot.
 func (v *View) WriteFrames(w io.Writer, from []byte) error {
 	if v.snap == nil {
 		return fmt.Errorf("shard %d is unavailable while its data is being restored from a snapshot", v.shard)

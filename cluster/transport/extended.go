@@ -32,7 +32,7 @@ const extendedBit = 1 << 31
 
 // The flags in the form byte of an extended frame. They can be combined, and their values must never change.
 const (
-	flagCompressed = 1 << iota // compressed with package pack
+	flagCompressed = 1 << iota // compressed with package compress
 	flagOmitted                // the data of some entries must be fetched from a neighbor
 	flagRelay                  // neighbors will request the data of these entries
 	flagRequest                // a request for entry data, not an append

@@ -5,5 +5,6 @@
 // the same as a missing one. Because each message has its own subkey, the limit of 2^32 random nonces per key
 // (NIST SP 800-38D, section 8.3) never forces a rotation. All algorithms are allowed in FIPS 140-only mode.
 //
-// The package does no I/O. Its types are immutable and safe for concurrent use.
+// Keys are loaded from a file or from the output of a command (KeySource), and no error or log line contains the
+// text that was read. Keys, key rings and ciphers do no I/O, and are immutable and safe for concurrent use.
 package encryption

@@ -13,9 +13,6 @@ import (
 	"quorumta/internal/textfile"
 )
 
-// MERGED(keysource) loads encryption keys from a file or from the output of a command. No error or log line
-// contains the text that it reads.
-
 const (
 	// commandTimeout limits one run of a key command. It delays a node's start and its reloads.
 	commandTimeout = 10 * time.Second

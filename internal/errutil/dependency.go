@@ -1,5 +1,3 @@
-// Package errutil identifies the external services that a node needs to accept mail, and attributes errors to
-// them.
 package errutil
 
 import (

@@ -2,8 +2,6 @@ package errutil
 
 import "fmt"
 
-// MERGED(errmark) classifies an error without changing its text.
-
 // Mark returns an error that has the text of err, and in which errors.Is and errors.As find both err and mark, in
 // that order. Neither may be nil.
 func Mark(err, mark error) error {

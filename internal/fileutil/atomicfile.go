@@ -1,5 +1,3 @@
-// Package fileutil creates and replaces small files so that they survive a power loss once the call has
-// returned. Callers must serialize writes to the same path.
 package fileutil
 
 import (

@@ -7,9 +7,6 @@ import (
 	"time"
 )
 
-// MERGED(filestamp) detects that a file has changed, so that all files are reloaded by the same rule. It has
-// no state.
-
 // Stamp identifies one version of a file, and can be compared with ==. The inode reveals a replacement that
 // has the same size and modification time, as deployment tools produce. The zero Stamp matches no file.
 type Stamp struct {

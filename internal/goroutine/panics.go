@@ -1,5 +1,3 @@
-// Package goroutine confines a panic to the message or request that caused it. Otherwise one bad message could
-// crash a node, and then each node that takes over its work.
 package goroutine
 
 import (

@@ -2,9 +2,6 @@ package goroutine
 
 import "sync"
 
-// MERGED(crew) is a goroutine pool for short tasks. Reusing goroutines saves each task the cost of
-// growing a new stack. The number of concurrent tasks is not limited.
-
 // maxIdleGoroutines is the maximum number of idle goroutines in the pool.
 const maxIdleGoroutines = 64
 

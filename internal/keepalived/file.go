@@ -62,7 +62,7 @@ const (
 	OriginCustom           // any other file
 )
 
-// File is a keepalived.conf. The settings of a OriginCustom file may be incomplete.
+// File is a keepalived.conf. The settings of an OriginCustom file may be incomplete.
 type File struct {
 	Settings
 	Origin Origin
@@ -97,7 +97,7 @@ func Read(path string) (File, error) {
 // IsStandard reports whether the file is a template of ours, so that its settings describe what keepalived does.
 func (f File) IsStandard() bool { return f.Origin == OriginGenerated || f.Origin == OriginCopied }
 
-// MayServe reports whether a OriginCustom file may configure the address. Its text is empty if it could not be read.
+// MayServe reports whether an OriginCustom file may configure the address. Its text is empty if it could not be read.
 func (f File) MayServe(address netip.Addr) bool {
 	return f.Text == "" || regexp.MustCompile(`(?m)^\s*include|\b`+regexp.QuoteMeta(address.String())+`\b`).MatchString(f.Text)
 }

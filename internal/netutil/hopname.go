@@ -6,11 +6,6 @@ import (
 	"strings"
 )
 
-// MERGED(hopname) interprets the keys of destinations and next hops.
-//
-// The key of a next hop is "HOSTS TRANSPORT TLS", or "accept TRANSPORT" for a transport without hosts. The key of a
-// destination begins with that of its next hop, and continues with settings such as the login and the source address.
-
 // hostlessPrefix is the first word in the key of a transport without hosts.
 const hostlessPrefix = "accept"
 

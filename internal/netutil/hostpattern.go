@@ -1,5 +1,3 @@
-// Package netutil matches next hops against host lists, such as those to which credentials belong. A list is
-// written like a router's hosts, and may also contain wildcards.
 package netutil
 
 import (

@@ -5,8 +5,6 @@ import (
 	"syscall"
 )
 
-// MERGED(peercred) identifies the user at the other end of a Unix socket. It has no state.
-
 // PeerUID returns the user ID of the process that opened conn. ok is false if conn is not a Unix socket, or if the
 // kernel does not report it.
 func PeerUID(conn net.Conn) (uid uint32, ok bool) {

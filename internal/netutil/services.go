@@ -6,9 +6,6 @@ import (
 	"strings"
 )
 
-// MERGED(services) resolves the names of TCP services. Those of mail are built in, so that they mean the same on
-// every node, whatever its /etc/services says.
-
 var mailPorts = map[string]string{
 	"smtp": "25", "mail": "25", "lmtp": "24", "submission": "587", "msa": "587",
 	"submissions": "465", "smtps": "465", "ssmtp": "465", "urd": "465",

@@ -10,7 +10,7 @@ type Members interface {
 	// Alive reports whether a member has responded recently.
 	Alive(node string) bool
 	// Call sends an RPC and waits for the response or the end of ctx. After an error other than
-	// rpc.ErrNoMethod, the method may still have run.
+	// ErrNoMethod, the method may still have run.
 	Call(ctx context.Context, node, method string, request []byte) ([]byte, error)
 	// Holders returns the other members that may have a shard's data: its leader first, and unresponsive
 	// members last.

@@ -18,12 +18,6 @@ import (
 	"time"
 )
 
-// MERGED(certs) builds X.509 certificates for tests.
-//
-// [SelfSigned], [NewCA] and [Cert.Issue] cover the common cases, and [New] all others. Validity is relative to
-// time.Now, so a test that uses synctest must create its certificates inside the bubble. The package imports only
-// the standard library, so the tests of any package can use it.
-
 // CertSpec describes a certificate. The zero value is a self-signed certificate without names. Unless Edit restricts
 // its usage, a certificate is valid for both servers and clients.
 type CertSpec struct {

@@ -1,8 +1,11 @@
 // Package testenv checks for the programs, users and privileges that a test needs, allocates ports for
-// tests and benchmarks, and waits for conditions.
+// tests and benchmarks, builds X.509 certificates, and waits for conditions.
 //
 // If something is missing, the test is skipped with the name of the Debian package that provides it. If CI is
 // "true", the test fails instead, because CI installs everything.
+//
+// [SelfSignedCert], [NewCA] and [Cert.Issue] build the common certificates, and [NewCert] all others. Validity is
+// relative to time.Now, so a test that uses synctest must create its certificates inside the bubble.
 package testenv
 
 import (

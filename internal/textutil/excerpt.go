@@ -5,9 +5,6 @@ import (
 	"unicode"
 )
 
-// MERGED(excerpt) finds the parts of a text that were copied from another, even if they were shortened or changed in
-// case.
-
 const (
 	// minExcerptLen is the length in characters of the shortest excerpt, and that of most one-time codes.
 	minExcerptLen = 6

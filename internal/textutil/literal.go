@@ -1,7 +1,3 @@
-// Package textutil refuses wildcards, networks and lists where a selection takes one name.
-//
-// Taken literally, such input would match nothing, and as an exclusion it would spare nothing. Each error shows the
-// form that works.
 package textutil
 
 import (

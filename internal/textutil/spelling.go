@@ -1,7 +1,5 @@
 package textutil
 
-// MERGED(spelling) measures how similar two words are, for suggesting corrections. It has no state.
-
 // EditDistance returns the number of substitutions, insertions, deletions and transpositions of characters that
 // turn one word into the other. Its cost is the product of their lengths.
 func EditDistance(one, other string) int {

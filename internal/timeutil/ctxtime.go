@@ -1,4 +1,3 @@
-// Package timeutil provides a sleep that a context can cancel.
 package timeutil
 
 import (

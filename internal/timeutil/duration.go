@@ -8,8 +8,6 @@ import (
 	"time"
 )
 
-// MERGED(duration) parses the durations in command lines and searches.
-
 var errDurationSyntax = errors.New("expected a duration such as 90s, 15m, 4h, 7d or 1w")
 
 // durationTermPattern matches a number with its unit at the start of a text.

@@ -8,9 +8,6 @@ import (
 	"quorumta/internal/textfile"
 )
 
-// MERGED(httproots) makes a long-lived HTTP client follow changes to the system's CA certificates. No request starts on
-// a connection that was verified with an earlier bundle.
-
 // systemRootsTransport sends HTTPS requests through a copy of base that has the current CAs. It is safe for concurrent use.
 type systemRootsTransport struct {
 	base  *http.Transport
@@ -22,6 +19,8 @@ type systemRootsTransport struct {
 
 // WithSystemRoots takes ownership of base, and returns a transport that trusts the system's current CAs. If base has CAs of its
 // own, WithSystemRoots returns base. HTTP/2 requires base.ForceAttemptHTTP2.
+//
+// No request starts on a connection that was verified with an earlier CA bundle.
 func WithSystemRoots(base *http.Transport) http.RoundTripper {
 	if base.TLSClientConfig == nil {
 		base.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12}

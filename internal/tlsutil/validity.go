@@ -6,8 +6,6 @@ import (
 	"time"
 )
 
-// MERGED(validity) checks the dates of the certificates that a node presents, whatever their source and purpose.
-
 // clockTolerance allows for a new certificate whose issuer's clock is ahead of ours.
 const clockTolerance = 5 * time.Minute
 

@@ -18,12 +18,6 @@ import (
 	"quorumta/internal/errutil"
 )
 
-// MERGED(policyservice) is a client for the Postfix policy delegation protocol, which services such as
-// postgrey and policyd-spf implement.
-//
-// A request is a list of name=value lines and an empty line. The response is "action=…" with an access(5)
-// action. Connections are reused, and several servers are tried in order. A Client is safe for concurrent use.
-
 const (
 	// maxIdlePolicyConns limits the idle connections per server, and policyIdleTimeout their idle time.
 	maxIdlePolicyConns = 20

@@ -187,7 +187,7 @@ func (c *ldapConn) find(ctx context.Context, o *LDAPOptions, filter string) ([]s
 	return values, nil
 }
 
-// classifyLDAPError wraps error responses from a working directory with lookup.MarkQueryError. No result code means "not
+// classifyLDAPError wraps error responses from a working directory with MarkQueryError. No result code means "not
 // found", because an empty search succeeds. A missing base (the server is still loading, or holds other
 // subtrees), a busy server and a referral count as failures, so that the next server is tried.
 func classifyLDAPError(ctx context.Context, err error) error {

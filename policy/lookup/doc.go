@@ -5,4 +5,7 @@
 // found", so mail is deferred and never bounces because a server is down. Results are cached, and concurrent
 // lookups of one key share a query. After repeated failures a table backs off exponentially, so that lookups
 // fail at once and do not each wait for a timeout.
+//
+// An LDAPSource queries an LDAP directory (RFC 4511) and checks passwords against it, with failover among servers.
+// It is safe for concurrent use. Package sqldb provides the Source for SQL databases.
 package lookup

@@ -11,9 +11,6 @@ import (
 	"github.com/go-ldap/ldap/v3"
 )
 
-// MERGED(ldapdir) queries LDAP directories (RFC 4511) and checks passwords against them, with failover among
-// servers. A Source is safe for concurrent use.
-
 // LDAPOptions configures a LDAPSource.
 type LDAPOptions struct {
 	// Servers lists URLs such as "ldap://host:port", "ldaps://host" or "ldapi://%2Frun%2Fldapi", which are
@@ -40,7 +37,7 @@ type LDAPOptions struct {
 	forDelivery bool
 }
 
-// LDAPSource is a search in a directory; it implements lookup.Source.
+// LDAPSource is a search in a directory; it implements Source.
 type LDAPSource struct {
 	o       LDAPOptions
 	roots   *rootCAs
@@ -85,7 +82,7 @@ func (s *LDAPSource) ForDelivery() *LDAPSource {
 	return &other
 }
 
-// Close implements lookup.Source.
+// Close implements Source.
 func (s *LDAPSource) Close() error {
 	for _, server := range s.servers {
 		server.closeIdle()
@@ -146,7 +143,7 @@ type searchResult struct {
 	err    error
 }
 
-// Lookup implements lookup.Source.
+// Lookup implements Source.
 func (s *LDAPSource) Lookup(ctx context.Context, key string) ([]string, error) {
 	filter, ok, err := s.expandFilter(key)
 	if err != nil || !ok {

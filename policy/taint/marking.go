@@ -12,9 +12,6 @@ import (
 	"cel.dev/cel-go/common/types/traits"
 )
 
-// MERGED(taintflow) rewrites CEL expressions to propagate taint markers, so that untrusted input is marked in
-// their results (see package taint). It has no mutable state.
-
 // Internal functions and variables. No expression can refer to them, because @ is not valid in an identifier.
 const (
 	markFunction        = "@mark"

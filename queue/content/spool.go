@@ -9,9 +9,6 @@ import (
 	"quorumta/internal/tempfile"
 )
 
-// MERGED(spool) buffers an upload in memory, overflowing to local disk, so that it can be resent to another
-// shard. Nothing is synced or survives the process.
-
 // MaxSpoolMemoryBytes is the total memory for all files of a SpoolPool, in bytes. The rest goes to disk.
 const MaxSpoolMemoryBytes = 32 << 20
 

@@ -3,5 +3,5 @@
 //
 // An Entry, the unit that Raft replicates, is a list of groups. A Group concerns one message and is applied or
 // rejected atomically. An Event is a fact that the leader has decided, named in the past tense; applying it
-// depends only on the state. A "level" is a format version.
+// depends only on the state.
 package event

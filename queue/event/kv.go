@@ -30,7 +30,7 @@ func (e *EntrySet) WrittenAt(applied time.Time) time.Time {
 	return applied
 }
 
-// Budget selects the limits that apply to a EntrySet.
+// Budget selects the limits that apply to an EntrySet.
 type Budget uint8
 
 // The values of Budget.

@@ -5,15 +5,13 @@ import (
 	"strings"
 )
 
-// MERGED(reroute) encodes the TLS mode of an operator's routing override in its list of hosts.
-//
-// Each host then ends in "/tls=MODE", so the mode is stored, compared, audited and shown wherever the hosts are. A
-// version that does not know the suffix finds the hosts invalid, and defers the mail.
-
 // tlsModeSuffix separates a host from its TLS mode.
 const tlsModeSuffix = "/tls="
 
 // HostsWithTLSMode returns the entries for hosts with a TLS mode. An empty mode adds nothing.
+//
+// Each host ends in "/tls=MODE", so the mode is stored, compared, audited and shown wherever the hosts are. A
+// version that does not know the suffix finds the hosts invalid, and defers the mail.
 func HostsWithTLSMode(hosts []string, mode string) []string {
 	if mode == "" {
 		return hosts

@@ -20,7 +20,7 @@ type AttemptsRequest struct {
 	Attempts []AttemptRef `json:"attempts"`
 }
 
-// AttemptRef identifies an attempt in a AttemptsRequest.
+// AttemptRef identifies an attempt in an AttemptsRequest.
 type AttemptRef struct {
 	ID     mail.MessageID `json:"id"`
 	Number uint32         `json:"number"`

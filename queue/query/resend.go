@@ -9,8 +9,6 @@ import (
 	"quorumta/queue/state"
 )
 
-// MERGED(resend) computes the recipients of a resent message from the history of the original. It is pure.
-
 // ResendOriginal is a message that may be resent.
 type ResendOriginal struct {
 	Accepted *event.Accepted
@@ -25,7 +23,7 @@ type recipientOutcome struct {
 	AfterDelivery, Expanded bool
 }
 
-// ResendRecipient is a recipient of an ResendOriginal.
+// ResendRecipient is a recipient of a ResendOriginal.
 type ResendRecipient struct {
 	event.Child
 	// Outcome has no state while the recipient is queued.

@@ -18,4 +18,7 @@
 //   - Content belongs to an open message or an upload, or is retained.
 //   - An undelivered message has content, a history and at least one owed bounce.
 //   - A rejected group changes nothing, except that a resubmission marks the first message as acknowledged.
+//
+// A message's recipients are stored as rows. Large lists are split into chunks that are loaded on demand. MemoryRows
+// holds a shard's rows in memory, for tests and for replaying events without a store.
 package state

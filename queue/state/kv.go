@@ -48,7 +48,7 @@ type entryTotals struct {
 	budgeted bool
 }
 
-// describeEntryTotals encodes or decodes a entryTotals.
+// describeEntryTotals encodes or decodes an entryTotals.
 func describeEntryTotals(f *codec.Fields, s *entryTotals) {
 	f.Uint64(1, &s.count)
 	f.Uint64(2, &s.bytes)

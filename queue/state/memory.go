@@ -6,9 +6,7 @@ import (
 	"slices"
 )
 
-// MERGED(memory) stores the rows of a shard in memory, for tests and for replaying events without a store.
-
-// MemoryRows implements state.Reader and state.Writer. It is not safe for concurrent use. The zero value is empty.
+// MemoryRows implements Reader and Writer. It is not safe for concurrent use. The zero value is empty.
 type MemoryRows struct {
 	rows   map[string][]byte
 	sorted []string // the sorted keys; nil after a change
@@ -17,13 +15,13 @@ type MemoryRows struct {
 // Clone copies the rows.
 func (r *MemoryRows) Clone() *MemoryRows { return &MemoryRows{rows: maps.Clone(r.rows)} }
 
-// Get implements state.Reader.
+// Get implements Reader.
 func (r *MemoryRows) Get(key []byte) ([]byte, bool) {
 	v, ok := r.rows[string(key)]
 	return slices.Clone(v), ok
 }
 
-// Scan implements state.Reader.
+// Scan implements Reader.
 func (r *MemoryRows) Scan(lo, hi []byte, f func(key, value []byte) bool) {
 	if r.sorted == nil {
 		r.sorted = slices.Sorted(maps.Keys(r.rows))
@@ -36,7 +34,7 @@ func (r *MemoryRows) Scan(lo, hi []byte, f func(key, value []byte) bool) {
 	}
 }
 
-// Set implements state.Writer.
+// Set implements Writer.
 func (r *MemoryRows) Set(key, value []byte) {
 	if r.rows == nil {
 		r.rows = map[string][]byte{}
@@ -45,7 +43,7 @@ func (r *MemoryRows) Set(key, value []byte) {
 	r.sorted = nil
 }
 
-// Insert implements state.Writer. It panics if the key exists.
+// Insert implements Writer. It panics if the key exists.
 func (r *MemoryRows) Insert(key, value []byte) {
 	if _, ok := r.rows[string(key)]; ok {
 		panic(fmt.Sprintf("memory: %q is inserted and was there", key))
@@ -53,13 +51,13 @@ func (r *MemoryRows) Insert(key, value []byte) {
 	r.Set(key, value)
 }
 
-// Delete implements state.Writer.
+// Delete implements Writer.
 func (r *MemoryRows) Delete(key []byte) {
 	delete(r.rows, string(key))
 	r.sorted = nil
 }
 
-// DeleteRange implements state.Writer.
+// DeleteRange implements Writer.
 func (r *MemoryRows) DeleteRange(lo, hi []byte) {
 	maps.DeleteFunc(r.rows, func(k string, _ []byte) bool { return k >= string(lo) && k < string(hi) })
 	r.sorted = nil

@@ -10,9 +10,6 @@ import (
 	"quorumta/queue/state/keys"
 )
 
-// MERGED(roster) stores the recipients of a queued message as rows of the shard's state. Large lists are split
-// into chunks that are loaded on demand. The package is pure, and a Roster is not safe for concurrent use.
-
 // An event reads only the rows of the recipients that it names. recipientsPerChunk recipients share a row, and the
 // summaries of recipientsPerSection recipients share another. These sizes must never change.
 const (

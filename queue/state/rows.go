@@ -86,7 +86,7 @@ type messageStatus struct {
 	recipients recipientList
 	// exemptEra is the era in which the message is exempt from suspension, or 0.
 	exemptEra uint32
-	// application and assigned are the applicationNumbers under which events are indexed, or 0: those of the API
+	// application and assigned are the application numbers under which events are indexed, or 0: those of the API
 	// key, and of another name that a rule assigned.
 	application, assigned uint64
 	// retainContent retains the content after the message completes.

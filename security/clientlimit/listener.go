@@ -16,7 +16,7 @@ import (
 type Options struct {
 	// Name identifies the port in logs and metrics.
 	Name string
-	// MaxTotal limits the total number of connections and MaxPerClient the number per client. An MaxPerClient of 0 means no
+	// MaxTotal limits the total number of connections and MaxPerClient the number per client. A MaxPerClient of 0 means no
 	// per-client limit.
 	MaxTotal, MaxPerClient int
 	Guard

@@ -9,8 +9,6 @@ import (
 	"quorumta/mail/header"
 )
 
-// MERGED(canon) canonicalizes header fields and streamed bodies for DKIM and ARC (RFC 6376, section 3.4).
-
 // Canonicalization is the name of a canonicalization algorithm.
 type Canonicalization string
 

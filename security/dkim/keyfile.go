@@ -13,9 +13,6 @@ import (
 	"quorumta/internal/textfile"
 )
 
-// MERGED(keyfile) loads keys and secrets from files that other users cannot read, and reloads them when they
-// change.
-
 // KeyFileCache caches the parsed contents of key files. It is safe for concurrent use.
 type KeyFileCache[T any] struct {
 	parse   func(text []byte) (T, error)

@@ -7,4 +7,11 @@
 //
 // Passwords never appear in logs or errors and are not retained after the check. Logins and all backends are
 // safe for concurrent use.
+//
+// A PasswordHash is a stored hash in a format of Unix systems, LDAP directories or Dovecot: crypt(3), argon2 or
+// {SCHEME}. A stored value may also be empty, "*", a locked account or a hash of unknown type. No password matches
+// these. Errors give the reason and never include the stored value.
+//
+// A Lockout counts failed login attempts and locks out clients that guess passwords. Its state is in memory,
+// bounded, and safe for concurrent use.
 package login

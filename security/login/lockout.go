@@ -6,9 +6,6 @@ import (
 	"time"
 )
 
-// MERGED(lockout) counts failed login attempts and locks out clients that guess passwords. Its state is in
-// memory, bounded, and safe for concurrent use.
-
 const (
 	// MaxFailedAttempts is the number of failed attempts allowed within window.
 	MaxFailedAttempts = 10

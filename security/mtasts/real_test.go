@@ -226,7 +226,7 @@ func ours(t *testing.T, server netip.AddrPort, trusted []byte) *Source {
 	})
 }
 
-// verdict formats an Result like the other resolver's output.
+// verdict formats a Result like the other resolver's output.
 func verdict(a Result) string {
 	switch {
 	case a.Policy != nil:

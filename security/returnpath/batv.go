@@ -12,21 +12,20 @@ import (
 	"quorumta/mail"
 )
 
-// MERGED(batv) tags the return paths of outbound mail and verifies the tags on bounces
-// (draft-levine-smtp-batv-01, prvs scheme). A bounce to an address without a valid tag is not for a message
-// that we sent.
+// BATVTagger adds and verifies BATV tags. It is safe for concurrent use.
+//
+// The format is the prvs scheme of draft-levine-smtp-batv-01. A bounce to an address without a valid tag is not for
+// a message that we sent.
 //
 //	prvs=KDDDSSSSSS=local@domain
 //
 // K is the key number and DDD the expiry day modulo 1000. SSSSSS is the first three octets, in hexadecimal, of
 // HMAC-SHA1 over K, DDD and the untagged address.
 //
-// As an extension, a tag may include the message ID, so that a bounce that quotes nothing can still be matched
-// to its message. The ID follows SSSSSS in the address and KDDD in the signed data:
+// As an extension, a tag may include the message ID, so that a bounce that quotes nothing can still be matched to
+// its message. The ID follows SSSSSS in the address and KDDD in the signed data:
 //
 //	prvs=KDDDSSSSSS06h9c3f11c012wxxev5f=local@domain
-
-// BATVTagger adds and verifies BATV tags. It is safe for concurrent use.
 type BATVTagger struct {
 	// Keys holds the keys by number, 0 to 9. Key selects the one for new tags.
 	Keys map[int][]byte

@@ -1,5 +1,5 @@
 // Package returnpath rewrites the envelope sender of outbound mail and decodes the recipients of bounces: SRS
-// for forwarded mail (package srs) and BATV for other mail (package batv).
+// for forwarded mail (SRSRewriter) and BATV for other mail (BATVTagger).
 package returnpath
 
 import (

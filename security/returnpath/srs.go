@@ -14,18 +14,18 @@ import (
 	"quorumta/mail"
 )
 
-// MERGED(srs) implements the Sender Rewriting Scheme. It moves the envelope sender of forwarded mail into the
-// forwarder's domain, so that SPF passes, and reverses this for bounces.
+// SRSRewriter encodes and decodes SRS addresses. It is safe for concurrent use.
+//
+// The Sender Rewriting Scheme moves the envelope sender of forwarded mail into the forwarder's domain, so that SPF
+// passes, and reverses this for bounces.
 //
 // There is no RFC. The format is that of libsrs2 and postsrsd:
 //
 //	SRS0=HHHH=TT=domain=local@forwarder              local@domain, forwarded once
 //	SRS1=HHHH=first==HHHH=TT=domain=local@forwarder  an SRS0 address of first, forwarded again
 //
-// HHHH is a keyed hash and TT the day modulo 1024. Hashes are compared case-insensitively, because some hosts
-// change the case of local-parts.
-
-// SRSRewriter encodes and decodes SRS addresses. It is safe for concurrent use.
+// HHHH is a keyed hash and TT the day modulo 1024. Hashes are compared case-insensitively, because some hosts change
+// the case of local-parts.
 type SRSRewriter struct {
 	// Domain is the domain of rewritten addresses.
 	Domain string

@@ -136,7 +136,7 @@ func (p *Policy) applyDANE(ctx context.Context, r *Rule, port uint16) error {
 	return nil
 }
 
-// daneResult returns the TLSRPT result type for an error from package dane.
+// daneResult returns the TLSRPT result type for a DANE error.
 func daneResult(err error) tlsrpt.Result {
 	var e *daneError
 	if errors.As(err, &e) {

@@ -1,4 +1,4 @@
-// Package backup reads and writes backup files, which hold a snapshot stream (package stream) for each shard
+// Package backup reads and writes backup files, which hold a snapshot stream (package snapshot) for each shard
 // of a cluster.
 //
 // The layout, with sizes in bytes, is:

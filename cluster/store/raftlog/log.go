@@ -1,5 +1,3 @@
-// Package raftlog implements Raft's log store and stable store on a Pebble database shared by all shards, so
-// that their appends share syncs. One goroutine at a time may append to a Log.
 package raftlog
 
 import (

@@ -13,13 +13,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// MERGED(mark) keeps high-water marks (watermarks) of how far each shard's log was synced, so that the loss of
-// a log's tail is detected.
-//
-// A small checksummed file outside the log records, for each shard, the term and index of the newest synced
-// entry and the number of synced term and vote writes. Marks are raised asynchronously and lowered
-// synchronously. All methods are safe for concurrent use.
-
 // markWriteDelay is the delay between Raise and the write to the file.
 const markWriteDelay = 100 * time.Millisecond
 

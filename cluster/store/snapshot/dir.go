@@ -1,7 +1,3 @@
-// Package snapshot implements Raft's snapshot store for one shard, as a directory of metadata files (labels)
-// and the data of snapshots received from other members.
-//
-// Only the newest snapshot is kept. A Store is safe for concurrent use.
 package snapshot
 
 import (

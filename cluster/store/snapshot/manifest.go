@@ -9,12 +9,6 @@ import (
 	"hash/crc32"
 )
 
-// MERGED(transfer) copies a snapshot between members in resumable chunks (PROTOCOL 5).
-//
-// The sender pins a view and computes a manifest of its stream. The receiver fetches the chunks at its own
-// pace, and after an interruption only the missing ones. The sender makes no copy on disk: it regenerates each
-// chunk on request from the chunk's first key.
-
 // The wire format of a manifest:
 //
 //	magic 4 · version 2 · id 16 · length of header 4 · header · number of chunks 4 ·

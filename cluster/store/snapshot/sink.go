@@ -41,7 +41,7 @@ func (s *Sink) Write(b []byte) (int, error) {
 	return s.data.Write(b)
 }
 
-// Take uses the download at Store.DownloadFile (see package transfer) as the snapshot's data, instead of calls
+// Take uses the download at Store.DownloadFile (see Download) as the snapshot's data, instead of calls
 // to Write. The file must be complete, synced and of this shard. Take precedes Close, which can fail as it
 // does for written data. Restore verifies the data as usual.
 func (s *Sink) Take(h StreamPosition, size int64) error {

@@ -177,7 +177,7 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return meta, now, nil
 }
 
-// DownloadFile returns the file to which a snapshot is downloaded before it is installed (see package transfer).
+// DownloadFile returns the file to which a snapshot is downloaded before it is installed (see Download).
 // The file survives a restart.
 func (s *Store) DownloadFile() (vfs.FS, string) { return s.o.FS, s.dir.DownloadPath() }
 

@@ -10,20 +10,6 @@ import (
 	"math"
 )
 
-// MERGED(stream) defines the serialized form of a shard's state, used for snapshots and backups.
-//
-// A stream consists of a header, frames of key-value pairs in ascending key order, and a trailer. Sizes are in
-// bytes:
-//
-//	header   magic 4 · version 2 · shard 2 · applied 8 · term 8 · chain 32 ·
-//	         lineage 16 · length of cluster 2 · cluster · CRC32C 4
-//	frame    length 4 · pairs · CRC32C 4
-//	pair     uvarint length of key · key · uvarint length of value · value
-//	trailer  0 4 · number of pairs 8 · SHA-256 of the pairs 32 · CRC32C 4
-//
-// Numbers are big-endian. Each checksum covers the bytes since the previous one. The SHA-256 is computed by
-// Digest. The positions of magic and version never change. Only Index is safe for concurrent use.
-
 const (
 	streamMagic      = "QTSS"
 	streamVersion    = 2

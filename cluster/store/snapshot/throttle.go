@@ -6,9 +6,6 @@ import (
 	"time"
 )
 
-// MERGED(throttle) limits the bandwidth of bulk copies, so that they do not starve mail of disk or network
-// capacity.
-
 const (
 	throttleWriteBytes = 64 << 10 // bytes per write
 	throttleGrace      = time.Second
@@ -24,6 +21,8 @@ type throttledWriter struct {
 
 // NewThrottledWriter returns a writer to w that is limited to rate bytes per second, or unlimited if rate is 0. It
 // fails with ctx.Err() once ctx is done.
+//
+// Bulk copies use it so that they do not starve mail of disk or network capacity.
 func NewThrottledWriter(ctx context.Context, w io.Writer, rate int64) io.Writer {
 	return &throttledWriter{ctx: ctx, w: w, bytesPerSecond: rate}
 }

@@ -12,9 +12,6 @@ import (
 	"quorumta/policy/filter"
 )
 
-// MERGED(clamd) is a virus filter that uses the ClamAV daemon. A Filter is safe for concurrent use, and each
-// scan has its own connection.
-
 // maxClamdResponseBytes limits the size of a response.
 const maxClamdResponseBytes = 4 << 10
 

@@ -1,5 +1,3 @@
-// Package scanner is a spam filter that uses rspamd's HTTP protocol. A Rspamd is safe for concurrent use, and
-// each scan has its own connection.
 package scanner
 
 import (

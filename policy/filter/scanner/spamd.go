@@ -15,9 +15,6 @@ import (
 	"quorumta/policy/filter"
 )
 
-// MERGED(spamd) is a spam filter that uses the SpamAssassin daemon. A Filter is safe for concurrent use, and
-// each scan has its own connection.
-
 // maxSpamdResponseBytes limits the size of a response.
 const maxSpamdResponseBytes = 64 << 10
 

@@ -133,7 +133,7 @@ func (k *Buffer) Timed(prefix byte, at time.Time, id mail.MessageID) []byte {
 	return append(binary.BigEndian.AppendUint64(append(k.b[:0], prefix), uint64(max(at.UnixMilli(), 0))), id...)
 }
 
-// Deduplication returns the storage key for a deduplication key. It is short enough that package recent does not
+// Deduplication returns the storage key for a deduplication key. It is short enough that package rowcache does not
 // mistake its end for a message ID.
 func (k *Buffer) Deduplication(generation byte, key [16]byte) []byte {
 	return append(append(k.b[:0], Deduplication, generation), key[:]...)

@@ -1,0 +1,2 @@
+// Package timeutil parses durations, and provides aligned tickers and a sleep that a context can cancel.
+package timeutil
