@@ -1,51 +1,45 @@
 package group
 
 import (
-	"runtime/debug"
+	"bytes"
+	"errors"
+	"fmt"
 
-	"github.com/hashicorp/raft"
-
-	"quorumta/cluster/store"
+	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// savePoison logs and saves an entry that panicked, and returns the resulting *EntryPanicError.
-func (f *FSM) savePoison(l *raft.Log, panicked any) error {
-	f.log.Error("internal error while applying a Raft log entry", "entry", l.Index, "panic", panicked, "stack", string(debug.Stack()))
-	e := &EntryPanicError{Index: l.Index, Panic: panicked}
-	if f.o.SavePoison == nil {
-		return e
-	}
-	var err error
-	e.Path, err = f.o.SavePoison(f.o.Shard, l.Index, l.Data)
-	if err != nil {
-		f.log.Error("failed to save a copy of the log entry that could not be applied", "entry", l.Index, "err", err)
-	}
-	return e
+// EntryPanicError reports that applying an entry panicked (PROTOCOL 22). Every replica stops at that entry until it is
+// skipped.
+type EntryPanicError struct {
+	Index uint64
+	Path  string // where the entry was saved, or ""
+	Panic any
 }
 
-// apply passes an entry to the machine's Apply, or to its Skipped if the cluster has decided to skip it.
-func (f *FSM) apply(u *store.Update, e Entry) []Result {
-	if f.o.ShouldSkip == nil || !f.o.ShouldSkip(e.Index) {
-		return f.o.Machine.Apply(u, u, e)
+// Error implements error.
+func (e *EntryPanicError) Error() string {
+	text := fmt.Sprintf("entry %d: internal error while applying it: %v", e.Index, e.Panic)
+	if e.Path != "" {
+		text += "; the entry is in " + e.Path
 	}
-	f.log.Warn("skipping a log entry", "entry", e.Index, "bytes", len(e.Data))
-	f.o.OnSkipped()
-	return f.o.Machine.Skipped(u, u, e)
+	return text
 }
 
-// ClearFailure clears a failure, so that applying resumes from the stored state.
-func (f *FSM) ClearFailure() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	select {
-	case <-f.fatal:
-	default:
+// Saver returns a function that saves an entry in dir as SHARD-INDEX.bin and returns the file's path.
+func Saver(fs vfs.FS, dir string) func(shard uint16, index uint64, data []byte) (string, error) {
+	return func(shard uint16, index uint64, data []byte) (string, error) {
+		if err := fs.MkdirAll(dir, 0o700); err != nil {
+			return "", fmt.Errorf("cannot save a copy of the log entry: %w", err)
+		}
+		path := fs.PathJoin(dir, fmt.Sprintf("%d-%d.bin", shard, index))
+		f, err := fs.Create(path, vfs.WriteCategoryUnspecified)
+		if err != nil {
+			return "", fmt.Errorf("cannot save a copy of the log entry: %w", err)
+		}
+		_, err = f.Write(bytes.Clone(data)) // a vfs.File may modify its argument
+		if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+			return "", fmt.Errorf("cannot save a copy of the log entry: %w", err)
+		}
+		return path, nil
 	}
-	f.failed.Store(false)
 }
-
-// Failed reports whether the FSM has stopped applying entries. ClearFailure resets it.
-func (f *FSM) Failed() bool { return f.failed.Load() }
-
-// Failures returns a channel that receives the cause each time the FSM fails.
-func (f *FSM) Failures() <-chan error { return f.fatal }

@@ -163,7 +163,7 @@ var mutations = []mutation{
 		name:      "log cut before the state is flushed",
 		violation: "has stopped on .*: (this replica is damaged|the replica's data ends at)",
 		plant: []edit{{
-			"cluster/group/snapshot.go",
+			"cluster/group/fsmsnapshot.go",
 			"	return m.fsm.o.Flush()\n",
 			"	return nil\n",
 		}, { // also disable the check that would notice
