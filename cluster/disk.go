@@ -70,8 +70,8 @@ func (n *Node) majorityHasSlowDisks() bool {
 	return slow > (len(n.peers.Names())+1)/2
 }
 
-// DisksStalled reports whether slow disks leave a shard without a quorum that can store entries. Its leader may stay in
-// office meanwhile (PROTOCOL 30), so Accepting can still succeed.
+// DisksStalled reports whether slow disks leave a shard without a quorum that can store entries. Its leader may keep
+// leading meanwhile (PROTOCOL 30), so Accepting can still succeed.
 func (n *Node) DisksStalled(shard ShardID) bool {
 	s, _ := n.clusterMap.Current().Shard(shard)
 	var fastCount, slowCount int

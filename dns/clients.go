@@ -42,7 +42,7 @@ func (c ClientResolver) LookupMX(ctx context.Context, name string) ([]string, er
 	return hosts, err
 }
 
-// LookupAddrs returns the name's IPv6 addresses if six is set, and its IPv4 addresses otherwise.
+// LookupAddrs returns the name's IPv6 addresses if ipv6 is set, and its IPv4 addresses otherwise.
 func (c ClientResolver) LookupAddrs(ctx context.Context, name string, ipv6 bool) ([]netip.Addr, error) {
 	var addrs []netip.Addr
 	if ipv6 {

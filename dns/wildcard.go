@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// IsFromWildcard reports whether name has its records only from a wildcard. answer returns the records of a name in a form
+// IsFromWildcard reports whether name has its records only from a wildcard. lookup returns the records of a name in a form
 // that does not include that name, or "" if there are none.
 //
 // A random sibling reveals the wildcard. A random child tells it from a name that has the same records itself,

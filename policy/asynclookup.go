@@ -42,7 +42,7 @@ type Sources struct {
 	Replay *Replay
 }
 
-// defaultLookupTimeout limits a slow query that is made without an Inquiry.
+// defaultLookupTimeout limits a slow query that is made without a QueryCache.
 const defaultLookupTimeout = 10 * time.Second
 
 // QueryCache caches the slow queries of one transaction, so that none runs twice. It belongs to one goroutine. An
@@ -72,7 +72,7 @@ type CompletedQuery struct {
 	key query
 }
 
-// NewQueryCache returns the Inquiry for a new transaction. The timeout applies to each query.
+// NewQueryCache returns the QueryCache for a new transaction. The timeout applies to each query.
 func NewQueryCache(ctx context.Context, timeout time.Duration, s *Sources) *QueryCache {
 	i := &QueryCache{ctx: ctx, timeout: timeout}
 	if s != nil {

@@ -52,7 +52,7 @@ func newFieldMap(fields map[string]string) textMap {
 	}}
 }
 
-// newVarMap returns a CEL map of the variables that rules have set, with read applied to each value.
+// newVarMap returns a CEL map of the variables that rules have set, with transform applied to each value.
 func newVarMap(vars mail.Vars, transform func(string) string) textMap {
 	texts := make(map[string]string, len(vars))
 	for _, v := range vars {

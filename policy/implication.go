@@ -23,7 +23,7 @@ type premise struct {
 	isPlain bool
 }
 
-// Implies reports whether wider is certain to be true, or to fail, for all mail for which a is true. It assumes that
+// Implies reports whether other is certain to be true, or to fail, for all mail for which a is true. It assumes that
 // a variable or a lookup has the same value in both. A result of false proves nothing.
 func (a *Analysis) Implies(other *Analysis) bool {
 	return a.Text == other.Text || a.decides(other, Always)

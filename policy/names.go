@@ -43,7 +43,7 @@ type Table interface {
 	MayBlock() bool
 }
 
-// SkippingTable is a Table that supports Facts.SkipHoldEntries.
+// SkippingTable is a Table that supports Input.SkipHoldEntries.
 type SkippingTable interface {
 	// LookupExcept is like Find, or like Get unless fallbacks is set. It ignores the entries whose value skip selects.
 	LookupExcept(ctx context.Context, key string, fallbacks bool, skip func(value string) bool) (text string, found bool, err error)

@@ -45,7 +45,7 @@ var (
 // key.
 type query struct {
 	kind, source, key string
-	// withoutHolds is Facts.SkipHoldEntries, for a table.
+	// withoutHolds is Input.SkipHoldEntries, for a table.
 	withoutHolds bool
 }
 
@@ -86,7 +86,7 @@ type queryResult struct {
 type resolver struct {
 	cel.Activation
 	env *Env
-	// input is nil if the expression is not about a mail transaction. If facts has no Inquiry, inquiry is nil
+	// input is nil if the expression is not about a mail transaction. If it has no QueryCache, queries is nil
 	// until the first slow query.
 	input   *Input
 	queries *QueryCache

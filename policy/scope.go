@@ -39,7 +39,7 @@ type nameChecker struct {
 	diagnostics []diagnostic
 }
 
-// walk checks the names in e recursively. local lists the variables of the enclosing macros.
+// walk checks the names in e recursively. localNames lists the variables of the enclosing macros.
 func (w *nameChecker) walk(e ast.Expr, localNames []string) {
 	switch e.Kind() {
 	case ast.CallKind:

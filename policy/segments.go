@@ -13,7 +13,7 @@ type templateSegment struct {
 	Offset int
 }
 
-// splitTemplate splits a template into segments. open is the offset of an unclosed ${, or -1.
+// splitTemplate splits a template into segments. unclosedOffset is the offset of an unclosed ${, or -1.
 func splitTemplate(text string) (parts []templateSegment, unclosedOffset int) {
 	for at := 0; at < len(text); {
 		before, after, found := strings.Cut(text[at:], "${")

@@ -110,7 +110,7 @@ func (t *Text) Eval(f *Input) (string, error) {
 }
 
 // EvalMarked is like Eval, but puts taint markers on untrusted input so that it is never interpreted as syntax.
-// Use it for results that go to ParseAddress, ParseAddresses, Path or Command.
+// Use it for results that go to ParseAddress, ParseAddresses, Path or SafeCommand.
 func (t *Text) EvalMarked(f *Input) (string, error) {
 	if t == nil || t.fastPath.isEmpty(f) {
 		return "", nil

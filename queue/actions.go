@@ -159,7 +159,7 @@ func (q *Queue) commitOperation(ctx context.Context, g event.Group) error {
 	return err
 }
 
-// commitChange is commitOperation, and also reports whether the message changed. tried means that an earlier
+// commitChange is commitOperation, and also reports whether the message changed. alreadyProposed means that an earlier
 // proposal by the caller had an unknown outcome.
 func (q *Queue) commitChange(ctx context.Context, g event.Group, alreadyProposed bool) (changed bool, err error) {
 	start := q.clock.Now()
@@ -193,7 +193,7 @@ func markOutcomeUnknown(err error, outcomeUnknown bool) error {
 }
 
 // proposeUntilDefinite calls propose, with backoff, until it returns a definite result, operationTimeout
-// passes or the shard stays without a leader. unknown is true if an earlier try may also have been committed.
+// passes or the shard stays without a leader. outcomeUnknown is true if an earlier try may also have been committed.
 func (q *Queue) proposeUntilDefinite(ctx context.Context, shard uint16, propose func(context.Context) batch.Verdict) (result state.Result, outcomeUnknown bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()

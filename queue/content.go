@@ -14,7 +14,7 @@ import (
 )
 
 // ContentPrefix returns up to maxBytes bytes from the start of a queued message or dead letter, with its header edits
-// applied. whole is true if that is the entire message.
+// applied. complete is true if that is the entire message.
 func (q *Queue) ContentPrefix(ctx context.Context, id mail.MessageID, maxBytes int) (text []byte, complete bool, err error) {
 	m, history, err := q.Show(ctx, id)
 	if err != nil {

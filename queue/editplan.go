@@ -38,7 +38,7 @@ type Replacement struct{ Old, New mail.Address }
 func (req *RecipientEdit) Size() int { return len(req.Drop) + len(req.Add) + len(req.Replace) }
 
 // planEdit returns the event that applies the changes to m, or nil if nothing remains to be done. On a retry,
-// since is the recipient count at the first try, so that changes are not repeated; otherwise it is 0. Errors
+// countBefore is the recipient count at the first try, so that changes are not repeated; otherwise it is 0. Errors
 // wrap ErrRefused.
 func planEdit(m *state.Message, req *RecipientEdit, countBefore int) (*event.Edited, error) {
 	switch n := req.Size(); {

@@ -19,7 +19,7 @@ import (
 // have been deleted.
 func (q *Queue) HistoryStart() time.Time { return q.clock.Now().Add(-q.HistoryRetention()) }
 
-// EachHistory calls f with the history of each message in the span, in ID order. stale lists the shards whose
+// EachHistory calls f with the history of each message in the span, in ID order. staleShards lists the shards whose
 // newest records may be missing.
 func (q *Queue) EachHistory(ctx context.Context, s query.Span, f func(*query.History) error) (staleShards []uint16, err error) {
 	return q.queries.EachHistory(ctx, s, func(h *query.History) error {

@@ -112,7 +112,7 @@ func (p *changePlanner) unselectedRecipients(match func(*state.Recipient) bool) 
 	return list
 }
 
-// changeFor returns the step that changes recipients: with the event for the whole message if whole is set, and
+// changeFor returns the step that changes recipients: with the event for the whole message if wholeMessage is set, and
 // otherwise with restricted. It skips the message if there are none.
 func (p *changePlanner) changeFor(recipients []uint32, wholeMessage bool, restricted event.Event) plannedChange {
 	if len(recipients) == 0 {

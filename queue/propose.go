@@ -92,7 +92,7 @@ func (ss *shards) RoundTrip(shard uint16) time.Duration { return ss.q.node.Round
 // leaderPollInterval is how often watchLeader checks the leader.
 const leaderPollInterval = 50 * time.Millisecond
 
-// watchLeader calls replaced if another node becomes the shard's leader before stop is called. This lets a
+// watchLeader calls onReplaced if another node becomes the shard's leader before stop is called. This lets a
 // caller abandon a leader that hangs and turn to the new one.
 func (ss *shards) watchLeader(shard uint16, leaderName string, onReplaced func()) (stop func()) {
 	var mu sync.Mutex // guards timer

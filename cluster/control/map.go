@@ -132,7 +132,7 @@ type Skip struct {
 }
 
 // Bootstrap returns the initial map of a new cluster, with its shards spread evenly over the members. If shards is
-// 0, there is one per member. A member's Level is 0 if unknown.
+// 0, there is one per member. A member's MaxFormatVersion is 0 if unknown.
 func Bootstrap(members []Member, replication, shards int) Map {
 	m := Map{Members: slices.Clone(members), Replication: replication, WantShards: shards, NextShardID: 1}
 	slices.SortFunc(m.Members, byName)

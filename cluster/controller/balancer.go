@@ -211,7 +211,7 @@ func (m *Balancer) evacuate(ctx context.Context, shard uint16, to string) error 
 	return m.transfer(ctx, shard, to, func(context.Context) {})
 }
 
-// transfer validates the target, calls first, and then transfers the shard's leadership.
+// transfer validates the target, calls beforeTransfer, and then transfers the shard's leadership.
 func (m *Balancer) transfer(ctx context.Context, shard uint16, to string, beforeTransfer func(context.Context)) error {
 	g, err := m.o.Groups.Get(shard)
 	if err != nil {

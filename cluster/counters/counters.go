@@ -178,7 +178,7 @@ func (c *Counters) Get(ctx context.Context, k Key, window time.Duration) (int64,
 	return a.Used, err
 }
 
-// Seen records that a key was seen, and retains it for at least keep from now. It returns when the key was
+// Seen records that a key was seen, and retains it for at least retention from now. It returns when the key was
 // first seen, and whether it was already known.
 func (c *Counters) Seen(ctx context.Context, k Key, retention time.Duration) (first time.Time, known bool, err error) {
 	a, err := c.callOwner(ctx, op{Key: k, Kind: opSeen, RetentionMillis: retention.Milliseconds()})
@@ -255,7 +255,7 @@ func (c *Counters) updateBatcher(node string) *batcher[recordUpdate, struct{}] {
 	})
 }
 
-// batcherFor returns the node's batcher from lines, creating it with call if necessary.
+// batcherFor returns the node's batcher from batchers, creating it with call if necessary.
 func batcherFor[Q, A any](c *Counters, batchers map[string]*batcher[Q, A], node string, call func(context.Context, []Q) ([]A, error)) *batcher[Q, A] {
 	c.mu.Lock()
 	defer c.mu.Unlock()

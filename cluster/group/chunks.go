@@ -2,7 +2,6 @@ package group
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/hashicorp/raft"
@@ -65,20 +64,8 @@ func (s sharedSnapshots) Resume(manifest []byte) (id [16]byte, d chunkDownload, 
 		return id, nil, err
 	}
 	fs, path := s.snapshots.DownloadFile()
-	down, err := snapshot.ResumeDownload(fs, path, m)
-	return m.ID, checkedDownload{down}, err
-}
-
-// checkedDownload adapts a snapshot.Download to chunkDownload by translating its corruption error.
-type checkedDownload struct{ *snapshot.Download }
-
-// Add implements chunkDownload.
-func (d checkedDownload) Add(chunk []byte) error {
-	err := d.Download.Add(chunk)
-	if errors.Is(err, snapshot.ErrInvalidTransfer) {
-		return fmt.Errorf("%w: %w", errChunkDamaged, err)
-	}
-	return err
+	download, err := snapshot.ResumeDownload(fs, path, m)
+	return m.ID, download, err
 }
 
 // Adopt implements chunkStore.

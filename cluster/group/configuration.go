@@ -53,7 +53,7 @@ func (r *replica) isMember(id raft.ServerID) bool {
 }
 
 // mayBeNewVoter reports whether a candidate may have been made a voter by entries that this replica lacks: it
-// has a longer log, and the cluster map assigns the shard to it (PROTOCOL 56). now is nil until Raft has
+// has a longer log, and the cluster map assigns the shard to it (PROTOCOL 56). instance is nil until Raft has
 // started.
 func (r *replica) mayBeNewVoter(instance *raft.Raft, candidate raft.ServerID, end logPosition) bool {
 	if instance == nil || r.g.o.IsAssigned == nil {
@@ -122,8 +122,8 @@ func hasID(id raft.ServerID) func(raft.Server) bool {
 	return func(s raft.Server) bool { return s.ID == id }
 }
 
-// reconfigure performs one change of the Raft configuration. next computes the resulting configuration, and
-// make submits the change to Raft.
+// reconfigure performs one change of the Raft configuration. nextServers computes the resulting configuration, and
+// submit submits the change to Raft.
 func (g *Group) reconfigure(ctx context.Context, nextServers func([]raft.Server) ([]raft.Server, error), submit func(r *raft.Raft, base uint64) raft.Future) error {
 	r, err := g.replica()
 	if err != nil {

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"quorumta/cluster/store/snapshot"
 )
 
 // maxUnchunkedBytes is the size of the largest snapshot that Raft sends itself, in bytes.
@@ -149,7 +151,7 @@ func (s *manifestSink) Write(b []byte) (int, error) {
 	case len(s.head) < 4: // too short to identify
 	case len(s.head) > maxManifestBytes:
 		return 0, errors.New("the snapshot's manifest (list of chunks) exceeds the size limit")
-	case !isManifest(s.head):
+	case !snapshot.IsManifest(s.head):
 		s.isStream = true
 		if _, err := s.SnapshotSink.Write(s.head); err != nil {
 			return 0, err

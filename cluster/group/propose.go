@@ -110,7 +110,7 @@ func (r *replica) await(ctx context.Context, start func() raft.Future) (uint64, 
 	return r.awaitThen(ctx, nil, start)
 }
 
-// awaitThen is like await, but also calls after when the future completes, which can be long after ctx is done.
+// awaitThen is like await, but also calls onComplete when the future completes, which can be long after ctx is done.
 func (r *replica) awaitThen(ctx context.Context, onComplete func(), start func() raft.Future) (uint64, error) {
 	if !r.futures.Begin() {
 		if onComplete != nil {

@@ -12,11 +12,13 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"quorumta/cluster/store/snapshot"
 )
 
 // A request is one byte for its kind, followed by:
 //
-//	'F'  the manifest; the response is a progress in JSON
+//	'F'  the manifest; the response is a fetchProgress in JSON
 //	'C'  ID (16 bytes), chunk number (4 bytes, big endian); the response is the chunk
 //	'Z'  the same, between zones (see kindCompressedChunk)
 const (
@@ -31,17 +33,12 @@ const (
 	// fetchRate limits downloads, in bytes per second, to leave disk bandwidth for mail.
 	fetchRate = 64 << 20
 
-	// manifestMagic starts every manifest, but no snapshot stream (see package snapshot).
-	manifestMagic = "QTSM"
 	// maxManifestBytes is the maximum size of a manifest.
 	maxManifestBytes = 16 << 20
 )
 
 // errChunkDamaged means that a chunk does not match its manifest.
 var errChunkDamaged = errors.New("the snapshot data was damaged in transit")
-
-// isManifest reports whether b, which must have at least 4 bytes, is the start of a manifest.
-func isManifest(b []byte) bool { return bytes.HasPrefix(b, []byte(manifestMagic)) }
 
 // chunkStore is the storage for both sides of a chunked transfer. It must be safe for concurrent use.
 type chunkStore interface {
@@ -60,7 +57,7 @@ type chunkStore interface {
 type chunkDownload interface {
 	// Next returns the next chunk to fetch; ok is false when the download is complete.
 	Next() (i int, ok bool)
-	// Add stores the next chunk. It returns errChunkDamaged if the chunk is corrupt.
+	// Add stores the next chunk. It returns snapshot.ErrInvalidTransfer if the chunk is corrupt.
 	Add(chunk []byte) error
 	// Finish makes the completed download durable.
 	Finish() error
@@ -116,7 +113,7 @@ func (f *snapshotFetcher) serve(request []byte, call callFunc, start func(func(c
 	body := request[1:]
 	switch {
 	case kind == kindFetch:
-		if !isManifest(body) {
+		if !snapshot.IsManifest(body) {
 			return nil, errors.New("the snapshot transfer request has no manifest (list of chunks)")
 		}
 		return json.Marshal(f.fetch(bytes.Clone(body), call, start))
@@ -210,7 +207,7 @@ func fetchChunk(ctx context.Context, d chunkDownload, id [16]byte, i int, call c
 			return 0, fmt.Errorf("cannot fetch snapshot chunk %d: %w", i, err)
 		}
 		err = d.Add(chunk)
-		if !errors.Is(err, errChunkDamaged) {
+		if !errors.Is(err, snapshot.ErrInvalidTransfer) {
 			return len(chunk), err
 		}
 	}

@@ -15,7 +15,7 @@ const followerPollInterval = 100 * time.Millisecond
 // exceeds the duration of an election, so that a short outage causes no mail to be deferred.
 func (g *Group) remoteFollowerTimeout() time.Duration { return 2 * g.o.HeartbeatTimeout }
 
-// otherVoters returns the voters other than this replica that satisfy counts.
+// otherVoters returns the voters other than this replica that satisfy include.
 func (r *replica) otherVoters(include func(raft.ServerID) bool) (ids []raft.ServerID) {
 	for _, id := range r.voters() {
 		if id != r.g.o.Self && include(id) {
@@ -25,7 +25,7 @@ func (r *replica) otherVoters(include func(raft.ServerID) bool) (ids []raft.Serv
 	return ids
 }
 
-// AwaitReplication waits until another voter that satisfies counts has stored everything that this node, the leader in
+// AwaitReplication waits until another voter that satisfies include has stored everything that this node, the leader in
 // term, has applied so far. It returns false if no such voter is keeping up or ctx is done, and
 // ErrUnknownOutcome if another node may have become the leader.
 func (g *Group) AwaitReplication(ctx context.Context, term uint64, include func(raft.ServerID) bool) (bool, error) {
@@ -62,7 +62,7 @@ func (g *Group) AwaitReplication(ctx context.Context, term uint64, include func(
 	}
 }
 
-// LacksCurrentFollower reports whether this node is the active leader and no other voter that satisfies counts is keeping up.
+// LacksCurrentFollower reports whether this node is the active leader and no other voter that satisfies include is keeping up.
 func (g *Group) LacksCurrentFollower(include func(raft.ServerID) bool) bool {
 	r, err := g.replica()
 	if err != nil {

@@ -106,7 +106,7 @@ type lastComparison struct {
 }
 
 // Run compares replicas periodically until ctx is done. As long as the nodes keep running, each shard's
-// complete states are compared once per Options.ScrubInterval, even if its leader changes.
+// complete states are compared once per ComparerOptions.ScrubInterval, even if its leader changes.
 func (c *Comparer) Run(ctx context.Context) {
 	compared := map[uint16]lastComparison{}
 	tick := time.NewTicker(compareCheckInterval)

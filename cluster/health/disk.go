@@ -57,7 +57,7 @@ type DiskMonitor struct {
 	latency         syncLatency
 	slow            atomic.Bool
 	slowerThanPeers atomic.Bool
-	low             atomic.Bool // the last logged result of Low
+	low             atomic.Bool // the last logged result of IsLowOnSpace
 	space           atomic.Pointer[spaceSample]
 	// The rest is owned by Run.
 	toleratedAt time.Time // when a slow disk was last excused
@@ -145,7 +145,7 @@ func (w *DiskMonitor) Run(ctx context.Context) {
 	}
 }
 
-// check updates the disk's status, and calls Options.Fail if a write has stalled for too long.
+// check updates the disk's status, and calls DiskOptions.Fail if a write has stalled for too long.
 func (w *DiskMonitor) check(ctx context.Context) {
 	w.logFreeSpace(ctx)
 	w.compareWithPeers(ctx)

@@ -21,7 +21,7 @@ type tickGap struct {
 	length time.Duration
 }
 
-// tick records that the process is running, and drops the gaps that ended more than keep ago.
+// tick records that the process is running, and drops the gaps that ended more than retention ago.
 func (p *processPauses) tick(now time.Time, retention time.Duration) {
 	if elapsed := now.Sub(p.now); !p.now.IsZero() && elapsed > maxTickGap {
 		p.gaps = append(p.gaps, tickGap{now, elapsed - maxTickGap})

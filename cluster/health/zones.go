@@ -17,7 +17,7 @@ type ZoneStatus struct {
 	Stopped, Refusing []control.ShardID
 }
 
-// ZoneStatuses returns the members' zones, sorted by name. across specifies that new mail must be stored in two
+// ZoneStatuses returns the members' zones, sorted by name. acrossZones specifies that new mail must be stored in two
 // zones.
 func ZoneStatuses(members []control.Member, alive func(name string) bool, shards []control.Shard, acrossZones bool) (all []ZoneStatus) {
 	for _, x := range members {

@@ -22,7 +22,7 @@ func addChecksum(text []byte) []byte {
 	return fmt.Appendf(text, "%s%08x\n", checksumPrefix, crc32.Checksum(text, castagnoli))
 }
 
-// verifyChecksum checks and removes the checksum line. sealed is false if there is none, as in files written
+// verifyChecksum checks and removes the checksum line. hasChecksum is false if there is none, as in files written
 // by older versions.
 func verifyChecksum(path string, text []byte) (content []byte, hasChecksum bool, err error) {
 	i := bytes.LastIndex(text, []byte("\n"+checksumPrefix))

@@ -20,7 +20,7 @@ func pebbleFormatFor(formatVersion int) pebble.FormatMajorVersion {
 	return selectFormat(formats, formatVersion)
 }
 
-// selectFormat returns the last format in all that is allowed at level, or else the first.
+// selectFormat returns the last format in all that is allowed at formatVersion, or else the first.
 func selectFormat(all []format, formatVersion int) pebble.FormatMajorVersion {
 	newest := all[0].pebble
 	for _, f := range all {

@@ -67,7 +67,7 @@ func (u *Update) Set(key, value []byte) { u.set(key, value, false) }
 // Insert sets a key that must not exist. If it is deleted soon, it is never written to disk.
 func (u *Update) Insert(key, value []byte) { u.set(key, value, true) }
 
-// set implements Set and, if fresh is true, Insert.
+// set implements Set and, if isNew is true, Insert.
 func (u *Update) set(key, value []byte, isNew bool) {
 	if u.batch == nil {
 		u.writes.Set(key, value, isNew, u.data)

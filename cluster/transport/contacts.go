@@ -42,7 +42,7 @@ func (c *contacts) recordReply(peer raft.ServerID) {
 	}
 }
 
-// recordFailure records a failed append. again is true if the previous one failed too. responded is closed when
+// recordFailure records a failed append. repeated is true if the previous one failed too. responded is closed when
 // the peer responds.
 func (c *contacts) recordFailure(peer raft.ServerID) (responded <-chan struct{}, repeated bool) {
 	c.mu.Lock()

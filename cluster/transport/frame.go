@@ -62,7 +62,7 @@ func readAnyFrame(r io.Reader) (frame []byte, extended bool, err error) {
 	return frame, extended, err
 }
 
-// finishFrame writes the length into the first 4 bytes of frame. data is the number of bytes that will be sent
+// finishFrame writes the length into the first 4 bytes of frame. dataLen is the number of bytes that will be sent
 // after it as part of the same frame.
 func finishFrame(frame []byte, dataLen int) []byte {
 	binary.BigEndian.PutUint32(frame, uint32(len(frame)-4+dataLen))

@@ -163,7 +163,7 @@ func (t *Transport) serveEntries(l *appendConn, f fieldReader) error {
 	return err
 }
 
-// awaitEntry returns an entry's data from the cache or the log, waiting until end for it to arrive.
+// awaitEntry returns an entry's data from the cache or the log, waiting until deadline for it to arrive.
 func (t *Transport) awaitEntry(index, term uint64, deadline <-chan time.Time) (data []byte, ok bool) {
 	for {
 		data, ok, added := t.cache.find(index, term)

@@ -287,7 +287,7 @@ type campaignDelay struct {
 	last  time.Time
 }
 
-// shouldDefer reports whether an attempt to campaign should be dropped. length is how long others get to go
+// shouldDefer reports whether an attempt to campaign should be dropped. delay is how long others get to go
 // first.
 func (d *campaignDelay) shouldDefer(now time.Time, delay time.Duration) bool {
 	d.mu.Lock()

@@ -35,7 +35,7 @@ type pendingConn struct {
 	evicted bool // it was evicted to make room for another
 }
 
-// add registers a new connection. out is the connection that the caller must close to make room, or nil.
+// add registers a new connection. evicted is the connection that the caller must close to make room, or nil.
 func (l *handshakeLimiter) add(conn net.Conn) (pending, evicted *pendingConn) {
 	pending = &pendingConn{conn: conn, from: sourceKey(conn.RemoteAddr())}
 	l.mu.Lock()

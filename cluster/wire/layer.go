@@ -40,7 +40,7 @@ type Layer struct {
 
 var _ raft.StreamLayer = (*Layer)(nil)
 
-// Open opens a shard's stream layer, which must be closed before it is opened again. lost is called when an
+// Open opens a shard's stream layer, which must be closed before it is opened again. onDisconnect is called when an
 // incoming connection from a peer breaks, and must not block.
 func (p *Port) Open(shard uint16, onDisconnect func(peer string)) *Layer {
 	ctx, end := context.WithCancel(context.Background())

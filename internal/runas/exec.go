@@ -9,7 +9,7 @@ import (
 )
 
 // Exec replaces this process with a program that runs permanently as the owner, with the capabilities in keep.
-// The program cannot gain privileges unless gain is set. Exec returns only on failure, and the process must
+// The program cannot gain privileges unless mayGainPrivileges is set. Exec returns only on failure, and the process must
 // then exit, since it may have dropped some privileges.
 func (o User) Exec(program string, args, env []string, capabilities []uintptr, mayGainPrivileges bool) error {
 	// Credentials are per thread, and the new program inherits those of the calling thread.

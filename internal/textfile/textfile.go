@@ -130,7 +130,7 @@ const (
 const maxErrors = 20
 
 // EncodingErrors returns the lines of a decoded text that contain invalid UTF-8 or NUL bytes. Lines beyond
-// maxErrors are summarized in one fault. If comment is not empty, lines that start with it are ignored.
+// maxErrors are summarized in one fault. If commentPrefix is not empty, lines that start with it are ignored.
 func EncodingErrors(text []byte, commentPrefix string) []EncodingError {
 	if utf8.Valid(text) && bytes.IndexByte(text, 0) < 0 {
 		return nil

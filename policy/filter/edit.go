@@ -15,7 +15,7 @@ const (
 	EditAdd EditKind = iota + 1
 	// EditInsert inserts a field at index Index of the outgoing header, in which our own Received field is at 0.
 	EditInsert
-	// EditReplace replaces the At-th field with the given name, counting from 1, or removes it if the value is "".
+	// EditReplace replaces field number Index among those with the given name, counting from 1, or removes it if the value is "".
 	// If there are fewer such fields, it appends the field.
 	EditReplace
 )

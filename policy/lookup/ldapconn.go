@@ -67,7 +67,7 @@ func parseServerURL(server string) (scheme, network, address string, err error) 
 	return u.Scheme, "tcp", net.JoinHostPort(u.Hostname(), port), nil
 }
 
-// dial connects to a server and binds as name with the configured password. If name is "", it stays anonymous.
+// dial connects to a server and binds as bindDN with the configured password. If name is "", it stays anonymous.
 func (s *LDAPSource) dial(ctx context.Context, server, bindDN string) (*ldapConn, error) {
 	scheme, network, at, err := parseServerURL(server)
 	if err != nil {
@@ -123,7 +123,7 @@ func (s *LDAPSource) tlsConfig(address string) (*tls.Config, error) {
 	return config, err
 }
 
-// startSession runs STARTTLS if startTLS is set, and binds as name unless that is "".
+// startSession runs STARTTLS if startTLS is set, and binds as bindDN unless that is "".
 func (s *LDAPSource) startSession(ctx context.Context, c *ldapConn, config *tls.Config, startTLS bool, bindDN string) error {
 	c.SetTimeout(timeLeft(ctx))
 	if startTLS {
@@ -330,7 +330,7 @@ func (c *ldapConn) attributeValues(ctx context.Context, entry *ldap.Entry, name 
 }
 
 // matchAttribute reports whether name is the wanted attribute, possibly with additional options (RFC 4512,
-// section 2.5). With a range option, begins is the index of its first value, and follows the start of the next
+// section 2.5). With a range option, rangeStart is the index of its first value, and nextRangeStart the start of the next
 // range, or 0 if there is none.
 func matchAttribute(name, wanted string) (rangeStart, nextRangeStart int, ok bool) {
 	base, options, _ := strings.Cut(strings.ToLower(name), ";")

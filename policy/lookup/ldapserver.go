@@ -142,7 +142,7 @@ func (a ldapAttempt) runSearch(ctx context.Context, s *LDAPSource, filter string
 	}
 }
 
-// connection returns an idle connection if open is true and there is one, and otherwise a new one.
+// connection returns an idle connection if mayReuse is true and there is one, and otherwise a new one.
 func (a ldapAttempt) connection(ctx context.Context, s *LDAPSource, mayReuse bool) (c *ldapConn, reused bool, err error) {
 	for mayReuse {
 		select {

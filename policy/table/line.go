@@ -8,7 +8,7 @@ import (
 )
 
 // nextEntry returns the first entry at or after offset at, and the offset after it. Continuation lines are
-// joined unless single is true. ok is false at the end of text. A continuation line with no preceding entry is
+// joined unless singleLine is true. ok is false at the end of text. A continuation line with no preceding entry is
 // returned with its leading white space.
 func nextEntry(text []byte, offset int, singleLine bool) (begin int, entry []byte, nextOffset int, ok bool) {
 	for begin = offset; ; begin = nextOffset {

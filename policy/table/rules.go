@@ -49,7 +49,7 @@ func hasConditions(text []byte) bool {
 	return false
 }
 
-// parseRules parses a file of ordered rules, using compile to build each matcher. If single is true, each line
+// parseRules parses a file of ordered rules, using compile to build each matcher. If singleLine is true, each line
 // is an entry, even if it starts with white space.
 func parseRules(text []byte, singleLine bool, errs *errorCollector, compile func(pattern, flags string) (matcher, error)) rules {
 	var rs rules

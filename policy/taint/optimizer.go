@@ -44,7 +44,7 @@ type markingWalker struct {
 	ctx *cel.OptimizerContext
 }
 
-// markValue rewrites an expression that becomes part of the result. local lists the variables of the enclosing
+// markValue rewrites an expression that becomes part of the result. localNames lists the variables of the enclosing
 // macros, whose values are already marked.
 func (w markingWalker) markValue(e ast.Expr, localNames []string) {
 	switch e.Kind() {

@@ -94,7 +94,7 @@ type Writer struct {
 	maxInFlight int
 	roundTrip   func() time.Duration
 	spawn       func(func()) bool
-	commit      func([]PendingGroup) // see office/commit.go
+	commit      func([]PendingGroup) // see leader/commit.go
 
 	mu           sync.Mutex
 	waiting      []PendingGroup
@@ -116,7 +116,7 @@ func New(maxInFlight int, roundTrip func() time.Duration, spawn func(func()) boo
 	return &Writer{maxInFlight: maxInFlight, roundTrip: roundTrip, spawn: spawn, commit: commit}
 }
 
-// Add queues a group for the log. settled is called with the verdict, possibly before Add returns.
+// Add queues a group for the log. onVerdict is called with the verdict, possibly before Add returns.
 func (w *Writer) Add(g event.Group, onVerdict func(Verdict)) {
 	if err := w.Enqueue(PendingGroup{Group: g, OnVerdict: onVerdict}); err != nil {
 		onVerdict(Verdict{Err: err})

@@ -127,7 +127,7 @@ func (f *Follower[R]) Next(ctx context.Context) ([]R, error) {
 	}
 }
 
-// Take returns the pending records without blocking, and reuses into as the next buffer. It fails as Next
+// Take returns the pending records without blocking, and reuses buffer for the next ones. It fails as Next
 // does, but can continue after ErrBehind.
 func (f *Follower[R]) Take(buffer []R) ([]R, error) {
 	f.feed.mu.Lock()

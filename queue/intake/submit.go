@@ -151,7 +151,7 @@ func retryDelay(start time.Time) time.Duration {
 	return min(max(time.Since(start)/10, 20*time.Millisecond), 500*time.Millisecond)
 }
 
-// handleAcceptResult converts the definite result of an Accepted to an error. unknown means that an earlier
+// handleAcceptResult converts the definite result of an Accepted to an error. outcomeUnknown means that an earlier
 // try may still commit, so the message must be abandoned before it moves.
 func (in *Intake) handleAcceptResult(ctx context.Context, g event.Group, r state.Result, outcomeUnknown bool) error {
 	switch r {

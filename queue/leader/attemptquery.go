@@ -46,7 +46,7 @@ func (t *AttemptTable) Respond(boot uint64, q AttemptsRequest) AttemptsResponse 
 	return a
 }
 
-// queryAttemptStatuses asks a process on another node for the status of its attempts. known is nil if the process has
+// queryAttemptStatuses asks a process on another node for the status of its attempts. statuses is nil if the process has
 // exited; responded is false if the RPC failed.
 func queryAttemptStatuses(ctx context.Context, f rpc.CallFunc, p event.Process, q AttemptsRequest) (statuses []AttemptStatus, responded bool) {
 	a, err := AttemptsRPC.Call(ctx, f, p.Node, q)

@@ -72,7 +72,7 @@ type PendingClaim struct {
 	err       error
 }
 
-// Wait blocks until the claim is committed, ctx ends or limit passes (0 means no limit). On success a quorum
+// Wait blocks until the claim is committed, ctx ends or timeout passes (0 means no limit). On success a quorum
 // has the claim on stable storage and this node has applied it. It can also return the errors of BeginClaim. If the
 // caller gives up, the recipients are returned to the queue as soon as the claim commits. Later calls return
 // the same result.
@@ -96,7 +96,7 @@ func (c *PendingClaim) VerdictTime() time.Time {
 	return time.Time{}
 }
 
-// awaitVerdict waits for the claim's verdict, or abandons the claim when ctx ends or limit passes.
+// awaitVerdict waits for the claim's verdict, or abandons the claim when ctx ends or timeout passes.
 func (c *PendingClaim) awaitVerdict(ctx context.Context, timeout time.Duration) error {
 	select {
 	case v := <-c.verdictCh:

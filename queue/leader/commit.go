@@ -23,7 +23,7 @@ import (
 // proposed.
 var ErrTooNew = fmt.Errorf("%w: the cluster's format version does not support this operation yet; upgrade every node, then finish the upgrade with 'quorumta cluster upgrade finish'", batch.ErrNotProposed)
 
-// CheckFormatVersion returns ErrTooNew if an event in the group needs a format version above level.
+// CheckFormatVersion returns ErrTooNew if an event in the group needs a format version above formatVersion.
 func CheckFormatVersion(formatVersion int, g event.Group) error {
 	for _, ev := range g.Events {
 		if event.RequiredVersion(ev) > formatVersion {
@@ -104,7 +104,7 @@ func stopsDelivery(ev event.Event) bool {
 	return false
 }
 
-// awaitVerdict returns the verdict from settled, or one with an error if ctx ends first.
+// awaitVerdict returns the verdict from verdictCh, or one with an error if ctx ends first.
 func awaitVerdict(ctx context.Context, verdictCh <-chan batch.Verdict) batch.Verdict {
 	select {
 	case v := <-verdictCh:

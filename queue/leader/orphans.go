@@ -146,7 +146,7 @@ func (l *Leader) resolutionEvent(c state.Claim, status AttemptStatus) event.Even
 }
 
 // queryProcess asks a process for the status of its claims. responded is false if its node does not respond;
-// known is nil if the process has exited.
+// statuses is nil if the process has exited.
 func (l *Leader) queryProcess(ctx context.Context, p event.Process, claims []state.Claim) (statuses []AttemptStatus, responded bool) {
 	query := AttemptsRequest{Boot: p.Boot}
 	for _, c := range claims {

@@ -166,7 +166,7 @@ func computeWeights(holders []*holder, countBrief bool) (weights []float64, topP
 	return weights, topPriority
 }
 
-// weight returns how many applications the node stands for. spread counts the nodes on which each application has
+// weight returns how many applications the node stands for. nodesByApplication counts the nodes on which each application has
 // a backlog.
 func (h *holder) weight(nodesByApplication map[uint32]int, countBrief bool) (weight float64) {
 	if len(h.demand.Backlogs) == 0 || (countBrief && h.demand.Brief) {

@@ -48,8 +48,8 @@ type Permit struct {
 	// limit is the cluster-wide connection limit, or 0 for none.
 	limit int
 	// active is the number of open connections. wanted is the number that the node asked for when it was last
-	// denied one, at the time denied. used is the time of the last call to Rates, and seen that of the last
-	// call to Rates or MayOpenConnection.
+	// denied one, at deniedAt. ratesUsedAt is the time of the last call to RateShare, and lastUsedAt that of the last
+	// call to RateShare or MayOpenConnection.
 	active, wanted                    int
 	deniedAt, ratesUsedAt, lastUsedAt time.Time
 	// progressedAt is when a connection was last opened, closed or between two messages.

@@ -34,7 +34,7 @@ type AttemptStats struct {
 	Missing []string `json:"-"`
 }
 
-// add adds o to the total of h's domain if domain is set, and otherwise to the total of h's hour.
+// add adds o to the total of h's domain if byDomain is set, and otherwise to the total of h's hour.
 func (c *AttemptStats) add(h index.HourKey, o index.OutcomeCounts, byDomain bool) {
 	if byDomain {
 		sum := c.Domains[h.Domain]

@@ -14,7 +14,7 @@ import (
 // InScope reports whether a message belongs to one of the scope's applications.
 func InScope(s *syntax.Scope, a *event.Accepted) bool { return s == nil || s.Has(a.Owner().String()) }
 
-// MatchesQueued reports whether a search for q would find a queued message at now, with Found.Queued set. history
+// MatchesQueued reports whether a search for q would find a queued message at now, with Result.Queued set. history
 // returns the message's records, and is called only if a term depends on them.
 func MatchesQueued(q syntax.Query, queued *state.Message, history func() []state.Record, now time.Time) bool {
 	m := &message{accepted: &queued.Accepted, acceptedAt: queued.At}

@@ -46,7 +46,7 @@ type Result struct {
 	Tags map[string]string `json:"tags,omitempty"`
 }
 
-// maxListedRecipients is the number of recipients listed in Found.To.
+// maxListedRecipients is the number of recipients listed in Result.To.
 const maxListedRecipients = 3
 
 // attempt is the result of a delivery attempt for some recipients.
@@ -130,7 +130,7 @@ func (m *message) status(selected recipientSet, now time.Time) status {
 }
 
 // QueuedState returns the state of a queued message at now, one of syntax.States, and the time of its next
-// attempt, or zero if none is scheduled. doubts means that an earlier attempt may have succeeded.
+// attempt, or zero if none is scheduled. inDoubt means that an earlier attempt may have succeeded.
 func QueuedState(m *state.Message, inDoubt bool, now time.Time) (name string, next time.Time) {
 	for i := range m.Recipients {
 		switch StateOf(m, i, now) {

@@ -119,7 +119,7 @@ func idTimeRange(req Request, now time.Time, timeline state.Timeline) (from, unt
 	return from, until
 }
 
-// page runs the search: by ID, or through walk if it is not nil, and then by scanning time windows backward.
+// page runs the search: by ID, or through candidates if it is not nil, and then by scanning time windows backward.
 func (s *shardScan) page(candidates CandidateIterator) (p Page) {
 	if id := s.req.Query.QueueID(); id != "" {
 		s.checkID(id)
@@ -387,7 +387,7 @@ func (s *shardScan) checkID(id mail.MessageID) {
 	s.checkHistory(history, queued)
 }
 
-// checkHistory collects a message if it matches the query. open is nil for a completed message.
+// checkHistory collects a message if it matches the query. queued is nil for a completed message.
 func (s *shardScan) checkHistory(history []state.Record, queued *state.Message) {
 	s.step()
 	view := NewView(history, queued, s.req.Query.HidesCopies())

@@ -32,7 +32,7 @@ type Entry struct {
 // IsExpired reports whether the entry has expired.
 func (n *Entry) IsExpired(now time.Time) bool { return !n.Until.IsZero() && !now.Before(n.Until) }
 
-// describeEntry encodes or decodes a Note, without its key.
+// describeEntry encodes or decodes an Entry, without its key.
 func describeEntry(f *codec.Fields, n *Entry) {
 	codec.String(f, 1, &n.Value)
 	f.Time(2, &n.At)

@@ -110,7 +110,7 @@ func decodeAccepted(id mail.MessageID, record []byte) Record {
 	return decodeRow(keys.IDKey(keys.Message, id), record, describeRecord)
 }
 
-// assemblePart builds a message that has up to limit of its recipients, starting at first. The roster must be bound.
+// assemblePart builds a message that has up to limit of its recipients, starting at first. The recipient list must be bound.
 func assemblePart(st *messageStatus, accepted *Record, first, limit uint32) *loadedMessage {
 	l := &loadedMessage{exemptEra: st.exemptEra, Message: Message{
 		Accepted: *accepted.Event.(*event.Accepted), At: accepted.At, Recipients: st.recipients.Recipients(first, limit),
@@ -268,7 +268,7 @@ func History(r Reader, id mail.MessageID) ([]Record, bool) {
 	return history, true
 }
 
-// EachQueued calls f for each queued message with an ID greater than above, in ascending order.
+// EachQueued calls f for each queued message with an ID greater than after, in ascending order.
 func EachQueued(r Reader, after mail.MessageID, f func(mail.MessageID) bool) {
 	lo := []byte{keys.Status}
 	if after != "" {

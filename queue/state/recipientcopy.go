@@ -1,7 +1,7 @@
 package state
 
 // Recipients returns a copy of up to limit recipients, starting at first. It unloads each section afterward, so that a
-// large roster is never in memory twice. The roster must have no unwritten changes.
+// large list is never in memory twice. The list must have no unwritten changes.
 func (ro *recipientList) Recipients(first, limit uint32) []Recipient {
 	list := make([]Recipient, min(limit, ro.count-first))
 	for i := range list {

@@ -29,24 +29,19 @@ type recipientList struct {
 	sections []recipientSection
 }
 
-// rowGetter reads rows of the state.
-type rowGetter interface {
-	Get(key []byte) (value []byte, ok bool)
-}
-
-// rowSource is a rowGetter and a reusable decoder for its rows.
+// rowSource is a Reader and a reusable decoder for its rows.
 type rowSource struct {
-	Rows    rowGetter
+	Rows    Reader
 	Decoder *codec.Fields
 }
 
-// Bind binds the roster to a message and to the source from which it loads further rows.
+// Bind binds the list to a message and to the source from which it loads further rows.
 func (ro *recipientList) Bind(id mail.MessageID, source rowSource) {
 	ro.id = id
 	ro.rows = source
 }
 
-// Reserve resets an empty roster with capacity for n recipients, up to one chunk.
+// Reserve resets an empty list with capacity for n recipients, up to one chunk.
 func (ro *recipientList) Reserve(n int) {
 	ro.inline = make([]recipientSlot, 0, min(n, recipientsPerChunk))
 }
@@ -57,7 +52,7 @@ func (ro *recipientList) Count() uint32 { return ro.count }
 // IsChunked reports whether the recipients are stored outside the status row.
 func (ro *recipientList) IsChunked() bool { return len(ro.sections) > 0 }
 
-// recipientSlot is a recipient in a roster. The address of an envelope recipient is omitted, because the Accepted
+// recipientSlot is a recipient in a list. The address of an envelope recipient is omitted, because the Accepted
 // record has it.
 type recipientSlot struct {
 	Recipient
@@ -207,7 +202,7 @@ func (ro *recipientList) loadChunk(n uint32) *recipientChunk {
 	return c
 }
 
-// readRow reads a section or chunk row and passes it to get. It panics if the row is missing or corrupt.
+// readRow reads a section or chunk row and passes it to decode. It panics if the row is missing or corrupt.
 func (ro *recipientList) readRow(prefix byte, n uint32, decode func(row []byte) error) {
 	key := keys.NumberedKey(prefix, ro.id, n)
 	row, ok := ro.rows.Rows.Get(key)
@@ -338,15 +333,9 @@ func (ro *recipientList) EachEndedAttempt(f func(number uint32)) {
 	}
 }
 
-// rowWriter writes and deletes rows of the state.
-type rowWriter interface {
-	Set(key, value []byte)
-	Delete(key []byte)
-}
-
-// Write stores the loaded chunk and section rows, but not the status row. The rowWriter must not retain keys or
+// Write stores the loaded chunk and section rows, but not the status row. The Writer must not retain keys or
 // values.
-func (ro *recipientList) Write(w rowWriter, key *keys.Buffer, out *codec.Fields) {
+func (ro *recipientList) Write(w Writer, key *keys.Buffer, out *codec.Fields) {
 	for i := range ro.sections {
 		s := &ro.sections[i]
 		if s.chunks == nil {
@@ -364,7 +353,7 @@ func (ro *recipientList) Write(w rowWriter, key *keys.Buffer, out *codec.Fields)
 }
 
 // DeleteRows deletes all chunk and section rows.
-func (ro *recipientList) DeleteRows(w rowWriter, key *keys.Buffer) {
+func (ro *recipientList) DeleteRows(w Writer, key *keys.Buffer) {
 	for i := range ro.sections {
 		w.Delete(key.Numbered(keys.Section, ro.id, uint32(i)))
 	}

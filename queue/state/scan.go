@@ -20,7 +20,7 @@ type messageRows struct {
 	status, accepted []byte
 }
 
-// EachMessage calls f for each queued message with an ID greater than above, in ascending order, until it returns
+// EachMessage calls f for each queued message with an ID greater than after, in ascending order, until it returns
 // false. The messages are those that Load returns.
 func EachMessage(r Reader, after mail.MessageID, f func(*Message) bool) {
 	eachPart(r, after, math.MaxUint32, func(m *Message, _ bool) bool { return f(m) })
@@ -62,7 +62,7 @@ func eachPart(r Reader, after mail.MessageID, size uint32, f func(part *Message,
 	}
 }
 
-// readBatch fills the empty batch with the rows of up to scanBatchSize messages that follow above.
+// readBatch fills the empty batch with the rows of up to scanBatchSize messages that follow after.
 func readBatch(r Reader, after mail.MessageID, batch []messageRows) []messageRows {
 	lo := []byte{keys.Status}
 	if after != "" {

@@ -108,7 +108,7 @@ func PhaseOf(r Reader, id mail.MessageID, n uint32) (Phase, bool) {
 	return p.Phase, true
 }
 
-// maxDecodedTwice is the size above which a status row is taken to belong to a chunked roster without decoding it first.
+// maxDecodedTwice is the size above which a status row is taken to belong to a chunked list without decoding it first.
 const maxDecodedTwice = 2 << 10
 
 // loadStatus returns a queued message's status and the shard's row. Recipient rows are read on demand.

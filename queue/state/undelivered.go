@@ -97,7 +97,7 @@ func readUndelivered(r Reader, id mail.MessageID) *Undelivered {
 	return u
 }
 
-// EachUndelivered calls f for each undelivered message with an ID greater than above, in ascending order.
+// EachUndelivered calls f for each undelivered message with an ID greater than after, in ascending order.
 func EachUndelivered(r Reader, after mail.MessageID, f func(Undelivered) bool) {
 	timeline := TimelineOf(r)
 	r.Scan(keys.After(keys.IDKey(keys.Undelivered, after)), []byte{keys.Undelivered + 1}, func(k, row []byte) bool {

@@ -137,7 +137,7 @@ type submissionIdentity struct {
 }
 
 // resultFor returns the result of a submitter's event about an ID that is in use: Conflict for another
-// submitter, Abandoned for an abandoned ID, and otherwise own.
+// submitter, Abandoned for an abandoned ID, and otherwise ifSameSubmitter.
 func (i submissionIdentity) resultFor(s event.Submitter, ifSameSubmitter Result) Result {
 	switch {
 	case i.submitter != s:

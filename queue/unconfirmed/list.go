@@ -119,7 +119,7 @@ func (l *List) startResolving(id mail.MessageID, submitter event.Submitter) {
 	})
 }
 
-// withholdWhile withholds a message while settle runs, and then closes the channel. It returns nil if the
+// withholdWhile withholds a message while resolve runs, and then closes the channel. It returns nil if the
 // message is already withheld or the list is full.
 func (l *List) withholdWhile(id mail.MessageID, resolve func(context.Context)) <-chan struct{} {
 	if !l.add(id) {

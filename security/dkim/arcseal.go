@@ -16,7 +16,7 @@ func (c *Chain) Sealable() bool {
 
 // Seal returns the three fields of the next ARC set, to be prepended to the header. found is the status of the
 // existing chain, and bodyHash uses the canonicalization s.Canon.Body. results are trusted authentication
-// results, each "method=result …", and authserv identifies the server that produced them.
+// results, each "method=result …", and authservID identifies the server that produced them.
 func (c *Chain) Seal(h header.Header, found ChainStatus, bodyHash []byte, authservID string, results []string, s Signature, now time.Time) (header.Header, error) {
 	instance := c.maxInstance + 1
 	var next arcSet

@@ -95,7 +95,7 @@ func (s *KeyFileCache[T]) cachedStamp(path string) fileutil.Stamp {
 	return fileutil.Stamp{}
 }
 
-// readIfChanged checks the file's type and permissions and parses it. If its stamp equals have, it returns the
+// readIfChanged checks the file's type and permissions and parses it. If its stamp equals cachedStamp, it returns the
 // zero stamp without reading.
 func (s *KeyFileCache[T]) readIfChanged(path string, cachedStamp fileutil.Stamp) (value T, stamp fileutil.Stamp, err error) {
 	f, err := os.Open(path)

@@ -66,7 +66,7 @@ func trimWSP(s string) string { return strings.Trim(s, " \t") }
 // milderPolicy maps each policy to the next less strict one.
 var milderPolicy = map[Policy]Policy{Reject: Quarantine, Quarantine: PolicyNone, PolicyNone: PolicyNone}
 
-// effectivePolicy returns the policy for the record's own domain or, if below is set, for a subdomain, which
+// effectivePolicy returns the policy for the record's own domain or, if isSubdomain is set, for a subdomain, which
 // may or may not exist.
 func (r *record) effectivePolicy(isSubdomain, exists bool) Policy {
 	p := r.p

@@ -43,7 +43,7 @@ var (
 )
 
 // ParseHash parses a stored password, ignoring any passwd-style fields after it. Plaintext is accepted only if
-// plain is set.
+// allowPlaintext is set.
 func ParseHash(text string, allowPlaintext bool) (PasswordHash, error) {
 	text = strings.TrimSpace(text)
 	if err := checkLocked(text); err != nil {

@@ -126,7 +126,7 @@ func (l *Logins) AccountNames(names []string, login string, domains []string) []
 }
 
 // Proof returns the source and password fingerprint of a login that authenticated on this node, for use with
-// Proven. It returns "" if none of the named sources recorded a fingerprint.
+// VerifyProof. It returns "" if none of the named sources recorded a fingerprint.
 func (l *Logins) Proof(names []string, login string) string {
 	for _, x := range l.records.find(login, names) {
 		if x.fingerprint != "" {

@@ -60,7 +60,7 @@ func (j *detector) stopsApplication(f *failedAttempt) bool {
 }
 
 // RejectsOnlyOneSender reports whether all that a next hop has refused since a time is the content of a few messages of one
-// person. sites holds the hop's names, in the forms of Failure.Destination.
+// person. destinations holds the hop's names, in the forms of Failure.Destination.
 func (r *Tracker) RejectsOnlyOneSender(destinations []string, since time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

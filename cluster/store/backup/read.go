@@ -127,7 +127,7 @@ func (r *Reader) readFull(b []byte) error {
 	return nil
 }
 
-// readChecked reads n bytes and verifies the following checksum, which covers before and those bytes.
+// readChecked reads n bytes and verifies the following checksum, which covers prefix and those bytes.
 func (r *Reader) readChecked(prefix []byte, n int) ([]byte, error) {
 	b := make([]byte, n+checksumSize)
 	if err := r.readFull(b); err != nil {

@@ -85,7 +85,7 @@ func checkManifest(fs vfs.FS, dir string, synced ManifestLength) error {
 	return nil
 }
 
-// checkWALs verifies the WALs numbered since or higher.
+// checkWALs verifies the WALs numbered firstNumber or higher.
 func checkWALs(fs vfs.FS, dir string, firstNumber uint64) error {
 	names, err := fs.List(dir)
 	if err != nil {

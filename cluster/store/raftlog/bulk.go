@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Ref locates the data of a large entry. Only Bulk interprets it.
+// Ref locates the data of a large entry. Only a BulkStore interprets it.
 type Ref = [24]byte
 
 // BulkStore stores the data of large entries. It must be safe for concurrent use.

@@ -62,7 +62,7 @@ var (
 	_ raft.StableStore       = (*Log)(nil)
 	_ raft.MonotonicLogStore = (*Log)(nil)
 
-	// ErrDropped means that the shard was dropped while the caller still held its Log, State or Mark. The caller
+	// ErrDropped means that the shard was dropped while the caller still held its Log, State or HighWaterMark. The caller
 	// must reopen them.
 	ErrDropped = errors.New("the shard's data has been deleted")
 
@@ -272,7 +272,7 @@ func (l *Log) StoreLogs(logs []*raft.Log) error {
 }
 
 // appendEntries builds a batch of entries and passes it to commit. commit must close the batch and then call
-// data, which waits for the bulk files to sync. again is passed to BulkStore.Append.
+// awaitBulkSync, which waits for the bulk files to sync. cacheValues is passed to BulkStore.Append.
 func (l *Log) appendEntries(logs []*raft.Log, cacheValues bool, commit func(b *pebble.Batch, awaitBulkSync func() error) error) error {
 	l.mu.RLock()
 	last := l.last

@@ -117,7 +117,7 @@ func (d *snapshotDir) NextSeq() uint64 {
 	return d.seq
 }
 
-// Save durably makes l the newest label and then deletes the previous snapshot. left is any error from that
+// Save durably makes metadata the newest label and then deletes the previous snapshot. cleanupErr is any error from that
 // deletion, which openDir will repeat.
 func (d *snapshotDir) Save(metadata *Metadata) (cleanupErr, err error) {
 	if err := d.writeMetadata(metadata); err != nil {

@@ -33,7 +33,7 @@ func invalidStreamf(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", ErrInvalidStream, fmt.Errorf(format, args...))
 }
 
-// readChecked reads n bytes and verifies the following checksum, which covers before and those bytes. Memory
+// readChecked reads n bytes and verifies the following checksum, which covers prefix and those bytes. Memory
 // grows with the data received, not with n. The result is valid until the next call.
 func (r *Reader) readChecked(part string, prefix []byte, n int) ([]byte, error) {
 	r.part.Reset()

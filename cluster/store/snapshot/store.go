@@ -110,7 +110,7 @@ func (s *Store) Bootstrap(index, term uint64, members raft.Configuration, stateI
 	})
 }
 
-// awaitsRestore reports whether l is a received snapshot that has not been restored into the state.
+// awaitsRestore reports whether metadata is a received snapshot that has not been restored into the state.
 func (s *Store) awaitsRestore(metadata *Metadata) bool {
 	if metadata.Kind != KindReceived {
 		return false
@@ -227,7 +227,7 @@ func (s *Store) LastIncluded() (index, term uint64) {
 	return metadata.Index, metadata.Term
 }
 
-// saveMetadata durably makes l the newest label. It ignores a marker if the newest snapshot has a higher index or
+// saveMetadata durably makes metadata the newest label. It ignores a marker if the newest snapshot has a higher index or
 // awaits restore, which happens when one is received while the marker is being created.
 func (s *Store) saveMetadata(metadata *Metadata) error {
 	s.mu.Lock()
@@ -239,7 +239,7 @@ func (s *Store) saveMetadata(metadata *Metadata) error {
 	return s.saveMetadataLocked(metadata)
 }
 
-// saveMetadataLocked durably makes l the newest label. A failure to delete the old snapshot is only logged.
+// saveMetadataLocked durably makes metadata the newest label. A failure to delete the old snapshot is only logged.
 func (s *Store) saveMetadataLocked(metadata *Metadata) error {
 	cleanupErr, err := s.dir.Save(metadata)
 	if err != nil {

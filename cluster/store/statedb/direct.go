@@ -73,7 +73,7 @@ func alignedPages(n int) []byte {
 }
 
 // writeDirect writes values at the offsets at with direct I/O. Small values are first copied into a buffer
-// from stages.
+// from stagingBuffers.
 func writeDirect(to *os.File, values [][]byte, offsets []int64, stagingBuffers *sync.Pool) error {
 	stagingBuffer, ok := stagingBuffers.Get().(*[]byte)
 	if !ok {
@@ -98,7 +98,7 @@ func writeDirect(to *os.File, values [][]byte, offsets []int64, stagingBuffers *
 	return writePages(to, offsets[0], all)
 }
 
-// writeInPlace writes a value with direct I/O, copying only its partial first and last pages to stage.
+// writeInPlace writes a value with direct I/O, copying only its partial first and last pages to stagingBuffer.
 func writeInPlace(to *os.File, v []byte, offset int64, stagingBuffer []byte) error {
 	if len(v) == 0 {
 		return nil

@@ -120,7 +120,7 @@ func OpenBulkFiles(fs vfs.FS, dir string, memory int64, maxOpen int) (*BulkFiles
 // Append appends values, whose XXH64 checksums are sums. They are readable when it returns, and durable, along
 // with all earlier ones, when synced returns nil. Call synced once, after recording the references; until
 // then, Sealed omits their file. An error from either is fatal. The values must not be modified afterward. If
-// again is true, they are cached for reading.
+// cacheValues is true, they are cached for reading.
 func (f *BulkFiles) Append(values [][]byte, sums []uint64, cacheValues bool) (refs []Ref, synced func() error, err error) {
 	to, at, err := f.write(values, cacheValues)
 	if err != nil {
@@ -194,7 +194,7 @@ func (f *BulkFiles) sync(to *bulkFile) error {
 	return err
 }
 
-// reserve allocates space for values in the newest file, starting a new one if necessary. If again is true, it
+// reserve allocates space for values in the newest file, starting a new one if necessary. If cacheValues is true, it
 // also caches them.
 func (f *BulkFiles) reserve(values [][]byte, cacheValues bool) (*bulkFile, []int64, error) {
 	f.mu.Lock()

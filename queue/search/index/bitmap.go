@@ -67,7 +67,7 @@ func (s bitmap) encode() []byte {
 	return b
 }
 
-// decodeBitmap is the inverse of set.encode.
+// decodeBitmap is the inverse of bitmap.encode.
 func decodeBitmap(b []byte) bitmap {
 	s := make(bitmap, len(b)/8)
 	for i := range s {

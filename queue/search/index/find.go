@@ -33,7 +33,7 @@ type CandidateIterator struct {
 }
 
 // Find starts a search for messages that may satisfy all clauses, with IDs below before and not older than
-// from. open is the number of queued messages. It uses only the most selective clause, because the caller
+// from. queuedCount is the number of queued messages. It uses only the most selective clause, because the caller
 // checks every candidate anyway. It fails with ErrNotReady if scanning the history is better.
 func (x *Index) Find(id uint16, clauses []Clause, queuedCount int, from time.Time, before mail.MessageID) (*CandidateIterator, error) {
 	s := x.shard(id)
@@ -263,7 +263,7 @@ func (w *CandidateIterator) matchAny(day uint32, hashes []uint64, wanted map[uin
 	return found, nil
 }
 
-// scanBuckets reads a day's buckets with the prefix begin, and adds the messages that have hash to into.
+// scanBuckets reads a day's buckets with the prefix bucket, and adds the messages that have hash to into.
 func (w *CandidateIterator) scanBuckets(day uint32, bucket uint16, hash uint64, wanted map[uint32]segment, into map[uint32]bitmap) error {
 	prefix := binary.BigEndian.AppendUint16(dayKey(rowBucket, w.shard, day), bucket)
 	it, err := dbOf(w.index).NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: prefixEnd(prefix)})

@@ -259,7 +259,7 @@ func decodeOutcomeCounts(b []byte) (o OutcomeCounts) {
 	return o
 }
 
-// EachHourlyCount calls f with the hourly counts between from and until, for one domain ("" for the total) or, if all
+// EachHourlyCount calls f with the hourly counts between from and until, for one domain ("" for the total) or, if allDomains
 // is set, for every domain. An hour may be reported twice, and the counts must then be added. It fails with
 // ErrNotReady while counting is incomplete.
 func (x *Index) EachHourlyCount(id uint16, from, until time.Time, domain string, allDomains bool, f func(HourKey, OutcomeCounts)) error {

@@ -9,7 +9,7 @@ const (
 	rowOverheadBytes = 64
 )
 
-// Cache is the row cache of one shard. Only the goroutine that applies the log calls Entry; any goroutine may
+// Cache is the row cache of one shard. Only the goroutine that applies the log calls BeginEntry; any goroutine may
 // call GetCached. The zero value is an empty cache.
 type Cache struct {
 	// MaxGenerationBytes limits each of the two generations, in bytes; 0 means 2 MiB.
@@ -34,7 +34,7 @@ type decodedRow struct {
 	value     any
 }
 
-// BeginEntry starts applying the log entry at index; call End on the result afterward. If contents is true, larger
+// BeginEntry starts applying the log entry at index; call End on the result afterward. If cacheContent is true, larger
 // rows are cached, because message content will be read.
 func (c *Cache) BeginEntry(index uint64, r Reader, w Writer, cacheContent bool) *EntryView {
 	if c.current == nil || index != c.lastIndex+1 {
@@ -52,7 +52,7 @@ func (c *Cache) BeginEntry(index uint64, r Reader, w Writer, cacheContent bool) 
 	return e
 }
 
-// Clear clears the cache. Call it when the state changes other than through Entry.
+// Clear clears the cache. Call it when the state changes other than through BeginEntry.
 func (c *Cache) Clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -96,20 +96,10 @@ func (r testChunks) Resume(manifest []byte) (id [16]byte, d chunkDownload, err e
 		return id, nil, err
 	}
 	down, err := snapshot.ResumeDownload(r.fs, "in", m)
-	return m.ID, download{down}, err
+	return m.ID, down, err
 }
 
 func (testChunks) Adopt(raft.SnapshotSink, []byte) error { return errors.ErrUnsupported }
-
-type download struct{ *snapshot.Download }
-
-func (d download) Add(chunk []byte) error {
-	err := d.Download.Add(chunk)
-	if errors.Is(err, snapshot.ErrInvalidTransfer) {
-		return errChunkDamaged
-	}
-	return err
-}
 
 // call serves the receiver's chunk requests, and injects the configured faults.
 func (s *sender) call(_ context.Context, request []byte) ([]byte, error) {
