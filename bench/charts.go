@@ -13,7 +13,7 @@ import (
 	"quorumta/bench/throughput"
 )
 
-// chart is a chart from package plot.
+// chart is a chart from package report.
 type chart interface {
 	WriteSVG(w io.Writer) error
 }

@@ -11,7 +11,7 @@ import (
 
 	"quorumta/bench/harness"
 	"quorumta/bench/measure"
-	benchreport "quorumta/bench/report"
+	"quorumta/bench/report"
 	"quorumta/bench/throughput"
 )
 
@@ -87,28 +87,28 @@ func (f gridFlags) compareWithTable(ctx context.Context, table func(throughput.R
 		return err
 	}
 	defer remove()
-	report := throughput.Report{Command: harness.CommandLine(os.Args[1:]), Started: time.Now().UTC(), Machine: measure.ThisHost(),
+	result := throughput.Report{Command: harness.CommandLine(os.Args[1:]), Started: time.Now().UTC(), Machine: measure.ThisHost(),
 		Durable: map[string]string{}}
 	for i, p := range plans {
 		plans[i].Dir = dir
 		for _, k := range p.Kinds {
-			report.Durable[k.Name] = k.Durability
+			result.Durable[k.Name] = k.Durability
 		}
 	}
-	report.Results, err = throughput.Compare(ctx, plans...)
-	report.Took = time.Since(report.Started)
-	if len(report.Results) == 0 {
+	result.Results, err = throughput.Compare(ctx, plans...)
+	result.Took = time.Since(result.Started)
+	if len(result.Results) == 0 {
 		return errors.Join(err, errors.New("nothing was measured"))
 	}
-	report.Medians = throughput.Medians(report.Results)
+	result.Medians = throughput.Medians(result.Results)
 	if f.record != nil {
 		f.record.Finish()
 	}
-	err = errors.Join(err, table(report), writeReport(f.Out, benchreport.Comparison{Provenance: f.record, Report: report}))
+	err = errors.Join(err, table(result), writeReport(f.Out, report.Comparison{Provenance: f.record, Report: result}))
 	if f.Out == "" {
 		return err
 	}
-	return errors.Join(err, drawComparison(f.Out, report))
+	return errors.Join(err, drawComparison(f.Out, result))
 }
 
 // makeWorkDir creates a directory under dir that other users' processes can enter. An empty dir means the

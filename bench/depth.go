@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"quorumta/bench/measure"
-	benchreport "quorumta/bench/report"
+	"quorumta/bench/report"
 	"quorumta/bench/scale"
 	"quorumta/bench/throughput"
 )
@@ -47,34 +47,34 @@ func (c *depthCmd) Run(ctx context.Context) error {
 		return err
 	}
 	defer remove()
-	report := depthReport{Command: strings.Join(os.Args[1:], " "), Started: time.Now().UTC(), Machine: measure.ThisHost()}
-	report.DepthReport, err = scale.MeasureDepth(ctx, scale.DepthOptions{
+	result := depthReport{Command: strings.Join(os.Args[1:], " "), Started: time.Now().UTC(), Machine: measure.ThisHost()}
+	result.DepthReport, err = scale.MeasureDepth(ctx, scale.DepthOptions{
 		Cluster: clusterFlags{Binary: c.Binary, Config: c.Config}.options(c.Nodes), Dir: dir,
 		Levels: c.Levels, Sent: c.Sent, Deferred: c.Deferred, Size: c.Size, Sessions: c.Bulk,
 		Workload: throughput.Workload{Size: c.NewSize, Sessions: c.Sessions, PerConnection: 100},
 		Work:     throughput.Options{Duration: c.For, WarmUp: 2 * time.Second},
 		Logf:     func(line string) { fmt.Fprintln(os.Stderr, line) },
 	})
-	if len(report.Levels) == 0 {
+	if len(result.Levels) == 0 {
 		return err
 	}
 	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(w, "queued\tmethod\tfilled/s\taccept/s\tvs. empty\trelay/s\tvs. empty\tdot p50 ms\tp99\tcount s\tlist s\tmemory MB\tdisk MB\t")
-	empty := report.Levels[0].Result
-	accept := benchreport.Series{Name: "accepted/s", Dots: true}
-	relay := benchreport.Series{Name: "relayed/s", Dots: true}
-	for _, l := range report.Levels {
+	empty := result.Levels[0].Result
+	accept := report.Series{Name: "accepted/s", Dots: true}
+	relay := report.Series{Name: "relayed/s", Dots: true}
+	for _, l := range result.Levels {
 		r := l.Result
 		fmt.Fprintf(w, "%d\t%s\t%.0f\t%.0f\t%.0f %%\t%.0f\t%.0f %%\t%.1f\t%.1f\t%.2f\t%.2f\t%d\t%d\t\n", l.Queued, l.FillMethod, l.FillRate,
 			r.AcceptRate, 100*r.AcceptRate/empty.AcceptRate, r.RelayRate, 100*r.RelayRate/empty.RelayRate,
 			r.Latency.P50, r.Latency.P99, l.CountSeconds, l.ListSeconds, l.Memory/megabyte, l.Disk/megabyte)
 		if l.Queued > 0 {
-			accept.Points = append(accept.Points, benchreport.Point{X: float64(l.Queued), Y: r.AcceptRate})
-			relay.Points = append(relay.Points, benchreport.Point{X: float64(l.Queued), Y: r.RelayRate})
+			accept.Points = append(accept.Points, report.Point{X: float64(l.Queued), Y: r.AcceptRate})
+			relay.Points = append(relay.Points, report.Point{X: float64(l.Queued), Y: r.RelayRate})
 		}
 	}
-	return errors.Join(err, w.Flush(), writeReport(c.Out, report), writeChart(c.Out, "rate", benchreport.LineChart{
+	return errors.Join(err, w.Flush(), writeReport(c.Out, result), writeChart(c.Out, "rate", report.LineChart{
 		Title: "Throughput of new mail by queue size", XLabel: "messages queued", YLabel: "messages/s", LogX: true,
-		Series: []benchreport.Series{accept, relay},
+		Series: []report.Series{accept, relay},
 	}))
 }

@@ -1,5 +1,7 @@
-// Package fairness measures whether some mail starves other mail: a dead and a slow destination among many
-// healthy ones, a bulk mailing alongside single messages, and two applications at one slow destination.
+// Package fairness measures whether some mail starves other mail, and whether cluster-wide limits hold.
+//
+// The fairness scenarios are a dead and a slow destination among many healthy ones, a bulk mailing alongside single
+// messages, and two applications at one slow destination.
 package fairness
 
 import (

@@ -16,12 +16,10 @@ import (
 	"quorumta/internal/timeutil"
 )
 
-// MERGED(limits) checks that cluster-wide limits on connections and messages per minute to a next hop hold
-// while shard leadership moves every few seconds.
-//
-// With --incoming it checks an inbound rate limit while a node is killed.
-
 // LimitsCommand implements "bench limits".
+//
+// It checks that the limits on connections and messages per minute to a next hop hold while shard leadership moves
+// every few seconds. With --incoming, it checks an inbound rate limit while a node is killed.
 type LimitsCommand struct {
 	Binary      string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
 	Nodes       int           `help:"Number of nodes." default:"3"`

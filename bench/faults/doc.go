@@ -8,4 +8,7 @@
 // does not recover, the next round gets a new testbed.
 //
 // A fault that the machine cannot support is skipped, and the report gives the reason.
+//
+// The package also measures failover time, which is how soon other nodes deliver mail from the shards that the failed
+// nodes led, and benchmarks clusters over a simulated WAN, which adds latency only between nodes.
 package faults

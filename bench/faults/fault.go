@@ -11,9 +11,6 @@ import (
 	"quorumta/bench/sink"
 )
 
-// MERGED(takeover) measures failover time: how soon after a fault other nodes deliver mail from the shards
-// that the failed nodes led.
-
 // nodeFailure records which nodes failed, and when.
 type nodeFailure struct {
 	Victims []*harness.Node

@@ -20,6 +20,6 @@ func TestLongestWait(t *testing.T) {
 		{At: at(105)},
 	}
 	if got := f.LongestWaitSeconds(records, at(110)); got != 3 {
-		t.Errorf("LongestWait() = %v, want 3", got)
+		t.Errorf("LongestWaitSeconds() = %v, want 3", got)
 	}
 }

@@ -9,9 +9,6 @@ import (
 	"text/tabwriter"
 )
 
-// MERGED(summary) aggregates many fault rounds into one row per fault, with summed counters and quantiles of
-// the timings.
-
 // SummaryRow aggregates the rounds of one fault.
 type SummaryRow struct {
 	Fault string `json:"fault"`

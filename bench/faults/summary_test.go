@@ -21,7 +21,7 @@ func TestQuantiles(t *testing.T) {
 		{hundred, Quantiles{100, 50.5, 99, 100}},
 	} {
 		if got := newQuantiles(c.times); got != c.want {
-			t.Errorf("NewTimes = %v, want %v", got, c.want)
+			t.Errorf("newQuantiles = %v, want %v", got, c.want)
 		}
 	}
 }

@@ -17,9 +17,6 @@ import (
 	"quorumta/internal/timeutil"
 )
 
-// MERGED(far) benchmarks clusters over a simulated WAN. Each node runs in its own network namespace (package
-// netns) with added latency between nodes. Clients and next hops have no added latency.
-
 // zoneOptions describes a scenario on a cluster of three zones with one node each. Clients use the first two; the
 // third provides a vote.
 type zoneOptions struct {

@@ -1,5 +1,8 @@
-// Package harness runs a QuorumTA cluster as real processes and controls it only from the outside, through the
-// command line, ports and signals.
+// Package harness runs relays as real processes for the benchmarks, and verifies what they deliver.
+//
+// A Cluster of QuorumTA nodes is controlled only from the outside, through the command line, ports and signals. A
+// Trial runs one between a load generator and a sink. A Judge compares sent with delivered mail, to detect lost mail,
+// delivery of refused mail, and duplicates that the relay did not report as in doubt.
 package harness
 
 import (

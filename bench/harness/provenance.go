@@ -13,15 +13,13 @@ import (
 	"quorumta/bench/measure"
 )
 
-// MERGED(provenance) records which binary a benchmark measured, and when, where and how.
-//
-// The commit and the format version come from the binary itself, because the benchmark may have been built from
-// another checkout.
-
 // probeTimeout limits the start and the query of the node that reports the format version.
 const probeTimeout = time.Minute
 
 // Provenance describes one run of a benchmark. Reports store it under the key "provenance".
+//
+// The commit and the format version come from the measured binary, because the benchmark may have been built from
+// another checkout.
 type Provenance struct {
 	// Commit is empty if the binary does not identify one.
 	Commit string `json:"commit"`

@@ -12,13 +12,9 @@ import (
 	"quorumta/internal/testenv"
 )
 
-// MERGED(subject) defines the target of a benchmark: a relay that can be started, measured, killed and
-// restarted.
-//
-// Benchmarks use this interface to give the same workload to a QuorumTA cluster, the baseline relay and other
-// MTAs.
-
 // Subject is a relay under test. It is not safe for concurrent use.
+//
+// Benchmarks use it to give the same workload to a QuorumTA cluster, the baseline relay and other MTAs.
 type Subject interface {
 	// Start starts the relay with any data from its previous run, and waits until it accepts mail.
 	Start(ctx context.Context) error

@@ -17,9 +17,6 @@ import (
 	"quorumta/bench/sink"
 )
 
-// MERGED(trial) is a test harness that runs a cluster of real processes between a load generator and a sink,
-// and verifies what was delivered.
-
 // TrialOptions configures a trial. Zero values have defaults only where noted.
 type TrialOptions struct {
 	// Binary is the quorumta binary. Dir receives its configurations and data.

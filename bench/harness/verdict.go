@@ -13,9 +13,6 @@ import (
 	"quorumta/bench/sink"
 )
 
-// MERGED(verdict) compares sent with delivered mail, to detect lost mail, delivery of refused mail, and
-// duplicates that the relay did not report as in doubt.
-
 // Verdict compares one or more load runs with the deliveries. Except for Messages, the counters count
 // message-recipient pairs.
 type Verdict struct {

@@ -14,21 +14,18 @@ import (
 	"syscall"
 )
 
-// MERGED(netns) simulates hosts on one machine as network namespaces on a bridge, and injects network faults
-// between them.
-//
-// Each host has one interface, eth0, with one address. The calling process is on the bridge and acts as the
-// gateway. Packets are dropped or delayed at the receiver, so a path can be cut in one direction and the
-// sender gets no error.
-//
-// The package requires root, iproute2, and iptables with the NFQUEUE target. All names include the process ID,
-// so several labs can coexist.
-
 // labPrefix starts every name in a lab. The process ID follows, then "-" and the host name, or "v" and the host
 // number.
 const labPrefix = "qf"
 
 // Lab is a bridge with attached hosts.
+//
+// Each host is a network namespace with one interface, eth0, and one address. The calling process is on the bridge and
+// acts as the gateway. Packets are dropped or delayed at the receiver, so a path can be cut in one direction and the
+// sender gets no error.
+//
+// A lab requires root, iproute2, and iptables with the NFQUEUE target. All names include the process ID, so several
+// labs can coexist.
 type Lab struct {
 	Hosts []*Host
 	// Gateway is the bridge's address, at which hosts reach the calling process.

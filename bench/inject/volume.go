@@ -13,13 +13,6 @@ import (
 	"time"
 )
 
-// MERGED(volume) emulates a cloud volume: a file system whose disk allows a fixed number of writes per second.
-//
-// Like such a volume, it counts adjacent blocks that are written together as one write, and has no write cache
-// to flush. The kernel's throttle counts writes before it merges them, which would charge a server for every
-// block of the ext4 journal. A volume therefore stacks two loop devices: the upper one merges, and the lower one
-// is throttled.
-
 const (
 	volumeSizeBytes = 16 << 30
 	// throttleFile takes "major:minor writes", where 0 means unlimited.
@@ -29,6 +22,11 @@ const (
 )
 
 // Volume is a mounted ext4 file system. It is not safe for concurrent use.
+//
+// It emulates a cloud volume, which allows a fixed number of writes per second, counts adjacent blocks that are
+// written together as one write, and has no write cache to flush. The kernel's throttle counts writes before it merges
+// them, which would charge a server for every block of the ext4 journal. A volume therefore stacks two loop devices:
+// the upper one merges, and the lower one is throttled.
 type Volume struct {
 	throttledDevice string // name of the lower loop device
 	undo            []func() error

@@ -20,6 +20,6 @@ ESTAB 0 0 127.0.0.1:7901 127.0.0.1:5000 users:(("q",pid=7,fd=41)) bbr bytes_sent
 func TestParsePage(t *testing.T) {
 	p := parseMetrics("# HELP a b\na{x=\"1 2\"} 3\na{x=\"2\"} 4\nb 1.5e+06\n")
 	if p["a"] != 7 || p["b"] != 1.5e6 {
-		t.Errorf("parsePage = %v, want a=7 and b=1.5e6", p)
+		t.Errorf("parseMetrics = %v, want a=7 and b=1.5e6", p)
 	}
 }

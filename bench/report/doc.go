@@ -1,5 +1,5 @@
-// Package report generates the manual's performance figures from the stored benchmark reports, and checks
-// that the fault results are fit for a release.
+// Package report generates the manual's performance figures from the stored benchmark reports, draws
+// SVG charts, and checks that the fault results are fit for a release.
 //
 // The reports are in docs/internals/performance:
 //

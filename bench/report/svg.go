@@ -7,8 +7,6 @@ import (
 	"strings"
 )
 
-// MERGED(plot) renders line and bar charts as standalone SVG, with linear or logarithmic axes.
-
 // The canvas size and margins, in pixels. The margins hold the title (top), the labels (left and bottom) and
 // the legend (right).
 const (

@@ -7,14 +7,6 @@ import (
 	"slices"
 )
 
-// MERGED(copies) inflates a backup of a few thousand messages to millions by copying each message under new
-// IDs.
-//
-// Restoring the result takes minutes, whereas sending as many messages would take hours. The rows are those
-// that the relay wrote, with only the ID changed. The package depends on these details of the relay's formats:
-// the backup framing (cluster/store/backup and cluster/store/snapshot), that a message's rows have its
-// 20-character ID in their keys, and the key prefixes (queue/state) of queued messages, content and counters.
-
 // Key prefixes in a shard's state.
 const (
 	countersKeyPrefix = 'a'
@@ -31,6 +23,11 @@ const (
 
 // inflateBackup reads the backup from and writes a new backup with count messages, all copies of the originals. No
 // original may be in flight, held or partly uploaded. It fails if the file to exists.
+//
+// Restoring the result takes minutes, whereas sending as many messages would take hours. The rows are those that the
+// relay wrote, with only the ID changed. This depends on the backup framing (cluster/store/backup and
+// cluster/store/snapshot), on a message's rows having its 20-character ID in their keys, and on the key prefixes
+// (queue/state) of queued messages, content and counters.
 func inflateBackup(from, to string, count int64) error {
 	header, sections, err := readBackup(from)
 	if err != nil {

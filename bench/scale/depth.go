@@ -14,9 +14,6 @@ import (
 	"quorumta/bench/throughput"
 )
 
-// MERGED(depth) measures relays with large queues: the throughput of new mail at each queue size, and the time
-// to recover after being killed with a full queue.
-
 // DepthOptions configures MeasureDepth.
 type DepthOptions struct {
 	// Cluster describes the cluster, and Dir is where it runs.

@@ -13,8 +13,6 @@ import (
 	"quorumta/bench/harness"
 )
 
-// MERGED(lookup) measures the response time of "quorumta search".
-
 // searchQueries lists the kinds of search, each with the time limit for its first page.
 var searchQueries = []struct {
 	name      string

@@ -21,9 +21,6 @@ import (
 	"quorumta/bench/load"
 )
 
-// MERGED(refusals) measures the cost of recording a flood of SMTP rejections, and the time to find one of
-// them.
-
 // RejectionsCommand implements "bench refusals".
 type RejectionsCommand struct {
 	Binary string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`

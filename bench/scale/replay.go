@@ -16,9 +16,6 @@ import (
 	"quorumta/bench/load"
 )
 
-// MERGED(replay) measures the speed and accuracy of configuration impact previews. The main test suite runs a
-// small version of the accuracy check.
-
 // ReplayCommand implements "bench replay".
 type ReplayCommand struct {
 	Binary   string `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`

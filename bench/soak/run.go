@@ -15,11 +15,6 @@ import (
 	"quorumta/bench/sink"
 )
 
-// MERGED(uptime) checks that nodes which are never restarted do not grow with the mail that they relay.
-//
-// The mail is sent in equal batches. After each, the queue drains and the nodes are measured at rest, so that the
-// result does not depend on the speed of the machine.
-
 const (
 	uptimeBatches = 12
 	// maxMessages is the number of deliveries that the sink can record.
@@ -55,6 +50,9 @@ type uptimeRun struct {
 }
 
 // RunUptime relays the mail. An error means that the run is incomplete; UptimeReport.Check judges a complete one.
+//
+// The mail is sent in equal batches. After each, the queue drains and the nodes are measured at rest, so that the
+// result does not depend on the speed of the machine.
 func RunUptime(ctx context.Context, o UptimeOptions) (UptimeReport, error) {
 	if o.Messages < uptimeBatches || o.Messages > maxMessages {
 		return UptimeReport{}, fmt.Errorf("--messages must be between %d and %d", uptimeBatches, maxMessages)

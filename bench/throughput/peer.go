@@ -30,7 +30,7 @@ type peerSettings struct {
 	HopHost, HopPort string
 	// Site enables rules, TLS and authentication. If it is nil, all mail from loopback is accepted.
 	Site *SubmissionSetup
-	// Checks, if not nil, also enables the checks of package checked.
+	// Checks, if not nil, also enables the checks of the full-policy setup.
 	Checks *CheckedSetup
 }
 
@@ -80,6 +80,10 @@ func InstallDir(dir string) (string, error) {
 
 // InstallPeer installs the named MTA in a sandbox under dir, which later runs reuse, and returns it as a subject
 // kind.
+//
+// The MTA accepts all mail from loopback, stores it durably if it can, and forwards it to one next hop. It comes from
+// its Debian package, and the sandbox is a file system overlay that only its processes see. Conflicting packages can
+// thus be measured in one run, and the machine is left unchanged.
 func InstallPeer(ctx context.Context, dir, name string) (harness.SubjectKind, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {

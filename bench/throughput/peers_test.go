@@ -14,7 +14,7 @@ import (
 func TestTemplatesRenderCompletely(t *testing.T) {
 	s, address, err := newPeerSettings(harness.SubjectEnv{Dir: t.TempDir(), Hop: "127.0.0.77:2626"})
 	if err != nil || s.HopHost != "127.0.0.77" || s.HopPort != "2626" || s.Host+":"+s.Port != address {
-		t.Fatalf("newSettings = %+v, %s, %v, want the hop and listen addresses split into host and port", s, address, err)
+		t.Fatalf("newPeerSettings = %+v, %s, %v, want the hop and listen addresses split into host and port", s, address, err)
 	}
 	files, err := fs.Glob(peerTemplates, "config/*")
 	if err != nil || len(files) < 10 {

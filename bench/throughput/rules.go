@@ -9,11 +9,6 @@ import (
 	"strings"
 )
 
-// MERGED(submission) sets up the benchmark of a large site's submission relay: TLS and authentication for
-// every session, and 200 rules with ten tables for every recipient.
-//
-// QuorumTA and Postfix are configured from the same files.
-
 // ruleCount is the number of rules. None matches the load, so all are evaluated.
 const ruleCount = 200
 

@@ -51,9 +51,9 @@ func (f sharedFixture) usedIn(t *testing.T, name, text string) bool {
 	return false
 }
 
-// isTestCode reports whether a file is a test, or is below a directory such as test or smtp/smtptest.
+// isTestCode reports whether a file is a test, or is below a directory such as test, smtp/smtptest or internal/testenv.
 func isTestCode(name string) bool {
-	return strings.HasSuffix(name, "_test.go") || strings.Contains(name, "test/")
+	return strings.HasSuffix(name, "_test.go") || strings.Contains(name, "test/") || strings.Contains(name, "/testenv/")
 }
 
 func TestFixturesAreShared(t *testing.T) {

@@ -115,7 +115,7 @@ func constant(e ast.Expr) bool {
 			return false
 		}
 		call := x.Name + "." + sel.Sel.Name
-		return slices.Contains([]string{"errors.New", "fmt.Errorf", "errmark.With", "regexp.MustCompile", "lazyregexp.New", "netip.MustParsePrefix", "netip.MustParseAddr", "strings.NewReplacer", "base32.NewEncoding", "crc32.MakeTable", "cel.ObjectType"}, call)
+		return slices.Contains([]string{"errors.New", "fmt.Errorf", "errutil.Mark", "regexp.MustCompile", "lazyregexp.New", "netip.MustParsePrefix", "netip.MustParseAddr", "strings.NewReplacer", "base32.NewEncoding", "crc32.MakeTable", "cel.ObjectType"}, call)
 	}
 	return false
 }

@@ -31,8 +31,9 @@ func TestDocsCode(t *testing.T) {
 
 func deadCode(all []page, tests map[string]bool) (findings []string) {
 	file := regexp.MustCompile(`^([\w./-]+/[\w.-]+\.go)(?:: (.+))?$`)
-	dirPattern := regexp.MustCompile(`^(?:bench|cluster|cmd|delivery|deploy|internal|mail|node|queue|smtp)/[\w./-]+$`)
-	argument := regexp.MustCompile(`(?:^|\s)\./((?:bench|cluster|cmd|delivery|internal|mail|node|queue|smtp)(?:/[\w-]+)*)(?:\s|/\.\.\.|` + "`" + `|$)`)
+	topLevel := "(?:" + strings.Join(slices.Concat(layers...), "|") + ")"
+	dirPattern := regexp.MustCompile(`^` + topLevel + `/[\w./-]+$`)
+	argument := regexp.MustCompile(`(?:^|\s)\./(` + topLevel + `(?:/[\w-]+)*)(?:\s|/\.\.\.|` + "`" + `|$)`)
 	for _, p := range all {
 		for _, lines := range [][]string{p.lines, p.blocks} {
 			p.eachOf(lines, argument, func(at string, m []string) {
@@ -238,7 +239,7 @@ func TestDocsShortNamesFinds(t *testing.T) {
 	for text, want := range map[string]int{
 		"`node` has `assemble.go`\n`smtp/data.go: x`, `session.go`\n`doc.go`": 0,
 		"`node` has `data.go`\n`smtp/data.go: x`, `id.go`\n`no_such.go`":      3,
-		"Package `smtp`, package `maildrop` and package `outlet`":             1,
+		"Package `smtp`, package `intake` and package `outlet`":               1,
 		"`Accepted.Header` `queue.Queue` `metric.Meter` `localTransport`":     0,
 		"`Accepted.Commit` `queue.Stage` `kindsOfTransports`":                 3,
 		"`Message.CheckFence` exists, but `Message.Look` does not":            1,

@@ -13,7 +13,7 @@ import (
 // rpcAdapters lists the files that may send or register an RPC without its types.
 var rpcAdapters = []string{
 	"internal/rpc/handler.go", "cluster/node.go",
-	// These serve released signatures.
+	// These pass the node's Call method on as an rpc.UntypedTransport.
 	"cluster/digest.go", "cluster/leadership.go",
 }
 

@@ -5,22 +5,13 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
-	"slices"
-	"strings"
 	"testing"
 )
-
-// mailPath lists the top-level directories whose code takes one step per statement.
-var mailPath = []string{"smtp", "queue", "cluster", "delivery"}
 
 func TestOneStepPerStatement(t *testing.T) {
 	tr := load(t)
 	checked := 0
 	for _, pkg := range tr.names() {
-		top, _, _ := strings.Cut(pkg, "/")
-		if !slices.Contains(mailPath, top) {
-			continue
-		}
 		for _, f := range tr.packages[pkg] {
 			checked++
 			findPackedStatements(f.ast, func(n ast.Node, advice string) {

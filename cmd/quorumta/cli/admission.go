@@ -7,8 +7,6 @@ import (
 	"quorumta/node/setup"
 )
 
-// MERGED(admission) prints the result of the commands that join a node to a cluster.
-
 // PrintJoinResult reports that a node has joined the cluster, or had joined before, and prints the command that starts it.
 func PrintJoinResult(s Streams, a *setup.Admission, joined, json bool) error {
 	WarnOfSingleCopy(s.Err, a)

@@ -10,9 +10,6 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// MERGED(manual) formats command help, and generates man pages and completion scripts for bash, zsh and fish.
-// Everything is derived from the command definitions, so it cannot get out of date.
-
 // ManualCommand implements "quorumta manual".
 type ManualCommand struct {
 	Dir string `arg:"" help:"Directory to install into, such as /usr/local/share."`

@@ -1,5 +1,7 @@
-// Package cli provides what all commands share: output streams, the flags that select a node, time flags
-// and exit statuses.
+// Package cli provides what all commands share: output streams, the flags that select a node, time flags, exit
+// statuses and help.
+//
+// The help, the man pages and the completion scripts for bash, zsh and fish are derived from the command definitions.
 package cli
 
 import (

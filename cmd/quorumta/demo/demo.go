@@ -1,6 +1,6 @@
-// Package demo runs a cluster of real processes on one machine, between a built-in
-// load generator and a built-in next hop. It can kill nodes while mail flows, and
-// verifies at the end that every accepted message was delivered.
+// Package demo runs a cluster of real processes on one machine, with simulated senders and next hops that accept,
+// defer or reject mail. It can kill nodes while mail flows, and verifies at the end that every accepted message was
+// delivered.
 package demo
 
 import (

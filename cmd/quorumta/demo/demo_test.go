@@ -44,6 +44,6 @@ func TestLostMailFailsTheDemo(t *testing.T) {
 	var out strings.Builder
 	err := printResult(&out, harness.Verdict{Acknowledged: 5, Delivered: 4, Lost: 1}, load.Report{})
 	if text := out.String(); !errors.Is(err, errMailLost) || !strings.Contains(text, "delivered 4, lost 1") || strings.Contains(text, "PASS") {
-		t.Errorf("printResult() = %v, want ErrBroken and the loss reported:\n%s", err, text)
+		t.Errorf("printResult() = %v, want errMailLost and the loss reported:\n%s", err, text)
 	}
 }

@@ -14,9 +14,6 @@ import (
 	"github.com/emersion/go-smtp"
 )
 
-// MERGED(scene) simulates mail traffic for the demo: senders, an application, and next hops that accept, defer
-// or reject mail, or are unreachable.
-
 // The simulated domains, named after their behavior.
 const (
 	acceptingDomain     = "shop.example"    // accepts all mail

@@ -218,7 +218,7 @@ func TestCompareWithRealPostfix(t *testing.T) {
 	for client, want := range map[string]string{"127.0.0.4": "250 ", "127.0.0.2": "454 "} {
 		r := migrate.LogRecipient{Program: "Postfix", LogEnvelope: migrate.LogEnvelope{LogClient: migrate.LogClient{IP: client}, Sender: "joe@a.example"}, Original: "y@far.example"}
 		if got := queryOldServer(t.Context(), &r); !strings.HasPrefix(got, want) {
-			t.Errorf("oldReply() for client %s = %q, want prefix %q", client, got, want)
+			t.Errorf("queryOldServer() for client %s = %q, want prefix %q", client, got, want)
 		}
 	}
 }

@@ -18,8 +18,6 @@ import (
 	"quorumta/internal/textfile"
 )
 
-// MERGED(kube) is a client for the few Kubernetes API calls that the Helm chart's pods make.
-
 const (
 	serviceAccountDir = "/var/run/secrets/kubernetes.io/serviceaccount"
 	apiCallTimeout    = 15 * time.Second

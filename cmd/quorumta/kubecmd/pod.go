@@ -1,4 +1,5 @@
-// Package kubecmd implements the steps that the Helm chart runs in its pods.
+// Package kubecmd implements the steps that the Helm chart runs in its pods, with a client for the few
+// Kubernetes API calls that they make.
 //
 // Three kinds of objects outlive the volumes and the Helm release:
 //

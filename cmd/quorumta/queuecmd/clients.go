@@ -17,9 +17,6 @@ import (
 	"quorumta/mail"
 )
 
-// MERGED(lockdown) implements "quorumta clients", which lists the clients in the history and writes policy rules
-// that limit the relay to their traffic.
-
 // ClientsCommand is the command line of "quorumta clients".
 type ClientsCommand struct {
 	cli.Target

@@ -15,9 +15,6 @@ import (
 	"quorumta/internal/textfile"
 )
 
-// MERGED(tables) exports events as the rows of a single table in Parquet, CSV or JSON. It is separate from the
-// commands because the reference is also generated from its columns.
-
 // eventWriter writes events as table rows. The table is complete only after Close. A eventWriter is not safe for
 // concurrent use.
 type eventWriter interface {

@@ -1,5 +1,5 @@
-// Package queuecmd implements the commands that inspect and change queued messages ("quorumta queue") and that
-// read their history (search, events, top and audit).
+// Package queuecmd implements the commands that inspect and change queued messages ("quorumta queue") and destinations
+// ("quorumta site"), and that read the history (search, events, top, report, clients and audit).
 package queuecmd
 
 import (

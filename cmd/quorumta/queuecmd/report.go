@@ -17,8 +17,6 @@ import (
 	"quorumta/mail"
 )
 
-// MERGED(report) implements "quorumta report", which prints a month's mail by application or by day.
-
 // ReportCommand is the command line of "quorumta report".
 type ReportCommand struct {
 	cli.Target

@@ -17,10 +17,10 @@ import (
 	"quorumta/queue/event"
 )
 
-// MERGED(sites) implements the "quorumta site" commands, which inspect destinations, suspend delivery and
-// override routing. A site is a destination: a set of hosts with a port, TLS policy and source address.
-
 // SiteCommands holds the subcommands of "quorumta site".
+//
+// They inspect destinations, suspend delivery and override routing. A site is a destination: a set of hosts with a
+// port, TLS policy and source address.
 type SiteCommands struct {
 	List    siteListCmd    `cmd:"" help:"List active destinations (sites), suspensions, routing overrides, adaptive throttling and IP warm-up progress."`
 	Show    siteShowCmd    `cmd:"" help:"Show the delivery state of a destination or provider. For a source IP address, show its warm-up progress." example:"quorumta site show mx.slow.example"`
