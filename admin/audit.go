@@ -203,7 +203,8 @@ func describeRequest(p *procedure, request []byte) audit.Record {
 	if p.class == audit.Read { // "by" names a grouping here, not a user
 		maps.DeleteFunc(fields, func(key string, value any) bool { return value == "" || slices.Contains(pagingKeys, key) })
 	} else {
-		a.By, a.Reason = takeField("by"), takeField("why")
+		a.By = takeField("by")
+		a.Reason = takeField("why")
 	}
 	switch p.name {
 	case string(api.ProcQueueAction):

@@ -175,7 +175,8 @@ func (s *Server) listOwnAudit(ctx context.Context, q *api.AuditRequest) (*api.Au
 		return nil, err
 	}
 	for i := range out.Records {
-		out.Records[i].Number, out.Records[i].Repeats = 0, 0
+		out.Records[i].Number = 0
+		out.Records[i].Repeats = 0
 	}
 	return out, nil
 }

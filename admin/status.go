@@ -74,7 +74,8 @@ func (s *Server) status(ctx context.Context, _ *struct{}) (*api.Status, error) {
 		queued := s.queuedPerShard(ctx)
 		for _, i := range remote {
 			count, known := queued[out.Shards[i].ID]
-			out.Shards[i].Queued, out.Shards[i].QueuedUnknown = count, !known
+			out.Shards[i].Queued = count
+			out.Shards[i].QueuedUnknown = !known
 		}
 	}
 	for _, z := range s.node.Zones() {

@@ -147,7 +147,8 @@ func (s *Server) checkSuspension(ctx context.Context, subject, name string) stri
 	term := syntax.Term{Kind: syntax.Kind(subject), Text: name}
 	switch subject {
 	case "sender":
-		term.Kind, matches = syntax.From, func(m search.Result) bool { return hasName(m.From) }
+		term.Kind = syntax.From
+		matches = func(m search.Result) bool { return hasName(m.From) }
 	case "domain":
 		term.Kind = syntax.To
 		matches = func(m search.Result) bool { return slices.ContainsFunc(m.To, hasName) }

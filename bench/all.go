@@ -84,7 +84,9 @@ func checkAllMeasured(plans []throughput.Plan, results []throughput.Result) erro
 	var errs []error
 	for _, p := range plans {
 		for _, c := range p.Workloads {
-			if got, want := len(throughput.Speeds(results, c, currentSubject, "postfix")), max(1, p.Rounds); got < want {
+			got := len(throughput.Speeds(results, c, currentSubject, "postfix"))
+			want := max(1, p.Rounds)
+			if got < want {
 				errs = append(errs, fmt.Errorf("%s: only %d of %d rounds were measured against Postfix; see above for the servers that were skipped", c, got, want))
 			}
 		}
@@ -152,15 +154,17 @@ func (c *peersCmd) loginPlan(ctx context.Context, installRoot string, setup *thr
 	return p, err
 }
 
-// shortPlan returns a plan for the full-load cell, labeled with. Its durations are short enough for all plans
+// shortPlan returns a plan for the full-load cell, labeled with variant. Its durations are short enough for all plans
 // to finish within an hour.
-func (c *peersCmd) shortPlan(kinds []harness.SubjectKind, selectKinds string) throughput.Plan {
+func (c *peersCmd) shortPlan(kinds []harness.SubjectKind, variant string) throughput.Plan {
 	p := c.plan()
 	workload := fullLoad()
-	workload.Variant = selectKinds
+	workload.Variant = variant
 	p.Kinds = kinds
 	p.Workloads = []throughput.Workload{workload}
-	p.WarmUp, p.Duration, p.Drain = 2*time.Second, 4*time.Second, 15*time.Second
+	p.WarmUp = 2 * time.Second
+	p.Duration = 4 * time.Second
+	p.Drain = 15 * time.Second
 	return p
 }
 

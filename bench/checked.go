@@ -16,7 +16,9 @@ const nameserver = "127.0.0.79:53"
 
 // applySetup configures a plan's clients and next hop for the site's TLS, login and DKIM setup.
 func applySetup(p *throughput.Plan, setup *throughput.CheckedSetup) (err error) {
-	p.Dial, p.Sign, p.Hop.OnHeader = setup.Dial, setup.Sign, setup.RecordHeader
+	p.Dial = setup.Dial
+	p.Sign = setup.Sign
+	p.Hop.OnHeader = setup.RecordHeader
 	p.Hop.TLS, err = setup.HopTLS()
 	return err
 }

@@ -29,7 +29,9 @@ var (
 func parseEximClient(text string) LogClient {
 	from := LogClient{TLS: strings.Contains(text, " X=")}
 	if h := eximHost.FindStringSubmatch(text); h != nil {
-		from.Name, from.Helo, from.IP = h[1], h[2], h[3]
+		from.Name = h[1]
+		from.Helo = h[2]
+		from.IP = h[3]
 		if from.Helo == "" {
 			from.Helo = from.Name // Exim omits the HELO name if it equals the host name
 		}
@@ -68,7 +70,8 @@ func (r *logParser) parseExim(text, line string) error {
 	}
 	d := LogRecipient{To: strings.TrimSuffix(to[1], ":"), Original: to[3], Failed: x[2] == "**", Deferred: x[2] == "=="}
 	if h := eximHost.FindStringSubmatch(x[3]); h != nil {
-		d.Host, d.Port = h[1], h[4]
+		d.Host = h[1]
+		d.Port = h[4]
 		if d.Host == "" {
 			d.Host = h[3]
 		}

@@ -84,7 +84,8 @@ func (r *logParser) parsePostfixRejection(service string, x []string, line strin
 	rest := ""
 	for _, first := range []string{"; from=<", "; proto=", "; to=<"} {
 		if i := strings.LastIndex(reply, first); i >= 0 {
-			reply, rest = reply[:i], reply[i+2:]+rest
+			rest = reply[i+2:] + rest
+			reply = reply[:i]
 		}
 	}
 	if x[1] != "RCPT" && strings.HasPrefix(reply[1:], "52 ") { // rejected for its size, which is not logged

@@ -102,14 +102,18 @@ func (f *OutboundMessage) Difference(other *OutboundMessage) (before, after stri
 	if (f.Sender != "" || f.Complete) && !strings.EqualFold(f.Sender, other.Sender) {
 		return "sent from " + cmp.Or(f.Sender, "<>"), "sent from " + cmp.Or(other.Sender, "<>")
 	}
-	if a, b := missingFrom(other.Recipients, f.Recipients), missingFrom(f.Recipients, other.Recipients); f.Recipients != nil && a+b != "" {
-		return "addressed to " + cmp.Or(a, "no other recipient"), "addressed to " + cmp.Or(b, "no other recipient")
+	only := missingFrom(other.Recipients, f.Recipients)
+	onlyOther := missingFrom(f.Recipients, other.Recipients)
+	if f.Recipients != nil && only+onlyOther != "" {
+		return "addressed to " + cmp.Or(only, "no other recipient"), "addressed to " + cmp.Or(onlyOther, "no other recipient")
 	}
-	if a, b := missingFrom(other.Header, f.Header), missingFrom(f.Header, other.Header); a != "" || (f.Complete && b != "") {
-		if name, _, _ := strings.Cut(a, ":"); !f.Complete {
-			b = missingFrom(f.Header, slices.DeleteFunc(slices.Clone(other.Header), func(field string) bool { return !strings.HasPrefix(field, name+":") }))
+	only = missingFrom(other.Header, f.Header)
+	onlyOther = missingFrom(f.Header, other.Header)
+	if only != "" || (f.Complete && onlyOther != "") {
+		if name, _, _ := strings.Cut(only, ":"); !f.Complete {
+			onlyOther = missingFrom(f.Header, slices.DeleteFunc(slices.Clone(other.Header), func(field string) bool { return !strings.HasPrefix(field, name+":") }))
 		}
-		return "sent with " + cmp.Or(a, "no other header"), "sent with " + cmp.Or(b, "no such header")
+		return "sent with " + cmp.Or(only, "no other header"), "sent with " + cmp.Or(onlyOther, "no such header")
 	}
 	if f.Complete && len(f.Header) != len(other.Header) { // one of them repeats a field
 		return "sent with " + strings.Join(f.Header, ", "), "sent with " + strings.Join(other.Header, ", ")

@@ -147,7 +147,8 @@ func (r Report) Sorted() Report {
 		return cmp.Or(cmp.Compare(a.rank(), b.rank()), cmp.Compare(read[a.File], read[b.File]), cmp.Compare(a.Line, b.Line))
 	})
 	for i := range sorted {
-		sorted[i].Option, sorted[i].Reason = shortenMiddle(sorted[i].Option, maxOptionBytes), shortenMiddle(sorted[i].Reason, maxReasonBytes)
+		sorted[i].Option = shortenMiddle(sorted[i].Option, maxOptionBytes)
+		sorted[i].Reason = shortenMiddle(sorted[i].Reason, maxReasonBytes)
 	}
 	return sorted
 }

@@ -24,7 +24,8 @@ type callouts struct {
 // handles. MX records are untrusted, so it ignores internal addresses.
 func newMXRoutes(f *config.File, o route.Options) (*route.Table, error) {
 	isPublic := func(a netip.Addr) bool { a = a.Unmap(); return a.IsGlobalUnicast() && !a.IsPrivate() }
-	o.Hostname, o.Routers = f.Hostname, []route.Router{{
+	o.Hostname = f.Hostname
+	o.Routers = []route.Router{{
 		Name: "exchangers", MX: true, HostOptions: route.HostOptions{Ignore: func(a netip.Addr) bool { return !isPublic(a) }},
 	}}
 	return route.New(o)

@@ -80,7 +80,9 @@ func (n *node) newRegistrar(c clusterTLS) *setup.JoinServer {
 // wireCARotator sets up certificate renewal, CA rotation and the signing of administrator certificates.
 func (n *node) wireCARotator(c clusterTLS) error {
 	e := &pki.Rotator{Node: n.cluster, Keyring: c.credentials, CurrentCertificate: func() *x509.Certificate { return n.clusterCert.Refresh().Leaf }, ConfiguredCA: c.ca, Hosts: advertisedHosts(n.startConfig)}
-	e.Log, e.CertFile, e.KeyFile = n.log, n.startConfig.Cluster.TLS.Cert, n.startConfig.Cluster.TLS.Key
+	e.Log = n.log
+	e.CertFile = n.startConfig.Cluster.TLS.Cert
+	e.KeyFile = n.startConfig.Cluster.TLS.Key
 	var err error
 	e.Count, err = n.telemetry.Meter("raft").Int64Counter("quorumta_raft_certificate_renewals",
 		metric.WithDescription("Attempts to renew this node's cluster certificate; by result"))

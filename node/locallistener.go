@@ -92,7 +92,8 @@ func (s *listenerSet) acceptLocalPrograms(stage smtp.Stage) smtp.Stage {
 // Decide implements smtp.Stage.
 func (a acceptListenerStage) Decide(ctx context.Context, m *smtp.StageInput) (d smtp.Decision, err error) {
 	if m.Input.Listener == a.listener {
-		d.Verdict, d.Rule = policy.Accept, a.listener
+		d.Verdict = policy.Accept
+		d.Rule = a.listener
 		return d, nil
 	}
 	return a.rules.Decide(ctx, m)

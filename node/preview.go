@@ -79,7 +79,8 @@ func (n *node) runPreview(ctx context.Context, text []byte, o preview.Options) (
 	if err != nil {
 		return nil, err
 	}
-	f.Diff, f.Notes = diff, slices.Concat(f.Notes, omitted, n.previewCaveats(o.Current.File, o.Changes, o.Since))
+	f.Diff = diff
+	f.Notes = slices.Concat(f.Notes, omitted, n.previewCaveats(o.Current.File, o.Changes, o.Since))
 	return f, nil
 }
 

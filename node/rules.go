@@ -112,7 +112,8 @@ func (b *ruleBuilder) compileInto(x *builtRules, f *config.File, env buildEnv) (
 	if err != nil {
 		return err
 	}
-	x.TransportUsesVars, x.Profiles = compile.UsesRuleVariables(f), f.ProviderProfiles()
+	x.TransportUsesVars = compile.UsesRuleVariables(f)
+	x.Profiles = f.ProviderProfiles()
 	x.Retry, err = compile.Retry(f)
 	if err != nil {
 		return err
@@ -128,7 +129,8 @@ func (b *ruleBuilder) compileInto(x *builtRules, f *config.File, env buildEnv) (
 	if err != nil {
 		return err
 	}
-	x.Warnings, x.Freeze = compile.DelayWarnings(f.DSN.WarnAfter), freezeSettings(f)
+	x.Warnings = compile.DelayWarnings(f.DSN.WarnAfter)
+	x.Freeze = freezeSettings(f)
 	x.DSN, err = compile.DSN(f, env.log)
 	if err != nil {
 		return err

@@ -95,7 +95,9 @@ func (z *Analyzer) describe(e ast.Expr, info *ast.SourceInfo, source string) *An
 	if table := lookupTable(e); table != "" {
 		a.ResultTable = "lookups." + table
 	}
-	switch function, args := e.AsCall().FunctionName(), e.AsCall().Args(); function {
+	function := e.AsCall().FunctionName()
+	args := e.AsCall().Args()
+	switch function {
 	case operators.LogicalAnd, operators.LogicalOr:
 		a.operator = function
 		for _, term := range flattenTerms(e, function) {

@@ -86,7 +86,9 @@ func (e *Env) parseWithMacros(expr string) (*ast.AST, bool) {
 
 // evalConditionNode implements Condition for a subtree.
 func (p PartialEvaluator) evalConditionNode(e ast.Expr, info *ast.SourceInfo) (canBeTrue, canBeFalse bool) {
-	switch function, args := e.AsCall().FunctionName(), e.AsCall().Args(); function {
+	function := e.AsCall().FunctionName()
+	args := e.AsCall().Args()
+	switch function {
 	case operators.LogicalNot:
 		canBeFalse, canBeTrue = p.evalConditionNode(args[0], info)
 		return canBeTrue, canBeFalse

@@ -48,11 +48,15 @@ func shapesOf(e ast.Expr, environment map[string]string) []Shape {
 		return []Shape{computed}
 	}
 	call := e.AsCall()
-	switch name, args := call.FunctionName(), call.Args(); {
+	name := call.FunctionName()
+	args := call.Args()
+	switch {
 	case name == operators.Conditional:
 		return append(shapesOf(args[1], environment), shapesOf(args[2], environment)...)
 	case name == operators.Add:
-		if left, right := shapesOf(args[0], environment), shapesOf(args[1], environment); len(left)*len(right) <= maxShapes {
+		left := shapesOf(args[0], environment)
+		right := shapesOf(args[1], environment)
+		if len(left)*len(right) <= maxShapes {
 			return concatenateShapes(left, right)
 		}
 	case name == operators.Index && args[0].Kind() == ast.MapKind:

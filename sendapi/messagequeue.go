@@ -100,7 +100,8 @@ func (f *follower) processQueues(ctx context.Context, queues []*messageQueue, fu
 			mu.Lock()
 			defer mu.Unlock()
 			if response != "" {
-				f.LastResponse, f.At = response, time.Now().UTC().Truncate(time.Second)
+				f.LastResponse = response
+				f.At = time.Now().UTC().Truncate(time.Second)
 			}
 		})
 	}
@@ -148,7 +149,8 @@ func (f *follower) processQueue(ctx context.Context, l *messageQueue, full bool)
 		l.failure = cmp.Or(lastResponse, l.failure)
 		l.backoff = min(max(2*l.backoff, minBackoff), maxBackoff)
 		l.nextAttempt = time.Now().Add(l.backoff)
-		if l.rejected = l.rejected || refused; l.rejected {
+		l.rejected = l.rejected || refused
+		if l.rejected {
 			l.dropHistory()
 		}
 		f.server.o.Log.InfoContext(ctx, "webhook delivery failed and will be retried", append(attrs, "next", l.backoff.String())...)

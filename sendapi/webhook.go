@@ -127,7 +127,8 @@ func (s *Server) setWebhook(ctx context.Context, q *WebhookSet) (*Webhook, error
 		h.Until = now.Add(secretOverlap)
 		h.Secret = secretPrefix + base64.StdEncoding.EncodeToString(secret)
 	}
-	h.URL, h.Events = q.URL, q.Events
+	h.URL = q.URL
+	h.Events = q.Events
 	if len(h.Events) == 0 {
 		h.Events = defaultEvents
 	}

@@ -172,7 +172,8 @@ func (c *clientConfig) readNodeSockets(path string) error {
 		}
 		return filepath.Join(filepath.Dir(path), socket)
 	}
-	c.AdminSocket, c.QueueSocket = cmp.Or(c.AdminSocket, in(node.Admin.Socket)), cmp.Or(c.QueueSocket, in(node.Admin.Queue))
+	c.AdminSocket = cmp.Or(c.AdminSocket, in(node.Admin.Socket))
+	c.QueueSocket = cmp.Or(c.QueueSocket, in(node.Admin.Queue))
 	for _, l := range node.Listeners {
 		if l.Submission != nil && strings.Contains(l.Address, "/") {
 			c.Nodes = append(c.Nodes, in(l.Address))

@@ -69,7 +69,9 @@ func appendPlain(line []byte, a slog.Attr) ([]byte, bool) {
 		return line, false
 	}
 	line = append(append(append(line, `,"`...), a.Key...), `":`...)
-	switch kind, wanted := a.Value.Kind(), keyType(a.Key); {
+	kind := a.Value.Kind()
+	wanted := keyType(a.Key)
+	switch {
 	case wanted == 0 && kind == slog.KindString && !needsEscape(a.Value.String()):
 		return append(append(append(line, '"'), a.Value.String()...), '"'), true
 	case wanted == keyTypeNumber && kind == slog.KindInt64:

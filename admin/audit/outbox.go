@@ -112,7 +112,8 @@ func (o *outbox) appendLocked(r Record, growsUntil time.Time) *entry {
 // markUnsavedLocked makes the next save write an entry.
 func (o *outbox) markUnsavedLocked(e *entry) {
 	if !e.unsaved {
-		e.unsaved, o.unsaved = true, append(o.unsaved, e)
+		e.unsaved = true
+		o.unsaved = append(o.unsaved, e)
 	}
 }
 
@@ -127,7 +128,8 @@ func (o *outbox) save(rewrite bool) error {
 		e.unsaved = false
 	}
 	o.unsaved = nil
-	if rewrite = (rewrite && o.outdated) || (len(list) > 0 && !o.appendable); rewrite {
+	rewrite = (rewrite && o.outdated) || (len(list) > 0 && !o.appendable)
+	if rewrite {
 		list = o.entries
 		o.outdated = false
 	}

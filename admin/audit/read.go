@@ -59,7 +59,8 @@ func (t *Trail) Each(ctx context.Context, filter Filter, f func(*Record) bool) (
 					return missing
 				}
 			}
-			q.At, q.ID = r.At, r.ID
+			q.At = r.At
+			q.ID = r.ID
 			if filter.matches(&r) && !f(&r) {
 				return missing
 			}

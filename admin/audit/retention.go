@@ -102,7 +102,8 @@ func selectOldest(r state.Reader, class uint8, wanted func(e *state.AuditEntry, 
 			return false
 		}
 		if s.Count == 0 {
-			s.Class, s.First = class, e.Number
+			s.Class = class
+			s.First = e.Number
 		}
 		s.Count++
 		s.last = e

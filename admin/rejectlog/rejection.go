@@ -184,7 +184,8 @@ func parseLine(line []byte) (r Rejection) {
 		n, _ := strconv.ParseInt(next(), 36, 64) // an empty field yields 0
 		return n
 	}
-	r.At, r.Count = time.UnixMicro(number()).UTC(), max(int(number()), 1)
+	r.At = time.UnixMicro(number()).UTC()
+	r.Count = max(int(number()), 1)
 	if since := number(); since > 0 {
 		r.Since = time.UnixMicro(since).UTC()
 	}

@@ -79,7 +79,8 @@ func (r *Row) Add(other *Row) {
 	for i, n := range other {
 		r[i] += n
 	}
-	r[Queue], r[Sampled] = queue, sampled
+	r[Queue] = queue
+	r[Sampled] = sampled
 }
 
 // latencyColumn returns the histogram column for a delivery that took the given time.
@@ -250,7 +251,9 @@ func decodeBucket(b []byte, wanted func(k Kind, text []byte) bool) (*bucket, err
 		b = b[length:]
 		var r Row
 		for present := next(); present != 0; present &= present - 1 {
-			switch i, n := bits.TrailingZeros64(present), int64(next()&math.MaxInt64); {
+			i := bits.TrailingZeros64(present)
+			n := int64(next() & math.MaxInt64)
+			switch {
 			case i < numColumns:
 				r[i] = n
 			case i <= numColumns+Failed:

@@ -108,7 +108,8 @@ func (s *sampler) scanBatch(collector *Collector, shard uint16) {
 func (s *sampler) addRecipientNames(names map[Name]bool, m *state.Message) {
 	for i := range m.Recipients {
 		if r := &m.Recipients[i]; r.Phase.IsQueued() {
-			names[s.internName(Domain, r.Address.Domain)], names[s.internName(Host, r.Host)] = true, true
+			names[s.internName(Domain, r.Address.Domain)] = true
+			names[s.internName(Host, r.Host)] = true
 		}
 	}
 }

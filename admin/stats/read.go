@@ -166,7 +166,10 @@ func (c *Collector) eachMinute(first int64, count int, wanted func(Kind, []byte)
 		}
 		for _, s := range queues {
 			if minute-s.minute <= carryMinutes {
-				sum.add(s.bucket, func(to, more *Row) { to[Queue], to[Sampled] = to[Queue]+more[Queue], more[Sampled] })
+				sum.add(s.bucket, func(to, more *Row) {
+					to[Queue] += more[Queue]
+					to[Sampled] = more[Sampled]
+				})
 			}
 		}
 		if minute >= first {

@@ -68,20 +68,28 @@ func (t *ClientTally) Add(a *event.Accepted, at time.Time) {
 	c := t.clients[id]
 	if c == nil {
 		c = &clientCounts{domains: map[string]*domainSenders{}}
-		c.Address, c.Login, c.Certificate, c.First.Time = id.address, id.login, id.certificate, at
+		c.Address = id.address
+		c.Login = id.login
+		c.Certificate = id.certificate
+		c.First.Time = at
 		c.Application = id.apiKey
 		c.Owner = id.owner.String()
 		t.clients[id] = c
 	}
-	c.Messages, c.Recipients, c.Bytes = c.Messages+1, c.Recipients+uint64(len(a.Envelope.Recipients)), c.Bytes+uint64(a.Size)
+	c.Messages++
+	c.Recipients += uint64(len(a.Envelope.Recipients))
+	c.Bytes += uint64(a.Size)
 	if at.Before(c.First.Time) {
 		c.First.Time = at
 	}
 	if !at.Before(c.Last.Time) {
-		c.Last.Time, c.Helo, c.Name = at, a.Client.Helo, cmp.Or(a.Client.Name, c.Name)
+		c.Last.Time = at
+		c.Helo = a.Client.Helo
+		c.Name = cmp.Or(a.Client.Name, c.Name)
 	}
 	if a.Client.TLS != "" {
-		c.TLSMessages, c.TLS = c.TLSMessages+1, a.Client.TLS
+		c.TLSMessages++
+		c.TLS = a.Client.TLS
 	}
 	if !slices.Contains(c.Listeners, a.Client.Listener) {
 		c.Listeners = append(c.Listeners, a.Client.Listener)

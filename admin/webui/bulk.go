@@ -107,7 +107,8 @@ func (w *bulkJobs) start(progress *BulkProgress, f func()) (id string) {
 		}
 	}
 	id = strings.ToLower(rand.Text())
-	w.byID[id], w.order = progress, append(w.order, id)
+	w.byID[id] = progress
+	w.order = append(w.order, id)
 	return id
 }
 

@@ -179,7 +179,9 @@ func refreshEntry[A any](s *Server, v *pageRequest, key string, p queryClass, r 
 	r.duration = now.Sub(r.startedAt)
 	r.nextRefresh = now.Add(retryDelay)
 	if response != nil { // on failure, keep the previous result
-		r.computedAt, r.result, r.nextRefresh = now, response, now.Add(r.policy(p).fresh)
+		r.computedAt = now
+		r.result = response
+		r.nextRefresh = now.Add(r.policy(p).fresh)
 	}
 	close(r.refreshed)
 	r.refreshed = nil

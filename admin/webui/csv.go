@@ -91,7 +91,8 @@ func exportRejections(v *pageRequest, out *csv.Writer, req api.SearchRequest, di
 			}
 			_ = out.Write(row)
 		}
-		rows, req.Cursor = rows+len(records), found.Cursor
+		rows += len(records)
+		req.Cursor = found.Cursor
 		if req.Cursor == "" {
 			for _, missing := range found.Missing {
 				_ = out.Write([]string{"incomplete", escapeCSVCell(missing)})

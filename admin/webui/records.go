@@ -111,7 +111,8 @@ func (s *Server) auditPage(v *pageRequest) (page, error) {
 	case "today":
 		q.Since = midnight(0)
 	case "yesterday":
-		q.Since, q.Until = midnight(-1), midnight(0)
+		q.Since = midnight(-1)
+		q.Until = midnight(0)
 	default:
 		return noSuchPage(), nil
 	}

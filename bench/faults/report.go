@@ -103,7 +103,10 @@ func (r *Result) countRejection(rejection load.Rejection) {
 
 // addVerdict copies the verdict's counts and examples into r.
 func (r *Result) addVerdict(v harness.Verdict) {
-	r.Lost, r.Unexpected, r.Duplicates, r.UnexplainedDuplicates = v.Lost, v.Unexpected, v.Duplicates, v.UnexplainedDuplicates
+	r.Lost = v.Lost
+	r.Unexpected = v.Unexpected
+	r.Duplicates = v.Duplicates
+	r.UnexplainedDuplicates = v.UnexplainedDuplicates
 	r.Examples = append(r.Examples, v.Examples...)
 }
 

@@ -37,7 +37,8 @@ func (l *Lab) Shape(ctx context.Context, s LinkShape, links ...Path) (stop func(
 	var queues []*nfQueue
 	for _, w := range links {
 		var q *nfQueue
-		if err = w.To.Do(func() (err error) { q, err = openQueue(w.queue(), s.Loss == 0 && s.Rate == 0); return err }); err != nil {
+		err = w.To.Do(func() (err error) { q, err = openQueue(w.queue(), s.Loss == 0 && s.Rate == 0); return err })
+		if err != nil {
 			break
 		}
 		queues = append(queues, q)

@@ -68,7 +68,8 @@ func newContent(o Options) *content {
 		bits >>= 6
 	}
 	for i := lineLength; i <= len(c.text); i += lineLength {
-		c.text[i-2], c.text[i-1] = '\r', '\n'
+		c.text[i-2] = '\r'
+		c.text[i-1] = '\n'
 	}
 	return c
 }

@@ -100,7 +100,7 @@ var boundedAllocators = []string{
 	"/pebble/v2/internal/cache.",
 	"/pebble/v2/internal/manual.",
 	// A shard's open index segment grows to about 12 MB once that shard gets mail.
-	"/queue/search/index.(*builder).add",
+	"/queue/search/index.(*segmentBuilder).add",
 	// A buffer pool still holds the response with the previous profile.
 	"/admin/api.codec.Marshal",
 }

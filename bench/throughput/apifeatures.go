@@ -69,7 +69,8 @@ func sendSmall(keyed bool) featureStep {
 		return r.sendAll(ctx, n, func() jsonObject {
 			request := r.newRequest()
 			if keyed {
-				request["key"], request["tags"] = r.benchID(), jsonObject{"order": r.word()}
+				request["key"] = r.benchID()
+				request["tags"] = jsonObject{"order": r.word()}
 			}
 			return request
 		})
@@ -86,7 +87,8 @@ func sendLarge(build func(r *featureRelay, size int) jsonObject) featureStep {
 // withAttachment returns a request with an attachment that takes size bytes in base64.
 func withAttachment(r *featureRelay, size int) jsonObject {
 	request := r.newRequest()
-	request["key"], request["attachments"] = r.benchID(), []jsonObject{{"name": "scan.pdf", "data": r.binary(size / 78 * 57)}}
+	request["key"] = r.benchID()
+	request["attachments"] = []jsonObject{{"name": "scan.pdf", "data": r.binary(size / 78 * 57)}}
 	return request
 }
 
@@ -124,8 +126,10 @@ func (r *featureRelay) sendBatch(ctx context.Context, addresses []string, attach
 	}
 	request := r.newRequest()
 	delete(request, "to")
-	request["key"], request["tags"] = r.benchID(), jsonObject{"campaign": r.word()}
-	request["subject"], request["recipients"] = "For {{name}}", recipients
+	request["key"] = r.benchID()
+	request["tags"] = jsonObject{"campaign": r.word()}
+	request["subject"] = "For {{name}}"
+	request["recipients"] = recipients
 	if attached > 0 {
 		request["attachments"] = []jsonObject{{"name": "catalog.pdf", "data": r.binary(attached)}}
 	}

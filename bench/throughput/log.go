@@ -60,7 +60,9 @@ func (j *appendLog) run(ctx context.Context) error {
 			return nil
 		}
 		j.mu.Lock()
-		batch, j.waiting = j.waiting, batch[:0]
+		spare := batch[:0]
+		batch = j.waiting
+		j.waiting = spare
 		j.mu.Unlock()
 		buffer = buffer[:0]
 		for _, e := range batch {

@@ -52,7 +52,8 @@ func (c *sessionCmd) Run(ctx context.Context, out cli.Streams) error {
 	}
 	at := 0
 	if c.Listener != "" {
-		if at = slices.IndexFunc(f.Listeners, func(l value.Listener) bool { return l.Name == c.Listener }); at < 0 {
+		at = slices.IndexFunc(f.Listeners, func(l value.Listener) bool { return l.Name == c.Listener })
+		if at < 0 {
 			return cli.UsageError{Text: "--listener " + c.Listener + ": the configuration has no listener with this name"}
 		}
 	}

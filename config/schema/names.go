@@ -68,7 +68,8 @@ func (s *Schema) rename(n *yaml.Node, path string, newName func(*Key) string, se
 		if k := s.findAliased(path, key.Value); k != nil && selected(k, key.Value) && !(hasKey(n, k.Name) && hasKey(n, k.LegacyName)) {
 			key.Value = newName(k)
 		}
-		copied.Content[i], copied.Content[i+1] = &key, s.rename(n.Content[i+1], childPath, newName, selected)
+		copied.Content[i] = &key
+		copied.Content[i+1] = s.rename(n.Content[i+1], childPath, newName, selected)
 	}
 	return &copied
 }

@@ -124,7 +124,8 @@ func (s *Schema) declareKeys(section *Key) {
 
 // readBehaviorTags reads the tags that say how the program treats the key.
 func (k *Key) readBehaviorTags() {
-	k.LegacyName, k.Choices = k.tag("legacy"), strings.Fields(k.tag("choices"))
+	k.LegacyName = k.tag("legacy")
+	k.Choices = strings.Fields(k.tag("choices"))
 	k.NodeSpecific = k.enumTag("scope", "node") != "" || k.parent.NodeSpecific
 	k.ApplyTime = cmp.Or(ApplyTime(k.enumTag("apply", "reload", "bootstrap")), k.parent.ApplyTime)
 	k.Secret = SecretForm(k.enumTag("secret", "password", "hash", "dsn", "url", "named", "whole"))
@@ -155,7 +156,9 @@ func (k *Key) readBehaviorTags() {
 // readDocumentation reads the tags that describe the key, and derives its form from the type.
 func (k *Key) readDocumentation() {
 	markdown := func(tag string) string { return strings.ReplaceAll(k.tag(tag), "~", "`") }
-	k.Description, k.Type, k.Default = markdown("doc"), cmp.Or(markdown("type"), k.impliedType()), markdown("unset")
+	k.Description = markdown("doc")
+	k.Type = cmp.Or(markdown("type"), k.impliedType())
+	k.Default = markdown("unset")
 	if k.Default == "" {
 		switch {
 		case k.required:

@@ -89,7 +89,8 @@ func (l *Listener) Greeting(hostname string) string {
 	}
 	first, rest, _ := strings.Cut(strings.TrimSpace(strings.ReplaceAll(l.Banner, "${hostname}", hostname)), " ")
 	if first != hostname && !hostName.MatchString(first) {
-		first, rest = hostname, first+" "+rest
+		rest = first + " " + rest
+		first = hostname
 	}
 	if !strings.Contains(rest, "ESMTP") {
 		rest = "ESMTP " + rest

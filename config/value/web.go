@@ -89,7 +89,8 @@ func (v *Web) checkTeams(addError func(key, message, hint string)) {
 func (v *Web) Files() map[string]*string {
 	all := map[string]*string{"passwords": &v.Passwords}
 	if o := v.OpenID; o != nil {
-		all["openid.secret_file"], all["openid.ca"] = &o.SecretFile, &o.CA
+		all["openid.secret_file"] = &o.SecretFile
+		all["openid.ca"] = &o.CA
 	}
 	for key, path := range all {
 		if *path == "" {

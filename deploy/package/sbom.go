@@ -111,6 +111,7 @@ func newComponent(kind, ecosystem, name, version string) component {
 // serialNumber derives a UUID of version 8 (RFC 9562, section 5.8) from a program's name and hash.
 func serialNumber(ref string, binary [sha256.Size]byte) string {
 	id := sha256.Sum256(append(binary[:], ref...))
-	id[6], id[8] = id[6]&0x0f|0x80, id[8]&0x3f|0x80
+	id[6] = id[6]&0x0f | 0x80
+	id[8] = id[8]&0x3f | 0x80
 	return fmt.Sprintf("urn:uuid:%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:16])
 }

@@ -80,7 +80,9 @@ func (t *File) Reader() *io.SectionReader { return io.NewSectionReader(t, 0, t.s
 
 // Reset empties the file and replaces its key, so that it can be used again.
 func (t *File) Reset() error {
-	t.block, t.size, t.err = newBlock(), 0, t.f.Truncate(0)
+	t.block = newBlock()
+	t.size = 0
+	t.err = t.f.Truncate(0)
 	return t.err
 }
 

@@ -23,7 +23,10 @@ func EditDistance(one, other string) int {
 				row[j+1] = min(row[j+1], before[j-1]+1)
 			}
 		}
-		before, last, row = last, row, before
+		oldest := before
+		before = last
+		last = row
+		row = oldest
 	}
 	return last[len(b)]
 }

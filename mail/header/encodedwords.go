@@ -161,7 +161,9 @@ func DecodePercent(text string) string {
 func appendUnescaped(octets []byte, text string, escape byte) []byte {
 	for i := 0; i < len(text); i++ {
 		if text[i] == escape && i+2 < len(text) {
-			if high, low := hexValue(text[i+1]), hexValue(text[i+2]); high >= 0 && low >= 0 {
+			high := hexValue(text[i+1])
+			low := hexValue(text[i+2])
+			if high >= 0 && low >= 0 {
 				octets = append(octets, byte(high<<4|low))
 				i += 2
 				continue

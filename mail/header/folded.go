@@ -27,7 +27,8 @@ func NewFoldedField(name, value string) Field {
 		if end < 0 {
 			end = len(word)
 		}
-		word, value = word[:end], word[end:]
+		value = word[end:]
+		word = word[:end]
 		if !first && line+len(whitespace)+len(word) > preferredLineLen {
 			b.WriteString("\r\n")
 			line = 0

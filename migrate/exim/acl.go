@@ -80,7 +80,8 @@ func acceptsUnchanged(a *aclConfig) bool {
 // convertMIMEACL converts acl_smtp_mime to a content rule. Of a MIME part, only the file name and content type
 // can be tested.
 func (c *conversion) convertMIMEACL(o configOption) {
-	c.knownVars["mime_filename"], c.knownVars["mime_content_type"] = migrate.Member("p.name"), migrate.Member("p.type")
+	c.knownVars["mime_filename"] = migrate.Member("p.name")
+	c.knownVars["mime_content_type"] = migrate.Member("p.type")
 	defer clear(c.knownVars)
 	passes, err := (&stepBuilder{conversion: c, stage: "content"}).convertNestedACL(o)
 	if err != nil {
@@ -210,7 +211,8 @@ func (b *stepBuilder) reportUnconvertible(o configOption, reason error) (omitted
 	case b.Verb == "accept" || b.Verb == "discard":
 		text += "; the statement is omitted, so later rules decide on the mail that it matched"
 	case b.Verb == "warn":
-		outcome, text = migrate.Omitted, text+"; the statement is omitted"
+		outcome = migrate.Omitted
+		text = text + "; the statement is omitted"
 		if slices.ContainsFunc(b.Options, changesMail) {
 			outcome = migrate.Changed
 		}

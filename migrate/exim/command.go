@@ -24,7 +24,9 @@ func (c *conversion) commandSettings() migrate.Mapping {
 	}
 	c.reportConverted(senders, "converted to "+commandKey)
 	senderHeader := ""
-	if check, retain := flag("local_from_check", true), flag("local_sender_retain", false); check {
+	check := flag("local_from_check", true)
+	retain := flag("local_sender_retain", false)
+	if check {
 		senderHeader = "replace"
 	} else if !retain {
 		senderHeader = "remove"

@@ -284,8 +284,10 @@ func (s scope) compileArithmetic(t expansionText) (migrate.Expression, error) {
 		}
 		if literal, isConstant := e.Constant(); !isConstant {
 			text.WriteString(toNumber(e).Text)
-		} else if text.WriteString(literal); !arithmeticPattern.MatchString(literal) {
+		} else if !arithmeticPattern.MatchString(literal) {
 			return e, errors.New("${eval:…} can be converted only if it has decimal numbers and the operators + - * / %")
+		} else {
+			text.WriteString(literal)
 		}
 	}
 	return migrate.Function("string", migrate.Member(text.String())), nil

@@ -110,7 +110,8 @@ func (s scope) parameterizeQuery(t expansionText, flattened bool) (text string, 
 		key = byText[values[0]]
 		placeholders[values[0]] = migrate.PlaceholderKey
 	case len(values) == 2 && at >= 0:
-		placeholders[values[1-at]], placeholders[values[at]] = migrate.PlaceholderLocal, migrate.PlaceholderDomain
+		placeholders[values[1-at]] = migrate.PlaceholderLocal
+		placeholders[values[at]] = migrate.PlaceholderDomain
 		key = migrate.Concat(mergeAddresses([]migrate.Expression{byText[values[1-at]], migrate.Text("@"), byText[values[at]]})...)
 	default:
 		return "", key, errors.New("the query cannot be converted: only queries with one variable, or with a local part and a domain, are supported")

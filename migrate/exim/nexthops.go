@@ -193,10 +193,12 @@ func (c *conversion) clientCredentials() (login migrate.Mapping, user migrate.Ex
 		if password := fields[1]; len(password) == 1 && password[0].Name == "readfile" {
 			file, _ := constantText(password[0].Arguments[0])
 			login = migrate.Mapping{}.With("user", user.Template()).With("password_file", file)
-		} else if secret, err = hostScope.compile(password); err == nil {
-			login = migrate.Mapping{}.With("user", user.Template()).With("password", secret.Template())
 		} else {
-			continue
+			secret, err = hostScope.compile(password)
+			if err != nil {
+				continue
+			}
+			login = migrate.Mapping{}.With("user", user.Template()).With("password", secret.Template())
 		}
 		c.credentialsUseHost = strings.Contains(user.Text+secret.Text, nextHopHosts)
 		secured = strings.Contains(o.Value+condition.Value, "_cipher")

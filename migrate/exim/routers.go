@@ -20,7 +20,8 @@ func (c *conversion) convertRouters() {
 		c.lookupData = map[string]func() migrate.Expression{}
 		rows, err := c.convertRouter(d)
 		if err != nil {
-			c.skippedDrivers[d.configLine], c.caveats = true, nil
+			c.skippedDrivers[d.configLine] = true
+			c.caveats = nil
 			rows = c.placeholderRouter(d, err)
 		}
 		if slices.ContainsFunc(rows, func(r migrate.Mapping) bool { return strings.Contains(fmt.Sprint(r.Get("if")), "header[") }) {

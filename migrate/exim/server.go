@@ -199,7 +199,9 @@ func (s *Server) withoutMXLookups() map[configLine]string {
 		}) {
 			ignored, _ := findOption(d.Options, "ignore_target_hosts")
 			self, _ := findOption(d.Options, "self") // this machine may have the substitute address
-			replaced[kind.configLine], replaced[ignored.configLine], replaced[self.configLine] = "driver = manualroute\nroute_data = 192.0.2.1\nself = send", "", ""
+			replaced[kind.configLine] = "driver = manualroute\nroute_data = 192.0.2.1\nself = send"
+			replaced[ignored.configLine] = ""
+			replaced[self.configLine] = ""
 		}
 	}
 	return replaced
@@ -341,7 +343,9 @@ func (r *probeRun) addRewrites(ctx context.Context, p migrate.Probe, a *migrate.
 	if !r.anyOption("transports", returnPath) {
 		a.Sender = r.rewrite(ctx, p.Sender, "env-from")
 	}
-	if from, to := r.rewrite(ctx, p.Author(), "from"), r.rewrite(ctx, p.Recipient, "to"); from != "" && to != "" && !r.anyOption("transports", headerChange) {
+	from := r.rewrite(ctx, p.Author(), "from")
+	to := r.rewrite(ctx, p.Recipient, "to")
+	if from != "" && to != "" && !r.anyOption("transports", headerChange) {
 		a.Outbound = &migrate.OutboundMessage{Header: []string{"From: " + from, "To: " + to}}
 	}
 }

@@ -29,7 +29,8 @@ func (c *conversion) convertListeners() {
 			continue
 		}
 		name := names.Reserve(listenerName(s.name))
-		c.services[i].text, c.services[i].kind = "smtpd", "inet"
+		c.services[i].text = "smtpd"
+		c.services[i].kind = "inet"
 		c.services[i].options.settings["#listener"] = setting{name: "#listener", text: name}
 		for n, address := range addresses {
 			row := migrate.Mapping{}

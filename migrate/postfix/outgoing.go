@@ -233,7 +233,8 @@ func (c *conversion) addTableRouters(name, parameter, transport string, cond, to
 func convertHost(hop string) string {
 	port := ""
 	if i := strings.LastIndexByte(hop, ':'); i > strings.LastIndexByte(hop, ']') && !strings.Contains(hop[:i], ":") {
-		hop, port = hop[:i], hop[i:]
+		port = hop[i:]
+		hop = hop[:i]
 		if named := netutil.MailServicePort(port[1:]); named != "" {
 			port = ":" + named
 		}

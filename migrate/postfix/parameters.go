@@ -276,7 +276,9 @@ func cutBraces(text string) (inner, rest string, ok bool) {
 // otherwise.
 func compareValues(left, operator, right string) bool {
 	order := strings.Compare(left, right)
-	if a, b := parseVersion(left), parseVersion(right); a != nil && b != nil {
+	a := parseVersion(left)
+	b := parseVersion(right)
+	if a != nil && b != nil {
 		order = slices.Compare(a, b)
 	}
 	return map[string]bool{"==": order == 0, "!=": order != 0, "<": order < 0, ">": order > 0, "<=": order <= 0, ">=": order >= 0}[operator]

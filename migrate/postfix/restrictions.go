@@ -26,7 +26,8 @@ func (c *conversion) convertRestrictions(p *parameters, list, value string, dept
 			word = strings.ToLower(word)
 		}
 		if kind, _, isTable := strings.Cut(word, ":"); isTable && kind != "" { // a bare table takes its lookup key from the list
-			word, argument = "check_"+implicitSubject(list)+"_access", word
+			argument = word
+			word = "check_" + implicitSubject(list) + "_access"
 		} else if strings.HasPrefix(word, "check_") || strings.HasPrefix(word, "reject_rhsbl_") || slices.Contains(takesArgument, word) {
 			i++
 			if i < len(all) {

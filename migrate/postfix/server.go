@@ -49,7 +49,8 @@ func Open(path string) (migrate.ProbeServer, error) {
 	standard["cleanup"] = "cleanup"
 	for _, x := range c.services {
 		if x.kind == "inet" && x.text == "postscreen" {
-			x.text, x.options = "smtpd", c.postscreenParameters(x)
+			x.options = c.postscreenParameters(x)
+			x.text = "smtpd"
 		}
 		if addresses := c.listenAddresses(x); x.kind == "inet" && x.text == "smtpd" && len(addresses) > 0 {
 			x.name = addresses[0]

@@ -99,7 +99,8 @@ func ldapSearch(get func(string) string, filter string) migrate.LDAPSearch {
 		Attributes: splitList(cmp.Or(get("result_attribute"), "maildrop")),
 	}
 	if get("bind") != "no" && get("bind") != "none" {
-		s.BindDN, s.Password = get("bind_dn"), get("bind_pw")
+		s.BindDN = get("bind_dn")
+		s.Password = get("bind_pw")
 	}
 	for _, host := range splitList(cmp.Or(get("server_host"), "localhost")) {
 		if !strings.Contains(host, ":") && get("server_port") != "" {

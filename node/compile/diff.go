@@ -87,7 +87,8 @@ func flatten(text []byte) (*settingValues, error) {
 // walk adds n and everything below it.
 func (v *settingValues) walk(n *yaml.Node, s Setting, id string) {
 	add := func(x settingValue) {
-		v.byID[x.id], v.list = len(v.list), append(v.list, x)
+		v.byID[x.id] = len(v.list)
+		v.list = append(v.list, x)
 	}
 	switch n.Kind {
 	case yaml.MappingNode:

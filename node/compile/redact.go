@@ -170,7 +170,8 @@ func displayValue(mode schema.DisplayMode, path, value string) string {
 		case m == nil:
 			return value
 		case mode == schema.DisplayHost && strings.Trim(m[4], "/") != "":
-			m[4], m[5] = "/"+redactedText, ""
+			m[4] = "/" + redactedText
+			m[5] = ""
 		}
 		if m[2] != "" {
 			m[2] = redactedText + "@"

@@ -171,7 +171,9 @@ func hostOptions(f *config.File, r *config.Router) route.HostOptions {
 			return slices.ContainsFunc(lists, func(list string) bool { return env.InList(domain, list) })
 		}
 	}
-	out.MXDomains, out.MXFail, out.FailDefer = domains(r.MX.MXDomains), domains(r.MX.MXFailDomains), domains(r.MX.FailDeferDomains)
+	out.MXDomains = domains(r.MX.MXDomains)
+	out.MXFail = domains(r.MX.MXFailDomains)
+	out.FailDefer = domains(r.MX.FailDeferDomains)
 	out.SRV = r.MX.CheckSRV
 	out.Secondary = r.MX.CheckSecondaryMX
 	return out

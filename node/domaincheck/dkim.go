@@ -42,7 +42,8 @@ func (c *checker) checkDKIM(ctx context.Context) {
 				uses[name] = &selectorUse{nodes: map[string][]string{}}
 			}
 			use := uses[name]
-			use.nodes[k.Record], use.active = appendNew(use.nodes[k.Record], node), use.active || !k.Staged
+			use.nodes[k.Record] = appendNew(use.nodes[k.Record], node)
+			use.active = use.active || !k.Staged
 		}
 	}
 	for name, use := range uses {

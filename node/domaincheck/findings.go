@@ -144,10 +144,12 @@ func newReport(domain string, nodes []string, findings []finding) *api.DomainRep
 		}
 		last := &r.Findings[len(r.Findings)-1]
 		last.Nodes = slices.Compact(slices.Sorted(slices.Values(append(last.Nodes, f.Nodes...))))
-		last.Remove, last.Add = append(last.Remove, unlisted(f.Remove)...), append(last.Add, unlisted(f.Add)...)
+		last.Remove = append(last.Remove, unlisted(f.Remove)...)
+		last.Add = append(last.Add, unlisted(f.Add)...)
 	}
 	for _, f := range r.Findings {
-		switch r.Incomplete = r.Incomplete || f.Temporary; f.Result {
+		r.Incomplete = r.Incomplete || f.Temporary
+		switch f.Result {
 		case api.DomainError:
 			r.Errors++
 		case api.DomainWarning:

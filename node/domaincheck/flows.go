@@ -119,7 +119,8 @@ func (p *profiler) addFlow(ctx context.Context, s sample, r *config.Router, tran
 	}
 	if r.ErrorsTo != nil && !s.bounce {
 		values, complete := s.EvalText(*r.ErrorsTo)
-		if f.Uncertain = !complete || len(values) != 1; f.Uncertain {
+		f.Uncertain = !complete || len(values) != 1
+		if f.Uncertain {
 			p.addFinding(unknownFinding(checkSPF, "Router %s chooses the envelope sender for each message. Only senders in %s were checked.", r.Name, p.domain))
 		} else if from, err := mail.ParseAddress(values[0]); err == nil {
 			l.From = from

@@ -220,7 +220,8 @@ func (m *Monitor) recordReport(r *api.DomainReport) {
 	now := domainStatus{errors: map[string]int{}, incomplete: r.Incomplete}
 	unknown := map[string]bool{}
 	for _, f := range r.Findings {
-		if unknown[f.Check] = unknown[f.Check] || f.Temporary; f.Result == api.DomainError {
+		unknown[f.Check] = unknown[f.Check] || f.Temporary
+		if f.Result == api.DomainError {
 			now.errors[f.Check]++
 		}
 	}

@@ -109,7 +109,8 @@ func (p *profiler) unpooledSources(s sample, transport string, t *config.SMTPTra
 		if text == "" && t.Proxy.Server == "" {
 			addrs = []netip.Addr{p.host.defaultSource(false), p.host.defaultSource(true)}
 		}
-		if addrs = slices.DeleteFunc(addrs, func(a netip.Addr) bool { return !a.IsValid() }); len(addrs) == 0 {
+		addrs = slices.DeleteFunc(addrs, func(a netip.Addr) bool { return !a.IsValid() })
+		if len(addrs) == 0 {
 			p.addFinding(unknownFinding(checkSetup, "The source address of transport %s is unknown: it is invalid, a proxy chooses it, or the node has no route to the Internet.", transport))
 			all = append(all, source{Helo: p.Hostname})
 		}

@@ -237,7 +237,8 @@ func (r *previewRun) replayProposed(ctx context.Context, in <-chan []*recordedMa
 			r.tally.add(m)
 			reached = m.At
 			if due || len(r.tally.details) >= maxPendingDetails {
-				due, err = false, r.sendProgress(reached)
+				due = false
+				err = r.sendProgress(reached)
 				if err != nil {
 					return err
 				}

@@ -123,7 +123,8 @@ func (r *historyReader) add(ctx context.Context, m *recordedMail) error {
 	if m.At.Before(r.now) {
 		m.At = r.now
 	}
-	r.now, r.batch = m.At, append(r.batch, m)
+	r.now = m.At
+	r.batch = append(r.batch, m)
 	if len(r.batch) < batchSize {
 		return nil
 	}

@@ -248,12 +248,18 @@ func (s *configReplayer) replay(ctx context.Context, m *recordedMail) (outcomes 
 	first := -1 // first accepted recipient; copies are attributed to it
 	for i, n := range p.GivenRecipients {
 		f := &outcomes[i]
-		f.address, f.unknownReason, f.Action, f.Rule = n.Address, n.MissingInput, string(n.Verdict), n.Rule
+		f.address = n.Address
+		f.unknownReason = n.MissingInput
+		f.Action = string(n.Verdict)
+		f.Rule = n.Rule
 		switch n.Verdict {
 		case policy.Reject, policy.Defer:
 			f.Reply = n.Reply.String()
 		case policy.Accept:
-			f.ReachesUnrecordedStage, f.Sender, f.Priority, f.Rules = p.ContentUnavailable, p.Sender.String(), int(p.Priority), p.Rules
+			f.ReachesUnrecordedStage = p.ContentUnavailable
+			f.Sender = p.Sender.String()
+			f.Priority = int(p.Priority)
+			f.Rules = p.Rules
 			f.Application = p.Application
 			if first < 0 {
 				first = i
@@ -287,12 +293,15 @@ func (s *configReplayer) route(ctx context.Context, p *smtp.ReplayResult, n uint
 		if t := &p.PolicyActions[i]; t.AppliesTo(n) {
 			f.Header = appendHeaderChanges(f.Header, &t.Handling)
 			if t.Hold && f.Action == string(policy.Accept) {
-				f.Action, f.Rule = string(policy.Hold), t.Rule
+				f.Action = string(policy.Hold)
+				f.Rule = t.Rule
 			}
 		}
 	}
 	input := *p.Input
-	input.Rcpt, input.Vars, input.Recipients = p.Recipients[n].Address, p.Vars(n, nil), len(p.Recipients)
+	input.Rcpt = p.Recipients[n].Address
+	input.Vars = p.Vars(n, nil)
+	input.Recipients = len(p.Recipients)
 	err := s.routers.EachFinalDecision(ctx, &input, func(q route.Request, d route.Decision) {
 		apiRoute := api.RecipientRoute{Address: q.Input.Rcpt.String(), Router: d.Router}
 		if q.Item != "" && !strings.HasPrefix(q.Item, "by ") {
@@ -332,7 +341,8 @@ func (s *configReplayer) route(ctx context.Context, p *smtp.ReplayResult, n uint
 			key := routedRecipient{q.Input.Rcpt, d.Router}
 			s.routed[key] = append(s.routed[key], possibleHosts(&d.Target)...)
 		}
-		f.To, f.Header = append(f.To, apiRoute), appendHeaderChanges(f.Header, &d.Handling)
+		f.To = append(f.To, apiRoute)
+		f.Header = appendHeaderChanges(f.Header, &d.Handling)
 	})
 	if err == nil && s.routers.Journals() {
 		_, archives, _ := s.routers.Preview(ctx, &input) // EachFinalDecision has already reported a deferral

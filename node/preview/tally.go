@@ -78,7 +78,8 @@ func (t *tally) countMessage(h *query.History) {
 
 // add counts mail that has been through both replays.
 func (t *tally) add(m *recordedMail) {
-	t.Rejections, t.rejected = t.Rejections+m.count, t.rejected+m.count
+	t.Rejections += m.count
+	t.rejected += m.count
 	if m.history != nil {
 		t.countMessage(m.history)
 	}
@@ -94,7 +95,8 @@ func (t *tally) add(m *recordedMail) {
 
 // countUnreplayable counts n decisions as unknown because what was not recorded.
 func (t *tally) countUnreplayable(m *recordedMail, n int, desc string) {
-	t.Decisions, t.Unknown = t.Decisions+n, t.Unknown+n
+	t.Decisions += n
+	t.Unknown += n
 	d := newDecision(m, strings.Join(m.To[:min(len(m.To), 1)], ""))
 	d.Unknown = desc
 	t.addToEffect(change{kind: unknownVerdict, description: desc}, m, &d, n)
@@ -217,7 +219,8 @@ func (t *tally) addToEffect(c change, m *recordedMail, d *api.Decision, n int) *
 	}
 	e.Decisions += n
 	if e.last != m {
-		e.last, e.Messages = m, e.Messages+1
+		e.last = m
+		e.Messages++
 		if len(e.Examples) < maxExamples {
 			e.Examples = append(e.Examples, *d)
 		}

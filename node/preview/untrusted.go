@@ -95,7 +95,8 @@ func (a *Attribution) baselineLocked(ctx context.Context) *baseline {
 		}
 		return nil
 	})
-	a.baseline, b.mostlyFails = b, a.failsMostLocked(ctx, b)
+	b.mostlyFails = a.failsMostLocked(ctx, b)
+	a.baseline = b
 	return b
 }
 

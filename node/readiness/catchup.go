@@ -77,7 +77,8 @@ func (c *CatchUp) checkLocked(status *api.Status, shard api.Shard) error {
 	last, caughtUp := c.lastInSyncAt[shard.ID]
 	switch {
 	case reason == "", caughtUp && shard.ReplicaOn(shard.Leader).Applied == 0: // without a leader, nothing is written
-		c.lastInSyncAt[shard.ID], c.caughtUp[shard.ID] = time.Now(), true
+		c.lastInSyncAt[shard.ID] = time.Now()
+		c.caughtUp[shard.ID] = true
 	case c.settled && !c.caughtUp[shard.ID]: // a new assignment, which all nodes get at once when a cluster shrinks
 	case caughtUp && time.Since(last) < lagGrace: // a brief lag is tolerated
 	case !isFullyReplicatedWithout(status, shard, c.node):

@@ -29,8 +29,11 @@ func dataOwner(f *config.File) (user runas.User, err error) {
 	}
 	if f.User == "" {
 		user, err = runas.FileOwner(at)
-	} else if user, err = runas.LookupUser(f.User); err != nil {
-		err = f.ErrorAt("user", err.Error())
+	} else {
+		user, err = runas.LookupUser(f.User)
+		if err != nil {
+			err = f.ErrorAt("user", err.Error())
+		}
 	}
 	if err != nil || !missing {
 		return user, err

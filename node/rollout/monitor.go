@@ -213,7 +213,8 @@ func (m *DriftMonitor) inventory(ctx context.Context, key string) (Inventory, er
 		case err != nil:
 			x.State = FileUnreadable
 		default:
-			now.hashes[x.path], x.Sum = h, sum(h.hash)
+			now.hashes[x.path] = h
+			x.Sum = sum(h.hash)
 		}
 	}
 	m.cache.Store(now)

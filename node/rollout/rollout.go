@@ -162,7 +162,8 @@ func (r *Manager) readStarted(digest string) error {
 	if err != nil {
 		return err
 	}
-	r.startedNodePart, r.loadedNodePart = node, node
+	r.startedNodePart = node
+	r.loadedNodePart = node
 	if shared.Digest == digest {
 		r.running = shared
 	} else if f, _ := readFallback(r.o.File); f != nil && f.confirmed.Digest == digest { // Run reports an error

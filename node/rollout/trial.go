@@ -121,7 +121,8 @@ func (r *Manager) rejectTrial(ctx context.Context, t trial, actor, reason string
 	if err != nil {
 		return err
 	}
-	t.State, t.Reason = stateRejected, reason
+	t.State = stateRejected
+	t.Reason = reason
 	return r.storeTrial(ctx, t.trialLabel, api.RollbackAuthor(actor, t.pushed.Number), confirmed, t.item)
 }
 

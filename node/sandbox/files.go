@@ -212,7 +212,8 @@ func parentDirs(path string) (dirs []string) {
 			dir = next
 			continue
 		}
-		links, names = links+1, append(strings.Split(target, "/"), names...)
+		links++
+		names = append(strings.Split(target, "/"), names...)
 		if filepath.IsAbs(target) {
 			dir = "/"
 		}

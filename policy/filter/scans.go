@@ -211,7 +211,8 @@ func (a *activeFilter) write(size int64, p []byte) {
 // finish completes the scan, first starting it if the content was only buffered. After a retryable failure it
 // scans the message once more, possibly on another server.
 func (a *activeFilter) finish(ctx context.Context, l *Scans, content func() (io.Reader, error)) (f Finding) {
-	if a.tooLarge = a.tooLarge || (a.MaxSize > 0 && l.size > a.MaxSize); a.tooLarge {
+	a.tooLarge = a.tooLarge || (a.MaxSize > 0 && l.size > a.MaxSize)
+	if a.tooLarge {
 		return f
 	}
 	if !l.started {

@@ -114,9 +114,12 @@ func (t *Table) Classify(from Source, r mail.Reply) Class {
 		c.Scope = c.Rule.Scope
 		c.Action = c.Rule.Action
 		c.Temporary = c.Temporary || (c.Rule.Temporary && c.Action != GiveUp && c.Action != Suppress)
-	} else if c.Meaning = t.meaningOfCode(from.Stage, r); c.Meaning != "" {
-		c.Scope = defaultScope(c.Meaning)
-		c.Action = defaultAction(c.Meaning, c.Scope)
+	} else {
+		c.Meaning = t.meaningOfCode(from.Stage, r)
+		if c.Meaning != "" {
+			c.Scope = defaultScope(c.Meaning)
+			c.Action = defaultAction(c.Meaning, c.Scope)
+		}
 	}
 	c = c.attributeLimit(from, r).adjustTo(from)
 	if c.Action != "" {

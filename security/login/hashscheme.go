@@ -66,7 +66,8 @@ func parseScheme(name, encoding, text string, allowPlaintext bool) (PasswordHash
 	if err != nil {
 		return PasswordHash{}, ErrUnknownHash
 	}
-	want, salt := want[:digest().Size()], want[digest().Size():]
+	salt := want[digest().Size():]
+	want = want[:digest().Size()]
 	return newStdlibHash(unapprovedDigest(len(want)), func(password string) bool {
 		h := digest()
 		h.Write([]byte(password))

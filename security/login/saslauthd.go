@@ -79,7 +79,9 @@ func (s *Saslauthd) roundTrip(ctx context.Context, a Attempt) (string, error) {
 	user := a.Login
 	realm := ""
 	if at := strings.LastIndexByte(user, '@'); at > 0 {
-		user, realm = user[:at], user[at+1:] // as libsasl does; saslauthd -r joins them
+		// Split as libsasl does; saslauthd -r joins them.
+		realm = user[at+1:]
+		user = user[:at]
 	}
 	var request []byte
 	for _, text := range []string{user, a.Password, "smtp", realm} {

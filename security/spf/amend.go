@@ -127,12 +127,14 @@ func (a *amender) merge(text string, several bool) {
 			a.addTerm(include)
 			all = "~all"
 		case isRedirect:
-			a.modifiers, a.redirect = append(a.modifiers, field), a.termCost(include, a.domain)
+			a.modifiers = append(a.modifiers, field)
+			a.redirect = a.termCost(include, a.domain)
 		case !slices.ContainsFunc(a.modifiers, func(m string) bool { return strings.HasPrefix(strings.ToLower(m), strings.ToLower(name)+"=") }):
 			a.modifiers = append(a.modifiers, field)
 		}
 	}
-	if a.hadFail = a.hadFail || all == "-all"; several {
+	a.hadFail = a.hadFail || all == "-all"
+	if several {
 		all = cmp.Or(all, "?all")
 	}
 	if mildness := []string{"", "-all", "~all", "?all", "+all", "all"}; slices.Index(mildness, all) > slices.Index(mildness, a.all) {
@@ -236,7 +238,9 @@ func (a *amender) fitLookupLimit() {
 				if t.result != Pass {
 					qualifier = t.source[:1]
 				}
-				t.text, lookups, copied = networkTerms(qualifier, t.networks), lookups-t.lookups, append(copied, t.source)
+				t.text = networkTerms(qualifier, t.networks)
+				lookups -= t.lookups
+				copied = append(copied, t.source)
 			}
 		}
 	}

@@ -155,7 +155,8 @@ func (r *Reporter) Run(ctx context.Context) error {
 		r.publish(ctx)
 		for !now.Before(at) {
 			r.queueReports(ctx, o, day)
-			day, at = day+1, reportTime(day+1)
+			day++
+			at = reportTime(day)
 		}
 		r.sendDue(ctx, o)
 	}

@@ -56,7 +56,8 @@ func (t *Tally) Count(now time.Time, s Session) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.days[day] == nil {
-		t.days[day], t.changed[day] = map[string]Counts{}, map[string]bool{}
+		t.days[day] = map[string]Counts{}
+		t.changed[day] = map[string]bool{}
 	}
 	counts, ok := t.days[day][domain]
 	if !ok && len(t.days[day]) >= maxDomains {

@@ -21,7 +21,7 @@ const maxPoolBatches = 3 * maxBatches
 
 // raftPools lists the owners of the TLS state and the buffers of idle Raft connections. Each election can fill
 // another pool, so this memory levels off only after about 15 outages.
-var raftPools = []string{"cluster/wire.(*Port).dial", "cluster/transport.(*Transport).newLink"}
+var raftPools = []string{"cluster/wire.(*Port).dial", "cluster/transport.(*Transport).newAppendConn"}
 
 // bounded lists the owners of memory that grows for longer than the test runs, up to a limit or an expiry.
 var bounded = []string{
@@ -29,12 +29,12 @@ var bounded = []string{
 	"queue/content.(*Digests).cacheChecksum", // a cache of recent content
 	"queue/event",                            // the feed's recent events
 	"queue/feed.",
-	"queue/state/rowcache.",                     // a cache of recent rows
-	"telemetry/mailflow.(*window).",             // the latest results
-	"admin/stats.(*counter).",                   // a cache of recent messages
-	"admin/stats.tallies.",                      // time buckets
-	"queue/search/index.(*builder).",            // the next segment of the index, until it is written
-	"queue/search/index.(*ledger).cacheDomains", // a cache of recent messages
+	"queue/state/rowcache.",                             // a cache of recent rows
+	"telemetry/mailflow.(*window).",                     // the latest results
+	"admin/stats.(*counter).",                           // a cache of recent messages
+	"admin/stats.tallies.",                              // time buckets
+	"queue/search/index.(*segmentBuilder).",             // the next segment of the index, until it is written
+	"queue/search/index.(*outcomeCounter).cacheDomains", // a cache of recent messages
 }
 
 // phase is a table of operations, which a batch runs rounds times.

@@ -278,10 +278,12 @@ func (h *Host) waitRoundTrip(ctx context.Context, address string) {
 func (n *Network) connectLocked(from string, l *listener) net.Conn {
 	forward := n.newPipe(from, l.host)
 	reverse := n.newPipe(l.host, from)
-	forward.forward, reverse.forward = forward, forward
+	forward.forward = forward
+	reverse.forward = forward
 	near := &conn{net: n, in: reverse, out: forward, local: addr(from), remote: addr(l.address)}
 	far := &conn{net: n, in: forward, out: reverse, local: addr(l.address), remote: addr(from)}
-	n.conns[near], n.conns[far] = struct{}{}, struct{}{}
+	n.conns[near] = struct{}{}
+	n.conns[far] = struct{}{}
 	l.waiting = append(l.waiting, far)
 	n.changed.Broadcast()
 	return near

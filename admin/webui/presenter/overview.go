@@ -96,7 +96,8 @@ func NewOverviewPage(c Clock, input *OverviewInput) Overview {
 	}
 	o.Notes = missingDataNotes(input)
 	o.Waiting, o.BacklogNote = backlogRows(c, input.Backlog)
-	o.Day, o.Outcomes = dayChart(c, "", input.Day), dayOutcomes(input.Day)
+	o.Day = dayChart(c, "", input.Day)
+	o.Outcomes = dayOutcomes(input.Day)
 	return o
 }
 

@@ -103,8 +103,11 @@ func (c *ApplyCommand) Run(ctx context.Context, s cli.Streams) error {
 	var done *api.PushResponse
 	if standalone && !c.Check {
 		err = validateAndReload(ctx, client, &configcmd.ReloadCommand{Target: *t, Force: reload.Force}, s, q, shared, preview)
-	} else if done, err = pushPreviewed(ctx, t, s, q, shared, preview); err == nil && !c.Check && len(c.Files) == 0 {
-		err = reloadNodeSettings(ctx, client, s, reload)
+	} else {
+		done, err = pushPreviewed(ctx, t, s, q, shared, preview)
+		if err == nil && !c.Check && len(c.Files) == 0 {
+			err = reloadNodeSettings(ctx, client, s, reload)
+		}
 	}
 	if err == nil && !c.Check && !c.JSON && len(c.Files) == 0 && hasQueuedMail(ctx, client) {
 		fmt.Fprintln(s.Out, "deferred mail keeps its retry schedule; if this change repairs its route, see quorumta queue retry")

@@ -124,7 +124,8 @@ var clientConditionPattern = regexp.MustCompile(`client\.(?:ip in nets\.(\w+)|ip
 func testedNetworks(f *config.File) (nets []string, others bool) {
 	for _, r := range f.Policy.RCPT {
 		for _, m := range clientConditionPattern.FindAllStringSubmatch(r.If+" "+r.Verdict, -1) {
-			if others = others || m[1] == ""; m[1] != "" && !r.DryRun {
+			others = others || m[1] == ""
+			if m[1] != "" && !r.DryRun {
 				nets = append(nets, m[1])
 			}
 		}
@@ -374,7 +375,8 @@ func (c *dkimRemoveCmd) commitRemoval(ctx context.Context, s cli.Streams, d *dra
 	if err != nil {
 		return err
 	}
-	if signed = signed || activated; !signed && len(staged) > 0 && !c.Force {
+	signed = signed || activated
+	if !signed && len(staged) > 0 && !c.Force {
 		return fmt.Errorf("nothing was changed, because mail from %s could be left unsigned: %s; check with quorumta test domain %[1]s, or use --force",
 			removed.Domain, strings.Join(reasons, "; "))
 	}

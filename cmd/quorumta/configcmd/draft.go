@@ -105,7 +105,8 @@ func (c SourceFlags) editWith(ctx context.Context, policy editPolicy) (*draft, e
 		client.Close()
 		return nil, err
 	}
-	d.client, d.status = client, status
+	d.client = client
+	d.status = status
 	if !isStandalone(d.file, status) {
 		nodePart, shared, err := config.ReadParts(d.file.Path())
 		if err != nil {

@@ -99,7 +99,8 @@ func newEvaluator(f *config.File, probing bool) (*evaluator, error) {
 	}
 	j.sources = j.policySources()
 	if probing { // the old server makes these queries now, too
-		j.sources.DNSBL, j.sources.SPF = j.resolver.blocklists(), j.resolver.checkSPF
+		j.sources.DNSBL = j.resolver.blocklists()
+		j.sources.SPF = j.resolver.checkSPF
 	}
 	return j, nil
 }

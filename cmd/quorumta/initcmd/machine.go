@@ -267,7 +267,9 @@ func (c *Command) planLocalNode(ctx context.Context, s cli.Streams) (m setup.Mac
 	if err != nil {
 		return m, err
 	}
-	m.Dir, m.Nodes, m.Aliases = settingsDir, nodes, systemAliasesPath()
+	m.Dir = settingsDir
+	m.Nodes = nodes
+	m.Aliases = systemAliasesPath()
 	m.Certificate, err = c.mailCertificate(s.Err, m.Hostname)
 	return m, err
 }

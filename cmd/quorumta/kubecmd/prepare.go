@@ -92,7 +92,8 @@ func (p *preparation) readClusterState(ctx context.Context, machine string) erro
 		return err
 	}
 	secret, err := findObject[kubeSecret](ctx, p.api, p.Node)
-	p.state, p.secret = state.Data, nil
+	p.state = state.Data
+	p.secret = nil
 	if secret != nil {
 		p.secret = secret.Data
 	}

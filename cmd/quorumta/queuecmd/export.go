@@ -71,7 +71,8 @@ func forEachEvent(ctx context.Context, client *api.Client, q api.EventPageReques
 				return err
 			}
 		}
-		q.Cursor, q.Since = page.Cursor, nil
+		q.Cursor = page.Cursor
+		q.Since = nil
 		if !page.More {
 			return nil
 		}

@@ -91,8 +91,11 @@ func (c *listCmd) Run(ctx context.Context, s cli.Streams) error {
 	}
 	if c.JSON {
 		err = cli.PrintJSON(s.Out, all)
-	} else if err = printMessages(s.Out, all.Messages, asOf(client, at)); err == nil && all.Cursor != "" {
-		fmt.Fprintf(s.Err, "more results: repeat the command with --cursor %s\n", all.Cursor)
+	} else {
+		err = printMessages(s.Out, all.Messages, asOf(client, at))
+		if err == nil && all.Cursor != "" {
+			fmt.Fprintf(s.Err, "more results: repeat the command with --cursor %s\n", all.Cursor)
+		}
 	}
 	return errors.Join(err, staleShardsError(all.Stale))
 }

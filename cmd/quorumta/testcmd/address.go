@@ -269,7 +269,8 @@ func (a *routeResult) addFailure(err error) {
 	if err == nil || errors.Is(err, fs.ErrPermission) {
 		return
 	}
-	a.Result, a.Reply = "defer", "451 4.3.5 "+err.Error()
+	a.Result = "defer"
+	a.Reply = "451 4.3.5 " + err.Error()
 	if r, ok := errors.AsType[*outgoing.PrepareError](err); ok {
 		a.Reply = r.Reply.String()
 		if r.Reply.Permanent() {

@@ -58,7 +58,8 @@ func (sc *scan) sendMessageCommand(skipFlag, noReplyFlag uint32, command byte, m
 	if x.skip {
 		sc.skippedCommand = command
 	}
-	sc.verdict, sc.done = x.Decision, x.accepted || x.Verdict != ""
+	sc.verdict = x.Decision
+	sc.done = x.accepted || x.Verdict != ""
 	return nil
 }
 
@@ -164,7 +165,8 @@ func (sc *scan) sendBodyChunk(p []byte) error {
 	if x.skip {
 		sc.skippedCommand = cmdBody
 	}
-	sc.verdict, sc.done = x.Decision, x.accepted || x.Verdict != ""
+	sc.verdict = x.Decision
+	sc.done = x.accepted || x.Verdict != ""
 	return nil
 }
 

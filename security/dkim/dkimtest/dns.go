@@ -45,10 +45,12 @@ func (rs recordSet) ServeDNS(to miekg.ResponseWriter, q *miekg.Msg) {
 		}
 	}
 	if strings.HasPrefix(strings.ToLower(name), "broken.") {
-		r.Answer, r.Rcode = nil, miekg.RcodeServerFailure
+		r.Answer = nil
+		r.Rcode = miekg.RcodeServerFailure
 	}
 	if q.IsEdns0() == nil && r.Len() > miekg.MinMsgSize && to.RemoteAddr().Network() == "udp" {
-		r.Answer, r.Truncated = nil, true
+		r.Answer = nil
+		r.Truncated = true
 	}
 	_ = to.WriteMsg(r)
 }
