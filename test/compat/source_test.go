@@ -21,14 +21,14 @@ const root = "../.."
 // program returns the source files of the whole program, parsed once for all tests.
 var program = sync.OnceValues(func() ([]*ast.File, error) { return parseSources("") })
 
-// parseSources parses the Go files under folder, except tests and test tools.
+// parseSources parses the Go files under dir, except tests and test tools.
 func parseSources(dir string) (files []*ast.File, err error) {
 	err = filepath.WalkDir(filepath.Join(root, dir), func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
 		if d.IsDir() {
-			if slices.Contains([]string{"testdata", "bench", "sim", "archtest", "need", "compat"}, d.Name()) || strings.HasSuffix(d.Name(), "test") {
+			if slices.Contains([]string{"testdata", "bench", "testenv"}, d.Name()) || strings.HasSuffix(d.Name(), "test") {
 				return filepath.SkipDir
 			}
 			return nil

@@ -32,7 +32,7 @@ var bounded = []string{
 	"queue/state/rowcache.",                             // a cache of recent rows
 	"telemetry/mailflow.(*window).",                     // the latest results
 	"admin/stats.(*counter).",                           // a cache of recent messages
-	"admin/stats.tallies.",                              // time buckets
+	"admin/stats.countsBySecond.",                       // time buckets
 	"queue/search/index.(*segmentBuilder).",             // the next segment of the index, until it is written
 	"queue/search/index.(*outcomeCounter).cacheDomains", // a cache of recent messages
 }
