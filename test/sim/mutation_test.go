@@ -268,7 +268,7 @@ var mutations = []mutation{
 		plant: []edit{{
 			"queue/leader/commit.go",
 			`if first := l.findOriginal(w.Group); first != "" {`,
-			`if first := l.findOriginal(w.StampGroup); first != "" && false {`,
+			`if first := l.findOriginal(w.Group); first != "" && false {`,
 		}},
 		room: "queue/leader",
 		run:  "^TestWhatNobodyWasToldOfIsWithdrawn$",
