@@ -71,7 +71,7 @@ func (s *Server) storeRevocation(ctx context.Context, r revocation, by string) e
 			return failedPreconditionf("%d names are blocked already; delete their accounts, then run quorumta cluster access allow for each", len(list))
 		}
 		label, _ := json.Marshal(append(list, r)) // strings and times always encode
-		err := s.node.Keep(ctx, control.Item{Name: revocationsItem, Label: string(label), By: by}, nil, before, 1)
+		err := s.node.StoreItem(ctx, control.Item{Name: revocationsItem, Label: string(label), By: by}, nil, before, 1)
 		if err != nil && !errors.Is(err, control.ErrVersionConflict) {
 			return asPreconditionError(err)
 		}

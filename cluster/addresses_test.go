@@ -44,7 +44,7 @@ func TestAddressesChangeOneAtATime(t *testing.T) {
 			name := w.names[step%3]
 			w.kill(name)
 			move(name)
-			w.within(20*time.Second, name+" accepts mail", func() bool { return w.node(name).Accepting(1) == nil })
+			w.within(20*time.Second, name+" accepts mail", func() bool { return w.node(name).CheckAccepting(1) == nil })
 		}
 		w.awaitContact(3*time.Second, w.names...)
 		w.put(1, "second=1")

@@ -62,7 +62,7 @@ func TestDeliveryPausesWhileNoMajorityAgrees(t *testing.T) {
 			return !slices.ContainsFunc(w.names, func(name string) bool { _, ok := w.node(name).Term(1); return ok })
 		}
 		w.within(3*time.Minute, "nobody may deliver", leading)
-		if err := w.node("n1").Accepting(1); err != nil {
+		if err := w.node("n1").CheckAccepting(1); err != nil {
 			w.t.Errorf("Accepting(1) = %v, want nil", err)
 		}
 		if _, err := w.node("n1").Propose(w.t.Context(), 1, term, []byte("c=1")); err != nil {

@@ -71,7 +71,7 @@ func (n *Node) majorityHasSlowDisks() bool {
 }
 
 // DisksStalled reports whether slow disks leave a shard without a quorum that can store entries. Its leader may keep
-// leading meanwhile (PROTOCOL 30), so Accepting can still succeed.
+// leading meanwhile (PROTOCOL 30), so CheckAccepting can still succeed.
 func (n *Node) DisksStalled(shard ShardID) bool {
 	s, _ := n.clusterMap.Current().Shard(shard)
 	var fastCount, slowCount int
@@ -110,18 +110,18 @@ func (n *Node) freeDiskBytes() uint64 {
 	return usage.AvailBytes
 }
 
-// Accepting returns nil if new messages may be proposed to the shard: it has a reachable leader, is not
+// CheckAccepting returns nil if new messages may be proposed to the shard: it has a reachable leader, is not
 // retiring, and a majority of its replicas are alive and have the minimum free space. Otherwise the error is
 // ErrNotLeader, ErrShardRetiring, ErrOneZone, ErrDiskFull or ErrNoSuchShard.
-func (n *Node) Accepting(shard ShardID) error {
+func (n *Node) CheckAccepting(shard ShardID) error {
 	s, ok := n.clusterMap.Current().Shard(shard)
 	switch {
 	case !ok || shard == 0:
 		return fmt.Errorf("shard %d: %w", shard, ErrNoSuchShard)
 	case s.Retiring:
 		return fmt.Errorf("shard %d: %w", shard, ErrShardRetiring)
-	case n.failure() != nil || n.Waiting() != nil:
-		return errutil.Mark(cmp.Or(n.failure(), n.Waiting(), ErrStarting), group.ErrNotLeader)
+	case n.failure() != nil || n.StartupWaitReason() != nil:
+		return errutil.Mark(cmp.Or(n.failure(), n.StartupWaitReason(), ErrStarting), group.ErrNotLeader)
 	case n.disk.IsSlow() && n.Leader(shard) == n.o.Name: // other shards need not wait for this disk
 		return errutil.Mark(errors.New("this node's disk is too slow to accept mail for the shard"), group.ErrNotLeader)
 	}
@@ -134,7 +134,7 @@ func (n *Node) Accepting(shard ShardID) error {
 	return nil
 }
 
-// NearlyFull reports whether Accepting would return ErrDiskFull if the minimum free space were a quarter higher.
+// NearlyFull reports whether CheckAccepting would return ErrDiskFull if the minimum free space were a quarter higher.
 func (n *Node) NearlyFull(shard ShardID) bool {
 	s, ok := n.clusterMap.Current().Shard(shard)
 	if !ok {

@@ -77,7 +77,7 @@ func TestLeaderWithHungDiskStepsDownAndFails(t *testing.T) {
 			w.t.Errorf("failover took %v, want at most 1.5s", elapsed)
 		}
 		w.within(time.Second, "a node with a hung disk takes mail for the new leader", func() bool {
-			return !w.node("n1").Healthy() && w.node("n1").Leader(1) != "n1" && w.node("n1").Accepting(1) == nil
+			return !w.node("n1").Healthy() && w.node("n1").Leader(1) != "n1" && w.node("n1").CheckAccepting(1) == nil
 		})
 		w.put(1, "a=1")
 		w.within(12*time.Second, "n1 gives up", func() bool { return w.fatal("n1") != nil })

@@ -124,7 +124,7 @@ func partitionLeader(t *testing.T) (elapsed time.Duration) {
 			w.t.Errorf("Propose() in the old term = %v, want ErrNotLeader", err)
 		}
 		w.within(2*time.Second, "the minority has noticed that nobody answers, and accepts nothing", func() bool {
-			return errors.Is(w.node("n1").Accepting(1), group.ErrNotLeader)
+			return errors.Is(w.node("n1").CheckAccepting(1), group.ErrNotLeader)
 		})
 		w.net.Heal()
 		w.put(1, "d=1")
@@ -419,10 +419,10 @@ func TestEachNodeIsJudgedByItsOwnMinimumFreeSpace(t *testing.T) {
 	})
 }
 
-// allAccepting reports whether Accepting(1) matches want on every node.
+// allAccepting reports whether CheckAccepting(1) matches want on every node.
 func (w *world) allAccepting(want error) bool {
 	for _, name := range w.names {
-		if m := w.nodes[name]; m != nil && m.node != nil && !errors.Is(m.node.Accepting(1), want) {
+		if m := w.nodes[name]; m != nil && m.node != nil && !errors.Is(m.node.CheckAccepting(1), want) {
 			return false
 		}
 	}

@@ -34,7 +34,7 @@ const (
 	waitLogInterval = 30 * time.Second
 )
 
-// ErrStarting is returned by Waiting until the node has found an obstacle.
+// ErrStarting is returned by StartupWaitReason until the node has found an obstacle.
 var ErrStarting = errors.New("waiting to become a cluster member")
 
 // firstStart is the state of a node that is not a member yet, or has not passed checkStartup.
@@ -109,9 +109,9 @@ func (n *Node) initialMembers() []string {
 	return n.o.FirstStart.Initial
 }
 
-// Waiting returns what a starting node is waiting for, or nil once it is a member and has no reason to doubt
+// StartupWaitReason returns what a starting node is waiting for, or nil once it is a member and has no reason to doubt
 // that. The node accepts no mail until then.
-func (n *Node) Waiting() error {
+func (n *Node) StartupWaitReason() error {
 	if reason := n.firstStart.waitReason.Load(); reason != nil {
 		return *reason
 	}
@@ -121,7 +121,7 @@ func (n *Node) Waiting() error {
 // becomeMember bootstraps a new cluster or joins the existing one. It returns when the node is a
 // member or ctx is done.
 func (n *Node) becomeMember(ctx context.Context) {
-	if n.Waiting() == nil {
+	if n.StartupWaitReason() == nil {
 		return
 	}
 	if !n.firstStart.isJoining {

@@ -38,7 +38,7 @@ func (w *world) wipe(name string) {
 func (w *world) wantWaiting(name, text string) {
 	w.t.Helper()
 	node := w.node(name)
-	if err := node.Waiting(); err == nil || !strings.Contains(err.Error(), text) {
+	if err := node.StartupWaitReason(); err == nil || !strings.Contains(err.Error(), text) {
 		w.t.Errorf("%s: Waiting() = %v, want an error containing %q", name, err, text)
 	}
 	if _, _, err := node.View(1); !errors.Is(err, cluster.ErrNoSuchShard) {
@@ -140,7 +140,7 @@ func (w *world) grow() {
 
 func (w *world) awaitMember(name string) {
 	w.t.Helper()
-	w.within(time.Minute, name+" is a member", func() bool { return w.node(name).Waiting() == nil })
+	w.within(time.Minute, name+" is a member", func() bool { return w.node(name).StartupWaitReason() == nil })
 }
 
 func TestFirstNodeOfGrownClusterRejoins(t *testing.T) {

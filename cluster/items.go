@@ -24,11 +24,11 @@ const (
 // ErrNoContent means that no reachable member has the item's content. The caller can retry.
 var ErrNoContent = errors.New("no reachable member has a copy of the requested configuration, certificate or token")
 
-// Keep stores a new version of an item. currentNumber is the number of the current version, or 0 if there is none; if
-// it is out of date, Keep fails with ErrVersionConflict. Only the newest versions of each name are retained, up to
+// StoreItem stores a new version of an item. currentNumber is the number of the current version, or 0 if there is none; if
+// it is out of date, StoreItem fails with ErrVersionConflict. Only the newest versions of each name are retained, up to
 // retainCount. The cluster map lists them, so every member learns of the change through MapChanged. With encryption on,
 // the content is stored encrypted. If item.Key is set, content is already encrypted with that key, and item has its Hash.
-func (n *Node) Keep(ctx context.Context, item control.Item, content []byte, currentNumber uint64, retainCount int) error {
+func (n *Node) StoreItem(ctx context.Context, item control.Item, content []byte, currentNumber uint64, retainCount int) error {
 	return n.controller.Submit(ctx, controller.Command{Action: controller.ActionStoreItem, Item: &item, Content: content, Index: currentNumber, Count: retainCount})
 }
 

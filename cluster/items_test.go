@@ -17,7 +17,7 @@ func TestReplacedItemIsNotReportedAsMissing(t *testing.T) {
 		w.put(1, "ready=1")
 		keep := func(text string, before control.Item) (x control.Item) {
 			w.within(time.Minute, "the item is stored", func() bool {
-				return w.node("n1").Keep(w.t.Context(), control.Item{Name: "token"}, []byte(text), before.Number, 1) == nil
+				return w.node("n1").StoreItem(w.t.Context(), control.Item{Name: "token"}, []byte(text), before.Number, 1) == nil
 			})
 			time.Sleep(5 * time.Second) // until every replica has applied it
 			return w.node("n1").Map().NewestItem("token")

@@ -66,7 +66,7 @@ func (w *world) keepItem(through, name, content string) control.Item {
 	w.t.Helper()
 	node := w.node(through)
 	w.within(time.Minute, "the item is stored", func() bool {
-		_ = node.Keep(w.t.Context(), control.Item{Name: name}, []byte(content), 0, 1)
+		_ = node.StoreItem(w.t.Context(), control.Item{Name: name}, []byte(content), 0, 1)
 		return node.Map().NewestItem(name).Number != 0
 	})
 	return node.Map().NewestItem(name)
@@ -188,7 +188,7 @@ func TestNewClusterWaitsForItsKey(t *testing.T) {
 		o.Incarnations, o.FirstStart = nil, &cluster.FirstStart{Initial: []string{"n1", "n2"}}
 	}, func(w *world) {
 		node := w.node("n1")
-		w.within(time.Minute, "n1 is a member", func() bool { return node.Waiting() == nil })
+		w.within(time.Minute, "n1 is a member", func() bool { return node.StartupWaitReason() == nil })
 		for range 200 {
 			if key, err := node.Keys().Active(); err == nil {
 				w.t.Fatalf("Active() = %v while the nodes have different keys, want an error", key.ID())

@@ -154,7 +154,7 @@ func (tr *traffic) proposeKey(worker, i int) {
 	tr.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(live)) {
 		for _, shard := range live[name].Shards() {
-			if live[name].Accepting(shard) != nil {
+			if live[name].CheckAccepting(shard) != nil {
 				continue
 			}
 			err := tryOn(live[name], shard, key+"=1")

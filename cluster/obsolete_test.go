@@ -43,7 +43,7 @@ func (w *world) wantNoMail(name string, d time.Duration) {
 			return
 		default:
 		}
-		if _, delivers := w.node(name).Term(1); delivers || w.node(name).Accepting(1) == nil {
+		if _, delivers := w.node(name).Term(1); delivers || w.node(name).CheckAccepting(1) == nil {
 			w.t.Fatalf("%s accepts or delivers mail, with the map %s", name, w.node(name).Map().Encode())
 		}
 	}
@@ -138,7 +138,7 @@ func TestNoBootstrapWhileAnotherClusterCalls(t *testing.T) {
 		w.wantWaiting("n1", "second cluster")
 		w.stop("n2")
 		w.stop("n3")
-		w.within(time.Minute, "n1 accepts mail", func() bool { return w.node("n1").Accepting(1) == nil })
+		w.within(time.Minute, "n1 accepts mail", func() bool { return w.node("n1").CheckAccepting(1) == nil })
 	})
 }
 
@@ -149,7 +149,7 @@ func TestOnlyVoterRestarts(t *testing.T) {
 			w.kill("n1")
 			w.start("n1")
 			time.Sleep(5 * time.Second)
-			w.within(time.Minute, "n1 accepts mail", func() bool { return w.node("n1").Accepting(1) == nil })
+			w.within(time.Minute, "n1 accepts mail", func() bool { return w.node("n1").CheckAccepting(1) == nil })
 		}
 		w.put(1, "first=1")
 		time.Sleep(5 * time.Second)

@@ -26,7 +26,7 @@ func TestEncodedMapConfirmsNoGuessAtAnItem(t *testing.T) {
 		const label = "digest-of-a-password"
 		var plain control.Item
 		w.within(time.Minute, "the item is stored", func() bool {
-			_ = w.node("n1").Keep(w.t.Context(), control.Item{Name: "before", Label: label}, []byte("secret"), 0, 1)
+			_ = w.node("n1").StoreItem(w.t.Context(), control.Item{Name: "before", Label: label}, []byte("secret"), 0, 1)
 			plain = w.node("n1").Map().NewestItem("before")
 			return plain.Number != 0
 		})
@@ -52,7 +52,7 @@ func TestEncodedMapConfirmsNoGuessAtAnItem(t *testing.T) {
 			expectPrivate("n2", "before", active)
 		}
 		for range 2 { // the second call is a retry
-			if err := w.node("n1").Keep(w.t.Context(), control.Item{Name: "after", Label: label}, []byte("secret"), 0, 1); err != nil {
+			if err := w.node("n1").StoreItem(w.t.Context(), control.Item{Name: "after", Label: label}, []byte("secret"), 0, 1); err != nil {
 				w.t.Fatal(err)
 			}
 		}
@@ -82,7 +82,7 @@ func TestOldDigestsSurviveUpgradeAndRestore(t *testing.T) {
 	}
 	store := func(w *world, x control.Item, content []byte) {
 		w.awaitActive(active)
-		w.within(time.Minute, "the item is stored", func() bool { return w.node("n1").Keep(w.t.Context(), x, content, 0, 1) == nil })
+		w.within(time.Minute, "the item is stored", func() bool { return w.node("n1").StoreItem(w.t.Context(), x, content, 0, 1) == nil })
 	}
 	expectDigest := func(w *world, private bool) {
 		w.t.Helper()

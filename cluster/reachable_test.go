@@ -24,12 +24,12 @@ func TestPartitionedNodeNoticesWithinOneSecond(t *testing.T) {
 					}
 				}
 				reachable, _ := w.node(cut).Reachable()
-				if err := w.node(cut).Accepting(1); elapsed >= time.Second && (reachable != 1 || err == nil) {
+				if err := w.node(cut).CheckAccepting(1); elapsed >= time.Second && (reachable != 1 || err == nil) {
 					w.t.Fatalf("after %v, %s reaches %d members and Accepting() = %v; want 1 and an error", elapsed, cut, reachable, err)
 				}
 			}
 			w.net.Heal()
-			w.within(10*time.Second, "the node accepts mail again", func() bool { return w.node(cut).Accepting(1) == nil })
+			w.within(10*time.Second, "the node accepts mail again", func() bool { return w.node(cut).CheckAccepting(1) == nil })
 		})
 	}
 }
@@ -43,7 +43,7 @@ func TestRestartedNodeNoticesPartitionWithinOneSecond(t *testing.T) {
 		w.kill("n3")
 		time.Sleep(3 * time.Second)
 		w.start("n3")
-		for deadline := time.Now().Add(10 * time.Second); w.node("n3").Accepting(1) != nil; time.Sleep(time.Millisecond) {
+		for deadline := time.Now().Add(10 * time.Second); w.node("n3").CheckAccepting(1) != nil; time.Sleep(time.Millisecond) {
 			if time.Now().After(deadline) {
 				w.t.Fatal("n3 does not accept mail after its restart")
 			}
@@ -51,7 +51,7 @@ func TestRestartedNodeNoticesPartitionWithinOneSecond(t *testing.T) {
 		w.net.Partition("n3", "n1")
 		w.net.Partition("n3", "n2")
 		time.Sleep(time.Second + 10*time.Millisecond) // packets in flight still arrive
-		if w.node("n3").Accepting(1) == nil {
+		if w.node("n3").CheckAccepting(1) == nil {
 			w.t.Error("Accepting() = nil a second after the partition, want an error")
 		}
 	})

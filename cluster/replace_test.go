@@ -138,7 +138,7 @@ func TestRetiredShardIsDeletedWhenEmpty(t *testing.T) {
 			w.t.Fatal(err)
 		}
 		w.within(10*time.Second, "nobody takes mail for shard 3", func() bool {
-			return !slices.ContainsFunc(w.names, func(name string) bool { return w.node(name).Accepting(3) == nil })
+			return !slices.ContainsFunc(w.names, func(name string) bool { return w.node(name).CheckAccepting(3) == nil })
 		})
 		w.put(3, "outcome=1") // its queued mail is still processed
 		time.Sleep(30 * time.Second)
@@ -258,7 +258,7 @@ func TestJoiningNodeSurvivesPowerLoss(t *testing.T) {
 		}
 		w.within(time.Minute, "n4 finds every leader", func() bool {
 			for _, shard := range w.node("n4").Shards() {
-				if w.node("n4").Leader(shard) == "" || w.node("n4").Accepting(shard) != nil {
+				if w.node("n4").Leader(shard) == "" || w.node("n4").CheckAccepting(shard) != nil {
 					return false
 				}
 			}

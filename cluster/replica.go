@@ -185,7 +185,7 @@ func (n *local) openStores(shard ShardID) (spec group.Options, err error) {
 		LowOnDisk:            n.lowOnDisk,
 		RejectAppends:        func() bool { return n.pausedForSpace(shard) },
 		ShouldSkip:           func(index uint64) bool { return n.clusterMap.Current().Skipped(shard, index) },
-		SavePoison:           group.Saver(n.o.FS, n.o.FS.PathJoin(n.o.Dir, "poison")),
+		SavePoison:           group.NewPoisonSaver(n.o.FS, n.o.FS.PathJoin(n.o.Dir, "poison")),
 		Log:                  n.o.Log,
 		Meter:                n.o.Meter,
 		Tracer:               n.o.Tracer,

@@ -38,7 +38,7 @@ func TestRetiringShardWaitsForInFlightEntries(t *testing.T) {
 		})
 		time.Sleep(10 * time.Second)
 		w.put(2, "outcome=1")
-		if err := w.node("n2").Accepting(2); err == nil {
+		if err := w.node("n2").CheckAccepting(2); err == nil {
 			w.t.Error("Accepting(2) = nil for a retiring shard, want an error")
 		}
 		for _, name := range w.names {

@@ -49,7 +49,9 @@ func (n *Node) needsStartupChecks() bool {
 }
 
 // isCheckingStartup reports whether the node is a member that has yet to pass checkStartup.
-func (n *Node) isCheckingStartup() bool { return !n.firstStart.isJoining && n.Waiting() != nil }
+func (n *Node) isCheckingStartup() bool {
+	return !n.firstStart.isJoining && n.StartupWaitReason() != nil
+}
 
 // checkStartup keeps a member from accepting and delivering mail until startupObstacle finds nothing, or ctx is done.
 func (n *Node) checkStartup(ctx context.Context) {
@@ -113,7 +115,7 @@ func (n *Node) hasMoved() bool {
 func (n *Node) recordUnrecognizedCall(c wire.UnrecognizedCall) {
 	m := n.Map()
 	caller := c.Certificate
-	if n.Waiting() == nil || caller.IsAdministrator {
+	if n.StartupWaitReason() == nil || caller.IsAdministrator {
 		return
 	}
 	var isRelevant bool

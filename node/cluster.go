@@ -111,7 +111,7 @@ func (n *node) awaitMembership(ctx context.Context) {
 	defer cancel()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	for errors.Is(n.cluster.Waiting(), cluster.ErrStarting) {
+	for errors.Is(n.cluster.StartupWaitReason(), cluster.ErrStarting) {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():

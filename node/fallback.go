@@ -68,7 +68,7 @@ func (n *node) usesFallback() bool {
 
 // checkFallbackEligible returns why this node must not handle mail on its own, or nil.
 func (n *node) checkFallbackEligible() error {
-	if err := n.cluster.Waiting(); err != nil {
+	if err := n.cluster.StartupWaitReason(); err != nil {
 		return err
 	}
 	switch {

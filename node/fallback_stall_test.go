@@ -170,7 +170,7 @@ func TestUnreachableShardDelaysNoOtherMail(t *testing.T) {
 		for _, path := range paths {
 			f, err := fallback.ReadFile(n1.dataFS(), path)
 			s.must(err)
-			if id := f.Groups()[0].ID; n1.cluster.Accepting(id.Shard()) == nil || filepath.Ext(path) != ".mail" {
+			if id := f.Groups()[0].ID; n1.cluster.CheckAccepting(id.Shard()) == nil || filepath.Ext(path) != ".mail" {
 				s.t.Errorf("%s (%s) is neither handed over nor left to local delivery", id, filepath.Base(path))
 			}
 		}

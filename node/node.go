@@ -329,7 +329,7 @@ func (n *node) beginDrain() {
 
 // observeReadiness returns the current state on which the node's readiness depends.
 func (n *node) observeReadiness() readiness.Observation {
-	o := readiness.Observation{Draining: n.draining.Load(), SlowDisk: !n.cluster.Healthy(), WaitingErr: n.cluster.Waiting(), QueueErr: n.queue.Ready(), KeysErr: n.cluster.MissingKey()}
+	o := readiness.Observation{Draining: n.draining.Load(), SlowDisk: !n.cluster.Healthy(), WaitingErr: n.cluster.StartupWaitReason(), QueueErr: n.queue.Ready(), KeysErr: n.cluster.MissingKey()}
 	o.DependencyErr = n.withdrawal.Err()
 	o.MaxWait = time.Duration(n.runningConfig.Load().OutageWait)
 	if o.QueueErr != nil {

@@ -66,7 +66,7 @@ func (q *Queue) ViewAudit(f func(r state.Reader, isLeader bool)) error {
 		return err
 	}
 	_, leased := q.members.Term(shard)
-	isLeader := leased && q.members.Led(shard)
+	isLeader := leased && q.members.IsActiveLeader(shard)
 	return q.shards.View(shard, func(r state.Reader) { f(r, isLeader) })
 }
 

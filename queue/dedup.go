@@ -51,7 +51,7 @@ type shardOutage struct{ firstSeenAt, lastSeenAt time.Time }
 func (own *ownerShards) OwnerShard(f *intake.Fingerprint) (shard uint16, ready bool) {
 	var awaited uint16
 	for _, id := range f.RankOwners(own.q.members.Shards()) {
-		err := own.q.members.Accepting(id)
+		err := own.q.members.CheckAccepting(id)
 		switch {
 		case err == nil:
 			own.clearOutage(id)

@@ -60,7 +60,7 @@ func (q *Queue) discardFailed(ctx context.Context, l *leader.Leader) {
 // disk space has shortened that. Failed mail never goes before the delivered mail that keep.content retains.
 func (q *Queue) failedRetention(shard uint16, oldest time.Duration) (period time.Duration, evicting bool) {
 	switch {
-	case errors.Is(q.members.Accepting(shard), cluster.ErrDiskFull):
+	case errors.Is(q.members.CheckAccepting(shard), cluster.ErrDiskFull):
 		return 0, true
 	case q.node.NearlyFull(shard):
 		return max(q.retention().Content, min(q.expiryAges().Failed, oldest-oldest/evictionDivisor)), true

@@ -30,13 +30,13 @@ func (f *faults) set(change func()) {
 	change()
 }
 
-func (f *faults) Accepting(shard uint16) error {
+func (f *faults) CheckAccepting(shard uint16) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err := f.accepting[shard]; err != nil {
 		return err
 	}
-	return f.clusterTransport.Accepting(shard)
+	return f.clusterTransport.CheckAccepting(shard)
 }
 
 func (f *faults) Propose(ctx context.Context, shard uint16, term uint64, data []byte) ([]group.Result, error) {

@@ -141,7 +141,7 @@ func (q *Queue) proposeImport(ctx context.Context, g event.Group) (state.Result,
 		return 0, err
 	}
 	shard := g.ID.Shard()
-	if err := q.members.Accepting(shard); errors.Is(err, cluster.ErrDiskFull) {
+	if err := q.members.CheckAccepting(shard); errors.Is(err, cluster.ErrDiskFull) {
 		return 0, fmt.Errorf("%w: %w", intake.ErrDiskFull, err)
 	}
 	result, outcomeUnknown, err := q.proposeUntilDefinite(ctx, shard, func(ctx context.Context) batch.Verdict { return q.shards.Propose(ctx, shard, g) })

@@ -12,7 +12,7 @@ import (
 // clusterTransport is the part of *cluster.Node that the queue uses to reach Raft logs and other nodes. Tests
 // wrap it to inject faults. It is safe for concurrent use; cluster.Node documents the methods.
 type clusterTransport interface {
-	Accepting(shard uint16) error
+	CheckAccepting(shard uint16) error
 	Leader(shard uint16) string
 	Propose(ctx context.Context, shard uint16, term uint64, data []byte) ([]group.Result, error)
 	Call(ctx context.Context, node, method string, request []byte) ([]byte, error)
@@ -54,8 +54,8 @@ func (m *members) Holders(shard uint16) []string { return m.node.Holders(shard) 
 // Shards returns the IDs of the cluster's shards. It implements rpc.Leaders.
 func (m *members) Shards() []uint16 { return m.node.Shards() }
 
-// Led reports whether this node is the shard's active leader. It implements rpc.Leaders.
-func (m *members) Led(shard uint16) bool { return m.shards.activeLeader(shard) != nil }
+// IsActiveLeader reports whether this node is the shard's active leader. It implements rpc.Leaders.
+func (m *members) IsActiveLeader(shard uint16) bool { return m.shards.activeLeader(shard) != nil }
 
 // Term returns the term in which this node leads the shard with a valid lease. It implements rpc.Leaders.
 func (m *members) Term(shard uint16) (uint64, bool) { return m.node.Term(shard) }

@@ -37,7 +37,7 @@ func (q *Queue) chooseShard(avoid map[uint16]bool) (uint16, error) {
 				ranks[k]++
 				continue
 			}
-			err := q.members.Accepting(id)
+			err := q.members.CheckAccepting(id)
 			_, stalled := q.stalled.age(id)
 			switch {
 			case err == nil && !stalled:

@@ -26,7 +26,7 @@ var errAlreadyResent = errors.New("the message has already been resent")
 // contentRetention returns how long a shard retains the content of completed messages. It is 0 while the disk
 // is full, because new mail has priority.
 func (q *Queue) contentRetention(shard uint16) time.Duration {
-	if errors.Is(q.members.Accepting(shard), cluster.ErrDiskFull) {
+	if errors.Is(q.members.CheckAccepting(shard), cluster.ErrDiskFull) {
 		return 0
 	}
 	return q.expiryAges().Content
@@ -104,7 +104,7 @@ func (q *Queue) loadResendable(ctx context.Context, id mail.MessageID) (*query.R
 }
 
 // queueCopy queues a copy of a message and returns its ID. The copy stays in the original's shard, so that one
-// group both creates it and adds resent to the original's history. queueCopy completes record.
+// group both creates it and adds resent to the original's history. queueCopy completes resent.
 func (q *Queue) queueCopy(ctx context.Context, original *event.Accepted, plan query.ResendPlan, resent event.Resent) (mail.MessageID, error) {
 	a := q.deriveCopy(original, plan, event.ResendOrigin{By: resent.By, Reason: resent.Reason})
 	err := q.eachPart(ctx, original, func(n uint32, part []byte) error {

@@ -33,7 +33,7 @@ func (w *world) nodeWithoutReplica() (*member, uint16) {
 				_, done, err := m.node.View(shard)
 				if err == nil {
 					done()
-				} else if idle && errors.Is(err, cluster.ErrNoSuchShard) && m.node.Accepting(shard) == nil {
+				} else if idle && errors.Is(err, cluster.ErrNoSuchShard) && m.node.CheckAccepting(shard) == nil {
 					found, missing = m, shard
 				}
 			}

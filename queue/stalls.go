@@ -45,7 +45,7 @@ func (q *Queue) CanCommit(shard uint16) bool {
 	if err != nil {
 		return false
 	}
-	err = q.members.Accepting(shard)
+	err = q.members.CheckAccepting(shard)
 	if errors.Is(err, cluster.ErrNoSuchShard) || errors.Is(err, cluster.ErrShardRetiring) {
 		return !q.detectStall(chosen) && !q.detectStall(shard)
 	}
@@ -101,7 +101,7 @@ func (q *Queue) markStalled(shard uint16) {
 // hasRecovered reports whether a shard commits a test entry in time, or no longer exists. The entry renews an unknown
 // upload, which changes nothing.
 func (q *Queue) hasRecovered(ctx context.Context, shard uint16) bool {
-	err := q.members.Accepting(shard)
+	err := q.members.CheckAccepting(shard)
 	if errors.Is(err, cluster.ErrNoSuchShard) {
 		return true
 	}

@@ -69,7 +69,7 @@ func (q *Queue) EachTarget(ctx context.Context, s query.Selection, f func(shard 
 		}
 		return f(shard, targets)
 	})
-	if err == nil && (unlocated || selector.Unlocated()) {
+	if err == nil && (unlocated || selector.HasUnknownNextHop()) {
 		return ErrUnlocated
 	}
 	return err

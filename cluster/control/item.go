@@ -73,7 +73,7 @@ func (m Map) NewestItem(name string) (newest Item) {
 func (m Map) CheckItemsSupported() error { return m.requireCertifiedVersion() }
 
 // StoreItem returns the events that store a new version of an item and drop old ones, so that no more than retain
-// remain. It returns ErrVersionConflict unless currentNumber is the number of the newest version. If x.Key is set, x and
+// remain. It returns ErrVersionConflict unless currentNumber is the number of the newest version. If item.Key is set, item and
 // content are the results of Encrypt.
 func (m Map) StoreItem(item Item, content []byte, currentNumber uint64, retain int, now time.Time) ([]Event, error) {
 	newest := m.NewestItem(item.Name)

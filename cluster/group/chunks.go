@@ -81,5 +81,5 @@ func (s sharedSnapshots) Adopt(sink raft.SnapshotSink, manifest []byte) error {
 	if err := s.state.CheckOrigin(m.Header); err != nil {
 		return fmt.Errorf("cannot install the downloaded snapshot: %w", err)
 	}
-	return adopter.Take(snapshot.StreamPosition{Applied: m.Header.Applied, StateID: m.Header.StateID}, m.Size())
+	return adopter.AdoptDownload(snapshot.StreamPosition{Applied: m.Header.Applied, StateID: m.Header.StateID}, m.Size())
 }

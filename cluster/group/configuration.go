@@ -61,7 +61,7 @@ func (r *replica) mayBeNewVoter(instance *raft.Raft, candidate raft.ServerID, en
 	}
 	voters, _ := splitVoters(instance.GetConfiguration().Configuration().Servers)
 	own := r.lastPosition()
-	return !slices.Contains(voters, candidate) && own.Later(end) != own && r.g.o.IsAssigned(candidate)
+	return !slices.Contains(voters, candidate) && own.Max(end) != own && r.g.o.IsAssigned(candidate)
 }
 
 // Configuration returns the servers and log index of the newest configuration that this replica knows to be

@@ -18,7 +18,7 @@
 //   - No Raft future is abandoned (futures.go).
 //
 // The active leader changes the Raft configuration one replica at a time (configuration.go), and the lease
-// learns of each change before Raft does. A replica may start empty on a joining node (Options.Joining). Large
+// learns of each change before Raft does. A replica may start empty on a joining node (Options.IsJoining). Large
 // snapshots are fetched outside Raft (snapshotagent.go). An entry that panics when applied stops every replica
 // until it is skipped (fsm.go, stop.go).
 //

@@ -67,8 +67,8 @@ func (t *transferTracker) End() {
 // Cancel unregisters a transfer that Raft did not start.
 func (t *transferTracker) Cancel() { t.inProgress.Add(-1) }
 
-// NoneWithin reports whether no transfer has been in progress during the last d.
-func (t *transferTracker) NoneWithin(d time.Duration) bool {
+// IdleFor reports whether no transfer has been in progress during the last d.
+func (t *transferTracker) IdleFor(d time.Duration) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.inProgress.Load() == 0 && time.Since(t.endedAt) > d

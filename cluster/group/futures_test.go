@@ -25,7 +25,7 @@ func TestProposalsAndTransfersDoNotOverlap(t *testing.T) {
 		if elapsed := time.Since(start); elapsed < 20*time.Millisecond || elapsed > 25*time.Millisecond {
 			t.Errorf("Begin() returned after %v, want 20ms", elapsed)
 		}
-		if all.NoneWithin(0) {
+		if all.IdleFor(0) {
 			t.Error("None() = true during a transfer, want false")
 		}
 		all.End()

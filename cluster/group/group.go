@@ -103,7 +103,7 @@ type Options struct {
 	// is skipped.
 	ShouldSkip func(index uint64) bool
 	// SavePoison saves an entry that panicked when applied, so that an operator can inspect it, and returns its
-	// location (see Saver). If it is nil, the entry is not saved.
+	// location (see NewPoisonSaver). If it is nil, the entry is not saved.
 	SavePoison func(shard uint16, index uint64, data []byte) (place string, err error)
 	Log        *slog.Logger
 	Meter      metric.Meter

@@ -198,7 +198,7 @@ func (r *replica) finishTransfer(err error) {
 // reopenIfTransferStuck reopens the replica if err reports a leadership transfer in progress that this node
 // has not started recently. Such a transfer never completes (hashicorp/raft#696).
 func (r *replica) reopenIfTransferStuck(err error) {
-	if errors.Is(err, raft.ErrLeadershipTransferInProgress) && r.transfers.NoneWithin(r.heartbeatTimeout()+transport.ExchangeTimeout) {
+	if errors.Is(err, raft.ErrLeadershipTransferInProgress) && r.transfers.IdleFor(r.heartbeatTimeout()+transport.ExchangeTimeout) {
 		r.requestReopen("Raft reports a leadership transfer that this node did not start")
 	}
 }

@@ -17,8 +17,8 @@ func (p logPosition) Compare(q logPosition) int {
 	return cmp.Or(cmp.Compare(p.Term, q.Term), cmp.Compare(p.Index, q.Index))
 }
 
-// Later returns the later of p and q.
-func (p logPosition) Later(q logPosition) logPosition {
+// Max returns the later of p and q.
+func (p logPosition) Max(q logPosition) logPosition {
 	if p.Compare(q) < 0 {
 		return q
 	}
@@ -164,7 +164,7 @@ func (j *guardedLogStore) DeleteRange(lo, hi uint64) error {
 	remains := logPosition{snapshotTerm, snapshotIndex}
 	var before raft.Log
 	if err := j.GetLog(lo-1, &before); err == nil {
-		remains = remains.Later(logPosition{before.Term, before.Index})
+		remains = remains.Max(logPosition{before.Term, before.Index})
 	}
 	if remains.Compare(highWaterPosition(j.Mark)) < 0 {
 		if err := j.Mark.Lower(remains.Term, remains.Index); err != nil {

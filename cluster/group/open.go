@@ -71,7 +71,7 @@ func (g *Group) prepareStores() (empty bool, err error) {
 	if empty && (g.o.IsJoining == nil || !g.o.IsJoining()) {
 		return false, fmt.Errorf("the replica has neither a log nor a snapshot: %w", errRejoin)
 	}
-	stored := logPosition{Term: lastTerm, Index: last}.Later(logPosition{Term: snapshotTerm, Index: snapshotIndex})
+	stored := logPosition{Term: lastTerm, Index: last}.Max(logPosition{Term: snapshotTerm, Index: snapshotIndex})
 	if highWater := highWaterPosition(g.o.HighWaterMark); stored.Compare(highWater) < 0 {
 		return false, fmt.Errorf("the Raft log has lost entries: it ends at entry %d of term %d, although entry %d of term %d had been written to disk: %w",
 			stored.Index, stored.Term, highWater.Index, highWater.Term, errRejoin)

@@ -25,8 +25,8 @@ func (e *EntryPanicError) Error() string {
 	return text
 }
 
-// Saver returns a function that saves an entry in dir as SHARD-INDEX.bin and returns the file's path.
-func Saver(fs vfs.FS, dir string) func(shard uint16, index uint64, data []byte) (string, error) {
+// NewPoisonSaver returns a function that saves an entry in dir as SHARD-INDEX.bin and returns the file's path.
+func NewPoisonSaver(fs vfs.FS, dir string) func(shard uint16, index uint64, data []byte) (string, error) {
 	return func(shard uint16, index uint64, data []byte) (string, error) {
 		if err := fs.MkdirAll(dir, 0o700); err != nil {
 			return "", fmt.Errorf("cannot save a copy of the log entry: %w", err)

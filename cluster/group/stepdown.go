@@ -80,5 +80,5 @@ func (r *replica) stepDown(ctx context.Context, term uint64) bool {
 func (r *replica) lastPosition() logPosition {
 	last, term := r.g.o.Entries.Tail()
 	snapshotIndex, snapshotTerm := r.g.o.Snapshots.LastIncluded()
-	return logPosition{Term: term, Index: last}.Later(logPosition{Term: snapshotTerm, Index: snapshotIndex})
+	return logPosition{Term: term, Index: last}.Max(logPosition{Term: snapshotTerm, Index: snapshotIndex})
 }

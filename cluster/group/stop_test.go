@@ -30,7 +30,7 @@ func runWithSkipper(t *testing.T, all []*testReplica, skip *atomic.Uint64) {
 	for _, b := range all {
 		b.o.Machine = &skippingMachine{}
 		b.o.ShouldSkip = func(index uint64) bool { return index == skip.Load() }
-		b.o.SavePoison = Saver(b.fs, "d/poison")
+		b.o.SavePoison = NewPoisonSaver(b.fs, "d/poison")
 		var err error
 		if b.g, err = New(b.o); err != nil {
 			t.Fatal(err)

@@ -24,8 +24,8 @@ type Leaders interface {
 	Shards() []uint16
 	// Leader returns the node that leads a shard, or "" if none is known.
 	Leader(shard uint16) string
-	// Led reports whether this node is the active leader, which has applied all entries of earlier terms.
-	Led(shard uint16) bool
+	// IsActiveLeader reports whether this node is the active leader, which has applied all entries of earlier terms.
+	IsActiveLeader(shard uint16) bool
 	// Term returns the term in which this node leads the shard. ok is true only while its lease is valid.
 	Term(shard uint16) (term uint64, ok bool)
 }

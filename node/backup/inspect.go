@@ -188,7 +188,7 @@ func (l localLeader) Shards() (ids []uint16) {
 }
 
 func (localLeader) Leader(uint16) string       { return "" }
-func (localLeader) Led(uint16) bool            { return true }
+func (localLeader) IsActiveLeader(uint16) bool { return true }
 func (localLeader) Term(uint16) (uint64, bool) { return 0, false }
 
 // backupReplicas implements query.Options.Replicas with the shards in the backup.

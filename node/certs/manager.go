@@ -484,7 +484,7 @@ func (k *ACMEManager) tryOrder(ctx context.Context, settings *value.ACME, x valu
 	}
 	name := certificateItem + x.Name
 	item := control.Item{Name: name, Label: namesLabel(x), By: k.o.Node.Name()}
-	return k.o.Node.Keep(ctx, item, withDirectory(text, settings.Directory), k.o.Node.Map().NewestItem(name).Number, 1)
+	return k.o.Node.StoreItem(ctx, item, withDirectory(text, settings.Directory), k.o.Node.Map().NewestItem(name).Number, 1)
 }
 
 // accountKey returns the cluster's ACME account key, generating and storing it on first use.
@@ -499,7 +499,7 @@ func (k *ACMEManager) accountKey(ctx context.Context) (*ecdsa.PrivateKey, error)
 		if err != nil {
 			return nil, err
 		}
-		return key, k.o.Node.Keep(ctx, control.Item{Name: accountItem, By: k.o.Node.Name()}, text, 0, 1)
+		return key, k.o.Node.StoreItem(ctx, control.Item{Name: accountItem, By: k.o.Node.Name()}, text, 0, 1)
 	}
 	text, err := k.o.Node.Content(ctx, x)
 	if err != nil {

@@ -118,7 +118,7 @@ func TestFailedFetchIsRetried(t *testing.T) {
 		running.Go(func() { _ = node.Run(t.Context()) })
 		running.Go(func() { _ = q.Run(t.Context()) })
 		time.Sleep(10 * time.Second) // virtual time, in which the cluster bootstraps
-		if err := node.Keep(t.Context(), control.Item{Name: certificateItem + "public"}, []byte("not PEM"), 0, 1); err != nil {
+		if err := node.StoreItem(t.Context(), control.Item{Name: certificateItem + "public"}, []byte("not PEM"), 0, 1); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()

@@ -83,7 +83,7 @@ func (k *ACMEManager) recordDirectory(ctx context.Context, name, directory strin
 	if err != nil || directoryOf(text) != "" {
 		return err
 	}
-	return k.o.Node.Keep(ctx, control.Item{Name: x.Name, Label: x.Label, By: k.o.Node.Name()}, withDirectory(text, directory), x.Number, 1)
+	return k.o.Node.StoreItem(ctx, control.Item{Name: x.Name, Label: x.Label, By: k.o.Node.Name()}, withDirectory(text, directory), x.Number, 1)
 }
 
 // refreshRenewalInfo asks the CA when to renew the named certificate, whose state is h.

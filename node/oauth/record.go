@@ -114,7 +114,7 @@ func (s *recordStore) read(ctx context.Context) error {
 func (s *recordStore) write(ctx context.Context, r tokenRecord) error {
 	text, err := json.Marshal(r)
 	if err == nil {
-		err = s.o.Cluster.Keep(ctx, control.Item{Name: itemPrefix + s.name, By: s.o.Name}, text, s.itemNumber, 1)
+		err = s.o.Cluster.StoreItem(ctx, control.Item{Name: itemPrefix + s.name, By: s.o.Name}, text, s.itemNumber, 1)
 	}
 	if err != nil {
 		return fmt.Errorf("cannot store OAuth token in the cluster: %w", err)

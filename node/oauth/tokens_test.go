@@ -352,7 +352,7 @@ func TestOnlyPersistentClusterErrorIsLogged(t *testing.T) {
 			t.Fatal(err)
 		}
 		storeFor := func(content []byte, d time.Duration) {
-			if err := b.node.Keep(t.Context(), control.Item{Name: name}, content, b.node.Map().NewestItem(name).Number, 1); err != nil {
+			if err := b.node.StoreItem(t.Context(), control.Item{Name: name}, content, b.node.Map().NewestItem(name).Number, 1); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(d)

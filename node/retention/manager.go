@@ -29,7 +29,7 @@ type Cluster interface {
 	rpc.Registry
 	ClusterID() string
 	Map() control.Map
-	Keep(ctx context.Context, x control.Item, content []byte, before uint64, retain int) error
+	StoreItem(ctx context.Context, x control.Item, content []byte, before uint64, retain int) error
 }
 
 // SyncState says how a node's configuration relates to the cluster's.
@@ -203,5 +203,5 @@ func (k *Manager) store(ctx context.Context, next record, number uint64, changes
 		k.o.Log.Warn(change.Action, "key", change.Key, "details", change.Details)
 		k.o.Audit(change)
 	}
-	return k.o.Node.Keep(ctx, control.Item{Name: itemName, Label: string(label), By: k.o.Name}, nil, number, 1)
+	return k.o.Node.StoreItem(ctx, control.Item{Name: itemName, Label: string(label), By: k.o.Name}, nil, number, 1)
 }

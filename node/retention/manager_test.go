@@ -38,7 +38,7 @@ type member struct {
 func (f *fixture) ClusterID() string { return f.id }
 func (f *fixture) Map() control.Map  { return f.m }
 
-func (f *fixture) Keep(_ context.Context, x control.Item, _ []byte, before uint64, _ int) error {
+func (f *fixture) StoreItem(_ context.Context, x control.Item, _ []byte, before uint64, _ int) error {
 	x.Number = before + 1
 	f.m.Items = []control.Item{x}
 	return nil

@@ -18,7 +18,7 @@ import (
 type Cluster interface {
 	Map() control.Map
 	MapChanged() <-chan struct{}
-	Keep(ctx context.Context, x control.Item, content []byte, before uint64, retain int) error
+	StoreItem(ctx context.Context, x control.Item, content []byte, before uint64, retain int) error
 	Content(ctx context.Context, x control.Item) ([]byte, error)
 
 	Name() string
@@ -120,7 +120,7 @@ func (r *Manager) storeConfig(ctx context.Context, x control.Item, text []byte, 
 	if err != nil {
 		return err
 	}
-	return r.o.Node.Keep(ctx, x, content, previousNumber, r.retainCount(content))
+	return r.o.Node.StoreItem(ctx, x, content, previousNumber, r.retainCount(content))
 }
 
 // loadItem returns the configuration that is the content of x.

@@ -295,7 +295,7 @@ func (n *fakeNode) MapChanged() <-chan struct{} {
 	return n.changed
 }
 
-func (n *fakeNode) Keep(_ context.Context, x control.Item, content []byte, before uint64, limit int) error {
+func (n *fakeNode) StoreItem(_ context.Context, x control.Item, content []byte, before uint64, limit int) error {
 	c := n.c
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -270,7 +270,7 @@ func (r *Manager) updateOutdated(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
-	return r.o.Node.Keep(ctx, mark, []byte("outdated: "+mark.Label), before.Number, 1)
+	return r.o.Node.StoreItem(ctx, mark, []byte("outdated: "+mark.Label), before.Number, 1)
 }
 
 // notify puts a value into a channel of capacity 1, unless it has one.

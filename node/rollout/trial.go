@@ -31,7 +31,7 @@ func (r *Manager) storeTrial(ctx context.Context, l trialLabel, actor string, co
 	if err != nil {
 		return err
 	}
-	return r.o.Node.Keep(ctx, control.Item{Name: trialItem, Label: string(label), By: actor}, content, before.Number, 1)
+	return r.o.Node.StoreItem(ctx, control.Item{Name: trialItem, Label: string(label), By: actor}, content, before.Number, 1)
 }
 
 // pushOnTrial stores a trial, and then the configuration x that it describes. No other trial may be running.

@@ -163,7 +163,7 @@ func (r *Manager) recordRevocations(ctx context.Context, h *history, actor strin
 	all := slices.DeleteFunc(c.revoked, func(fingerprint string) bool { return fresh[fingerprint] })
 	all = append(all, slices.Sorted(maps.Keys(fresh))...)
 	content := strings.Join(all[max(0, len(all)-maxRevoked):], "\n")
-	return r.o.Node.Keep(ctx, control.Item{Name: revokedItem, By: actor}, []byte(content), c.item.Number, 1)
+	return r.o.Node.StoreItem(ctx, control.Item{Name: revokedItem, By: actor}, []byte(content), c.item.Number, 1)
 }
 
 // keepUsers returns a version like shared, but with the current content of its files of credentials.

@@ -182,7 +182,7 @@ func (t *Carryover) Run(ctx context.Context) error {
 				all[i].Item = all[i].Item.DecryptMetadata(ring)
 			}
 			x, content, previousNumber, retain := nextItem(m.DecryptItemMetadata(ring), all)
-			err := t.node.Keep(ctx, x, content, previousNumber, retain)
+			err := t.node.StoreItem(ctx, x, content, previousNumber, retain)
 			if err == nil && x.Name != carryoverDoneItem {
 				t.log.Info("restored the previous cluster's configurations and certificates", "what", x.Name)
 			} else if err != nil && lastLogged != err.Error() && ctx.Err() == nil {

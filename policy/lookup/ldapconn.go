@@ -67,7 +67,7 @@ func parseServerURL(server string) (scheme, network, address string, err error) 
 	return u.Scheme, "tcp", net.JoinHostPort(u.Hostname(), port), nil
 }
 
-// dial connects to a server and binds as bindDN with the configured password. If name is "", it stays anonymous.
+// dial connects to a server and binds as bindDN with the configured password. If bindDN is "", it stays anonymous.
 func (s *LDAPSource) dial(ctx context.Context, server, bindDN string) (*ldapConn, error) {
 	scheme, network, at, err := parseServerURL(server)
 	if err != nil {

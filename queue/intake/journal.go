@@ -59,7 +59,7 @@ func (u *Upload) propose(s Submission) error {
 	return err
 }
 
-// writeJournal writes the journal report for a into reportUpload and waits until its parts are committed. r has a
+// writeJournal writes the journal report for a into reportUpload and waits until its parts are committed. The upload has a
 // placement afterward, even on error.
 func (u *Upload) writeJournal(reportUpload *Upload, a *event.Accepted, j *Journal) (*event.Accepted, error) {
 	var frame Frame

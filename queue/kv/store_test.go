@@ -33,7 +33,7 @@ func newBoard(a *fakeCluster) *Store {
 
 func (a *fakeCluster) Shards() []uint16 { a.onCall("Shards"); return a.shards }
 
-func (a *fakeCluster) Led(uint16) bool { a.onCall("Led"); return a.here != 0 }
+func (a *fakeCluster) IsActiveLeader(uint16) bool { a.onCall("Led"); return a.here != 0 }
 
 func (a *fakeCluster) Leader(uint16) string { a.onCall("Leader"); return "n2" }
 

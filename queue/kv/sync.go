@@ -66,7 +66,7 @@ func (b *Store) Handlers() map[string]rpc.Handler {
 
 // serveList returns a shard's entries to another node, unless its copy is current.
 func (b *Store) serveList(_ context.Context, q listRequest) (listResponse, error) {
-	if b.o.Leaders.Led(q.Shard) && q.Checksum != 0 && q.Checksum == b.Checksum(q.Shard) {
+	if b.o.Leaders.IsActiveLeader(q.Shard) && q.Checksum != 0 && q.Checksum == b.Checksum(q.Shard) {
 		return listResponse{Unchanged: true}, nil
 	}
 	local, err := b.readReplica(q.Shard)
@@ -145,7 +145,7 @@ func (b *Store) refresh(ctx context.Context) {
 			}
 			continue
 		}
-		isLeader := b.o.Leaders.Led(shard)
+		isLeader := b.o.Leaders.IsActiveLeader(shard)
 		b.mu.Lock()
 		loaded := b.cacheLocked(shard).loaded
 		current := b.cacheLocked(shard).current
@@ -162,7 +162,7 @@ func (b *Store) refresh(ctx context.Context) {
 			end()
 		}
 		if isLeader {
-			b.markCurrent(shard, loaded && b.o.Leaders.Led(shard))
+			b.markCurrent(shard, loaded && b.o.Leaders.IsActiveLeader(shard))
 		} else if !current { // this replica may be behind
 			queries.Go(func() { b.fetch(ctx, shard) })
 		}
@@ -305,7 +305,7 @@ func (b *Store) cleanUp(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, cleanupInterval)
 	defer cancel()
 	for _, shard := range shards {
-		if !b.o.Leaders.Led(shard) {
+		if !b.o.Leaders.IsActiveLeader(shard) {
 			continue
 		}
 		var expired, misplaced []state.Entry

@@ -117,7 +117,7 @@ var errNotLeader = errors.New("this node is not the shard's leader, so its repli
 // won an election may not have applied all entries yet.
 func leaderOnly[Q shardRequest, R any](client *Client, serve func(context.Context, Q) (R, error)) func(context.Context, Q) (R, error) {
 	return func(ctx context.Context, q Q) (R, error) {
-		if !client.o.Leaders.Led(q.shardID()) {
+		if !client.o.Leaders.IsActiveLeader(q.shardID()) {
 			var zero R
 			return zero, errNotLeader
 		}
@@ -168,7 +168,7 @@ func queryAllShards[Q, R any](ctx context.Context, client *Client, method rpc.Me
 // there is none, to any other node's, and marks the result as stale. If the leader is too old for the
 // method, this node's replica answers once it has caught up.
 func queryLeader[Q, R any](ctx context.Context, client *Client, shard uint16, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req Q) (r R, stale bool, err error) {
-	current := client.o.Leaders.Led(shard)
+	current := client.o.Leaders.IsActiveLeader(shard)
 	leader := client.o.Leaders.Leader(shard)
 	tooOld := false
 	if !current && leader != "" && leader != client.o.Node {

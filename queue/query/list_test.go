@@ -45,7 +45,7 @@ func (m shardedNode) Holders(uint16) []string                  { return m.Others
 func (shardedNode) Shards() []uint16                           { return []uint16{1, 2, 3, 4} }
 func (shardedNode) Leader(uint16) string                       { return "n1" }
 func (shardedNode) Follow(uint16) *feed.Follower[state.Record] { return nil }
-func (n shardedNode) Led(uint16) bool                          { return n.leads }
+func (n shardedNode) IsActiveLeader(uint16) bool               { return n.leads }
 
 func (n shardedNode) ViewCached(shard uint16, f func(state.Reader)) error { return n.View(shard, f) }
 

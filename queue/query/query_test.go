@@ -64,7 +64,7 @@ func (r replica) Call(ctx context.Context, node, method string, request []byte) 
 
 func (r replica) Shards() []uint16 { return r.nodes.shards() }
 
-func (r replica) Led(uint16) bool { return r.name == "n1" && r.nodes.leader == "n1" }
+func (r replica) IsActiveLeader(uint16) bool { return r.name == "n1" && r.nodes.leader == "n1" }
 
 func (r replica) Leader(uint16) string { return r.nodes.leader }
 

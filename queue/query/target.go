@@ -57,8 +57,8 @@ func (client *Client) NewRecipientSelector(s Selection) (*RecipientSelector, err
 	return &RecipientSelector{selection: s, condition: condition, pending: pending, unlocated: unlocated}, err
 }
 
-// Unlocated reports whether Select has left out a recipient because its next hop is unknown.
-func (r *RecipientSelector) Unlocated() bool { return r.unlocated.Load() }
+// HasUnknownNextHop reports whether Select has left out a recipient because its next hop is unknown.
+func (r *RecipientSelector) HasUnknownNextHop() bool { return r.unlocated.Load() }
 
 // NeedsHistory reports whether the selection's query can be about only some recipients.
 func (r *RecipientSelector) NeedsHistory() bool {

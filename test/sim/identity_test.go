@@ -97,7 +97,7 @@ func (o *operator) startEmpty(name string) []step {
 		c.Start(name)
 	}), func() bool {
 		p := c.process(name)
-		return p != nil && p.node.Waiting() == nil
+		return p != nil && p.node.StartupWaitReason() == nil
 	}}
 }
 

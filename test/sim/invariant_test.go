@@ -209,7 +209,7 @@ func (p *process) leadsControl() bool {
 
 // isReady reports whether the process is running and would pass its readiness check.
 func (p *process) isReady() bool {
-	return p != nil && !p.exited() && p.node.Waiting() == nil && p.node.Healthy() && p.queue.Ready() == nil
+	return p != nil && !p.exited() && p.node.StartupWaitReason() == nil && p.node.Healthy() && p.queue.Ready() == nil
 }
 
 // exited reports whether the process's cluster node has stopped.

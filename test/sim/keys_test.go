@@ -172,7 +172,7 @@ func (a *keyAdmin) storeSecret(c *Cluster) {
 		defer p.gate.inside.Done()
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
-		if p.node.Keep(ctx, control.Item{Name: secretName}, []byte(secretText), 0, 1) == nil && !p.dead.Load() {
+		if p.node.StoreItem(ctx, control.Item{Name: secretName}, []byte(secretText), 0, 1) == nil && !p.dead.Load() {
 			a.secret.Store(true)
 		}
 	}()

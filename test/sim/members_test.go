@@ -122,7 +122,7 @@ func (o *operator) command(except string, f func(ctx context.Context, node *clus
 func (o *operator) randomProcess(except string) *process {
 	var all []*process
 	for _, name := range o.cluster.names {
-		if p := o.cluster.process(name); p != nil && name != except && p.node.Waiting() == nil {
+		if p := o.cluster.process(name); p != nil && name != except && p.node.StartupWaitReason() == nil {
 			all = append(all, p)
 		}
 	}
@@ -363,7 +363,7 @@ func (c *Cluster) checkPlacement() error {
 		if p == nil {
 			continue
 		}
-		if err := p.node.Waiting(); err != nil {
+		if err := p.node.StartupWaitReason(); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 		if has := p.node.Map().Version; has != m.Version {

@@ -34,7 +34,7 @@ func TestSingleZoneAcceptsNoMail(t *testing.T) {
 		if totals, err := c.process("n1").queue.Count(context.Background()); err != nil || totals.Total > 0 {
 			c.log.complain("queued mail is not delivered: %+v, %v", totals, err)
 		}
-		if err := c.process("n1").node.Accepting(1); err == nil {
+		if err := c.process("n1").node.CheckAccepting(1); err == nil {
 			c.log.complain("shard 1 reports that it accepts mail")
 		}
 		healed = time.Now()

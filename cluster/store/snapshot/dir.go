@@ -15,7 +15,7 @@ import (
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // snapshotDir is one shard's snapshot directory. It is not safe for concurrent use, except for Newest, OpenData,
-// Incoming, DownloadSize, Take and the result of Receive.
+// Incoming, DownloadSize, AdoptDownload and the result of Receive.
 type snapshotDir struct {
 	fs     vfs.FS
 	path   string
@@ -47,7 +47,7 @@ func RemoveDir(fs vfs.FS, path string) error {
 	return syncDir(fs, fs.PathDir(path))
 }
 
-// load reads the newest label and deletes all other files, except its data and a partial download.
+// load reads the newest metadata and deletes all other files, except its data and a partial download.
 func (d *snapshotDir) load() error {
 	names, err := d.fs.List(d.path)
 	if err != nil {
@@ -84,7 +84,7 @@ func (d *snapshotDir) load() error {
 // file returns the path of a file in the directory.
 func (d *snapshotDir) file(name string) string { return d.fs.PathJoin(d.path, name) }
 
-// readMetadata reads the label with the given ID and checks that it matches its file name.
+// readMetadata reads the metadata with the given ID and checks that it matches its file name.
 func (d *snapshotDir) readMetadata(id string) (*Metadata, error) {
 	f, err := d.fs.Open(d.file(id + metadataSuffix))
 	if err != nil {
@@ -107,7 +107,7 @@ func (d *snapshotDir) readMetadata(id string) (*Metadata, error) {
 	return metadata, nil
 }
 
-// Newest returns the newest label, or nil. The caller must not modify it. It does not block while a label is
+// Newest returns the newest metadata, or nil. The caller must not modify it. It does not block while a metadata file is
 // being written.
 func (d *snapshotDir) Newest() *Metadata { return d.newest.Load() }
 
@@ -117,7 +117,7 @@ func (d *snapshotDir) NextSeq() uint64 {
 	return d.seq
 }
 
-// Save durably makes metadata the newest label and then deletes the previous snapshot. cleanupErr is any error from that
+// Save durably makes metadata the newest snapshot and then deletes the previous snapshot. cleanupErr is any error from that
 // deletion, which openDir will repeat.
 func (d *snapshotDir) Save(metadata *Metadata) (cleanupErr, err error) {
 	if err := d.writeMetadata(metadata); err != nil {
@@ -136,7 +136,7 @@ func (d *snapshotDir) Save(metadata *Metadata) (cleanupErr, err error) {
 	return cleanupErr, nil
 }
 
-// writeMetadata atomically and durably writes a label's file.
+// writeMetadata atomically and durably writes a metadata file.
 func (d *snapshotDir) writeMetadata(metadata *Metadata) error {
 	path := d.file(metadata.ID() + metadataSuffix)
 	f, err := d.fs.Create(path+tempSuffix, vfs.WriteCategoryUnspecified)

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Metadata is a snapshot's metadata. A snapshot exists only once its label does. The file "<id>.label" contains:
+// Metadata describes a snapshot. A snapshot exists only once its metadata file does. The file "<id>.label" contains:
 //
 //	magic 4 · version 2 · kind 1 · snapshot version 2 · index 8 · term 8 ·
 //	configuration index 8 · size of the data 8 · lineage 16 · configuration
@@ -28,7 +28,7 @@ type Metadata struct {
 	StateID     [16]byte
 }
 
-// ErrMetadataDamaged means that the newest label is unreadable, so the state cannot be checked against it. The replica
+// ErrMetadataDamaged means that the newest metadata is unreadable, so the state cannot be checked against it. The replica
 // must be rebuilt.
 var ErrMetadataDamaged = errors.New("the snapshot metadata is damaged")
 
@@ -56,7 +56,7 @@ func (metadata *Metadata) ID() string {
 	return fmt.Sprintf("%016x-%d-%d", metadata.Seq, metadata.Term, metadata.Index)
 }
 
-// Meta converts the label to Raft's metadata. For a marker, Size is 0.
+// Meta converts the metadata to Raft's metadata. For a metadata-only snapshot, Size is 0.
 func (metadata *Metadata) Meta() *raft.SnapshotMeta {
 	return &raft.SnapshotMeta{
 		Version:            metadata.Version,
@@ -69,7 +69,7 @@ func (metadata *Metadata) Meta() *raft.SnapshotMeta {
 	}
 }
 
-// encode returns the contents of the label's file.
+// encode returns the contents of the metadata file.
 func (metadata *Metadata) encode() []byte {
 	b := append(make([]byte, 0, 512), metadataMagic...)
 	b = binary.BigEndian.AppendUint16(b, metadataVersion)

@@ -6,14 +6,14 @@ import (
 	"io"
 )
 
-// Sink is a raft.SnapshotSink for use by one goroutine. It creates a marker, unless it gets data through Write
-// or Take.
+// Sink is a raft.SnapshotSink for use by one goroutine. It creates a metadata-only snapshot, unless it gets data through Write
+// or AdoptDownload.
 type Sink struct {
 	snapshots *Store
 	metadata  *Metadata
 	data      *incomingData  // nil until the first Write
-	header    StreamPosition // header of the data; set by verify or Take
-	fetched   int64          // size passed to Take
+	header    StreamPosition // header of the data; set by verify or AdoptDownload
+	fetched   int64          // size passed to AdoptDownload
 	closed    bool
 }
 
@@ -41,10 +41,10 @@ func (s *Sink) Write(b []byte) (int, error) {
 	return s.data.Write(b)
 }
 
-// Take uses the download at Store.DownloadFile (see Download) as the snapshot's data, instead of calls
-// to Write. The file must be complete, synced and of this shard. Take precedes Close, which can fail as it
+// AdoptDownload uses the download at Store.DownloadFile (see Download) as the snapshot's data, instead of calls
+// to Write. The file must be complete, synced and of this shard. AdoptDownload precedes Close, which can fail as it
 // does for written data. Restore verifies the data as usual.
-func (s *Sink) Take(h StreamPosition, size int64) error {
+func (s *Sink) AdoptDownload(h StreamPosition, size int64) error {
 	if s.closed || s.data != nil || size <= 0 {
 		return errors.New("internal error: cannot install the downloaded snapshot: it is empty, or its destination is closed or in use")
 	}
@@ -88,7 +88,7 @@ func (s *Sink) closeMarker() error {
 	return s.snapshots.saveMetadata(s.metadata)
 }
 
-// closeReceived checks the received data, makes it durable, and updates the label.
+// closeReceived checks the received data, makes it durable, and updates the metadata.
 func (s *Sink) closeReceived() error {
 	size := s.fetched
 	if s.data != nil {

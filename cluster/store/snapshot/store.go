@@ -15,7 +15,7 @@ var (
 	// ErrStateIDMismatch means that the state and its snapshot come from different histories of the shard. Delete the
 	// replica's data and let it rejoin as new.
 	ErrStateIDMismatch = errors.New("the shard's data and its snapshot come from different backups; move the data directory aside, run quorumta cluster join, start the node, then run quorumta queue import on the old directory")
-	// ErrBehind means that a received stream's applied index is lower than its label's.
+	// ErrBehind means that a received stream's applied index is lower than its metadata's.
 	ErrBehind = errors.New("the snapshot is incomplete")
 )
 
@@ -56,7 +56,7 @@ type Options struct {
 	Fail func(error) error
 }
 
-// Store is one shard's raft.SnapshotStore, and keeps only the newest snapshot. A local snapshot is a marker
+// Store is one shard's raft.SnapshotStore, and keeps only the newest snapshot. A local snapshot is metadata-only
 // without data, since the state itself is durable up to it. A snapshot received from another member keeps its
 // data until it has been restored.
 type Store struct {
@@ -78,7 +78,7 @@ func OpenStore(o Options) (*Store, error) {
 }
 
 // Resume reconciles the newest snapshot with the state after a restart, and reports whether there is one. It
-// fails with ErrStateIDMismatch if the state does not match a marker.
+// fails with ErrStateIDMismatch if the state does not match a metadata-only snapshot.
 func (s *Store) Resume() (resumed bool, err error) {
 	metadata := s.dir.Newest()
 	switch {
@@ -119,7 +119,7 @@ func (s *Store) awaitsRestore(metadata *Metadata) bool {
 	return s.o.State.Restoring() || metadata.Index > applied || s.o.State.StateID() != metadata.StateID
 }
 
-// Create implements raft.SnapshotStore. If nothing is written to the sink, Close creates a marker, for which
+// Create implements raft.SnapshotStore. If nothing is written to the sink, Close creates a metadata-only snapshot, for which
 // the state must be durable: call RaiseApplied and FlushState first. Otherwise it creates a received snapshot,
 // whose stream is verified as it is written.
 func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
@@ -149,8 +149,8 @@ func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 	return []*raft.SnapshotMeta{metadata.Meta()}, nil
 }
 
-// Open implements raft.SnapshotStore. For a marker it streams the current state, which may be newer than the
-// label; replay skips entries at or below the applied index (PROTOCOL 5). The size is exact. The reader must
+// Open implements raft.SnapshotStore. For a metadata-only snapshot it streams the current state, which may be newer than the
+// metadata; replay skips entries at or below the applied index (PROTOCOL 5). The size is exact. The reader must
 // be closed, because it keeps deleted data on disk.
 func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	metadata := s.dir.Newest()
@@ -198,7 +198,7 @@ func (s *Store) HasData(id string) bool {
 	return metadata != nil && metadata.ID() == id && metadata.Kind == KindReceived
 }
 
-// MarkRestored converts a received snapshot that the state now durably contains into a marker, and deletes its
+// MarkRestored converts a received snapshot that the state now durably contains into a metadata-only snapshot, and deletes its
 // data.
 func (s *Store) MarkRestored(id string) error {
 	s.mu.Lock()
@@ -227,7 +227,7 @@ func (s *Store) LastIncluded() (index, term uint64) {
 	return metadata.Index, metadata.Term
 }
 
-// saveMetadata durably makes metadata the newest label. It ignores a marker if the newest snapshot has a higher index or
+// saveMetadata durably makes metadata the newest snapshot. It ignores a metadata-only snapshot if the newest snapshot has a higher index or
 // awaits restore, which happens when one is received while the marker is being created.
 func (s *Store) saveMetadata(metadata *Metadata) error {
 	s.mu.Lock()
@@ -239,7 +239,7 @@ func (s *Store) saveMetadata(metadata *Metadata) error {
 	return s.saveMetadataLocked(metadata)
 }
 
-// saveMetadataLocked durably makes metadata the newest label. A failure to delete the old snapshot is only logged.
+// saveMetadataLocked durably makes metadata the newest snapshot. A failure to delete the old snapshot is only logged.
 func (s *Store) saveMetadataLocked(metadata *Metadata) error {
 	cleanupErr, err := s.dir.Save(metadata)
 	if err != nil {

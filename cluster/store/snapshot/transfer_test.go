@@ -351,10 +351,10 @@ func install(n *snapshot.Store, m *snapshot.Manifest) error {
 		return errors.New("the sink takes nothing")
 	}
 	h := snapshot.StreamPosition{Applied: m.Header.Applied, StateID: m.Header.StateID}
-	if err := adopter.Take(h, m.Size()-1); err == nil {
+	if err := adopter.AdoptDownload(h, m.Size()-1); err == nil {
 		return errors.New("a file of another length was taken")
 	}
-	if err := adopter.Take(h, m.Size()); err != nil {
+	if err := adopter.AdoptDownload(h, m.Size()); err != nil {
 		return err
 	}
 	return k.Close()

@@ -1,7 +1,7 @@
 // Package milter is a client for Sendmail's milter protocol that behaves like Postfix. A milter sees a client,
 // its messages and their recipients, and may reject, hold, discard or modify them.
 //
-// There is one milter connection per client connection if the Mail has a Visit, and otherwise one per message.
+// There is one milter connection per client connection if the Mail has a Session, and otherwise one per message.
 // The client, the sender and the first recipient are all sent at the first RCPT command, so earlier rejections
 // take effect there.
 //
