@@ -14,9 +14,6 @@ import (
 	"quorumta/telemetry/transcript"
 )
 
-// MERGED(capture) controls SMTP transcripts on all nodes. Each node keeps its own lines and ends its
-// part by itself, so a capture needs neither a quorum nor the node that started it.
-
 const (
 	callCaptureStart rpc.Method[transcript.Capture, transcript.Snapshot]    = "transcript.start"
 	callCaptureRead  rpc.Method[api.TranscriptRequest, transcript.Snapshot] = "transcript.read"
@@ -43,6 +40,9 @@ func registerCaptureRPCs(registry rpc.Registry, node string, r *transcript.Recor
 }
 
 // captureCluster is the set of nodes that handle mail.
+//
+// Each node keeps its own lines and ends its part of a capture by itself, so a capture needs neither a quorum nor
+// the node that started it.
 type captureCluster struct {
 	// Alive maps the name of each node to whether it is worth calling.
 	Alive map[string]bool

@@ -8,7 +8,7 @@ import (
 	"quorumta/internal/lazyregexp"
 )
 
-// LastGoodDir, next to a node's configuration file, holds a copy of its last accepted configuration. Package lastgood
+// LastGoodDir, next to a node's configuration file, holds a copy of its last accepted configuration. Package store
 // writes it.
 const LastGoodDir = ".last-good"
 

@@ -16,9 +16,6 @@ import (
 	"quorumta/internal/textfile"
 )
 
-// MERGED(egress) defines and validates the configuration of outbound SMTP: a transport's smtp section and the
-// source address pools.
-
 // SMTPTransport holds the settings of an SMTPTransport transport. Helo, Source and Pool are expressions.
 type SMTPTransport struct {
 	Auth          RelayLogins   `yaml:"auth" type:"list, or a single entry" doc:"Credentials for SMTP AUTH at the next hop. The first entry whose ~if~ matches is used. See [Relay credentials](transports.md#relay-credentials)"`

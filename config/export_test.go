@@ -1,6 +1,6 @@
 package config
 
-// Fixtures for the tests that import package scope, which imports this one.
+// Fixtures for the tests in package config_test.
 const ExampleText, StandardNames = example, standardNames
 
 var WriteConfig, LegacyNames = writeConfig, legacyNames

@@ -2,10 +2,7 @@ package config
 
 import _ "embed"
 
-// MERGED(keydocs) documents the expression language, for the reference.
-// the texts
-
-// Variables and FunctionsDoc are the Markdown tables that document the expression language. The tests of package
+// VariablesDoc and FunctionsDoc are the Markdown tables that document the expression language. The tests of package
 // policy compare them with the implementation.
 var (
 	//go:embed variables.md

@@ -14,8 +14,6 @@ import (
 	"quorumta/internal/textfile"
 )
 
-// MERGED(scope) splits a configuration into its node-specific part and the part that all nodes share.
-
 // Part is a subset of a configuration's top-level keys, as YAML that another file can contain unchanged.
 // Includes are expanded, but environment variables are not.
 type Part struct {

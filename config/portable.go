@@ -19,9 +19,6 @@ import (
 	"quorumta/internal/memo"
 )
 
-// MERGED(portable) extracts the node-specific and the shared part of a configuration, and encodes and hashes
-// them in the form that all versions understand.
-
 // Nodes exchange the shared configuration with legacy key names, because a member that has
 // not been upgraded yet accepts no others. A final comment lists the keys that the
 // administrator wrote with their standard names. Older versions ignore the comment, and

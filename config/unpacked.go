@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// DirectoryState records which stored version a node's directory is a working copy of. Package workingcopy writes
+// DirectoryState records which stored version a node's directory is a working copy of. Package store writes
 // it. A node without one reads all versioned files from the stored set that its configuration names.
 type DirectoryState struct {
 	// Digest identifies the version, and UnpackedSetID the set that has been unpacked, or is "".

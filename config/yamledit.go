@@ -9,9 +9,6 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// MERGED(yamledit) changes one top-level section of a configuration file, and leaves the text of the others as the
-// administrator wrote it. It has no state.
-
 // EditSection calls change with the value of a top-level key, and returns the text with the changed value. A missing or
 // empty section is passed as an empty list. A list that ends up empty is removed.
 func EditSection(text []byte, key string, change func(value *yaml.Node) error) ([]byte, error) {

@@ -9,13 +9,6 @@ import (
 	"quorumta/queue/state"
 )
 
-// MERGED(scan) finds due messages in a shard's due index while this node is the shard's active leader. It
-// reads the newest rows (the tail) whenever the index changes, and periodically sweeps the whole index for
-// older rows and for messages that did not fit into the active queue. New messages are announced directly and
-// need no index read.
-//
-// All state belongs to the goroutine that calls Run.
-
 const (
 	// pageRows is how many rows of the index are read at once.
 	pageRows = 500
@@ -80,7 +73,11 @@ type scanOptions struct {
 	LocalNow func() time.Time
 }
 
-// dueScanner is the state of scanDueIndex. It belongs to one goroutine.
+// dueScanner finds due messages in a shard's due index while this node is the shard's active leader.
+//
+// It reads the newest rows (the tail) whenever the index changes, and periodically sweeps the whole index for older
+// rows and for messages that did not fit into the active queue. New messages are announced directly and need no
+// index read. All state belongs to the goroutine that calls scanDueIndex.
 type dueScanner struct {
 	scanOptions
 

@@ -12,12 +12,6 @@ import (
 	"quorumta/internal/lazyregexp"
 )
 
-// MERGED(logs) parses Postfix, Exim and Sendmail logs, which may be rotated and compressed, into one record
-// per recipient with its client, sender and outcome.
-//
-// An MTA logs a message over several lines. The state of each message is kept until the message completes, or
-// until too many are incomplete. Visitor callbacks run on the goroutine that calls Read.
-
 // LogRecipient is the logged outcome for one recipient.
 type LogRecipient struct {
 	// Line is the log line that records the outcome, and File is the file that contains it.
@@ -95,6 +89,9 @@ type loggedMessage struct {
 }
 
 // ReadLogs parses the log files in order and passes their records to v.
+//
+// An MTA logs a message over several lines. The state of each message is kept until the message completes, or until
+// too many are incomplete. LogVisitor callbacks run on the goroutine that calls ReadLogs.
 func ReadLogs(paths []string, v *LogVisitor) error {
 	r := &logParser{visitor: v, inProgress: map[string]*loggedMessage{}}
 	for _, path := range paths {

@@ -8,10 +8,6 @@ import (
 	"strings"
 )
 
-// MERGED(probe) defines the questions that are put to both an old mail server and a new configuration, derives
-// them from the old configuration, and compares the answers. It serves "quorumta import compare" and the
-// differential tests. Each importer implements Server for its program.
-
 // ProbeServer is an installed mail server with its configuration.
 type ProbeServer interface {
 	// Subjects returns the names and addresses that the configuration mentions.

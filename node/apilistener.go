@@ -39,9 +39,6 @@ import (
 	"quorumta/smtp"
 )
 
-// MERGED(applications) wires the API server for applications into a node. Submitted messages go through an
-// in-process SMTP session, so the same policy applies to them.
-
 // apiListenerOptions holds the dependencies of the API port. All fields are required.
 type apiListenerOptions struct {
 	File    *config.File
@@ -68,6 +65,8 @@ type apiListenerOptions struct {
 }
 
 // apiListener is the HTTP API listener. A nil apiListener is valid and means that the node has none.
+//
+// Submitted messages go through an in-process SMTP session, so the same policy applies to them.
 type apiListener struct {
 	o        apiListenerOptions
 	server   *sendapi.Server

@@ -12,7 +12,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/intake"
-	queueoffice "quorumta/queue/leader"
+	"quorumta/queue/leader"
 )
 
 // callBounce is the RPC that makes a shard's leader bounce a message.
@@ -52,7 +52,7 @@ func (n *node) wireBounce() {
 		switch {
 		case errors.Is(err, delivery.ErrNotLeader) && b.AcceptsNotLeader:
 			return bounceResponse{NotLeader: true}, nil
-		case errors.Is(err, queueoffice.ErrNotFound):
+		case errors.Is(err, leader.ErrNotFound):
 			return bounceResponse{NotFound: true}, nil
 		case errors.Is(err, queue.ErrRefused):
 			return bounceResponse{Refused: err.Error()}, nil
@@ -83,18 +83,18 @@ func (n *node) bounceOnLeader(ctx context.Context, id mail.MessageID, recipients
 	if !errors.Is(err, delivery.ErrNotLeader) {
 		return err
 	}
-	leader := n.cluster.Leader(id.Shard())
-	if leader == "" || leader == n.startConfig.Node {
+	leaderName := n.cluster.Leader(id.Shard())
+	if leaderName == "" || leaderName == n.startConfig.Node {
 		return err
 	}
-	a, err := callBounce.Call(ctx, n.cluster.Call, leader, bounceRequest{ID: id, By: actor, Reason: reason, Recipients: recipients, AcceptsNotLeader: true})
+	a, err := callBounce.Call(ctx, n.cluster.Call, leaderName, bounceRequest{ID: id, By: actor, Reason: reason, Recipients: recipients, AcceptsNotLeader: true})
 	switch {
 	case err != nil:
-		return fmt.Errorf("%w: cannot forward the request to %s: %w", intake.ErrUnavailable, leader, err)
+		return fmt.Errorf("%w: cannot forward the request to %s: %w", intake.ErrUnavailable, leaderName, err)
 	case a.NotLeader:
 		return delivery.ErrNotLeader
 	case a.NotFound:
-		return fmt.Errorf("%w in the queue: %s", queueoffice.ErrNotFound, id)
+		return fmt.Errorf("%w in the queue: %s", leader.ErrNotFound, id)
 	case a.Refused != "":
 		return &remoteRejection{a.Refused}
 	}

@@ -11,10 +11,6 @@ import (
 	"quorumta/queue"
 )
 
-// MERGED(hostnames) shares the host names of a cluster's nodes, so that every node recognizes mail for the local
-// accounts of the others. Each node keeps its name in the shared key-value store. The entry outlives the node for a
-// while, as its mail may.
-
 const (
 	// hostnameKeyPrefix and a node's name are the key of its entry.
 	hostnameKeyPrefix = "hostname/"
@@ -62,7 +58,10 @@ func (s *hostnameSet) current() *hostnameSnapshot {
 	return fresh
 }
 
-// hostnamePublisher maintains the entry of this node.
+// hostnamePublisher keeps this node's host name in the shared key-value store.
+//
+// Every node thereby recognizes mail for the local accounts of the others. The entry outlives the node for a while,
+// as its mail may.
 type hostnamePublisher struct {
 	Queue    *queue.Queue
 	Hostname string

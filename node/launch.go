@@ -15,9 +15,6 @@ import (
 	"quorumta/internal/runas"
 )
 
-// MERGED(launch) re-executes the binary in the same process, to apply settings that take effect
-// only at startup. It also acts as a container's init.
-
 const (
 	// monitorSlack is the timer slack of Go's sysmon thread. It sleeps for 20 µs at a time while system calls
 	// block, and a node syncs constantly. With the default slack of 50 µs it wakes 14,000 times a second, a

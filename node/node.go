@@ -18,7 +18,7 @@ import (
 	"quorumta/internal/tlsutil"
 	"quorumta/mail"
 	"quorumta/node/readiness"
-	nodereload "quorumta/node/reload"
+	"quorumta/node/reload"
 	"quorumta/node/setup"
 	"quorumta/queue/intake"
 	"quorumta/queue/state"
@@ -43,7 +43,7 @@ const leaderWaitTimeout = 3 * time.Second
 // runNode runs a node until ctx ends or a drain is requested, then drains it and returns nil. Each value from
 // reload reloads the configuration. It fails if the node cannot start or a component fails. n needs only its
 // file and version.
-func runNode(ctx context.Context, n *node, reload <-chan os.Signal) error {
+func runNode(ctx context.Context, n *node, reloadSignals <-chan os.Signal) error {
 	f := n.startConfig
 	n.configured = make(chan struct{})
 	n.listeners.Store(newListenerSet(f))
@@ -82,7 +82,7 @@ func runNode(ctx context.Context, n *node, reload <-chan os.Signal) error {
 		return n.annotateFallbackMail(err)
 	}
 	n.cluster.OnLeaving(n.prepareToLeave)
-	err = n.annotateFallbackMail(n.run(ctx, reload))
+	err = n.annotateFallbackMail(n.run(ctx, reloadSignals))
 	n.backups.Close()
 	return errors.Join(err, n.cluster.Close())
 }
@@ -131,7 +131,7 @@ func (c *component) stop() {
 
 // run starts the components in dependency order, waits for a shutdown or failure, and stops them, dependents
 // first.
-func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
+func (n *node) run(ctx context.Context, reloadSignals <-chan os.Signal) error {
 	failures := make(chan error, 1)
 	metrics, err := n.listenMetrics()
 	if err != nil {
@@ -185,7 +185,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 		n.announceStart()
 	}
 	watchdog := startComponent(ctx, failures, "watchdog", n.runWatchdog)
-	err = n.waitForShutdown(ctx, failures, reload)
+	err = n.waitForShutdown(ctx, failures, reloadSignals)
 	if err == nil {
 		n.shutDownGracefully(ctx, deliverer)
 	}
@@ -231,7 +231,7 @@ func (n *node) awaitLeaders(ctx context.Context) {
 }
 
 // waitForShutdown handles reloads until the node must stop. It returns nil for a drain, or the fatal error.
-func (n *node) waitForShutdown(ctx context.Context, failures <-chan error, reload <-chan os.Signal) error {
+func (n *node) waitForShutdown(ctx context.Context, failures <-chan error, reloadSignals <-chan os.Signal) error {
 	for {
 		select {
 		case <-ctx.Done():
@@ -246,9 +246,9 @@ func (n *node) waitForShutdown(ctx context.Context, failures <-chan error, reloa
 			}
 			n.log.Error("fatal error; shutting down", "error", err)
 			return err
-		case <-reload:
+		case <-reloadSignals:
 			n.logOutput.Reopen()
-			_ = n.reloadAndRecord(reloadRequest{trigger: nodereload.TriggerReload}) // already logged
+			_ = n.reloadAndRecord(reloadRequest{trigger: reload.TriggerReload}) // already logged
 		case q := <-n.pushes.reloadRequests:
 			n.logOutput.Reopen()
 			q.done <- n.reloadAndRecord(q)

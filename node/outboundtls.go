@@ -21,10 +21,9 @@ import (
 	"quorumta/security/tlsrpt"
 )
 
-// MERGED(security) wires up outbound TLS policy: DNS, MTA-STS and TLS reporting (RFC 8460). Nodes share
-// policies and counts through the queue's key-value entries.
-
 // outboundTLS holds a node's outbound TLS policies and reports. It is safe for concurrent use.
+//
+// Nodes share MTA-STS policies and the counts for TLS reports (RFC 8460) through the queue's key-value entries.
 type outboundTLS struct {
 	queue    *queue.Queue
 	log      *slog.Logger
@@ -34,7 +33,7 @@ type outboundTLS struct {
 	sessions metric.Int64Counter
 }
 
-// newOutboundTLS returns a outboundTLS. Set must be called before any other method.
+// newOutboundTLS returns an outboundTLS. Set must be called before any other method.
 func newOutboundTLS(q *queue.Queue, log *slog.Logger, meter metric.Meter) (*outboundTLS, error) {
 	s := &outboundTLS{queue: q, log: log, reports: tlsrpt.NewReporter()}
 	var err error

@@ -17,7 +17,7 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/mail"
 	"quorumta/node/compile"
-	nodecounters "quorumta/node/counters"
+	"quorumta/node/counters"
 	"quorumta/node/preview"
 	"quorumta/node/rollout"
 	"quorumta/policy"
@@ -208,9 +208,9 @@ func (n *node) newLimitedPreviewConfig(f *config.File, budget *lookup.Budget) (*
 		return newPolicySources(m.resolver, p.Rewrites, func() *route.Table { return routers }, &callouts{}, env.log)
 	}
 	c.AddLimits = func(p *smtp.Policy, now func() time.Time) error {
-		counters, err := nodecounters.NewStandalone(now)
+		standalone, err := counters.NewStandalone(now)
 		if err == nil {
-			err = nodecounters.AddLimits(p, f, counters)
+			err = counters.AddLimits(p, f, standalone)
 		}
 		p.Rcpt = listeners.acceptLocalPrograms(p.Rcpt)
 		return err

@@ -18,8 +18,6 @@ import (
 	"quorumta/config"
 )
 
-// MERGED(sockets) opens listening sockets: TCP ports, Unix sockets, and sockets passed by systemd.
-
 // newSocketOpener returns a function that opens a listener address, with the socket modes configured in f.
 func newSocketOpener(f *config.File) func(address string) (net.Listener, error) {
 	modes := map[string]fs.FileMode{}

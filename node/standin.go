@@ -14,9 +14,6 @@ import (
 	"quorumta/config"
 )
 
-// MERGED(standin) creates the temporary files that replace secrets while a configuration is checked on a
-// machine that does not have them.
-
 // createStandIns writes the stand-ins to dir, which the caller removes afterward.
 func createStandIns(dir string) (*config.StandIns, error) {
 	key, err := rsa.GenerateKey(rand.Reader, 2048) // the one kind of key that TLS, DKIM and ARC all accept

@@ -17,7 +17,7 @@ import (
 	"quorumta/config/value"
 	"quorumta/delivery/route"
 	"quorumta/mail"
-	nodecounters "quorumta/node/counters"
+	"quorumta/node/counters"
 	"quorumta/node/testsession"
 	"quorumta/policy"
 	"quorumta/smtp"
@@ -49,11 +49,11 @@ func (s *TestSession) Run(ctx context.Context, in *bufio.Reader, out io.Writer) 
 	if err != nil {
 		return err
 	}
-	counters, err := nodecounters.NewStandalone(time.Now)
+	standalone, err := counters.NewStandalone(time.Now)
 	if err != nil {
 		return err
 	}
-	if err := nodecounters.AddLimits(&p, f, counters); err != nil {
+	if err := counters.AddLimits(&p, f, standalone); err != nil {
 		return err
 	}
 	p.Inspection, err = buildInspection(f, m.resolver, time.Now, env.log)

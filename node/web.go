@@ -37,9 +37,6 @@ import (
 	"quorumta/telemetry/mailflow"
 )
 
-// MERGED(viewing) wires the web UI and the alert watcher into a node. It also provides
-// the RPCs through which each node's UI shows the whole cluster.
-
 // webOptions holds the dependencies of the web UI. Fields are required unless noted.
 type webOptions struct {
 	File    *config.File

@@ -13,9 +13,6 @@ import (
 	"quorumta/mail/header"
 )
 
-// MERGED(compose) builds a MIME message from the addresses, bodies and attachments that an application
-// submits. It has no mutable state.
-
 // MIMEMessage holds the components of a message.
 type MIMEMessage struct {
 	// ID is the Message-ID without < and >.

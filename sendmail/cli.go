@@ -20,11 +20,6 @@ import (
 	"quorumta/sendmail/submit"
 )
 
-// MERGED(called) implements the command-line interface (CLI) of quorumta-client, which local programs invoke
-// as sendmail, mailq, newaliases, rmail, runq or exim.
-//
-// Mail that no node accepts for a temporary reason is spooled on the local disk and forwarded later.
-
 const usage = `usage: quorumta-client sendmail [OPTIONS] [RECIPIENT …] <MESSAGE
        quorumta-client forward
        quorumta-client postfix [DIRECTORY]

@@ -141,7 +141,7 @@ func (c *CommandLine) setFlag(option byte) {
 	}
 }
 
-// eximOptionsWithArgument lists the values of isExim's -o that consume the next argument. -oB is handled
+// eximOptionsWithArgument lists the values of Exim's -o that consume the next argument. -oB is handled
 // separately, because its numeric argument is optional.
 var eximOptionsWithArgument = map[string]bool{"A": true, "r": true, "s": true, "Ma": true, "Mai": true, "Mas": true, "Mi": true, "Mm": true, "Mr": true, "Ms": true, "Mt": true, "P": true, "X": true}
 

@@ -9,7 +9,7 @@ import (
 	"quorumta/mail"
 )
 
-// printContent prints a message's header (vh), body (vb) or both (vc), like isExim's -M options.
+// printContent prints a message's header (vh), body (vb) or both (vc), like Exim's -M options.
 func (p *program) printContent(ctx context.Context, id, part string) error {
 	var response struct {
 		Text  []byte `json:"text"`
@@ -40,7 +40,7 @@ func (p *program) printContent(ctx context.Context, id, part string) error {
 	return err
 }
 
-// formatEximHeader prefixes each header field with its length, as in isExim's spool files.
+// formatEximHeader prefixes each header field with its length, as in Exim's spool files.
 func formatEximHeader(header string) string {
 	var b strings.Builder
 	field := ""

@@ -120,7 +120,7 @@ func (p *program) spoolRemaining(m *submit.Message, r submit.Result) error {
 	return nil
 }
 
-// The exit statuses of -bv, as in isExim.
+// The exit statuses of -bv, as in Exim.
 const (
 	exitUnverified = 1
 	exitRejected   = 2

@@ -1,6 +1,9 @@
-// Package sendmail parses the input of the sendmail command: its options, under each of its names, and the
-// message on standard input.
+// Package sendmail implements quorumta-client, which local programs invoke as sendmail, mailq, newaliases, rmail,
+// runq or exim.
 //
-// Most callers check only the exit status, so 0 must mean that the relay has the message. Where isExim, Postfix
-// and Sendmail differ, the package chooses the behavior that neither loses nor duplicates mail.
+// It parses the options of each of these commands and the message on standard input, and sends the message through
+// package submit. Mail that no node accepts for a temporary reason is spooled on the local disk and forwarded later.
+//
+// Most callers check only the exit status, so 0 must mean that the relay has the message. Where Exim, Postfix and
+// Sendmail differ, the package chooses the behavior that neither loses nor duplicates mail.
 package sendmail

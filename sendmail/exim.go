@@ -12,7 +12,7 @@ import (
 	"quorumta/mail"
 )
 
-// writeEximEntry writes a queue listing entry in the format of isExim's -bp.
+// writeEximEntry writes a queue listing entry in the format of Exim's -bp.
 func (m *queuedMessage) writeEximEntry(b *bytes.Buffer, to, _ []string) {
 	frozen := map[string]string{"held": " *** frozen ***"}[m.State]
 	fmt.Fprintf(b, "%3s %5d %s <%s>%s\n", formatAge(time.Since(m.At)), m.Size, m.eximID(), mail.Printable(m.From), frozen)
@@ -33,7 +33,7 @@ func formatAge(d time.Duration) string {
 	return fmt.Sprintf("%dd", int(d.Hours()/24))
 }
 
-// eximID returns the message ID in isExim's format, as it appears in the log with log.format exim. A locally
+// eximID returns the message ID in Exim's format, as it appears in the log with log.format exim. A locally
 // spooled message has a different kind of ID, so its isExim ID is derived from a hash.
 func (m *queuedMessage) eximID() string {
 	if id := mail.MessageID(m.ID).Exim(); id != "" {
@@ -43,7 +43,7 @@ func (m *queuedMessage) eximID() string {
 	return mail.NewMessageID(m.At, 0, [5]byte(sum[:5])).Exim()
 }
 
-// eximActions maps the letters after isExim's -M option to the queue action and the confirmation to print.
+// eximActions maps the letters after Exim's -M option to the queue action and the confirmation to print.
 var eximActions = map[string]struct{ action, pastTense string }{
 	"":   {"retry", "is being retried"},
 	"f":  {"hold", "is now frozen"},
@@ -56,7 +56,7 @@ var eximActions = map[string]struct{ action, pastTense string }{
 	"vc": {"", ""},
 }
 
-// runEximAction implements isExim's -M options, which hosting control panels use to view and manage messages.
+// runEximAction implements Exim's -M options, which hosting control panels use to view and manage messages.
 func (p *program) runEximAction(ctx context.Context, c *CommandLine) error {
 	action, known := eximActions[c.Detail]
 	if !known {
@@ -103,7 +103,7 @@ func (p *program) viewMessage(ctx context.Context, id, part string) error {
 	return p.printContent(ctx, id, part)
 }
 
-// resolveMessageID converts a message ID in quorumta's or isExim's format to quorumta's. For isExim's format, it
+// resolveMessageID converts a message ID in quorumta's or Exim's format to quorumta's. For Exim's format, it
 // searches the queue.
 func (p *program) resolveMessageID(ctx context.Context, name string) (string, error) {
 	if id, err := mail.ParseMessageID(name); err == nil {
@@ -123,7 +123,7 @@ func (p *program) resolveMessageID(ctx context.Context, name string) (string, er
 	return found, nil
 }
 
-// printHistory prints a message's events, like isExim's -Mvl.
+// printHistory prints a message's events, like Exim's -Mvl.
 func (p *program) printHistory(ctx context.Context, id string) error {
 	var response struct {
 		History []struct {

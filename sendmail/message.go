@@ -82,7 +82,7 @@ func (c *CommandLine) Recipients() []string {
 	return all
 }
 
-// wrapReadError converts err to a exitError with the I/O error status, unless it already is a exitError.
+// wrapReadError converts err to an exitError with the I/O error status, unless it already is an exitError.
 func wrapReadError(err error) error {
 	if _, ok := errors.AsType[*exitError](err); ok {
 		return err

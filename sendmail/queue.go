@@ -99,7 +99,7 @@ func (p *program) forEachQueued(ctx context.Context, f func(*queuedMessage)) err
 }
 
 // listQueue prints the cluster's queue and the local spool, as far as the user may read them. It uses the
-// format of Postfix's mailq, or isExim's when invoked as exim.
+// format of Postfix's mailq, or Exim's when invoked as exim.
 func (p *program) listQueue(ctx context.Context, c *CommandLine) error {
 	var b bytes.Buffer
 	write := (*queuedMessage).writePostfixEntry
@@ -188,7 +188,7 @@ func (p *program) flush(ctx context.Context, c *CommandLine) error {
 		Sender string `json:"sender,omitempty"`
 		Domain string `json:"domain,omitempty"`
 	}{Act: "retry", By: currentAccount().Name, All: true}
-	options := strings.TrimLeft(c.Detail, "qifl")  // ignore isExim's queue run modifiers
+	options := strings.TrimLeft(c.Detail, "qifl")  // ignore Exim's queue run modifiers
 	if len(options) == 1 && len(c.Arguments) > 0 { // exim -R example.com
 		options += c.Arguments[0]
 	}

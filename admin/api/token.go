@@ -6,9 +6,6 @@ import (
 	"strings"
 )
 
-// MERGED(token) encodes and parses the join tokens of new nodes and the access tokens of the admin port. It
-// holds no state.
-
 // joinTokenPrefix starts every join token and identifies its version.
 const joinTokenPrefix = "qt1."
 

@@ -27,11 +27,6 @@ import (
 	"quorumta/queue/fallback"
 )
 
-// MERGED(datadir) reads the Raft logs and states in a data directory that no node is using.
-//
-// It never writes to the directory, and ignores the node's identity and damage records. Unlike package store,
-// it continues after damage: it returns whatever has a valid checksum, and lists the rest in Dir.Problems.
-
 const (
 	// cacheBytes sizes the caches, and maxOpenFiles limits the descriptors, of each part of the store.
 	cacheBytes   = 16 << 20
@@ -41,6 +36,10 @@ const (
 )
 
 // dataDir is an open data directory. Its methods are safe for concurrent use, except Close.
+//
+// Reading never writes to the directory, and ignores the node's identity and damage records. Unlike package
+// cluster/store, it continues after damage: it returns whatever has a valid checksum, and lists the rest in its
+// problems.
 type dataDir struct {
 	path string
 	// log and state are nil if they cannot be opened.

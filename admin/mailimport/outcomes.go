@@ -8,12 +8,6 @@ import (
 	"quorumta/queue/state"
 )
 
-// MERGED(outcomes) merges the delivery outcomes of one copy of a message into another copy.
-//
-// The copies share an envelope, but may have expanded aliases in different orders. Recipients are therefore
-// matched by their ancestors and address, and one without a match stays queued. Outcomes are not repeated, because
-// they would be logged and reported to applications again; the recipients are dropped instead. The package is pure.
-
 // importActor is recorded on the events that an import adds to a message.
 const importActor = "queue import"
 
@@ -56,6 +50,10 @@ func outcomeEvents(history []state.Record, unreported []uint32) (events []event.
 
 // MergeOutcomes updates the recipients of m with the events that outcomeEvents returned for another copy. It returns the events
 // that make the same change in a queue, or nil if m has nothing to learn.
+//
+// The copies share an envelope, but may have expanded aliases in different orders. Recipients are therefore matched
+// by their ancestors and address, and one without a match stays queued. Outcomes are not repeated, because they
+// would be logged and reported to applications again; the recipients are dropped instead.
 func MergeOutcomes(m *state.Message, events []event.Event) []event.Event {
 	other := newRecipientTree(len(m.Accepted.Envelope.Recipients), events)
 	x := outcomeMerger{m: m, other: other, hasChildren: map[int]bool{}}

@@ -12,9 +12,6 @@ import (
 	"quorumta/queue/event"
 )
 
-// MERGED(clients) summarizes accepted mail by the client that sent it. A Tally belongs to one goroutine, and its
-// size is limited whatever the clients send.
-
 // The limits on the clients of a ClientTally, and on the senders of all of them.
 const (
 	maxClients = 50_000

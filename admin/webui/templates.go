@@ -17,11 +17,6 @@ import (
 	"quorumta/admin/webui/presenter"
 )
 
-// MERGED(templates) renders the pages of the web UI from templates, a style sheet and a script that are
-// embedded in the binary.
-//
-// All untrusted text is escaped here. A Book is safe for concurrent use.
-
 //go:embed *.html view.css view.js icon.svg
 var embeddedFiles embed.FS
 

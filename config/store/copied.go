@@ -12,9 +12,6 @@ import (
 	"quorumta/config"
 )
 
-// MERGED(copied) records the sources of the tables that an import has copied into a node's directory, so that a job or
-// an administrator who still updates a source is noticed. It has no state.
-
 // ImportedTable describes one copy. A list of them is stored as JSON at ImportRecordPath.
 type ImportedTable struct {
 	// Source is absolute, and Name relative to the configuration.

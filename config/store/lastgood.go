@@ -15,12 +15,10 @@ import (
 	"quorumta/internal/fileutil"
 )
 
-// MERGED(lastgood) stores a copy of the settings and files that a node has accepted last.
+// LastGood is the copy of one node's configuration. Calls that change it must not overlap.
 //
 // The copy lies next to the configuration file, so that it can be found when that file cannot be parsed, and so that
-// no secret moves to another volume. Each file is replaced atomically. The package validates nothing.
-
-// LastGood is the copy of one node's configuration. Calls that change it must not overlap.
+// no secret moves to another volume. Each file is replaced atomically. LastGood validates nothing.
 type LastGood struct{ settingsPath, copiesDir string }
 
 // OpenLastGood returns the store of the configuration file at the absolute path. node is the name given on the command

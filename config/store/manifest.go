@@ -1,8 +1,3 @@
-// Package store stores and transfers the keys, tables and other files that are pushed with a configuration.
-//
-// A set is immutable. Its ID is a keyed checksum of its manifest, which has a keyed checksum of each file. The
-// key is part of the manifest and travels only with the files, so an ID reveals nothing about their content.
-// Every file is verified when it is stored and before a node switches to its set.
 package store
 
 import (

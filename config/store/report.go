@@ -10,7 +10,7 @@ import (
 	"quorumta/internal/textfile"
 )
 
-// maxReported limits the saved edits in a ReportEdits.
+// maxReported limits the saved edits in a report.
 const maxReported = 20
 
 // EditReport says how a directory differs from its version. Paths are relative to the directory.

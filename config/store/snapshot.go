@@ -7,15 +7,13 @@ import (
 	"io/fs"
 )
 
-// MERGED(snapshot) captures what a backup needs beyond the stored configurations to restore a service: the settings
-// that one node runs, and the files in its directory that no stored version has.
-//
-// A snapshot never has the keys of the cluster or for encryption at rest. It has other secrets only on request.
-
 // snapshotFileName identifies a snapshot at the start of a backup's attachment.
 const snapshotFileName = ".node-snapshot.json"
 
-// Snapshot is stored in backups as JSON.
+// Snapshot holds the settings that one node runs, and the files in its directory that no stored version has. It
+// is stored in backups as JSON.
+//
+// A snapshot never has the keys of the cluster or for encryption at rest. It has other secrets only on request.
 type Snapshot struct {
 	// Text is the configuration, with its includes expanded.
 	Text string `json:"text"`

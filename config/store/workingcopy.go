@@ -14,7 +14,11 @@ import (
 	"quorumta/internal/fileutil"
 )
 
-// MERGED(workingcopy) keeps a node's configuration directory a working copy of the cluster's configuration.
+// PreviousSuffix is appended to the name of the latest edited configuration file that a version has replaced.
+const PreviousSuffix = ".before"
+
+// WorkingCopy is the directory of one node. Calls of Install and UnpackCurrent must not overlap. The other methods are safe for
+// concurrent use.
 //
 // A switch to another version has four steps:
 //
@@ -25,13 +29,7 @@ import (
 //  4. Record the version as unpacked and reload. The node reads only its directory again.
 //
 // After a crash at any point, the node therefore loads one version and never a mixture of two. An edited file stays
-// unless the version changes it, and every edit that is replaced goes to fileset.SavedEditsDir.
-
-// PreviousSuffix is appended to the name of the latest edited configuration file that a version has replaced.
-const PreviousSuffix = ".before"
-
-// WorkingCopy is the directory of one node. Calls of Install and UnpackCurrent must not overlap. The other methods are safe for
-// concurrent use.
+// unless the version changes it, and every edit that is replaced goes to SavedEditsDir.
 type WorkingCopy struct {
 	// AfterStep, if set, is called after each change to the disk, so that tests can crash or edit there.
 	AfterStep func()

@@ -14,8 +14,6 @@ import (
 	"quorumta/internal/textfile"
 )
 
-// MERGED(source) reads a configuration file and its includes into one YAML tree.
-
 const (
 	// maxIncludeDepth is the maximum nesting depth of includes.
 	maxIncludeDepth = 8

@@ -13,5 +13,5 @@
 // as a helper share one budget (budget.go). Other deferrals get one retest when their domain works again (repair.go).
 //
 // A Breaker is part of one process's record of the hop. A new leader rebuilds it from the stored replies with Adopt,
-// and from the message history at the first rejection (recall.go).
+// and from the message history at the first rejection (history.go).
 package breaker

@@ -12,12 +12,6 @@ import (
 	"quorumta/internal/textfile"
 )
 
-// MERGED(oauth) requests OAuth 2.0 access tokens for SMTP AUTH at next hops. It supports client credentials,
-// refresh tokens (RFC 6749, sections 4.4 and 6) and signed assertions (RFC 7523). The package is stateless:
-// node/oauth schedules the requests and shares the tokens.
-//
-// Errors from this package never contain a secret.
-
 // Providers with built-in defaults.
 const (
 	providerMicrosoft = "microsoft"

@@ -1,9 +1,3 @@
-// Package limit defines per-destination limits on connections, messages and recipients, for one node and for
-// the cluster. A Rule holds the configured limits, and a RateLimiter enforces this node's share of the rates.
-//
-// A rate applies to every window of its period, not only on average: about 3% may be sent as a burst, and the
-// rest is spread evenly. Shares can therefore move between nodes at any time without the total exceeding the
-// limit.
 package limit
 
 import (

@@ -9,9 +9,6 @@ import (
 	"quorumta/queue/state"
 )
 
-// MERGED(thaw) releases or expires frozen messages, which the relay itself has put on hold, after a configured
-// time. It never touches messages that an operator holds. Run uses one goroutine per shard.
-
 const (
 	// thawScanInterval is how often held messages are checked.
 	thawScanInterval = time.Minute

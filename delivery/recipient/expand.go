@@ -9,14 +9,6 @@ import (
 	"quorumta/queue/state"
 )
 
-// MERGED(expand) turns a router's alias or list expansion into Expanded events. The events name the new
-// recipients and their DSN parameters (RFC 3461, section 5.2.7), in parts small enough for one log entry each.
-// The package is pure: it has no clock and does no I/O.
-//
-// No recipient is lost if a node crashes between two parts. The original recipient stays pending until the
-// last part is committed, and a repeated expansion omits the recipients already added. Concurrent expansions
-// add no duplicates, because each part states the recipient count that it expects.
-
 const (
 	// maxExpandedRecipients is the maximum number of recipients of a message after expansion.
 	maxExpandedRecipients = 250_000

@@ -12,9 +12,6 @@ import (
 	"quorumta/security/tlspolicy"
 )
 
-// MERGED(sorting) routes the recipients of a message and groups them by destination. It has no state of its
-// own.
-
 // RoutingResult is the result of routing the recipients of a message.
 type RoutingResult struct {
 	// Groups holds the deliverable recipients by destination, in order of first appearance.

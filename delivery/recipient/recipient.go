@@ -1,5 +1,3 @@
-// Package recipient builds the policy variables and routing requests for the recipients of a queued message.
-// It has no state.
 package recipient
 
 import (

@@ -13,12 +13,6 @@ import (
 	"quorumta/dns"
 )
 
-// MERGED(loopguard) detects next hops that are listeners of this cluster, so that mail is not sent to them.
-// Such mail would loop until the limit on Received headers stops it.
-//
-// A listener is identified by its IP addresses and port. Each node polls the other members for their
-// listeners, and keeps the last response of a member that is unreachable. A Guard is safe for concurrent use.
-
 const (
 	// listenerRefreshInterval is how often the listeners of all members are polled.
 	listenerRefreshInterval = 30 * time.Second
@@ -49,6 +43,9 @@ type LoopGuardOptions struct {
 }
 
 // LoopGuard tracks the listener addresses of all members. It is safe for concurrent use.
+//
+// A listener is identified by its IP addresses and port. Each node polls the other members for their listeners, and
+// keeps the last response of a member that is unreachable.
 type LoopGuard struct {
 	o LoopGuardOptions
 

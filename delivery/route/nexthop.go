@@ -12,14 +12,11 @@ import (
 	"quorumta/policy/taint"
 )
 
-// MERGED(nexthop) parses next-hop specifications from lookup tables: Postfix's transport(5), Sendmail's
-// mailertable, and plain host lists.
+// HopSpec is a parsed next-hop specification from a lookup table. The zero value specifies nothing.
 //
-// A specification is "transport:hosts", "hosts" or "error:codes text". Hosts are separated by commas or
-// spaces. A host in brackets is used directly; otherwise its mail exchangers are. Untrusted input carries
-// taint markers (package policy) and can never be more than part of a host name.
-
-// HopSpec is a parsed specification. The zero value specifies nothing.
+// A specification is "transport:hosts", "hosts" or "error:codes text". Hosts are separated by commas or spaces. A
+// host in brackets is used directly; otherwise its mail exchangers are. Untrusted input carries taint markers
+// (package policy) and can never be more than part of a host name.
 type HopSpec struct {
 	// Transport is the lowercase transport name, or "".
 	Transport string

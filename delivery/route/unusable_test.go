@@ -25,7 +25,7 @@ func TestUnusableAndOwnAddressesAreSkipped(t *testing.T) {
 	z["MX nat.example"] = []dns.MX{{Host: "inside.example", Preference: 1}, {Host: "b.two.example", Preference: 2}}
 	private := func(a netip.Addr) bool { return a.IsLoopback() || a.IsPrivate() || a.IsLinkLocalUnicast() }
 	own := func(a netip.AddrPort) (string, bool) {
-		for _, addr := range dns.EffectiveAddrs(a.Addr()) { // as package loopguard does
+		for _, addr := range dns.EffectiveAddrs(a.Addr()) { // as LoopGuard does
 			if addr.IsLoopback() || addr.String() == "192.0.2.1" || addr.String() == "10.1.2.3" {
 				return "n1", true
 			}

@@ -6,12 +6,11 @@ import (
 	"quorumta/mail"
 )
 
-// MERGED(discard) is a transport that drops messages and records them as delivered. No success DSN is sent,
-// since nothing was actually delivered.
+// Discard drops messages and records them as delivered.
+// It implements transport.Opener and transport.Conn; it has no state.
 //
-// The point of no return is the fencing check itself, so no delivery is ever in doubt.
-
-// Discard implements transport.Opener and transport.Conn; it has no state.
+// No success DSN is sent, since nothing is delivered. The point of no return is the fencing check itself, so no
+// delivery is ever in doubt.
 type Discard struct{}
 
 // Open implements transport.Opener.

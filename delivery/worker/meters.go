@@ -12,8 +12,6 @@ import (
 	"quorumta/policy/providers"
 )
 
-// MERGED(meters) defines the delivery metrics. Meters is safe for concurrent use.
-
 // Meters holds the delivery counters and histograms. It is safe for concurrent use.
 type Meters struct {
 	Recipients  metric.Int64Counter

@@ -8,9 +8,6 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// MERGED(waitreason) describes in a span why a message has waited. The span is written when the wait has ended, so the
-// reason is reconstructed, and only for a trace that is being recorded.
-
 // These values of Wait.For equal the constants of package explain, which is in a layer above the workers.
 const (
 	waitForSite       = "site"

@@ -7,10 +7,7 @@ import (
 	"strings"
 )
 
-// MERGED(expansion) parses Exim string expansions, with their variables, lookups and conditionals, into syntax
-// trees. It does not evaluate them, and is safe for concurrent use.
-
-// nodeKind is the type of a expansionNode.
+// nodeKind is the type of an expansionNode.
 type nodeKind int
 
 // The kinds of nodes.

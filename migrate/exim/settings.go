@@ -12,10 +12,6 @@ import (
 	"quorumta/internal/textfile"
 )
 
-// MERGED(settings) parses an Exim configuration into options, named lists, ACLs and drivers. It expands macros
-// and follows includes and conditionals, with the help of Exim if it is installed, but leaves string expansions
-// to package expansion. Calls to Read share no state.
-
 // configLine is a logical line after macro expansion, with its location.
 type configLine struct {
 	Text   string

@@ -17,10 +17,6 @@ import (
 	"quorumta/internal/lazyregexp"
 )
 
-// MERGED(instance) runs a temporary Postfix instance that shows what a configuration does with mail. The
-// instance has its own queue, listens only on Unix sockets, and discards mail instead of delivering it. It reads
-// the real lookup tables and queries DNS as the restrictions demand, but contacts no milter or policy service.
-
 // instanceConfig describes the configuration to run.
 type instanceConfig struct {
 	// Main is the text of main.cf, and Dir the directory that it came from.

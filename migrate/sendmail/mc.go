@@ -7,10 +7,6 @@ import (
 	"quorumta/internal/textfile"
 )
 
-// MERGED(mc) reads a Sendmail configuration as a list of macro calls with their locations. It runs m4 if m4 and
-// Sendmail's macros are installed, and otherwise interprets the common subset of m4 itself. Calls to Read share
-// no state.
-
 // Names of calls that do not stand for a macro.
 const (
 	// rawLineCall is a line in sendmail.cf syntax that has no equivalent macro.

@@ -26,9 +26,6 @@ import (
 	"quorumta/queue/state"
 )
 
-// MERGED(inspect) reads the messages, history and content in a backup file without restoring it. It returns
-// what the admin API would have returned at the time of the backup.
-
 // File is an open backup file. It is not safe for concurrent use.
 type File struct {
 	Header backup.Header

@@ -16,12 +16,6 @@ import (
 	"quorumta/internal/timeutil"
 )
 
-// MERGED(acmedns) publishes the TXT records of ACME dns-01 challenges (RFC 8555, section 8.4), through DNS UPDATE
-// (RFC 2136) or a command.
-//
-// It adds and removes single records, so other records at the same name, such as those of another ACME client, are
-// never touched.
-
 const (
 	// dnsPublishTimeout limits publishing the records of one order, without the configured wait.
 	dnsPublishTimeout = 15 * time.Minute

@@ -11,9 +11,6 @@ import (
 	"quorumta/internal/textfile"
 )
 
-// MERGED(certificate) loads the certificates that a node presents to other nodes and to mail clients, and
-// reloads them when their files change. Its types are safe for concurrent use once set up.
-
 // Certificate is a key pair that is reloaded when its files change, so renewal needs no restart.
 type Certificate struct {
 	log *slog.Logger

@@ -1,9 +1,3 @@
-// Package certs obtains listener certificates from an ACME CA (RFC 8555) and shares them among all nodes.
-//
-// One node, normally the leader of the control group, orders and renews them. Every node serves the challenges,
-// so a name may point to any of them, unless the challenges are published in the DNS. Certificates and keys are stored as items of the cluster map, with a copy on each
-// node's disk. Until one is issued, or if renewal fails, mail continues with the existing or a self-signed
-// certificate.
 package certs
 
 import (

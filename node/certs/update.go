@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/miekg/dns"
+	miekg "github.com/miekg/dns"
 
-	dnspkg "quorumta/dns"
+	"quorumta/dns"
 )
 
 const (
@@ -31,7 +31,7 @@ type dnsUpdater struct {
 // next to one (RFC 2136, section 3.4.2.2). A wildcard CNAME is no such obstacle.
 func (u dnsUpdater) resolveName(ctx context.Context, name string) (string, error) {
 	lookUpAlias := func(name string) (string, error) {
-		reply, err := u.query(ctx, name, dns.TypeCNAME)
+		reply, err := u.query(ctx, name, miekg.TypeCNAME)
 		if err != nil {
 			return "", err
 		}
@@ -42,7 +42,7 @@ func (u dnsUpdater) resolveName(ctx context.Context, name string) (string, error
 		if err != nil || target == "" {
 			return name, err
 		}
-		covered, err := dnspkg.IsFromWildcard(name, lookUpAlias)
+		covered, err := dns.IsFromWildcard(name, lookUpAlias)
 		if err != nil {
 			return "", err
 		}
@@ -63,10 +63,10 @@ func (u dnsUpdater) resolveName(ctx context.Context, name string) (string, error
 }
 
 // aliasTarget returns the target of the CNAME record of name in a reply, or "".
-func aliasTarget(reply *dns.Msg, name string) string {
+func aliasTarget(reply *miekg.Msg, name string) string {
 	for _, rr := range reply.Answer {
-		if alias, ok := rr.(*dns.CNAME); ok && strings.EqualFold(alias.Hdr.Name, name) {
-			return dns.CanonicalName(alias.Target)
+		if alias, ok := rr.(*miekg.CNAME); ok && strings.EqualFold(alias.Hdr.Name, name) {
+			return miekg.CanonicalName(alias.Target)
 		}
 	}
 	return ""
@@ -74,8 +74,8 @@ func aliasTarget(reply *dns.Msg, name string) string {
 
 // findZone returns the server's zone that contains name.
 func (u dnsUpdater) findZone(ctx context.Context, name string) (string, error) {
-	for _, start := range dns.Split(name) {
-		reply, err := u.query(ctx, name[start:], dns.TypeSOA)
+	for _, start := range miekg.Split(name) {
+		reply, err := u.query(ctx, name[start:], miekg.TypeSOA)
 		if err != nil {
 			return "", err
 		}
@@ -83,7 +83,7 @@ func (u dnsUpdater) findZone(ctx context.Context, name string) (string, error) {
 			continue
 		}
 		records := slices.Concat(reply.Answer, reply.Ns)
-		i := slices.IndexFunc(records, func(rr dns.RR) bool { return rr.Header().Rrtype == dns.TypeSOA })
+		i := slices.IndexFunc(records, func(rr miekg.RR) bool { return rr.Header().Rrtype == miekg.TypeSOA })
 		if i < 0 {
 			break
 		}
@@ -94,62 +94,62 @@ func (u dnsUpdater) findZone(ctx context.Context, name string) (string, error) {
 
 // add implements provider.
 func (u dnsUpdater) add(ctx context.Context, r txtRecord) error {
-	return u.update(ctx, r, (*dns.Msg).Insert)
+	return u.update(ctx, r, (*miekg.Msg).Insert)
 }
 
 // remove implements provider.
 func (u dnsUpdater) remove(ctx context.Context, r txtRecord) error {
-	return u.update(ctx, r, (*dns.Msg).Remove)
+	return u.update(ctx, r, (*miekg.Msg).Remove)
 }
 
 // update applies change, for r, to the zone that contains it.
-func (u dnsUpdater) update(ctx context.Context, r txtRecord, change func(*dns.Msg, []dns.RR)) error {
+func (u dnsUpdater) update(ctx context.Context, r txtRecord, change func(*miekg.Msg, []miekg.RR)) error {
 	zone, err := u.findZone(ctx, r.name)
 	if err != nil {
 		return err
 	}
-	m := new(dns.Msg).SetUpdate(zone)
-	change(m, []dns.RR{&dns.TXT{Hdr: dns.RR_Header{Name: r.name, Rrtype: dns.TypeTXT, Class: dns.ClassINET, Ttl: recordTTLSeconds}, Txt: []string{r.text}}})
+	m := new(miekg.Msg).SetUpdate(zone)
+	change(m, []miekg.RR{&miekg.TXT{Hdr: miekg.RR_Header{Name: r.name, Rrtype: miekg.TypeTXT, Class: miekg.ClassINET, Ttl: recordTTLSeconds}, Txt: []string{r.text}}})
 	reply, err := u.exchange(ctx, m)
 	if err != nil {
 		return err
 	}
-	if reply.Rcode != dns.RcodeSuccess {
-		return fmt.Errorf("name server %s rejected the update with %s; allow the key %s to update TXT records at %s", u.server, dns.RcodeToString[reply.Rcode], u.key.name, r.name)
+	if reply.Rcode != miekg.RcodeSuccess {
+		return fmt.Errorf("name server %s rejected the update with %s; allow the key %s to update TXT records at %s", u.server, miekg.RcodeToString[reply.Rcode], u.key.name, r.name)
 	}
 	return nil
 }
 
 // query asks the server for records. The query is signed, so that the server selects the same view as for an
 // update, and is repeated unsigned if the server accepts the key only for updates.
-func (u dnsUpdater) query(ctx context.Context, name string, kind uint16) (*dns.Msg, error) {
-	question := func() *dns.Msg {
-		m := new(dns.Msg).SetQuestion(name, kind)
+func (u dnsUpdater) query(ctx context.Context, name string, kind uint16) (*miekg.Msg, error) {
+	question := func() *miekg.Msg {
+		m := new(miekg.Msg).SetQuestion(name, kind)
 		m.RecursionDesired = false
 		return m
 	}
-	answered := func(m *dns.Msg) bool { return m.Rcode == dns.RcodeSuccess || m.Rcode == dns.RcodeNameError }
+	answered := func(m *miekg.Msg) bool { return m.Rcode == miekg.RcodeSuccess || m.Rcode == miekg.RcodeNameError }
 	reply, err := u.exchange(ctx, question())
 	if reply != nil && !answered(reply) {
-		reply, _, err = (&dns.Client{Net: "tcp", Timeout: dnsQueryTimeout}).ExchangeContext(ctx, question(), u.server)
+		reply, _, err = (&miekg.Client{Net: "tcp", Timeout: dnsQueryTimeout}).ExchangeContext(ctx, question(), u.server)
 	}
 	if err == nil && !answered(reply) {
-		err = fmt.Errorf("%w (%s)", u.notAuthoritativeError(name), dns.RcodeToString[reply.Rcode])
+		err = fmt.Errorf("%w (%s)", u.notAuthoritativeError(name), miekg.RcodeToString[reply.Rcode])
 	}
 	return reply, err
 }
 
 // exchange sends a signed message and returns the reply, which may accompany an error.
-func (u dnsUpdater) exchange(ctx context.Context, m *dns.Msg) (*dns.Msg, error) {
-	client := dns.Client{Net: "tcp", Timeout: dnsQueryTimeout, TsigSecret: map[string]string{u.key.name: u.key.secret}}
+func (u dnsUpdater) exchange(ctx context.Context, m *miekg.Msg) (*miekg.Msg, error) {
+	client := miekg.Client{Net: "tcp", Timeout: dnsQueryTimeout, TsigSecret: map[string]string{u.key.name: u.key.secret}}
 	reply, _, err := client.ExchangeContext(ctx, m.SetTsig(u.key.name, u.key.algorithm, tsigFudgeSeconds, time.Now().Unix()), u.server)
 	switch {
-	case reply != nil && reply.Rcode == dns.RcodeNotAuth:
-		code := dns.RcodeNotAuth
+	case reply != nil && reply.Rcode == miekg.RcodeNotAuth:
+		code := miekg.RcodeNotAuth
 		if tsig := reply.IsTsig(); tsig != nil && tsig.Error != 0 {
 			code = int(tsig.Error)
 		}
-		return reply, fmt.Errorf("name server %s rejected the key %s with %s; check acme.dns.key_file, the key's permissions at the server, and both clocks", u.server, u.key.name, dns.RcodeToString[code])
+		return reply, fmt.Errorf("name server %s rejected the key %s with %s; check acme.dns.key_file, the key's permissions at the server, and both clocks", u.server, u.key.name, miekg.RcodeToString[code])
 	case err != nil:
 		return reply, fmt.Errorf("name server %s: %w", u.server, err)
 	}

@@ -84,7 +84,7 @@ func (d *TableCache) SetValidator(admit func(path string) error, rejected func(t
 // isRejected reports whether the file of a table has a rejected edit.
 func (d *TableCache) isRejected(name string) bool { return d.rejected != nil && d.rejected(name) }
 
-// ForDryRun returns TableCache that reuse the unchanged table files of d, which can be large. What they open must be
+// ForDryRun returns a TableCache that reuses the unchanged table files of d, which can be large. What they open must be
 // discarded.
 func (d *TableCache) ForDryRun() *TableCache {
 	shared := map[string]cachedTable{}

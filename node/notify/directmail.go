@@ -23,11 +23,6 @@ import (
 	"quorumta/security/tlspolicy"
 )
 
-// MERGED(directmail) delivers a small message that the node has written, without the queue. It uses the configured
-// routers, credentials, TLS policies and signing keys, but makes only one attempt and records nothing. Its
-// connections are separate from those of queued mail, so they neither wait for a backoff nor affect a circuit breaker.
-// Only the budget of failed logins is shared.
-
 // directConnectTimeout limits the connection to one address, and upstreamTimeout the attempt at an upstream that is not
 // the last. Both leave time for the alternatives.
 const (
@@ -35,7 +30,12 @@ const (
 	upstreamTimeout      = 20 * time.Second
 )
 
-// DirectSender holds the delivery rules of one configuration. It is safe for concurrent use.
+// DirectSender delivers a small message that the node has written, without the queue. It holds the delivery rules
+// of one configuration, and is safe for concurrent use.
+//
+// It uses the configured routers, credentials, TLS policies and signing keys, but makes only one attempt and records
+// nothing. Its connections are separate from those of queued mail, so they neither wait for a backoff nor affect a
+// circuit breaker. Only the budget of failed logins is shared.
 type DirectSender struct {
 	Router     *route.Table
 	Transports map[string]site.Transport

@@ -22,9 +22,6 @@ import (
 	"quorumta/internal/textfile"
 )
 
-// MERGED(authority) is the cluster's certificate authority. It signs the certificates that authenticate nodes
-// and administrators. An Authority is immutable.
-
 // Certificate lifetimes. A node's expiry is exported as a metric and causes a warning 30 days ahead.
 const (
 	caLifetime          = 20 * 365 * 24 * time.Hour

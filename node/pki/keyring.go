@@ -16,11 +16,6 @@ import (
 	"quorumta/internal/fileutil"
 )
 
-// MERGED(keyring) holds a node's cluster certificate and, on a node that signs, the CA key.
-//
-// Both come from the configuration until a renewal or CA rotation. The new credentials are then stored in the
-// data directory, and apply until the configured certificate changes.
-
 // CredentialsFile holds the cluster-issued credentials in the data directory.
 const CredentialsFile = "credentials.json"
 

@@ -1,10 +1,3 @@
-// Package pki performs CA rotation in a running cluster, renews node certificates and signs administrator
-// certificates.
-//
-// In a rotation, every member first trusts both the old and the new CA. Each then switches to a certificate
-// from the new CA. Finally the old CA is distrusted, which revokes everything that it signed. At every moment
-// each member trusts every other member's certificate. An interrupted rotation leaves both CAs trusted and
-// must be started again.
 package pki
 
 import (
@@ -274,7 +267,7 @@ func (e *Rotator) beginOnMember(ctx context.Context, name string, ca []byte) (b 
 	}
 }
 
-// NewestCA returns the newest trusted NewestCA certificate in PEM.
+// NewestCA returns the newest trusted CA certificate in PEM.
 func (e *Rotator) NewestCA() string {
 	der := e.ConfiguredCA
 	if all := e.Node.Authorities(); len(all) > 0 {

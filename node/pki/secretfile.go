@@ -8,9 +8,6 @@ import (
 	"quorumta/internal/fileutil"
 )
 
-// MERGED(secretfile) stores a node's local copies of the secrets that the cluster holds. With encryption on, they
-// are encrypted like the originals.
-
 // WriteSecretFile durably replaces the file at path, and creates its directory if necessary. It writes nothing if the node
 // lacks a needed key.
 func WriteSecretFile(keys encryption.Keys, path string, secret []byte) error {

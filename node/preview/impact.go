@@ -11,9 +11,6 @@ import (
 	"quorumta/admin/api"
 )
 
-// MERGED(impact) condenses an impact preview into the few lines that "quorumta apply" prints. It reports that no mail
-// would change only for the mail and the settings that the preview has evaluated.
-
 // These limit the effects, the losses of mail and the unevaluated settings that a summary names.
 const (
 	maxSummaryLosses   = 10

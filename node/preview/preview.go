@@ -1,8 +1,3 @@
-// Package preview computes the impact preview of a configuration: it replays recorded mail through the
-// current and the proposed one and reports the differences. Mail whose recorded result it cannot reproduce is
-// reported as unknown. It stores and sends nothing. Each Replay uses its own pipeline of three goroutines.
-//
-// The same replay tells whether a configuration on trial has caused a failure.
 package preview
 
 import (

@@ -1,8 +1,3 @@
-// Package readiness decides whether a node should be given new mail. /readyz, the SMTP greeting, the alerts,
-// "cluster status" and the web UI all report this one decision.
-//
-// Conditions that normally pass within moments, such as an election, count only after a grace period. Every
-// node sees the same election, so reporting it at once would take all of them out of a load balancer together.
 package readiness
 
 import (

@@ -12,9 +12,6 @@ import (
 	"quorumta/config/value"
 )
 
-// MERGED(hazard) finds the changes that a valid configuration makes to a node and that can stop mail or open the
-// relay. Each finding is one sentence. The package has no state.
-
 // listenerHazards returns the dangerous differences between the listeners of two configurations.
 func listenerHazards(running, next *config.File) (found []string) {
 	for _, old := range running.Listeners {

@@ -20,8 +20,6 @@ import (
 	"quorumta/sendapi/keys"
 )
 
-// MERGED(credential) lists and compares the passwords and API keys in the files of a configuration. It has no state.
-
 // credential lets one user or application log in.
 type credential struct {
 	// Realm is the key that names the file: "logins", "web.passwords" or "api.keys".

@@ -14,11 +14,6 @@ import (
 	"quorumta/node/setup"
 )
 
-// MERGED(drift) finds the local files that a node lacks, or that differ between nodes although they should be equal.
-//
-// Checksums travel only between full nodes, keyed with a new random key for each comparison. They are never
-// stored or displayed: a result names only files and nodes.
-
 // pushedDir, next to the configuration file, holds the files of pushed directories. The rollout verifies those.
 const pushedDir = "pushed-files"
 

@@ -1,13 +1,3 @@
-// Package rollout distributes one shared configuration to all nodes of a cluster.
-//
-// A push is validated on each node together with that node's own settings, and then stored as an item of the
-// cluster map. Every node that sees the item updates its directory and reloads, so the directory
-// always shows what the node runs. The node's Mode decides whether a manual edit is kept until the next push,
-// is overwritten, or is the only way to change the configuration.
-//
-// The history has a last confirmed configuration and at most one on trial. A node runs the one on trial only
-// before its deadline, and only if the control group's leader has shown since the node started that the trial
-// is still open. Otherwise it runs the last confirmed one.
 package rollout
 
 import (

@@ -1,6 +1,3 @@
-// Package sandbox lets a command run by root find the files, sockets and programs that the node cannot use
-// as its user and within the sandbox of its systemd unit. Inspecting file modes would miss parent directories,
-// groups and ACLs, so it tries each path, and validates the configuration again, as that user.
 package sandbox
 
 import (

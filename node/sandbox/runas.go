@@ -14,9 +14,6 @@ import (
 	"quorumta/internal/runas"
 )
 
-// MERGED(runas) chooses the account for the commands that a configuration names. Root never runs a command that
-// another account could have chosen or changed, whatever the key "user" says.
-
 // CommandAccount returns the account that runs a command of f. That is the node's user, unless this process is root and
 // another account can modify f, or a file on the command line that root would run. Then the command gets only the rights
 // of that account, or is refused if there may be several.

@@ -17,12 +17,6 @@ import (
 	"quorumta/internal/fileutil"
 )
 
-// MERGED(inherited) copies cluster items (pushed configurations, ACME certificates and the
-// ACME account key) to the new cluster after a restore or recovery.
-//
-// The items come from the backup and wait in a file in the data directory until the new control group leader
-// stores them again. Components that use them wait through Taker.Then.
-
 const (
 	// carryoverFile holds the pending items in the data directory.
 	carryoverFile = "inherited.json"

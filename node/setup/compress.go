@@ -7,7 +7,7 @@ import (
 	"io"
 )
 
-// compress makes the shared configuration fit in an joinResponse. It drops one that is too large even when compressed.
+// compress makes the shared configuration fit in a joinResponse. It drops one that is too large even when compressed.
 func (p *ConfigTemplate) compress() {
 	if len(p.Shared) <= maxSharedConfigBytes {
 		return
@@ -22,7 +22,7 @@ func (p *ConfigTemplate) compress() {
 	}
 }
 
-// decompress reverses compress. p may be nil. The size limit of an joinResponse bounds the result.
+// decompress reverses compress. p may be nil. The size limit of a joinResponse bounds the result.
 func (p *ConfigTemplate) decompress() error {
 	if p == nil || len(p.SharedGzip) == 0 {
 		return nil

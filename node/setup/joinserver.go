@@ -22,14 +22,6 @@ import (
 	"quorumta/node/pki"
 )
 
-// MERGED(enroll) implements the protocol by which a node joins a running cluster.
-//
-// The joining node generates a key and an incarnation, and sends one Request to the cluster port of any
-// member, which returns one Response (package cluster/wire carries both). The node authenticates with a
-// single-use token or with the certificate of an earlier incarnation. It authenticates the member by the
-// cluster CA, whose SHA-256 comes from the token or from its own files, and sends nothing before the member
-// has presented a certificate from that CA.
-
 // Membership is the cluster's membership. It must be safe for concurrent use.
 type Membership interface {
 	// ClusterID returns the cluster's ID.
@@ -91,7 +83,7 @@ func newJoinError(format string, args ...any) error { return joinError{fmt.Sprin
 // change.
 const noCAKeyMessage = "this member has no cluster.tls.ca_key to sign with"
 
-// maxSharedConfigBytes is the size limit of the shared configuration in an joinResponse, in bytes. The cluster port carries
+// maxSharedConfigBytes is the size limit of the shared configuration in a joinResponse, in bytes. The cluster port carries
 // at most 64 KiB.
 const maxSharedConfigBytes = 40 << 10
 

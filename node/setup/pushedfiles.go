@@ -20,7 +20,7 @@ import (
 	"quorumta/cluster/identity"
 	"quorumta/cluster/wire"
 	"quorumta/config"
-	configstore "quorumta/config/store"
+	"quorumta/config/store"
 	"quorumta/internal/textfile"
 	"quorumta/node/pki"
 )
@@ -34,7 +34,7 @@ const (
 
 // LacksPushedFiles reports whether a node needs pushed files that are missing or have been modified.
 func LacksPushedFiles(f *config.File) bool {
-	return !f.Cluster.Witness && errors.Is(configstore.NewFileSets(config.PushedFilesDir(f.Path())).Verify(f.StoredSetID()), configstore.ErrIncomplete)
+	return !f.Cluster.Witness && errors.Is(store.NewFileSets(config.PushedFilesDir(f.Path())).Verify(f.StoredSetID()), store.ErrIncomplete)
 }
 
 // LoadWithoutPushedFiles is like config.Load, for a command that prepares a node. If the node lacks its pushed
@@ -71,11 +71,11 @@ func FetchPushedFiles(ctx context.Context, f *config.File) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	running.Go(func() { _ = port.Run(ctx) }) // only closes the connections
-	peers := configstore.Peers{Call: port.Call, Names: slices.DeleteFunc(slices.Sorted(maps.Keys(o.Members)), func(name string) bool { return name == f.Node })}
-	store := configstore.NewFileSets(config.PushedFilesDir(f.Path()))
+	peers := store.Peers{Call: port.Call, Names: slices.DeleteFunc(slices.Sorted(maps.Keys(o.Members)), func(name string) bool { return name == f.Node })}
+	fileSets := store.NewFileSets(config.PushedFilesDir(f.Path()))
 	for attempt := 1; ; attempt++ {
-		err := store.Fetch(ctx, f.PushedFiles, peers)
-		if !errors.Is(err, configstore.ErrIncomplete) || attempt == fetchAttempts || len(peers.Names) == 0 {
+		err := fileSets.Fetch(ctx, f.PushedFiles, peers)
+		if !errors.Is(err, store.ErrIncomplete) || attempt == fetchAttempts || len(peers.Names) == 0 {
 			return errors.Join(err, ChownPushedFiles(f))
 		}
 		select {

@@ -1,5 +1,3 @@
-// Package setup writes the certificates, identities and configuration files that bootstrap a cluster or join a
-// node to one. It needs no external program.
 package setup
 
 import (

@@ -158,7 +158,7 @@ type Authenticator struct {
 	loggedIn map[string]bool
 }
 
-// New returns a Authenticator with the given login methods.
+// New returns an Authenticator with the given login methods.
 func New(o Options) *Authenticator {
 	if o.FailedLogins == nil {
 		o.FailedLogins = new(login.Lockout)

@@ -20,7 +20,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	securitylogin "quorumta/security/login"
+	"quorumta/security/login"
 )
 
 // Hashes of "secret" and "other" from openssl passwd -6.
@@ -71,7 +71,7 @@ func TestPasswordLogin(t *testing.T) {
 			return "", nil
 		},
 	})
-	login := func(name, password string) (*visitor, error) {
+	logIn := func(name, password string) (*visitor, error) {
 		v, w := &visitor{}, httptest.NewRecorder()
 		err := d.Login(w, v.request(), name, password)
 		v.keep(w)
@@ -84,12 +84,12 @@ func TestPasswordLogin(t *testing.T) {
 		{"LENA", "secret", RoleOperator, nil}, {"tom", "secret", RoleViewer, nil}, {"ann", "elsewhere", RoleViewer, nil},
 		{"tom", "wrong", "", ErrBadCredentials}, {"eve", "secret", "", ErrBadCredentials}, {"eve", "elsewhere", "", ErrNoRole}, {"down", "x", "", ErrBackendUnavailable}, {"", "", "", ErrBadCredentials},
 	} {
-		v, err := login(x.name, x.password)
+		v, err := logIn(x.name, x.password)
 		if user := d.Authenticate(v.request()); !errors.Is(err, x.err) || user.Role != x.role {
 			t.Errorf("Login(%s, %q) = %v, %+v, want %v and role %q", x.name, x.password, err, user, x.err, x.role)
 		}
 	}
-	lena, err := login("lena", "secret")
+	lena, err := logIn("lena", "secret")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,10 +97,10 @@ func TestPasswordLogin(t *testing.T) {
 	if user := d.Authenticate(lena.request()); user.Role != "" {
 		t.Errorf("Authenticate() after a password change = %+v, want no role", user)
 	}
-	for range securitylogin.MaxFailedAttempts {
-		_, _ = login("tom", "wrong")
+	for range login.MaxFailedAttempts {
+		_, _ = logIn("tom", "wrong")
 	}
-	if _, err = login("lena", "other"); !errors.Is(err, ErrLockedOut) {
+	if _, err = logIn("lena", "other"); !errors.Is(err, ErrLockedOut) {
 		t.Errorf("Login() after many failures = %v, want ErrOften", err)
 	}
 }
@@ -128,14 +128,14 @@ func TestLockoutKeyGroupsClients(t *testing.T) {
 		{"2001:db8::1 tom", "2001:db8::2:3 lena", true}, {"2001:db8::1 tom", "2001:db8:0:1::1 tom", false},
 		{" tom", " lena", false}, {" tom", " Tom", true}, // a proxy hides the client's address
 	} {
-		var g securitylogin.Lockout
+		var g login.Lockout
 		user := func(text string) string {
 			address, name, _ := strings.Cut(text, " ")
 			client, _ := netip.ParseAddr(address)
 			return lockoutKey(client, name)
 		}
 		now := time.Now()
-		for range securitylogin.MaxFailedAttempts {
+		for range login.MaxFailedAttempts {
 			g.BeginAttempt(user(x.a), now)
 		}
 		if g.BeginAttempt(user(x.b), now) == x.same {
@@ -155,15 +155,15 @@ func TestConcurrentGuessesAreLimited(t *testing.T) {
 			return "", nil
 		}})
 		var all sync.WaitGroup
-		for range 3 * securitylogin.MaxFailedAttempts {
+		for range 3 * login.MaxFailedAttempts {
 			all.Go(func() {
 				_ = d.Login(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/login", nil), "lena", "guess")
 			})
 		}
 		synctest.Wait()
 		close(result)
-		if all.Wait(); queried.Load() != securitylogin.MaxFailedAttempts {
-			t.Errorf("%d passwords were tried, want %d", queried.Load(), securitylogin.MaxFailedAttempts)
+		if all.Wait(); queried.Load() != login.MaxFailedAttempts {
+			t.Errorf("%d passwords were tried, want %d", queried.Load(), login.MaxFailedAttempts)
 		}
 	})
 }
@@ -180,26 +180,26 @@ func TestLockoutIsPerClientAndSharedWithSMTP(t *testing.T) {
 			return "", nil
 		},
 	})
-	login := func(client, password string) error {
+	logIn := func(client, password string) error {
 		r := httptest.NewRequest(http.MethodPost, "/login", nil)
 		r.RemoteAddr = "127.0.0.1:4000"
 		r.Header.Set("X-Forwarded-For", "192.0.2.7, "+client) // the first address is supplied by the client
 		return d.Login(httptest.NewRecorder(), r, "otto", password)
 	}
-	for range securitylogin.MaxFailedAttempts + 1 {
-		_ = login("203.0.113.66", "guess")
+	for range login.MaxFailedAttempts + 1 {
+		_ = logIn("203.0.113.66", "guess")
 	}
-	if err := login("203.0.113.66", "right"); !errors.Is(err, ErrLockedOut) {
+	if err := logIn("203.0.113.66", "right"); !errors.Is(err, ErrLockedOut) {
 		t.Errorf("Login() by the guessing client = %v, want ErrOften", err)
 	}
-	if err := login("192.0.2.7", "right"); err != nil {
+	if err := logIn("192.0.2.7", "right"); err != nil {
 		t.Errorf("Login() by another client = %v, want success", err)
 	}
-	if known.wrong != securitylogin.MaxFailedAttempts {
+	if known.wrong != login.MaxFailedAttempts {
 		t.Errorf("Bars received %d failed logins, want lockout.Most", known.wrong)
 	}
 	known.barred = netip.MustParseAddr("192.0.2.7")
-	if err := login("192.0.2.7", "right"); !errors.Is(err, ErrLockedOut) {
+	if err := logIn("192.0.2.7", "right"); !errors.Is(err, ErrLockedOut) {
 		t.Errorf("Login() by a client locked out of SMTP = %v, want ErrOften", err)
 	}
 }

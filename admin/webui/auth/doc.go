@@ -2,5 +2,5 @@
 // the cluster's CA, a password, an OpenID account or a link from "quorumta web".
 //
 // A session is a signed cookie. Nodes exchange their public keys, so every node can verify it. Permissions are
-// checked again on every request. Door, Keys and PasswordFile are safe for concurrent use.
+// checked again on every request. Authenticator, Keys and PasswordFile are safe for concurrent use.
 package auth

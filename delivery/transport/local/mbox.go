@@ -15,16 +15,6 @@ import (
 	"quorumta/policy"
 )
 
-// MERGED(mbox) delivers to single-file mailboxes such as /var/mail/ann, for mail(1) and other local readers.
-//
-// A mailbox is locked as Debian Policy (section 11.6) requires: first with fcntl(2), then with a NAME.lock
-// file. These locks also serialize concurrent deliveries. The message is appended with the permissions of the
-// mailbox owner, and synced. Since "From " starts a new message, lines that begin with it, after any number of
-// ">", get another ">" prepended.
-//
-// The point of no return is the first byte appended. After a failed write the file is truncated and the
-// message counts as not delivered. The outcome is in doubt only if the truncation fails too.
-
 // MboxOptions configure a Mbox. Spool is required.
 type MboxOptions struct {
 	// Path yields a recipient's mailbox; nil uses the file that an alias names.
@@ -38,7 +28,15 @@ type MboxOptions struct {
 	Headers Headers
 }
 
-// Mbox implements transport.Opener.
+// Mbox delivers to single-file mailboxes such as /var/mail/ann. It implements transport.Opener.
+//
+// A mailbox is locked as Debian Policy (section 11.6) requires: first with fcntl(2), then with a NAME.lock file.
+// These locks also serialize concurrent deliveries. The message is appended with the permissions of the mailbox
+// owner, and synced. Since "From " starts a new message, lines that begin with it, after any number of ">", get
+// another ">" prepended.
+//
+// The point of no return is the first byte appended. After a failed write the file is truncated and the message
+// counts as not delivered. The outcome is in doubt only if the truncation fails too.
 type Mbox struct{ o MboxOptions }
 
 // NewMbox returns an mbox transport.

@@ -9,12 +9,6 @@ import (
 	"quorumta/telemetry/transcript"
 )
 
-// MERGED(lmtp) delivers to a local server, such as Dovecot or Cyrus, by LMTP over a Unix socket (RFC 2033).
-// LMTP over TCP is handled like SMTP, through routers with hosts.
-//
-// The point of no return is the final dot. The server then replies for each recipient, and only those whose
-// reply is missing are in doubt.
-
 // LMTPOptions configure a LMTPServer. Fields are required unless noted.
 type LMTPOptions struct {
 	// Socket is the path of the server's Unix socket.
@@ -26,6 +20,9 @@ type LMTPOptions struct {
 }
 
 // LMTPServer is an LMTP server at a Unix socket; it implements transport.Opener.
+//
+// The point of no return is the final dot. The server then replies for each recipient, and only those whose reply is
+// missing are in doubt.
 type LMTPServer struct{ o LMTPOptions }
 
 // NewLMTPServer returns a LMTPServer. It does not connect.

@@ -16,11 +16,6 @@ import (
 	"quorumta/internal/timeutil"
 )
 
-// MERGED(floating) observes whether a node holds the cluster's floating address, and whether it could take it.
-//
-// It changes nothing: keepalived moves the address. The evidence is the installed keepalived.conf, the machine's
-// interfaces, and the health checks that keepalived sends.
-
 const (
 	// keepalivedReadInterval is how often the file is read.
 	keepalivedReadInterval = time.Second
@@ -48,7 +43,11 @@ type FloatingOptions struct {
 	Dial                  func(ctx context.Context, address string) (net.Conn, error)
 }
 
-// FloatingMonitor implements alert.Floating. It is safe for concurrent use.
+// FloatingMonitor observes the cluster's floating address on this node.
+// It implements alert.Floating. It is safe for concurrent use.
+//
+// It changes nothing: keepalived moves the address. The evidence is the installed keepalived.conf, the machine's
+// interfaces, and the health checks that keepalived sends.
 type FloatingMonitor struct {
 	o FloatingOptions
 

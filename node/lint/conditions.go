@@ -9,13 +9,6 @@ import (
 	"quorumta/policy"
 )
 
-// MERGED(conditioncheck) finds the parts of a valid configuration's expressions that cannot work as written.
-// These are tests that never match, names that nothing defines, list entries that no test can find, and policy rules
-// that an earlier rule makes unreachable. Each finding gives a spelling that works.
-//
-// It reads no table and evaluates no rule. If an expression could be meant as written, it says nothing. A finding is a
-// defect if the expression protects mail or decides where it goes.
-
 // ConditionOptions holds what the configuration file does not tell.
 type ConditionOptions struct {
 	// ImplicitListeners are the values of client.listener that no entry of listeners defines.

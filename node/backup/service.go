@@ -1,6 +1,3 @@
-// Package backup makes a backup of a running cluster: its stored items, and then a consistent snapshot of
-// each shard from that shard's leader. Package cluster/store/backup defines the file format. An Service is
-// safe for concurrent use.
 package backup
 
 import (
@@ -44,7 +41,7 @@ type Service struct {
 // errClosed is returned while the node shuts down. Another node can serve the request.
 var errClosed = errors.New("the node is shutting down; send the request to another node")
 
-// NewService returns an Service and registers its RPCs. The node must not be running yet.
+// NewService returns a Service and registers its RPCs. The node must not be running yet.
 func NewService(node *cluster.Node) *Service {
 	a := &Service{node: node, exports: exports{open: map[string]*export{}}}
 	methodOpen.Handle(node, a.handleOpen)

@@ -13,8 +13,6 @@ import (
 	"quorumta/internal/textfile"
 )
 
-// MERGED(lookups) defines and validates the lookups, nets and lists sections of the configuration.
-
 // Lookup configures a lookup table. Exactly one of SQL, LDAP, File, Folder and Pairs is set.
 type Lookup struct {
 	Name        string         `yaml:"name" type:"name" required:"true" show:"shown" preview:"irrelevant" doc:"Name of the table, used as ~lookups.NAME~ in expressions and in ~routers[].redirect.lookups~"`

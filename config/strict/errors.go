@@ -9,8 +9,6 @@ import (
 	"strings"
 )
 
-// MERGED(diagnostic) describes configuration errors and their locations.
-
 // ConfigError is a configuration error with its location.
 type ConfigError struct {
 	File         string

@@ -1,10 +1,3 @@
-// Package lint finds settings of a valid configuration that cannot work as they are written: entries that an
-// earlier entry hides, and settings that another setting, or a missing one, makes ineffective.
-//
-// It reads no file and queries no table. If the result depends on a table or on another node's own settings, it reports
-// nothing, because a false warning teaches administrators to ignore the true ones. A finding is a defect if mail is lost,
-// misrouted or exposed, or a protection cannot work. It is only a warning if mail merely waits, if a limit or schedule
-// differs, or if the setting may be intended.
 package lint
 
 import (

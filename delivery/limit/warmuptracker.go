@@ -14,18 +14,6 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
-// MERGED(warmup) limits the mail sent from a new IP address to a number of recipients per day and provider,
-// and raises the limit after each good day. Days are in UTC.
-//
-// Each node writes its own shared key-value entry (note) per address and provider, with the day's limit and
-// its counters, and sums the entries of all nodes. A dead node's counts therefore persist. A recipient is
-// counted in the entry before it is assigned, so a crash can overcount a little but never undercounts.
-// The first node to see a new day derives its limit from the previous day's
-// counters, and the others adopt it from that node's entry.
-//
-// Entries take a moment to propagate. So that the nodes cannot exceed the limit meanwhile, each recipient is
-// also reserved at a cluster-wide counter. A Tracker is safe for concurrent use.
-
 // EntryStore is the queue's store of shared key-value entries. It is called concurrently.
 type EntryStore interface {
 	// EachEntry calls f for each entry whose key starts with prefix.
@@ -67,6 +55,15 @@ const (
 )
 
 // WarmUpTracker enforces the warm-up limits on one node. It is safe for concurrent use.
+//
+// Days are in UTC. Each node writes its own shared key-value entry per address and provider, with the day's limit
+// and its counters, and sums the entries of all nodes. A dead node's counts therefore persist. A recipient is
+// counted in the entry before it is assigned, so a crash can overcount a little but never undercounts. The first
+// node to see a new day derives its limit from the previous day's counters, and the others adopt it from that node's
+// entry.
+//
+// Entries take a moment to propagate. So that the nodes cannot exceed the limit meanwhile, each recipient is also
+// reserved at a cluster-wide counter.
 type WarmUpTracker struct {
 	o     WarmUpOptions
 	dirty chan struct{} // signals that there are counters to write

@@ -11,12 +11,6 @@ import (
 	"quorumta/policy/table"
 )
 
-// MERGED(tablecheck) finds the lines of tables, list files, alias files and password files that are valid, but cannot
-// work as they are written.
-//
-// It reports a line only where the configuration proves the mistake, or no other intention is plausible. Any table may hold
-// passwords, so a message quotes nothing from a line except an alias's recipient or a well-known keyword.
-
 // TableFiles supplies the loaded files of a configuration. Each method returns nil for one that is unusable.
 type TableFiles interface {
 	// Lookup returns the named table, if that is a file or has inline pairs.

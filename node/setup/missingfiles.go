@@ -10,8 +10,6 @@ import (
 	"strings"
 )
 
-// MERGED(missing) reports the files that a machine lacks, before a command changes anything. It has no state.
-
 // missingFiles returns the paths of those of the named files that are missing for a configuration in dir.
 func missingFiles(dir string, names []string) (paths []string) {
 	for _, name := range names {

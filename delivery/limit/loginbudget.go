@@ -9,13 +9,6 @@ import (
 	"time"
 )
 
-// MERGED(loginbudget) limits the failed logins at next hops, so that the relay does not lock its own account. Delivery,
-// next hop checks and alert mail share one Budget.
-//
-// Each node may have a password rejected once, because nodes can have different passwords. All later tries are
-// announced to the other nodes and count for the whole cluster (peers.go). The state is in memory and is keyed by the
-// credentials, so changed ones are tried at once.
-
 const (
 	// maxTurnWait is how long a login waits for the result of another one, which may be hanging at another host.
 	maxTurnWait = 15 * time.Second
@@ -55,6 +48,11 @@ func WithCheckLogin() Purpose { return Purpose{check: true} }
 func WithOperatorLogin() Purpose { return Purpose{check: true, requested: time.Now()} }
 
 // LoginBudget holds the failed logins of a process. It is safe for concurrent use.
+//
+// Delivery, next hop checks and alert mail share one LoginBudget. Each node may have a password rejected once,
+// because nodes can have different passwords. All later tries are announced to the other nodes and count for the
+// whole cluster (loginpeers.go). The state is in memory and is keyed by the credentials, so changed ones are tried
+// at once.
 type LoginBudget struct {
 	// announce sends a notice to the other nodes.
 	announce func(context.Context, loginNotice)

@@ -15,21 +15,6 @@ import (
 	"quorumta/internal/rpc"
 )
 
-// MERGED(withdrawal) takes a node out of the load balancer while a failure of its own defers mail that another node
-// would accept.
-//
-// Decisions rest on probes, because a withdrawn node gets no mail that could show its recovery, and an idle peer has
-// had none that shows its health. Required filters are always probed. Any other service is probed once it has caused
-// a client to be deferred, which leaves out those that only delivery uses or whose errors a rule skips. Memory and
-// file descriptors count as required services once the node has lacked them for longer than a brief peak.
-//
-// If all services respond, but the node has deferred a client and accepted nothing since, it compares outcomes. It
-// repeats that envelope, and some that it used to accept, in test sessions. It has failed if it defers them all,
-// whatever the cause.
-//
-// A node withdraws only while a substitute exists: a ready peer that has just passed the same probes, and has no
-// failure of its own. A node records its failures before it asks, so two nodes never rely on each other.
-
 // methodSubstitute asks a peer whether it is ready, and whether these services and its own work there.
 const methodSubstitute rpc.Method[[]errutil.Dependency, bool] = "readiness.substitute"
 
@@ -66,6 +51,18 @@ type WithdrawalOptions struct {
 }
 
 // WithdrawalMonitor decides whether this node withdraws. It is safe for concurrent use.
+//
+// Decisions rest on probes, because a withdrawn node gets no mail that could show its recovery, and an idle peer has
+// had none that shows its health. Required filters are always probed. Any other service is probed once it has caused
+// a client to be deferred, which leaves out those that only delivery uses or whose errors a rule skips. Memory and
+// file descriptors count as required services once the node has lacked them for longer than a brief peak.
+//
+// If all services respond, but the node has deferred a client and accepted nothing since, it compares outcomes. It
+// repeats that envelope, and some that it used to accept, in test sessions. It has failed if it defers them all,
+// whatever the cause.
+//
+// A node withdraws only while a substitute exists: a ready peer that has just passed the same probes, and has no
+// failure of its own. A node records its failures before it asks, so two nodes never rely on each other.
 type WithdrawalMonitor struct {
 	o       WithdrawalOptions
 	samples sampleSet

@@ -7,11 +7,6 @@ import (
 	"quorumta/mail"
 )
 
-// MERGED(waiting) schedules all probes of next hops. For each unreachable host, and each domain that temporarily
-// has no route, it keeps one sample recipient with which to check for recovery. Other probes are named tasks.
-//
-// This is soft state of one process, for the shards that it leads. A List is safe for concurrent use.
-
 // WaitCause is what recipients are blocked on: a lowercase host name, or their domain if no host is known.
 type WaitCause struct{ Host, Domain string }
 
@@ -47,7 +42,11 @@ type causeSchedule struct {
 	requested bool
 }
 
-// ProbeScheduler holds the causes known to a process. It is safe for concurrent use.
+// ProbeScheduler schedules all probes of next hops. It is safe for concurrent use.
+//
+// For each unreachable host, and each domain that temporarily has no route, it keeps one sample recipient with which
+// to check for recovery. Other probes are named tasks. This is soft state of one process, for the shards that it
+// leads.
 type ProbeScheduler struct {
 	// wake is the channel that Rescheduled returns.
 	wake chan struct{}
