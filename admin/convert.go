@@ -25,8 +25,8 @@ func enumName[T ~uint8](names []string, v T) string {
 	return fmt.Sprint(v)
 }
 
-// toAPIMessage converts a queued message to its API form, with its state as of now.
-func toAPIMessage(m *state.Message, now time.Time) api.Message {
+// ToAPIMessage converts a queued message to its API form, with its state as of now.
+func ToAPIMessage(m *state.Message, now time.Time) api.Message {
 	out := api.Message{
 		ID: m.Accepted.ID, At: api.Time{Time: m.At}, State: query.State(m, now), From: m.Accepted.Envelope.From.String(),
 		Size: m.Accepted.Size, HeaderID: m.Accepted.HeaderID, Subject: header.DecodeWords(m.Accepted.Subject),
@@ -69,9 +69,9 @@ func formatReply(r mail.Reply) string {
 	return r.String()
 }
 
-// toAPIEvents converts a record to one API event, or to one per recipient that it concerns. to lists the
+// ToAPIEvents converts a record to one API event, or to one per recipient that it concerns. to lists the
 // message's recipients by index.
-func toAPIEvents(r state.Record, to []string) []api.Event {
+func ToAPIEvents(r state.Record, to []string) []api.Event {
 	base := api.Event{Event: r.Event.Kind().String(), At: api.Time{Time: r.At}, ID: r.ID, Term: r.Term}
 	switch e := r.Event.(type) {
 	case *event.Accepted:

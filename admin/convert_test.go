@@ -21,12 +21,12 @@ func TestTreatmentsAreShown(t *testing.T) {
 		{Rule: "ask", Hold: true, Handling: mail.Handling{Add: []string{"X: 1"}, Remove: []string{"Y"}}},
 	}}
 	query := `{"rule":"ask","headers_add":["X: 1"],"headers_remove":["Y"],"hold":true}`
-	text, err := json.Marshal(toAPIEvents(state.Record{Event: e}, nil)[0])
+	text, err := json.Marshal(ToAPIEvents(state.Record{Event: e}, nil)[0])
 	if err != nil || !strings.Contains(string(text), `"treatments":[{"to":["b@x"],"rule":"junk","vars":{"v":"a,b"}},`+query+`]`) {
 		t.Errorf("accepted event = %s, %v, want both treatments", text, err)
 	}
 	m := &state.Message{Accepted: *e, Recipients: []state.Recipient{{Recipient: to("a"), Phase: state.Held}, {Recipient: to("b")}}}
-	text, err = json.Marshal(toAPIMessage(m, time.Now()).Recipients)
+	text, err = json.Marshal(ToAPIMessage(m, time.Now()).Recipients)
 	if err != nil || !strings.HasPrefix(string(text), `[{"address":"a@x","state":"held","treatments":[`+query+`]},{"address":"b@x","state":"pending",`) ||
 		!strings.HasSuffix(string(text), `"treatments":[{"rule":"junk","vars":{"v":"a,b"}},`+query+`]}]`) {
 		t.Errorf("recipients = %s, %v, want each with its own treatments", text, err)
@@ -36,7 +36,7 @@ func TestTreatmentsAreShown(t *testing.T) {
 // The history shows the header changes made when a message was accepted.
 func TestHistoryShowsHeaderChanges(t *testing.T) {
 	e := &event.Accepted{Rules: []string{"mark"}, Header: []mail.HeaderEdit{{Offset: 9, RemoveLength: 9, RemovePrefix: "X-Inside"}, {Offset: 50, Insert: "X-Spam: yes\r\n"}}}
-	text, err := json.Marshal(toAPIEvents(state.Record{Event: e}, nil)[0])
+	text, err := json.Marshal(ToAPIEvents(state.Record{Event: e}, nil)[0])
 	if err != nil || !strings.Contains(string(text), `"rules":["mark"],"header":["-X-Inside","+X-Spam: yes"]`) {
 		t.Errorf("accepted event = %s, %v, want the rule and both header changes", text, err)
 	}

@@ -65,7 +65,7 @@ func (t *resultBuilder) listID(m *query.Retained) {
 
 // selectedAddresses returns the addresses of the selected recipients of a retained message.
 func selectedAddresses(m *query.Retained) (addresses []string) {
-	to := historyRecipients(m.History.Records)
+	to := HistoryRecipients(m.History.Records)
 	for _, n := range m.Recipients {
 		addresses = append(addresses, recipientAddress(to, n))
 	}

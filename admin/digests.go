@@ -131,10 +131,10 @@ func (s *Server) keyedReplicaDigests(ctx context.Context, q *api.DigestRequest) 
 	return all, nil
 }
 
-// visibleEvents is toAPIEvents for the caller of a request. Only admins get the digest of the content, because it
+// visibleEvents is ToAPIEvents for the caller of a request. Only admins get the digest of the content, because it
 // confirms a guess, such as the login code in a message whose other text is known.
 func visibleEvents(ctx context.Context, r state.Record, to []string) []api.Event {
-	events := toAPIEvents(r, to)
+	events := ToAPIEvents(r, to)
 	for i := range events {
 		if a := events[i].Acceptance; a != nil && !callerOf(ctx).HasRole(string(control.RoleAdmin)) {
 			a.Digest = ""

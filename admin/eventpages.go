@@ -102,7 +102,7 @@ func (s *Server) numberedEvents(ctx context.Context, list []query.HistoryUpdate)
 	for _, n := range list {
 		view := s.messageView(ctx, n.History.Records, nil)
 		records := view.History
-		to := historyRecipients(records)
+		to := HistoryRecipients(records)
 		for stored := n.First; stored < n.End; stored++ {
 			i, visible := view.RecordIndex(stored)
 			if !visible {

@@ -195,8 +195,8 @@ func (s *eventStream) push(ctx context.Context, history []state.Record) {
 	if len(history) == 0 || (s.request.Sender != "" && !s.matchesSender(ctx, history[0])) {
 		return
 	}
-	to := historyRecipients(history[:1])
-	all := historyRecipients(history)
+	to := HistoryRecipients(history[:1])
+	all := HistoryRecipients(history)
 	for _, r := range history {
 		if k := r.Event.Kind(); k == event.KindExpanded || k == event.KindEdited {
 			to = all

@@ -22,7 +22,7 @@ func (s *Server) messageView(ctx context.Context, history []state.Record, queued
 
 // presentMessage converts the view of the queued message stored to its API form.
 func presentMessage(v *search.View, stored *state.Message, now time.Time) api.Message {
-	out := toAPIMessage(v.Message, now)
+	out := ToAPIMessage(v.Message, now)
 	for n := range uint32(len(stored.Recipients)) {
 		if index, visible := v.Index(n); visible {
 			out.Recipients[index].Index = n
@@ -41,11 +41,11 @@ func (s *Server) mentionsCopy(ctx context.Context, id mail.MessageID, text strin
 		return false, err
 	}
 	visible := map[string]bool{}
-	for _, address := range historyRecipients(s.messageView(ctx, history, nil).History) {
+	for _, address := range HistoryRecipients(s.messageView(ctx, history, nil).History) {
 		visible[address] = true
 	}
 	text = strings.ToLower(text)
-	return slices.ContainsFunc(historyRecipients(history), func(address string) bool {
+	return slices.ContainsFunc(HistoryRecipients(history), func(address string) bool {
 		return !visible[address] && strings.Contains(text, strings.ToLower(address))
 	}), nil
 }

@@ -68,7 +68,7 @@ func (s *Server) awaitSuppressions(ctx context.Context) error {
 // complainants returns the keys of the addresses that have complained about a message.
 func complainants(history []state.Record) map[string]bool {
 	keys := map[string]bool{}
-	to := historyRecipients(history)
+	to := HistoryRecipients(history)
 	for _, r := range history {
 		complaint, ok := r.Event.(*event.ComplaintReceived)
 		if !ok {

@@ -43,7 +43,7 @@ func TestOperatorsDoNotReachRecipientsWhoHaveOptedOut(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			to := historyRecipients(h.queue.LocalHistory(show.History[len(show.History)-1].ResentAs))
+			to := HistoryRecipients(h.queue.LocalHistory(show.History[len(show.History)-1].ResentAs))
 			if strings.Join(to, " ") != c.gets || !strings.Contains(fmt.Sprint(warnings), c.left) {
 				t.Errorf("%s: the copy goes to %v with warnings %q, want %s and a warning about %s", application, to, warnings, c.gets, c.left)
 			}

@@ -74,7 +74,7 @@ func (s *Server) showAt(ctx context.Context, id mail.MessageID, records []state.
 	if m != nil {
 		out.Message = new(messageAt(query.PastState{Message: m, Records: records}, at))
 	}
-	to := historyRecipients(records)
+	to := HistoryRecipients(records)
 	for _, r := range records {
 		if !r.At.After(at) {
 			out.History = append(out.History, visibleEvents(ctx, r, to)...)
@@ -86,7 +86,7 @@ func (s *Server) showAt(ctx context.Context, id mail.MessageID, records []state.
 // messageAt converts a past state of a message to its API form, with the reason why each recipient was
 // waiting.
 func messageAt(previous query.PastState, at time.Time) api.Message {
-	out := toAPIMessage(previous.Message, at)
+	out := ToAPIMessage(previous.Message, at)
 	for i := range previous.Recipients {
 		r := &previous.Recipients[i]
 		w := &api.WaitReason{}

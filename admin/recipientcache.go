@@ -84,7 +84,7 @@ func (c *recipientCache) lookup(ctx context.Context, r state.Record) (*visibleRe
 		history, position = locateRecord(history, r)
 	}
 	view := c.server.messageView(ctx, history, nil)
-	to = historyRecipients(view.History)
+	to = HistoryRecipients(view.History)
 	if !view.HidesHistory() {
 		c.entries[r.ID] = to
 		return &visibleRecord{r, to}, nil

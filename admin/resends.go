@@ -46,7 +46,7 @@ func (s *Server) resendsOf(ctx context.Context, history []state.Record) (list []
 
 // resentRecipients returns the outcome of each recipient of a resent message.
 func resentRecipients(v *search.View) []api.ResentRecipient {
-	to := historyRecipients(v.History)
+	to := HistoryRecipients(v.History)
 	recipients := search.Recipients(v.History, v.Message, time.Now())
 	list := make([]api.ResentRecipient, len(recipients))
 	for n, r := range slices.Backward(recipients) { // members follow their alias
@@ -85,7 +85,7 @@ func resentOutcome(r *search.Recipient) api.ResentOutcome {
 
 // unknownRecipients returns the recipients of an original to which it was resent, each with an unknown outcome.
 func unknownRecipients(original []state.Record, recipients []uint32) []api.ResentRecipient {
-	to := historyRecipients(original)
+	to := HistoryRecipients(original)
 	list := []api.ResentRecipient{}
 	for _, n := range recipients {
 		list = append(list, api.ResentRecipient{Address: recipientAddress(to, n), Outcome: api.ResentUnknown})

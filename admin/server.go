@@ -297,7 +297,7 @@ func (s *Server) showMessage(ctx context.Context, q *api.ShowRequest) (*api.Show
 	} else {
 		out.RetainedUntil = optionalTime(s.queue.RetainedUntil(records))
 	}
-	to := historyRecipients(records)
+	to := HistoryRecipients(records)
 	for _, r := range records {
 		out.History = append(out.History, visibleEvents(ctx, r, to)...)
 	}
@@ -305,9 +305,9 @@ func (s *Server) showMessage(ctx context.Context, q *api.ShowRequest) (*api.Show
 	return out, s.addNotification(ctx, out, records)
 }
 
-// historyRecipients returns a message's recipients by index, including those added by alias expansion and
+// HistoryRecipients returns a message's recipients by index, including those added by alias expansion and
 // edits.
-func historyRecipients(records []state.Record) []string {
+func HistoryRecipients(records []state.Record) []string {
 	var to []string
 	for _, r := range records {
 		switch e := r.Event.(type) {

@@ -113,22 +113,11 @@ type PoolAddress struct {
 	WarmUp *WarmUp  `yaml:"warm_up" doc:"Warms up a new IP address by raising its daily volume gradually. Write ~{}~ for the defaults. See [IP warm-up](providers.md#ip-warm-up)"`
 }
 
-// transportChecker collects validation errors. Only one goroutine uses it.
-type transportChecker interface {
-	// AddError records an error at a key path.
-	AddError(path, message, hint string)
-	// CheckCondition validates a boolean expression, and CheckStringExpression a string expression.
-	CheckCondition(path, expr string)
-	CheckStringExpression(path, expr string)
-	// CheckChoice checks that a value is one of those that are allowed.
-	CheckChoice(path, value string, allowed ...string)
-}
-
 // ResolvePaths makes the file paths absolute, relative to dir.
 func (s *SMTPTransport) ResolvePaths(dir string) { schema.ResolvePaths(s, dir) }
 
 // Check validates the SMTP transport settings and reports errors to c.
-func (s *SMTPTransport) Check(c transportChecker) {
+func (s *SMTPTransport) Check(c sectionChecker) {
 	for i := range s.Auth {
 		s.Auth[i].check(c, "auth["+strconv.Itoa(i)+"]", s.TLS.Cert != "" || s.TLS.Certificate != "")
 		if s.Auth[i].OAuth != nil && slices.ContainsFunc(s.Auth, func(l RelayLogin) bool { return l.PerHost }) {
@@ -156,7 +145,7 @@ var saslMechanisms = []string{
 }
 
 // check validates an auth entry. certificate is true if the transport has a client certificate.
-func (l *RelayLogin) check(c transportChecker, path string, hasCertificate bool) {
+func (l *RelayLogin) check(c sectionChecker, path string, hasCertificate bool) {
 	if l.If != "" {
 		c.CheckCondition(path+".if", l.If)
 	}
@@ -180,15 +169,15 @@ func (l *RelayLogin) check(c transportChecker, path string, hasCertificate bool)
 	case l.User == "" && !external:
 		c.AddError(path, "the key \"user\" is missing", "set it to the user name for SMTP AUTH")
 	}
-	checkTransportSecretFile(c, path+".password_file", l.PasswordFile)
-	checkTransportSecretFile(c, path+".token_file", l.TokenFile)
+	checkSectionSecretFile(c, path+".password_file", l.PasswordFile)
+	checkSectionSecretFile(c, path+".token_file", l.TokenFile)
 	if l.OAuth != nil {
 		l.OAuth.check(c, path+".oauth", l)
 	}
 }
 
 // checkHosts validates the hosts that an auth entry names.
-func (l *RelayLogin) checkHosts(c transportChecker, path string) {
+func (l *RelayLogin) checkHosts(c sectionChecker, path string) {
 	if l.Hosts != nil && len(l.Hosts) == 0 {
 		c.AddError(path, "\"hosts\" is empty", "list the servers that these credentials belong to")
 	}
@@ -209,8 +198,8 @@ func (l *RelayLogin) checkHosts(c transportChecker, path string) {
 	}
 }
 
-// checkTransportSecretFile verifies that a file, if one is named, exists and is private. It does not read the file.
-func checkTransportSecretFile(c transportChecker, path, name string) {
+// checkSectionSecretFile verifies that a file, if one is named, exists and is private. It does not read the file.
+func checkSectionSecretFile(c sectionChecker, path, name string) {
 	if name == "" {
 		return
 	}
@@ -224,14 +213,14 @@ func checkTransportSecretFile(c transportChecker, path, name string) {
 }
 
 // check validates the TLS settings of an SMTP transport.
-func (t *TLSSettings) check(c transportChecker) {
+func (t *TLSSettings) check(c sectionChecker) {
 	if (t.Cert == "") != (t.Key == "") {
 		c.AddError("tls", "a client certificate requires both \"cert\" and \"key\"", "")
 	}
 	if t.Cert != "" && t.Certificate != "" {
 		c.AddError("tls", "\"cert\" and \"certificate\" cannot both be set", "use \"cert\" for a file, or \"certificate\" for an ACME certificate")
 	}
-	checkTransportSecretFile(c, "tls.key", t.Key)
+	checkSectionSecretFile(c, "tls.key", t.Key)
 	for path, name := range map[string]string{"tls.cert": t.Cert, "tls.ca": t.CA} {
 		if name == "" {
 			continue
@@ -244,19 +233,19 @@ func (t *TLSSettings) check(c transportChecker) {
 }
 
 // CheckClientMinimum validates the minimum TLS version and the cipher suites for outbound connections.
-func (t *TLSSettings) CheckClientMinimum(c transportChecker) {
+func (t *TLSSettings) CheckClientMinimum(c sectionChecker) {
 	t.checkVersionAndCiphers(c, nil, "1.2", "1.3")
 }
 
 // CheckServer validates the minimum TLS version and the cipher suites of a listener. Obsolete ones are allowed
 // if named explicitly, because legacy devices need them.
-func (t *TLSSettings) CheckServer(c transportChecker) {
+func (t *TLSSettings) CheckServer(c sectionChecker) {
 	t.checkVersionAndCiphers(c, legacyCipherSuites(), "1.0", "1.1", "1.2", "1.3")
 }
 
 // checkVersionAndCiphers verifies that MinVersion is one of versions and that each cipher suite is either secure or
 // listed in more.
-func (t *TLSSettings) checkVersionAndCiphers(c transportChecker, extraSuites []*tls.CipherSuite, versions ...string) {
+func (t *TLSSettings) checkVersionAndCiphers(c sectionChecker, extraSuites []*tls.CipherSuite, versions ...string) {
 	c.CheckChoice("tls.min", t.MinVersion, append([]string{""}, versions...)...)
 	known := slices.Collect(cipherSuiteNames)
 	for _, s := range extraSuites {
@@ -319,18 +308,18 @@ func (t *TLSSettings) MinVersionID() uint16 {
 }
 
 // check validates the settings of a SOCKS5 server.
-func (s *SOCKSProxy) check(c transportChecker, path string) {
+func (s *SOCKSProxy) check(c sectionChecker, path string) {
 	if _, err := netip.ParseAddrPort(s.Address); err != nil {
 		c.AddError(path+".address", strconv.Quote(s.Address)+" is not a valid IP address and port", "use the form 10.0.0.1:1080 (host names are not supported)")
 	}
 	if (s.User == "") != (s.PasswordFile == "") {
 		c.AddError(path, "SOCKS authentication requires both \"user\" and \"password_file\"", "")
 	}
-	checkTransportSecretFile(c, path+".password_file", s.PasswordFile)
+	checkSectionSecretFile(c, path+".password_file", s.PasswordFile)
 }
 
 // check validates the outbound PROXY protocol settings.
-func (p *ProxyProtocol) check(c transportChecker) {
+func (p *ProxyProtocol) check(c sectionChecker) {
 	if p.Server == "" {
 		return
 	}
@@ -343,7 +332,7 @@ func (p *ProxyProtocol) check(c transportChecker) {
 }
 
 // Check validates the pool and its addresses and reports errors to c.
-func (p *AddressPool) Check(c transportChecker) {
+func (p *AddressPool) Check(c sectionChecker) {
 	seen := map[string]bool{}
 	for i := range p.Addresses {
 		a := &p.Addresses[i]
@@ -358,7 +347,7 @@ func (p *AddressPool) Check(c transportChecker) {
 }
 
 // check validates the source addresses, weight and HELO name of a pool entry.
-func (a *PoolAddress) check(c transportChecker, path string) {
+func (a *PoolAddress) check(c sectionChecker, path string) {
 	families := map[bool]bool{}
 	for i, text := range a.Source {
 		at := path + ".source[" + strconv.Itoa(i) + "]"

@@ -28,7 +28,7 @@ func Load(path, node string) (*File, error) {
 type Options struct {
 	// Node overrides the node name in the file, unless it is empty.
 	Node string
-	// BaseDir returns the absolute directory at which the relative path n.Written starts. n has no Path yet. If
+	// BaseDir returns the absolute directory at which the relative path n.ConfiguredPath starts. n has no Path yet. If
 	// BaseDir is nil or returns "", that is the main file's directory. It does not apply to includes.
 	BaseDir func(n FileRef) string
 	// StandIns, if set, replace what cannot be checked on a machine without the secrets.

@@ -58,14 +58,6 @@ type LDAPLookup struct {
 	IgnoreReferrals bool     `yaml:"ignore_referrals" doc:"Treats a search that returns only referrals as \"not found\". By default, such a search defers the mail. Referrals are never followed"`
 }
 
-// lookupChecker collects validation errors. Only one goroutine uses it.
-type lookupChecker interface {
-	// AddError records an error at a key path.
-	AddError(path, message, hint string)
-	// CheckChoice checks that a value is one of those that are allowed.
-	CheckChoice(path, value string, allowed ...string)
-}
-
 // ResolvePaths makes the file paths absolute, relative to dir.
 func (l *Lookup) ResolvePaths(dir string) { schema.ResolvePaths(l, dir) }
 
@@ -75,7 +67,7 @@ func (s *SQLLookup) IsPath(key, value string) bool {
 }
 
 // Check validates the lookup and reports errors to c.
-func (l *Lookup) Check(c lookupChecker) {
+func (l *Lookup) Check(c sectionChecker) {
 	kindCount := 0
 	for _, is := range []bool{l.SQL != nil, l.LDAP != nil, l.File != "", l.Dir != "", l.Pairs != nil} {
 		if is {
@@ -103,18 +95,18 @@ func (l *Lookup) Check(c lookupChecker) {
 }
 
 // check validates the settings of an SQL lookup.
-func (s *SQLLookup) check(c lookupChecker) {
+func (s *SQLLookup) check(c sectionChecker) {
 	if (s.DSN == "") == (s.DSNFile == "") {
 		c.AddError("sql", "\"sql\" requires exactly one of \"dsn\" and \"dsn_file\"", "use dsn_file if the connection string contains a password")
 	}
-	checkLookupSecretFile(c, "sql.dsn_file", s.DSNFile)
+	checkSectionSecretFile(c, "sql.dsn_file", s.DSNFile)
 	if strings.Contains(s.Query, "%s") || strings.Contains(s.Query, "%u") {
 		c.AddError("sql.query", "the query must use SQL parameters instead of %s or %u", "write $1 (postgres) or ? (mysql, sqlite) without quotes, and use args: [local, domain] to pass parts of the key")
 	}
 }
 
 // check validates the settings of an LDAP lookup.
-func (l *LDAPLookup) check(c lookupChecker) {
+func (l *LDAPLookup) check(c sectionChecker) {
 	for i, s := range l.Servers {
 		scheme, ok := ldapScheme(s)
 		if !ok {
@@ -128,7 +120,7 @@ func (l *LDAPLookup) check(c lookupChecker) {
 	if (l.BindDN == "") != (l.PasswordFile == "") {
 		c.AddError("ldap", "bind_dn and password_file must be set together", "")
 	}
-	checkLookupSecretFile(c, "ldap.password_file", l.PasswordFile)
+	checkSectionSecretFile(c, "ldap.password_file", l.PasswordFile)
 	if l.CA != "" {
 		if _, err := os.Stat(l.CA); err != nil {
 			c.AddError("ldap.ca", "cannot read "+l.CA, strict.PathHint(err))
@@ -151,18 +143,4 @@ func ldapScheme(server string) (scheme string, ok bool) {
 		return "", false
 	}
 	return u.Scheme, (u.Scheme == "ldap" || u.Scheme == "ldaps") && u.Hostname() != ""
-}
-
-// checkLookupSecretFile verifies that a file, if one is named, exists and is private.
-func checkLookupSecretFile(c lookupChecker, path, name string) {
-	if name == "" {
-		return
-	}
-	info, err := os.Stat(name)
-	switch {
-	case err != nil:
-		c.AddError(path, "cannot read "+name, strict.PathHint(err))
-	case textfile.IsExposed(info):
-		c.AddError(path, fmt.Sprintf("%s is accessible to other users (mode %o)", name, info.Mode().Perm()), "restrict it with chmod 600")
-	}
 }

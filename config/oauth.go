@@ -39,7 +39,7 @@ func (o *OAuth) GrantType() string {
 }
 
 // check validates the OAuth settings of the auth entry l.
-func (o *OAuth) check(c transportChecker, path string, l *RelayLogin) {
+func (o *OAuth) check(c sectionChecker, path string, l *RelayLogin) {
 	grant := o.GrantType()
 	u, err := url.Parse(o.URL)
 	for _, x := range []struct {
@@ -71,9 +71,9 @@ func (o *OAuth) check(c transportChecker, path string, l *RelayLogin) {
 			c.AddError(path, "the SASL mechanism "+name+" cannot be used with OAuth tokens", "remove \"mechanisms\", or list only OAUTHBEARER and XOAUTH2")
 		}
 	}
-	checkTransportSecretFile(c, path+".client_secret_file", o.ClientSecretFile)
-	checkTransportSecretFile(c, path+".refresh_token_file", o.RefreshTokenFile)
-	checkTransportSecretFile(c, path+".key_file", o.KeyFile)
+	checkSectionSecretFile(c, path+".client_secret_file", o.ClientSecretFile)
+	checkSectionSecretFile(c, path+".refresh_token_file", o.RefreshTokenFile)
+	checkSectionSecretFile(c, path+".key_file", o.KeyFile)
 	for key, name := range map[string]string{".cert_file": o.CertFile, ".ca": o.CA} {
 		if _, err := os.Stat(name); name != "" && err != nil {
 			c.AddError(path+key, "cannot read "+name, strict.PathHint(err))

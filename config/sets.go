@@ -35,7 +35,7 @@ var _ strict.Shorthand = (*NameSet)(nil)
 func (n *NameSet) Shorthand() any { return &n.List }
 
 // checkSetSource verifies that a set is either listed inline or names a usable file.
-func checkSetSource(c lookupChecker, file string, isInline bool) {
+func checkSetSource(c sectionChecker, file string, isInline bool) {
 	if isInline {
 		return
 	}
@@ -69,7 +69,7 @@ func isBinaryFile(name string) bool {
 
 // checkTableFile verifies that a table file exists, is a regular file and is not a compiled database. Its
 // entries are parsed later, when the table is loaded.
-func checkTableFile(c lookupChecker, path, name string) {
+func checkTableFile(c sectionChecker, path, name string) {
 	info, err := os.Stat(name)
 	kind := tableTypePrefix.FindStringSubmatch(name)
 	switch {

@@ -16,7 +16,7 @@ type WarmUp struct {
 
 // checkWarmUp validates the warm-up settings of the pool's addresses. At least one address must not be warming
 // up.
-func (p *AddressPool) checkWarmUp(c transportChecker) {
+func (p *AddressPool) checkWarmUp(c sectionChecker) {
 	warmingUpCount := 0
 	for i, a := range p.Addresses {
 		if a.WarmUp == nil {

@@ -62,7 +62,7 @@ type follower struct {
 	readPause   time.Duration
 
 	readPosition positions
-	// queues holds the pending events by message. queuesCreated counts all lanes ever created.
+	// queues holds the pending events by message. queuesCreated counts all queues ever created.
 	queues        map[mail.MessageID]*messageQueue
 	queuesCreated uint64
 	checkpoint
@@ -124,7 +124,7 @@ func (f *follower) resumePosition() positions {
 	return low
 }
 
-// read adds new events to their lanes, and reports whether it made progress.
+// read adds new events to their queues, and reports whether it made progress.
 func (f *follower) read(ctx context.Context) bool {
 	pending := 0
 	for _, l := range f.queues {

@@ -30,7 +30,7 @@ type messageQueue struct {
 	rejected bool
 	// visible belongs to the History of the event that was handled last, or is nil.
 	visible *visibleHistory
-	// resumeFrom is the position to resume from if the lane is lost. number is its sequence number.
+	// resumeFrom is the position to resume from if the queue is lost. number is its sequence number.
 	resumeFrom  positions
 	number      uint64
 	nextAttempt time.Time
@@ -39,7 +39,7 @@ type messageQueue struct {
 	failure string
 }
 
-// processDue handles the lanes that are due, several at a time: first those without a failure, and then
+// processDue handles the queues that are due, several at a time: first those without a failure, and then
 // retries for a limited time.
 func (f *follower) processDue(ctx context.Context) {
 	now := time.Now()
@@ -74,7 +74,7 @@ func (f *follower) processDue(ctx context.Context) {
 	f.backlog = backlogOf(f.queues)
 }
 
-// backlogOf describes the lanes that await a retry.
+// backlogOf describes the queues that await a retry.
 func backlogOf(queues map[mail.MessageID]*messageQueue) (b backlog) {
 	var oldest *messageQueue
 	for _, l := range queues {
@@ -90,7 +90,7 @@ func backlogOf(queues map[mail.MessageID]*messageQueue) (b backlog) {
 	return b
 }
 
-// processQueues handles lanes concurrently and records the latest response.
+// processQueues handles queues concurrently and records the latest response.
 func (f *follower) processQueues(ctx context.Context, queues []*messageQueue, full bool) {
 	var mu sync.Mutex
 	var workers sync.WaitGroup
@@ -108,7 +108,7 @@ func (f *follower) processQueues(ctx context.Context, queues []*messageQueue, fu
 	workers.Wait()
 }
 
-// processQueue handles a lane's events until one fails, and then schedules a retry. It returns the last
+// processQueue handles a queue's events until one fails, and then schedules a retry. It returns the last
 // response. If full is set, newly rejected events are dropped.
 func (f *follower) processQueue(ctx context.Context, l *messageQueue, full bool) (response string) {
 	for len(l.events) > 0 && ctx.Err() == nil {
@@ -165,7 +165,7 @@ func (l *messageQueue) removeFirst() {
 	l.events = l.events[1:]
 }
 
-// dropHistory frees the histories of the lane's events. reloadHistory restores them.
+// dropHistory frees the histories of the queue's events. reloadHistory restores them.
 func (l *messageQueue) dropHistory() {
 	l.visible = nil
 	for i := range l.events {

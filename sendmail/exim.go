@@ -34,7 +34,7 @@ func formatAge(d time.Duration) string {
 }
 
 // eximID returns the message ID in Exim's format, as it appears in the log with log.format exim. A locally
-// spooled message has a different kind of ID, so its isExim ID is derived from a hash.
+// spooled message has a different kind of ID, so its Exim ID is derived from a hash.
 func (m *queuedMessage) eximID() string {
 	if id := mail.MessageID(m.ID).Exim(); id != "" {
 		return id

@@ -41,7 +41,7 @@ type BackupPart struct {
 	Omitted *[]string `json:"omitted,omitempty"`
 }
 
-// BackupProgress reports the shard being copied, its position (Position of Of) and its size in bytes.
+// BackupProgress reports the shard being copied, its position (Position of ShardCount) and its size in bytes.
 type BackupProgress struct {
 	Shard      uint16 `json:"shard"`
 	Position   int    `json:"nth"`

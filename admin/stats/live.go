@@ -24,7 +24,7 @@ const (
 	recopySeconds = 10
 )
 
-// SecondCounts holds the counts of all mail in one second. All but Refused count recipients.
+// SecondCounts holds the counts of all mail in one second. All but Rejected count recipients.
 type SecondCounts struct {
 	Accepted  uint64 `json:"a,omitempty"`
 	Delivered uint64 `json:"d,omitempty"`

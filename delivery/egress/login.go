@@ -14,7 +14,7 @@ import (
 
 // Login holds the credentials for SMTP AUTH at a next hop.
 type Login struct {
-	// Hosts, unless empty, lists the only hosts that receive the credentials, as patterns of package hostpattern.
+	// Hosts, unless empty, lists the only hosts that receive the credentials, as patterns for netutil.MatchHost.
 	Hosts []string
 	// ByHost is set if the expressions select the credentials by next hop, and FixedSecret if the secret is the same for all mail.
 	ByHost, FixedSecret bool
@@ -37,7 +37,7 @@ type Login struct {
 	PerHost bool
 	// Templates, unless nil, supplies the user and password from expressions or literal configuration values.
 	Templates *LoginTemplates
-	// password is the result of evaluating Texts.Password.
+	// password is the result of evaluating Templates.Password.
 	password string
 }
 

@@ -43,7 +43,7 @@ type Forwarder struct {
 
 	// lock is held while this process is the forwarder. Only Run uses it.
 	lock *os.File
-	// owners caches the submitting account of each file from the last scan. Run and Once use it and must not
+	// owners caches the submitting account of each file from the last scan. Run and ForwardOnce use it and must not
 	// run concurrently.
 	owners map[string]uint32
 

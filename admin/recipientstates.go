@@ -10,12 +10,9 @@ import (
 	"quorumta/queue/state"
 )
 
-// HistoryRecipients returns a message's recipients by index, given its whole history.
-func HistoryRecipients(history []state.Record) []string { return historyRecipients(history) }
-
 // RecipientStates returns the state of each recipient of a message at now. queued is nil if it has completed.
 func RecipientStates(history []state.Record, queued *state.Message, now time.Time) (list []api.RecipientState) {
-	to := historyRecipients(history)
+	to := HistoryRecipients(history)
 	merged := slices.ContainsFunc(history, func(r state.Record) bool {
 		removed, ok := r.Event.(*event.Removed)
 		return ok && removed.MergedInto != ""
@@ -36,13 +33,6 @@ func RecipientStates(history []state.Record, queued *state.Message, now time.Tim
 	}
 	return list
 }
-
-// ToAPIEvents converts a record to one API event, or to one per recipient that it concerns. to is the result of
-// Recipients.
-func ToAPIEvents(r state.Record, to []string) []api.Event { return toAPIEvents(r, to) }
-
-// ToAPIMessage converts a queued message to its API form, with its state as of now.
-func ToAPIMessage(m *state.Message, now time.Time) api.Message { return toAPIMessage(m, now) }
 
 // MessageTags returns the tags that an application attached to its message, or nil if there are none.
 func MessageTags(a *event.Accepted) map[string]string {
