@@ -10,7 +10,6 @@ import (
 	"quorumta/config/schema"
 	"quorumta/config/strict"
 	"quorumta/config/value"
-	"quorumta/internal/textfile"
 )
 
 // Lookup configures a lookup table. Exactly one of SQL, LDAP, File, Folder and Pairs is set.

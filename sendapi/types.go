@@ -205,7 +205,7 @@ type Event struct {
 // Suppression is an address that receives no mail from the application.
 type Suppression struct {
 	Address string `json:"address"`
-	// Why is a human-readable reason.
+	// A human-readable reason.
 	Reason string `json:"why,omitempty"`
 	// EventID identifies the event that caused the suppression, if any.
 	EventID string   `json:"event_id,omitempty"`
@@ -260,7 +260,7 @@ type Webhook struct {
 	Events []string `json:"events"`
 	// Secret is the signing secret (Standard Webhooks). Only WebhookSet returns it.
 	Secret string `json:"secret,omitempty"`
-	// Answered is the endpoint's most recent response, and At is its time.
+	// The endpoint's most recent response. At is its time.
 	LastResponse string    `json:"answered,omitempty"`
 	At           *api.Time `json:"at,omitempty"`
 	// Waiting is the number of messages whose events await a retry, even if later events have been accepted.

@@ -36,7 +36,7 @@ type Search struct {
 	Since *Time `json:"since,omitempty"`
 	// Interpretation says how each word of the query was interpreted.
 	Interpretation []string `json:"understood"`
-	// OnlyRejected means that the query is for rejections or discards, which RefusalSearch finds. OnlyDiscarded means the latter.
+	// only_refused means that the query is for rejections or discards. only_discarded means the latter.
 	OnlyRejected  bool `json:"only_refused,omitempty"`
 	OnlyDiscarded bool `json:"only_discarded,omitempty"`
 }

@@ -193,7 +193,7 @@ type Recipient struct {
 
 // WaitReason is why a recipient has not been delivered, and what comes next.
 type WaitReason struct {
-	// Kind is the kind of reason, such as release, answer, routing, site, connection, host, time or sweep.
+	// The kind of reason, such as release, answer, routing, site, connection, host, time or sweep.
 	// Until is when it ends, if known.
 	Kind   string `json:"for"`
 	Until  *Time  `json:"until,omitempty"`
@@ -203,7 +203,7 @@ type WaitReason struct {
 	Rule    string `json:"rule,omitempty"`
 	Step    string `json:"step,omitempty"`
 	Expires *Time  `json:"expires,omitempty"`
-	// WarnAt is when the sender will get a delay warning.
+	// When the sender will get a delay warning.
 	WarnAt *Time `json:"warns,omitempty"`
 }
 
