@@ -44,7 +44,7 @@ func Locate(path string) (Location, error) {
 func locate(text []byte, path string) (Location, error) {
 	f, err := DecodeLeniently(text, path, "")
 	if err != nil {
-		text = salvageLocation(text, path)
+		text = parsableLocationSections(text, path)
 		f, _ = DecodeLeniently(text, path, "")
 	}
 	if f == nil {
@@ -82,9 +82,9 @@ var (
 	socketEntry = lazyregexp.New(`(?m)^[^#\n]*?\bsocket: +("[^"\n]*"|'[^'\n]*'|(?:\$\{[^}\n]*\}|[^\s,}])+)`)
 )
 
-// salvageLocation returns those of the sections that Locate needs which can be parsed on their own, from a file that
+// parsableLocationSections returns those of the sections that Locate needs which can be parsed on their own, from a file that
 // cannot be parsed as a whole.
-func salvageLocation(text []byte, path string) []byte {
+func parsableLocationSections(text []byte, path string) []byte {
 	var salvaged []byte
 	for _, match := range locatingSection.FindAllSubmatch(text, -1) {
 		section := match[0]

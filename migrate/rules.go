@@ -50,7 +50,7 @@ func StepsToRules(steps []Step, scopeCond Expression, last bool) []Mapping {
 		row := Mapping{{"name", s.Name}, {"", s.Source}}.withIf(cond)
 		switch {
 		case s.Verdict.Text != "":
-			if canAct(s.Verdict) {
+			if canHaveEffect(s.Verdict) {
 				rows = append(rows, append(row.With("verdict", s.Verdict.Text), s.Effects...))
 			}
 			if ok := And(s.If, verdictIsOK(s.Verdict)); s.OKEndsList && !ok.IsNever() {
@@ -89,8 +89,8 @@ func verdictIsOK(verdict Expression) Expression {
 	})
 }
 
-// canAct reports whether verdict can evaluate to something other than OK, DUNNO or the empty string.
-func canAct(verdict Expression) bool {
+// canHaveEffect reports whether verdict can evaluate to something other than OK, DUNNO or the empty string.
+func canHaveEffect(verdict Expression) bool {
 	return !TestString(verdict, func(text string) bool {
 		return text != "" && !okVerdict.MatchString(text) && !strings.EqualFold(text, "DUNNO")
 	}, func(Expression) Expression { return Always() }).IsNever()

@@ -42,9 +42,9 @@ type JoinOptions struct {
 	Witness bool
 	// WantsCAKey requests the CA key, with which the node can admit others. A witness never gets it.
 	WantsCAKey bool
-	// Home holds the directories of a packaged installation. If it is zero, data and sockets go next to the
+	// InstallDirs holds the directories of a packaged installation. If it is zero, data and sockets go next to the
 	// configuration.
-	Home InstallDirs
+	InstallDirs InstallDirs
 	// Version and FormatVersion are the binary's version and format version.
 	Version       string
 	FormatVersion int
@@ -93,7 +93,7 @@ func (n JoinOptions) Join(ctx context.Context) (*Admission, error) {
 		return nil, err
 	}
 	path, err := admittedNode{
-		Home: n.Home, Dir: n.Dir, Hostname: n.Hostname, Address: a.Member.Address, Zone: n.Zone, Witness: n.Witness, Incarnation: a.Member.Incarnation, Key: key, Response: resp, Now: n.Now,
+		InstallDirs: n.InstallDirs, Dir: n.Dir, Hostname: n.Hostname, Address: a.Member.Address, Zone: n.Zone, Witness: n.Witness, Incarnation: a.Member.Incarnation, Key: key, Response: resp, Now: n.Now,
 		Certificate: n.Certificate,
 	}.write()
 	if err != nil {
@@ -124,7 +124,7 @@ type Admission struct {
 
 // admittedNode is a node that a running cluster has admitted.
 type admittedNode struct {
-	Home InstallDirs
+	InstallDirs InstallDirs
 	// Dir is the parent of the node's directory.
 	Dir string
 	// Address is the host:port of the cluster port.
@@ -253,7 +253,7 @@ func (j admittedNode) writeConfig(n Node, hostname, path string) error {
 	if err != nil {
 		return err
 	}
-	j.Home.setPaths(&settings)
+	j.InstallDirs.setPaths(&settings)
 	moveDataOutOfEtc(&settings, j.Dir)
 	for _, name := range slices.Sorted(maps.Keys(j.Response.Members)) {
 		settings.Members = append(settings.Members, templateMember{name, j.Response.Members[name]})

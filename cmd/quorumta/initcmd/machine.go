@@ -158,7 +158,7 @@ func joinLocalNode(ctx context.Context, n setup.JoinOptions) (*setup.Admission, 
 	}
 	n.Dir = dir
 	n.FilesDir = settingsDir
-	n.Home = setup.InstallDirs{State: setup.StateDir, Run: setup.RunDir}
+	n.InstallDirs = setup.InstallDirs{State: setup.StateDir, Run: setup.RunDir}
 	if name, err := migrate.FullHostname(); err == nil && value.IsHostName(name) && !strings.HasPrefix(name, "localhost") && (n.Name == "" || strings.Contains(name, ".")) {
 		n.Hostname = name
 	}
