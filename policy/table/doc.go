@@ -14,5 +14,5 @@
 // Files with the same content and format share one parsed form, so opening an unchanged file again is cheap.
 //
 // Lookups are safe for concurrent use, and a file is reloaded atomically. One goroutine calls Poll
-// periodically. If a file has become invalid or empty, Look reports that and the loaded version stays in use.
+// periodically. If a file has become invalid or empty, Poll reports that and the loaded version stays in use.
 package table
