@@ -39,7 +39,7 @@ func TestSharedPartLoadsOnAnotherNode(t *testing.T) {
 	if err != nil {
 		t.Fatalf("Load() = %v, want nil for\n%s", err, own2+string(shared))
 	}
-	differ := cmpopts.IgnoreFields(File{}, "Node", "Hostname", "Data", "Cluster", "Admin", "TLS", "Certificates", "Listeners")
+	differ := cmpopts.IgnoreFields(File{}, "Node", "Hostname", "DataDir", "Cluster", "Admin", "TLS", "Certificates", "Listeners")
 	unexported := cmpopts.IgnoreUnexported(File{})
 	prefixes := cmp.Comparer(func(a, b value.Prefix) bool { return a == b })
 	if d := cmp.Diff(first, second, differ, unexported, prefixes); d != "" {

@@ -8,9 +8,11 @@
 // these files can also generate them from the code that they are compiled with:
 //
 //	git worktree add --detach /tmp/release COMMIT
-//	cp test/compat/testdata/everything.yaml /tmp/release/cmd/quorumta/compat/testdata/
+//	cp test/compat/testdata/everything.yaml /tmp/release/test/compat/testdata/
 //	cd /tmp/release && go build ./cmd/quorumta
 //	COMPAT_WRITE=1 go test ./test/compat ./cmd/quorumta -run Offered
+//
+// Releases up to 721ca739 have this package in cmd/quorumta/compat.
 //
 // Then copy the testdata files back. The baselines for metrics and stored data are written by the released
 // binary; see test/e2e/stored_test.go. Only everything.yaml, a configuration that sets every key, is
