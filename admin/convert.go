@@ -37,7 +37,7 @@ func ToAPIMessage(m *state.Message, now time.Time) api.Message {
 	for i, r := range m.Recipients {
 		recipient := api.Recipient{
 			Address: r.Address.String(), State: enumName(phaseNames, r.Phase), Due: optionalTime(r.Due),
-			Tries: r.Tries, Error: r.Error.String(), Host: r.Host, Reply: formatReply(r.Reply), InDoubtAttempts: r.InDoubtCount,
+			Tries: r.Tries, Error: r.Error.String(), Host: r.Host, Reply: r.Reply.Describe(), InDoubtAttempts: r.InDoubtCount,
 			FirstFailed: optionalTime(r.FirstFailed), LastFailed: optionalTime(r.LastFailed), Warned: r.WarningCount,
 			ReroutedTo: m.HostsOf(uint32(i)),
 		}
@@ -59,14 +59,6 @@ func optionalTime(t time.Time) *api.Time {
 		return nil
 	}
 	return &api.Time{Time: t}
-}
-
-// formatReply formats an SMTP reply, or returns only its text if it has no code.
-func formatReply(r mail.Reply) string {
-	if r.Code == 0 {
-		return r.Text
-	}
-	return r.String()
 }
 
 // ToAPIEvents converts a record to one API event, or to one per recipient that it concerns. to lists the
@@ -129,7 +121,7 @@ func ToAPIEvents(r state.Record, to []string) []api.Event {
 		return editEvents(base, e, to)
 	case *event.BounceReceived:
 		base.Recipient = recipientAddress(to, e.Recipient)
-		base.AttemptDetails = &api.AttemptDetails{Host: e.Source.Reporter, IP: e.Source.IP, Reply: formatReply(e.Reply), Status: e.Reply.Enhanced, FinalRecipient: e.FinalAddress}
+		base.AttemptDetails = &api.AttemptDetails{Host: e.Source.Reporter, IP: e.Source.IP, Reply: e.Reply.Describe(), Status: e.Reply.Enhanced, FinalRecipient: e.FinalAddress}
 	case *event.ComplaintReceived:
 		base.AttemptDetails = &api.AttemptDetails{Host: e.Source.Reporter, IP: e.Source.IP, FeedbackType: e.Type}
 		if len(e.Recipients) > 0 {
@@ -228,7 +220,7 @@ func withAttempt(base api.Event, a event.Attempt, kind event.ErrorKind) api.Even
 	base.Attempt = a.Number
 	base.AttemptDetails = &api.AttemptDetails{
 		Router: a.Router, Transport: a.Transport, Host: a.Host, IP: a.IP, TLS: a.TLS,
-		Reply: formatReply(a.Reply), DurationMS: a.Duration.Milliseconds(), Error: kind.String(),
+		Reply: a.Reply.Describe(), DurationMS: a.Duration.Milliseconds(), Error: kind.String(),
 	}
 	return base
 }

@@ -22,7 +22,7 @@ func (s *Server) addNotification(ctx context.Context, out *api.ShowResponse, his
 	out.Notification = n
 	for _, b := range bounces {
 		out.Bounces = append(out.Bounces, b.ID)
-		n.Bounces = append(n.Bounces, api.Bounce{ID: b.ID, To: b.To.String(), State: api.BounceState(b.State), Reply: formatReply(b.Reply)})
+		n.Bounces = append(n.Bounces, api.Bounce{ID: b.ID, To: b.To.String(), State: api.BounceState(b.State), Reply: b.Reply.Describe()})
 	}
 	u, err := s.queue.Undelivered(ctx, history[0].ID)
 	if err != nil {

@@ -120,7 +120,7 @@ func lastDeferralReason(records []state.Record, n uint32, at time.Time) (reason 
 		switch e := r.Event.(type) {
 		case *event.Deferred:
 			if slices.Contains(e.Recipients, n) {
-				reason = strings.TrimPrefix(e.Attempt.Host+": "+formatReply(e.Attempt.Reply), ": ")
+				reason = strings.TrimPrefix(e.Attempt.Host+": "+e.Attempt.Reply.Describe(), ": ")
 			}
 		case *event.Returned:
 			if slices.Contains(e.Recipients, n) {
@@ -145,7 +145,7 @@ func describeNextAttempt(records []state.Record, n uint32, at time.Time) string 
 			}
 		case *event.Deferred:
 			if slices.Contains(e.Recipients, n) {
-				return "it was deferred " + r.At.Sub(at).Round(time.Second/10).String() + " later: " + formatReply(e.Attempt.Reply)
+				return "it was deferred " + r.At.Sub(at).Round(time.Second/10).String() + " later: " + e.Attempt.Reply.Describe()
 			}
 		}
 	}

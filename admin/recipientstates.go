@@ -20,7 +20,7 @@ func RecipientStates(history []state.Record, queued *state.Message, now time.Tim
 	for n, r := range search.Recipients(history, queued, now) {
 		recipientState := api.RecipientState{
 			Address: recipientAddress(to, uint32(n)), State: r.State, AfterDelivery: r.AfterDelivery,
-			Tries: r.Tries, Host: r.Last.Host, Reply: formatReply(r.Last.Reply), Error: r.Error.String(),
+			Tries: r.Tries, Host: r.Last.Host, Reply: r.Last.Reply.Describe(), Error: r.Error.String(),
 			MayBeDelivered: r.MayBeDelivered, Merged: merged, Copy: r.Copy,
 		}
 		if r.Parent > 0 {

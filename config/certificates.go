@@ -9,6 +9,7 @@ import (
 
 	"quorumta/config/strict"
 	"quorumta/internal/textfile"
+	"quorumta/internal/textutil"
 )
 
 // Certificate is an additional listener certificate. It is presented to clients that request one of its names
@@ -47,7 +48,7 @@ func (c *checker) checkFile(path, name string) {
 	} else if strings.HasSuffix(strings.TrimSuffix(path, "_file"), "key") && textfile.IsExposed(info) {
 		hint := "restrict it with chmod 600"
 		if c.file.User != "" { // the node must still be able to read it
-			hint = fmt.Sprintf("restrict it to the node's user: chown %s '%s' && chmod 600 '%[2]s'", c.file.User, strings.ReplaceAll(name, "'", `'\''`))
+			hint = fmt.Sprintf("restrict it to the node's user: chown %s %s && chmod 600 %[2]s", c.file.User, textutil.ShellQuote(name))
 		}
 		c.errorAt(path, fmt.Sprintf("%s is accessible to other users (mode %o)", name, info.Mode().Perm()), hint)
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"quorumta/config/value"
+	"quorumta/internal/textutil"
 )
 
 // unsignableHeaders are the headers that change in transit (RFC 6376, section 5.4.1) and the signatures
@@ -103,18 +104,8 @@ func (c *checker) checkSignedHeaders(path string, names []string) {
 		switch {
 		case isInvalid:
 			c.errorAt(at, strconv.Quote(name)+" is not a valid header name", "use a header name, or a prefix such as Name-*")
-		case containsFold(unsignableHeaders, name):
+		case textutil.ContainsFold(unsignableHeaders, name):
 			c.errorAt(at, "the header "+name+" cannot be signed because it changes in transit", "remove it from the list (see RFC 6376, section 5.4.1)")
 		}
 	}
-}
-
-// containsFold reports whether list contains name, ignoring case.
-func containsFold(list []string, name string) bool {
-	for _, item := range list {
-		if strings.EqualFold(item, name) {
-			return true
-		}
-	}
-	return false
 }

@@ -11,6 +11,7 @@ import (
 	"quorumta/delivery/recipient"
 	"quorumta/delivery/worker"
 	"quorumta/internal/goroutine"
+	"quorumta/internal/timeutil"
 	"quorumta/mail"
 	"quorumta/queue/leader"
 )
@@ -66,7 +67,7 @@ func (d *Deliverer) loadDelegated(s *delegation.Session) bool {
 	}
 	ctx, cancel := context.WithTimeout(s.Context(), catchUpTimeout)
 	defer cancel()
-	for ; ctx.Err() == nil; sleepOrWake(ctx, catchUpInterval, nil) {
+	for ; ctx.Err() == nil; timeutil.SleepOrWake(ctx, catchUpInterval, nil) {
 		if _, known := replica.Phase(task.ID, slices.Max(task.Recipients)); !known {
 			continue
 		}

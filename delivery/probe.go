@@ -12,6 +12,7 @@ import (
 	"quorumta/delivery/retry"
 	"quorumta/delivery/route"
 	"quorumta/internal/goroutine"
+	"quorumta/internal/timeutil"
 	"quorumta/queue/event"
 	"quorumta/queue/leader"
 	"quorumta/queue/state"
@@ -69,7 +70,7 @@ func (d *Deliverer) collectCausesLoop(ctx context.Context, q *leader.Leader) {
 		start := d.o.Now()
 		d.registerCauses(ctx, q, first)
 		d.adoptRefused(ctx, q)
-		sleepOrWake(ctx, max(minSurveyPause, surveyPauseFactor*d.o.Now().Sub(start)), nil)
+		timeutil.SleepOrWake(ctx, max(minSurveyPause, surveyPauseFactor*d.o.Now().Sub(start)), nil)
 		select {
 		case <-ctx.Done():
 		case <-q.OperatorChanges():
@@ -119,9 +120,9 @@ func (d *Deliverer) probeCauses(ctx context.Context) {
 				d.probe(ctx, due)
 			})
 		}
-		sleepOrWake(ctx, probePause, nil)
+		timeutil.SleepOrWake(ctx, probePause, nil)
 		if len(slots) < maxConcurrentProbes {
-			sleepOrWake(ctx, d.failures.waiting.UntilNextCheck(d.o.Now()), d.failures.waiting.Rescheduled())
+			timeutil.SleepOrWake(ctx, d.failures.waiting.UntilNextCheck(d.o.Now()), d.failures.waiting.Rescheduled())
 		}
 	}
 }
@@ -132,17 +133,6 @@ func (d *Deliverer) startProbe(ctx context.Context, run func(context.Context)) {
 		defer func() { _ = goroutine.ReportPanic(d.o.Log, "probing a next hop", recover()) }()
 		run(ctx)
 	})
-}
-
-// sleepOrWake sleeps for d, or until wake receives a value or ctx is canceled.
-func sleepOrWake(ctx context.Context, d time.Duration, wake <-chan struct{}) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-wake:
-	case <-timer.C:
-	}
 }
 
 // probe checks whether a cause has cleared by routing its example recipient again and, where appropriate,

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"quorumta/delivery/activequeue"
+	"quorumta/internal/timeutil"
 )
 
 // At each tick of dispatch, up to refillRows rows of the due index are read in each of refillGaps gaps.
@@ -31,7 +32,7 @@ func (d *Deliverer) startRefill(ctx context.Context) {
 		for _, g := range gaps {
 			d.refill(ctx, g)
 		}
-		sleepOrWake(ctx, refillPauseFactor*d.o.Now().Sub(start), nil)
+		timeutil.SleepOrWake(ctx, refillPauseFactor*d.o.Now().Sub(start), nil)
 	})
 }
 

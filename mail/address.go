@@ -7,6 +7,8 @@ import (
 
 	"golang.org/x/net/idna"
 	"golang.org/x/text/unicode/norm"
+
+	"quorumta/internal/textutil"
 )
 
 // Address is a mailbox (RFC 5321, section 4.1.2; RFC 6531 for UTF-8).
@@ -49,12 +51,12 @@ func (a Address) String() string {
 }
 
 // IsASCII reports whether the address can be used without SMTPUTF8.
-func (a Address) IsASCII() bool { return isASCII(a.Local) && isASCII(a.Domain) }
+func (a Address) IsASCII() bool { return textutil.IsASCII(a.Local) && textutil.IsASCII(a.Domain) }
 
 // ToASCII returns the address with its domain converted to A-labels (RFC 5890). It returns the address
 // unchanged if it would still need SMTPUTF8.
 func (a Address) ToASCII() Address {
-	if a.IsASCII() || !isASCII(a.Local) {
+	if a.IsASCII() || !textutil.IsASCII(a.Local) {
 		return a
 	}
 	if name, err := a.HostName(); err == nil {

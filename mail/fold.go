@@ -5,6 +5,8 @@ import (
 	"unicode"
 
 	"golang.org/x/text/unicode/norm"
+
+	"quorumta/internal/textutil"
 )
 
 // Fold returns the canonical form for comparing addresses and domains: "<Ann@Bücher.Example.>" becomes
@@ -17,7 +19,7 @@ func Fold(text string) string {
 	text = trimBrackets(text)
 	at := strings.LastIndexByte(text, '@')
 	domain := strings.ToLower(strings.TrimSuffix(text[at+1:], "."))
-	if name, err := (Address{Domain: domain}).HostName(); err == nil && !isASCII(domain) {
+	if name, err := (Address{Domain: domain}).HostName(); err == nil && !textutil.IsASCII(domain) {
 		domain = name
 	}
 	domain = norm.NFC.String(domain)

@@ -32,3 +32,11 @@ func (r Reply) String() string {
 
 // RelayingDenied returns the reply to a recipient that no policy rule accepts.
 func RelayingDenied() Reply { return Reply{Code: 550, Enhanced: "5.7.1", Text: "Relaying denied"} }
+
+// Describe is like String, but returns only the text of a reply without a code, which no server has sent.
+func (r Reply) Describe() string {
+	if r.Code == 0 {
+		return r.Text
+	}
+	return r.String()
+}

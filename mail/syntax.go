@@ -216,12 +216,3 @@ func parseLiteral(s string) (string, error) {
 	}
 	return "[" + ip.String() + "]", nil
 }
-
-func isASCII(s string) bool {
-	for i := range len(s) {
-		if s[i] >= utf8.RuneSelf {
-			return false
-		}
-	}
-	return true
-}

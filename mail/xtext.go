@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"unicode/utf8"
+
+	"quorumta/internal/textutil"
 )
 
 const upperHex = "0123456789ABCDEF"
@@ -29,7 +31,7 @@ func EncodeORCPT(original string) string {
 	switch {
 	case !ok:
 		return ""
-	case isASCII(address) && !strings.EqualFold(kind, "utf-8"):
+	case textutil.IsASCII(address) && !strings.EqualFold(kind, "utf-8"):
 		return kind + ";" + EncodeXText(address)
 	}
 	return "utf-8;" + EncodeUTF8XText(address)

@@ -11,6 +11,7 @@ import (
 
 	"quorumta/config"
 	"quorumta/config/value"
+	"quorumta/internal/netutil"
 	"quorumta/smtp"
 )
 
@@ -91,20 +92,13 @@ func (n *node) prepareListeners(f *config.File, set *listenerSet) (*smtp.Listene
 			return l, err
 		}
 		switch {
-		case errors.Is(err, syscall.EADDRINUSE) && slices.ContainsFunc(closing, func(own net.Listener) bool { return hasSamePort(own.Addr().String(), address) }):
+		case errors.Is(err, syscall.EADDRINUSE) && slices.ContainsFunc(closing, func(own net.Listener) bool { return netutil.HasSamePort(own.Addr().String(), address) }):
 			return listenOverlapping(address, closing)
 		case errors.Is(err, syscall.EACCES):
 			err = fmt.Errorf("%w; a node keeps the permission to open ports below 1024 only if it starts with one, so restart it", err)
 		}
 		return l, err
 	})
-}
-
-// hasSamePort reports whether two addresses of the form host:port have the same port.
-func hasSamePort(a, b string) bool {
-	_, first, err := net.SplitHostPort(a)
-	_, otherPort, _ := net.SplitHostPort(b) // "" on error
-	return err == nil && first == otherPort
 }
 
 // activateListeners records that the SMTP server runs the listeners of set, and updates the permissions of their

@@ -2,7 +2,8 @@ package policy
 
 import (
 	"strings"
-	"unicode/utf8"
+
+	"quorumta/internal/textutil"
 )
 
 // templateSegment is a part of a template: literal text or an expression.
@@ -78,13 +79,7 @@ func truncateLines(text string, limit int) string {
 	}
 	lines := strings.Split(text, "\n")
 	for i, line := range lines {
-		if len(line) > limit {
-			end := limit
-			for end > 0 && !utf8.RuneStart(line[end]) {
-				end--
-			}
-			lines[i] = line[:end]
-		}
+		lines[i] = textutil.Truncate(line, limit)
 	}
 	return strings.Join(lines, "\n")
 }

@@ -197,7 +197,8 @@ func markOutcomeUnknown(err error, outcomeUnknown bool) error {
 func (q *Queue) proposeUntilDefinite(ctx context.Context, shard uint16, propose func(context.Context) batch.Verdict) (result state.Result, outcomeUnknown bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
-	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {
+	backoff := batch.RetryBackoff()
+	for wait := backoff.Min; ; wait = backoff.Next(wait) {
 		v := propose(ctx)
 		if v.IsDefinite() {
 			return v.Result, outcomeUnknown, nil

@@ -3,10 +3,10 @@ package queue
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"quorumta/internal/timeutil"
 	"quorumta/mail"
+	"quorumta/queue/batch"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
 	"quorumta/queue/leader"
@@ -37,7 +37,8 @@ func (q *Queue) Edit(ctx context.Context, id mail.MessageID, request RecipientEd
 	countBefore := 0 // the recipient count before a proposal that may have been committed
 	var lastProposed *event.Edited
 	start := q.clock.Now()
-	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {
+	backoff := batch.RetryBackoff()
+	for wait := backoff.Min; ; wait = backoff.Next(wait) {
 		m, _, err := q.Show(ctx, id)
 		switch {
 		case err != nil:

@@ -11,6 +11,7 @@ import (
 	"quorumta/internal/timeutil"
 	"quorumta/mail"
 	"quorumta/mail/feedback"
+	"quorumta/queue/batch"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
 	"quorumta/queue/state"
@@ -48,7 +49,8 @@ func (q *Queue) recordFeedback(ctx context.Context, id mail.MessageID, r *feedba
 	if q.checkShardExists(id) != nil {
 		return false, 0, nil
 	}
-	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {
+	backoff := batch.RetryBackoff()
+	for wait := backoff.Min; ; wait = backoff.Next(wait) {
 		history, isStale, err := q.queries.History(ctx, id)
 		if err != nil {
 			return false, 0, err

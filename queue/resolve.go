@@ -11,6 +11,7 @@ import (
 	"quorumta/internal/formatversion"
 	"quorumta/internal/timeutil"
 	"quorumta/mail"
+	"quorumta/queue/batch"
 	"quorumta/queue/event"
 	"quorumta/queue/leader"
 	"quorumta/queue/state"
@@ -68,7 +69,8 @@ func (q *Queue) proposeOutcome(ctx context.Context, outcome Outcome, g event.Gro
 	if err := q.checkFormatVersion(g); err != nil {
 		return fmt.Errorf("cannot record the outcome of the delivery attempt for %s: %w", g.ID, err)
 	}
-	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {
+	backoff := batch.RetryBackoff()
+	for wait := backoff.Min; ; wait = backoff.Next(wait) {
 		v := q.shards.Propose(ctx, g.ID.Shard(), q.linkReports(g))
 		switch {
 		case v.IsDefinite() && v.Result == state.Conflict && outcome.Report != nil:

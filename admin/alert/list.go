@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorumta/admin/api"
+	"quorumta/internal/textutil"
 )
 
 // Merge returns one entry for each problem: its first in all, with the names of all nodes that report it.
@@ -125,7 +126,7 @@ var plainName = regexp.MustCompile(`^\w[\w:@.+-]*$`)
 // fillApplication replaces NAME in advice with an application, quoted for a shell if necessary.
 func fillApplication(advice, application string) string {
 	if !plainName.MatchString(application) {
-		return strings.ReplaceAll(advice, "NAME", "'"+strings.ReplaceAll(application, "'", `'\''`)+"'")
+		return strings.ReplaceAll(advice, "NAME", textutil.ShellQuote(application))
 	}
 	return strings.ReplaceAll(advice, "NAME", application)
 }

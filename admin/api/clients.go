@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"quorumta/internal/textutil"
 )
 
 // ClientsRequest requests the clients whose mail is in the history.
@@ -114,7 +116,7 @@ func (l *ClientList) DescribeCoverage(zone *time.Location) []string {
 	if l.Since != nil {
 		period := l.Until.Sub(l.Since.Time)
 		notes = []string{fmt.Sprintf("Based on %s of history, from %s to %s: %s from %s.", formatPeriod(period),
-			l.Since.In(zone).Format(layout), l.Until.In(zone).Format(layout), formatCount(l.Messages, "accepted message"), formatCount(uint64(len(l.Clients)), "client"))}
+			l.Since.In(zone).Format(layout), l.Until.In(zone).Format(layout), textutil.FormatCount(l.Messages, "accepted message"), textutil.FormatCount(uint64(len(l.Clients)), "client"))}
 		if period < month {
 			notes = append(notes, "Clients that send rarely, such as monthly jobs, may be missing. "+retained)
 		}
@@ -126,7 +128,7 @@ func (l *ClientList) DescribeCoverage(zone *time.Location) []string {
 		notes = append(notes, "The list is incomplete: "+reason+".")
 	}
 	if l.FailedLookups > 0 {
-		notes = append(notes, "The DNS name is unknown for "+formatCount(uint64(l.FailedLookups), "client")+", because the lookup failed.")
+		notes = append(notes, "The DNS name is unknown for "+textutil.FormatCount(uint64(l.FailedLookups), "client")+", because the lookup failed.")
 	}
 	return notes
 }
@@ -135,21 +137,13 @@ func (l *ClientList) DescribeCoverage(zone *time.Location) []string {
 func formatPeriod(d time.Duration) string {
 	switch {
 	case d >= 48*time.Hour:
-		return formatCount(uint64(d/(24*time.Hour)), "day")
+		return textutil.FormatCount(uint64(d/(24*time.Hour)), "day")
 	case d >= time.Hour:
-		return formatCount(uint64(d/time.Hour), "hour")
+		return textutil.FormatCount(uint64(d/time.Hour), "hour")
 	case d >= time.Minute:
-		return formatCount(uint64(d/time.Minute), "minute")
+		return textutil.FormatCount(uint64(d/time.Minute), "minute")
 	}
 	return "less than a minute"
-}
-
-// formatCount formats a number with a noun whose plural ends in s.
-func formatCount(n uint64, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
 }
 
 // Clients reads the history and returns the clients that have sent mail.

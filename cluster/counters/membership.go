@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"quorumta/internal/rpc"
+	"quorumta/internal/timeutil"
 )
 
 // Member is a node of the cluster.
@@ -118,7 +119,7 @@ func (c *Counters) backOffMember(node string, err error) {
 		x.duration = maxBackoff
 	case now.Before(x.until): // a concurrent RPC has already failed
 	case now.Sub(x.until) < x.duration:
-		x.duration = min(2*x.duration, maxBackoff)
+		x.duration = timeutil.Backoff{Min: minBackoff, Max: maxBackoff}.Next(x.duration)
 	default:
 		x.duration = minBackoff
 	}

@@ -16,6 +16,7 @@ import (
 
 	"quorumta/cluster/transport"
 	"quorumta/internal/rpc"
+	"quorumta/internal/timeutil"
 )
 
 const (
@@ -185,7 +186,8 @@ func (a *snapshotAgent) awaitFetch(peer raft.ServerID, args *raft.InstallSnapsho
 	}
 	chunks := 0
 	progressed := time.Now()
-	for pause := minFetchPollInterval; ; pause = min(2*pause, maxFetchPollInterval) {
+	backoff := timeutil.Backoff{Min: minFetchPollInterval, Max: maxFetchPollInterval}
+	for pause := backoff.Min; ; pause = backoff.Next(pause) {
 		a.retainLog(peer, args.LastLogIndex)
 		at, err := pollFetch(a.ctx, call, manifest)
 		switch {

@@ -9,6 +9,8 @@ import (
 	"io/fs"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"quorumta/internal/fileutil"
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -81,14 +83,5 @@ func (i *Identity) replaceFile(name string, text []byte) error {
 	if err := files.Rename(i.path(name+".new"), i.path(name)); err != nil {
 		return err
 	}
-	return i.syncDir(i.options.Dir)
-}
-
-// syncDir makes a directory's entries durable.
-func (i *Identity) syncDir(dir string) error {
-	d, err := i.options.FS.OpenDir(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return fileutil.SyncDirFS(i.options.FS, i.options.Dir)
 }

@@ -12,6 +12,8 @@ import (
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"quorumta/internal/fileutil"
 )
 
 // Options describes the node whose identity is opened.
@@ -128,7 +130,7 @@ func Open(o Options) (*Identity, error) {
 	if err := i.write(i.id); err != nil {
 		return nil, err
 	}
-	if err := i.syncDir(o.FS.PathDir(o.Dir)); err != nil {
+	if err := fileutil.SyncDirFS(i.options.FS, o.FS.PathDir(o.Dir)); err != nil {
 		return nil, fmt.Errorf("cannot sync the parent directory of %s: %w", o.Dir, err)
 	}
 	return i, nil

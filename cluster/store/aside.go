@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"quorumta/cluster/store/filesystem"
 )
 
 const (
@@ -37,7 +39,7 @@ func (s *Store) SetAside(shard uint16, now time.Time) (string, error) {
 		err = s.o.FS.Rename(build, dir)
 	}
 	if err == nil {
-		err = errors.Join(s.syncDir(s.path(AsideDir)), s.syncDir(s.o.Dir))
+		err = errors.Join(filesystem.SyncDir(s.o.FS, s.path(AsideDir)), filesystem.SyncDir(s.o.FS, s.o.Dir))
 	}
 	if err != nil {
 		return "", fmt.Errorf("cannot set the data of shard %d aside: %w", shard, err)
@@ -71,7 +73,7 @@ func (s *Store) linkFiles(dir string, shard uint16) error {
 		return err
 	}
 	_, err = f.Write([]byte(strconv.Itoa(int(shard)) + "\n"))
-	return errors.Join(err, f.Sync(), f.Close(), s.syncDir(to("bulk")), s.syncDir(dir))
+	return errors.Join(err, f.Sync(), f.Close(), filesystem.SyncDir(s.o.FS, to("bulk")), filesystem.SyncDir(s.o.FS, dir))
 }
 
 // linkDatabase preserves the flushed part of a running database. Pebble deletes a table only after it has
@@ -93,7 +95,7 @@ func (s *Store) linkDatabase(from, to string) error {
 			return err
 		}
 		if _, after, failed := s.metadataFiles(from); err == nil && failed == nil && after == before {
-			return s.syncDir(to)
+			return filesystem.SyncDir(s.o.FS, to)
 		}
 		for _, name := range names {
 			if err := s.o.FS.Remove(s.o.FS.PathJoin(to, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
+	"quorumta/cluster/store/filesystem"
 	"quorumta/cluster/store/raftlog"
 	"quorumta/cluster/store/statedb"
 )
@@ -280,7 +281,7 @@ func TestEntriesRestoredByCrashKeepBulkData(t *testing.T) {
 	if files := largeFiles(t, s); files[0] == "000001.bulk" {
 		t.Fatalf("collect did not remove the first file: %v", files)
 	}
-	if err := s.syncDir(s.path("bulk")); err != nil { // make the removal durable, as it eventually would be
+	if err := filesystem.SyncDir(s.o.FS, s.path("bulk")); err != nil { // make the removal durable, as it eventually would be
 		t.Fatal(err)
 	}
 	crashed := fs.CrashClone(vfs.CrashCloneCfg{})

@@ -128,7 +128,7 @@ func Open(o Options) (*Store, error) {
 			return nil, fmt.Errorf("cannot create the data directory: %w", err)
 		}
 	}
-	if err := errors.Join(s.syncDir(o.Dir), s.syncDir(o.FS.PathDir(o.Dir))); err != nil {
+	if err := errors.Join(filesystem.SyncDir(s.o.FS, o.Dir), filesystem.SyncDir(s.o.FS, o.FS.PathDir(o.Dir))); err != nil {
 		return nil, err
 	}
 	var err error
@@ -147,7 +147,7 @@ func Open(o Options) (*Store, error) {
 	if err != nil {
 		return nil, errors.Join(err, s.closePebbles())
 	}
-	if err := s.syncDir(s.path("marks")); err != nil {
+	if err := filesystem.SyncDir(s.o.FS, s.path("marks")); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
 	s.ballast.EnableWaiting()
@@ -354,16 +354,4 @@ func (s *Store) Mark(shard uint16) (*raftlog.HighWaterMark, error) {
 // path joins names to the data directory.
 func (s *Store) path(names ...string) string {
 	return s.o.FS.PathJoin(append([]string{s.o.Dir}, names...)...)
-}
-
-// syncDir makes a directory's entries durable.
-func (s *Store) syncDir(dir string) error {
-	d, err := s.o.FS.OpenDir(dir)
-	if err != nil {
-		return fmt.Errorf("cannot flush a directory to disk: %w", err)
-	}
-	if err := errors.Join(d.Sync(), d.Close()); err != nil {
-		return fmt.Errorf("cannot flush the directory %s to disk: %w", dir, err)
-	}
-	return nil
 }

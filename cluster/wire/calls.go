@@ -268,13 +268,13 @@ func (e *rpcEndpoint) requireMember(h http.Handler) http.Handler {
 		}
 		defer e.handling.Done()
 		id := r.Header.Get(fromHeader)
-		from := nameOf(id)
+		from := control.NameOf(id)
 		if r.TLS != nil {
 			from = e.port.memberName(r.TLS.PeerCertificates[0])
 		}
 		_, member := e.port.members.address(from)
 		reason := verdictWrongCluster
-		if !member || nameOf(id) != from {
+		if !member || control.NameOf(id) != from {
 			reason = verdictWrongNode
 		} else if r.Header.Get(clusterHeader) == e.port.o.Cluster {
 			sender := caller{name: from, id: id, certificate: control.Certificate{Name: from}}
@@ -293,13 +293,13 @@ func (e *rpcEndpoint) requireMember(h http.Handler) http.Handler {
 			return
 		}
 		level := slog.LevelWarn
-		if e.port.members.leftRecently(nameOf(id)) {
+		if e.port.members.leftRecently(control.NameOf(id)) {
 			level = slog.LevelInfo
 		}
 		e.port.o.Log.Log(r.Context(), level, "cluster call refused", "peer", r.RemoteAddr, "from", id, "reason", reason.String())
 		err := connect.NewError(connect.CodePermissionDenied, fmt.Errorf("node %s rejected a request from %s: %s", e.port.o.Self, id, reason.explain()))
 		if e.port.o.RejectionDetail != nil && reason == verdictWrongNode && r.Header.Get(clusterHeader) == e.port.o.Cluster {
-			err.Meta().Set(rejectionHeader, e.port.o.RejectionDetail(nameOf(id)))
+			err.Meta().Set(rejectionHeader, e.port.o.RejectionDetail(control.NameOf(id)))
 		}
 		if r.TLS != nil {
 			w.Header().Set("Connection", "close")
@@ -314,7 +314,7 @@ func (e *rpcEndpoint) requireMember(h http.Handler) http.Handler {
 // *CallError. Any other error wraps ErrUnreachable, and the handler may have run.
 func (p *Port) Call(ctx context.Context, node, method string, request []byte) ([]byte, error) {
 	c := p.calls
-	if node == nameOf(p.o.Self) {
+	if node == control.NameOf(p.o.Self) {
 		return c.callLocal(ctx, method, request)
 	}
 	if _, ok := p.members.address(node); !ok {
@@ -352,7 +352,7 @@ func (e *rpcEndpoint) callLocal(ctx context.Context, method string, request []by
 	if h == nil {
 		return nil, errutil.Mark(fmt.Errorf("%w (method %q)", rpc.ErrNoMethod, method), ErrUnreachable)
 	}
-	self := caller{name: nameOf(e.port.o.Self), id: e.port.o.Self}
+	self := caller{name: control.NameOf(e.port.o.Self), id: e.port.o.Self}
 	resp, err := h(context.WithValue(ctx, callerKey{}, self), self.name, request)
 	if err != nil {
 		return nil, &CallError{Text: err.Error(), kind: e.port.o.Errors[e.errorName(err)]}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"strings"
 	"time"
 
 	"quorumta/cluster/control"
@@ -110,7 +109,7 @@ func (p *Port) acceptRaftConn(conn net.Conn, underlying *memberConn, name string
 		return
 	}
 	v, layer := p.checkHello(h, name)
-	if v == verdictAccepted && !p.ensureOwner(underlying, nameOf(h.From)) {
+	if v == verdictAccepted && !p.ensureOwner(underlying, control.NameOf(h.From)) {
 		v = verdictWrongNode
 	}
 	if _, err := conn.Write([]byte{byte(v)}); err != nil || v != verdictAccepted {
@@ -118,7 +117,7 @@ func (p *Port) acceptRaftConn(conn net.Conn, underlying *memberConn, name string
 		return
 	}
 	_ = conn.SetDeadline(time.Time{})
-	underlying.countAs(p.traffic.forPeer(nameOf(h.From)), kindElections)
+	underlying.countAs(p.traffic.forPeer(control.NameOf(h.From)), kindElections)
 	layer.addInbound(conn, underlying, h)
 }
 
@@ -131,7 +130,7 @@ func (p *Port) ensureOwner(underlying *memberConn, name string) bool {
 // checkHello returns the verdict on a hello and, if it is accepted, the shard's layer. name is from the peer's
 // certificate, or "" without TLS.
 func (p *Port) checkHello(h hello, name string) (verdict, *Layer) {
-	from := nameOf(h.From)
+	from := control.NameOf(h.From)
 	_, member := p.members.address(from)
 	switch {
 	case h.Cluster != p.o.Cluster:
@@ -160,10 +159,4 @@ func sendHello(conn net.Conn, h hello) error {
 		return fmt.Errorf("the other node refused the connection: %s", v.explain())
 	}
 	return nil
-}
-
-// nameOf returns the node name in a Raft ID.
-func nameOf(id string) string {
-	name, _, _ := strings.Cut(id, "/")
-	return name
 }

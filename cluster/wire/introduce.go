@@ -58,7 +58,7 @@ type UnrecognizedCall struct {
 // protocol that members use.
 func (p *Port) reportFailedHandshake(conn *tls.Conn) {
 	s := conn.ConnectionState()
-	if strings.EqualFold(s.ServerName, nameOf(p.o.Self)) && (s.NegotiatedProtocol == callProtocol || s.NegotiatedProtocol == raftProtocol) {
+	if strings.EqualFold(s.ServerName, control.NameOf(p.o.Self)) && (s.NegotiatedProtocol == callProtocol || s.NegotiatedProtocol == raftProtocol) {
 		p.o.OnUnrecognized(UnrecognizedCall{Address: conn.RemoteAddr().String()})
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"quorumta/cluster/control"
 )
 
 const (
@@ -115,7 +117,7 @@ func (l *Layer) dial(address raft.ServerAddress, timeout time.Duration, appends 
 	peer := string(address)
 	underlying := &batchingConn{pool: &l.port.bursts}
 	var counted *memberConn
-	conn, err := l.port.dial(ctx, nameOf(peer), raftProtocol, func(c net.Conn) net.Conn {
+	conn, err := l.port.dial(ctx, control.NameOf(peer), raftProtocol, func(c net.Conn) net.Conn {
 		underlying.Conn = c
 		counted = c.(*memberConn)
 		return underlying

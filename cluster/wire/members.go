@@ -162,7 +162,7 @@ func (p *Port) SetMembers(members map[string]string) {
 		roots = NewCertPool(p.o.Authorities())
 	}
 	p.handshakes.addMembers(members)
-	p.traffic.setMembers(nameOf(p.o.Self), members)
+	p.traffic.setMembers(control.NameOf(p.o.Self), members)
 	for _, h := range p.members.setMembers(members, roots) {
 		p.o.Log.Info("cluster connection closed: the member has left or moved, or its certificate is no longer accepted",
 			"member", h.name, "peer", h.RemoteAddr().String())

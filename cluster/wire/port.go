@@ -112,7 +112,7 @@ func New(o Options) (*Port, error) {
 	}
 	p := &Port{o: o, members: newMemberTable(o.Members, o.Admits), layers: map[uint16]*Layer{}, compressor: compress.NewCompressor()}
 	p.handshakes.addMembers(o.Members)
-	p.traffic.setMembers(nameOf(o.Self), o.Members)
+	p.traffic.setMembers(control.NameOf(o.Self), o.Members)
 	p.calls = newRPCEndpoint(p)
 	replicaMethod.Handle(rpc.RegistryFor(p), p.serveReplica)
 	var err error

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"quorumta/cluster/control"
 	"quorumta/internal/rpc"
 )
 
@@ -33,7 +34,7 @@ func (l *Layer) Serve(h Handler) {
 func (l *Layer) Call(ctx context.Context, peer string, request []byte) ([]byte, error) {
 	b := binary.BigEndian.AppendUint16(nil, l.shard)
 	b = binary.BigEndian.AppendUint16(b, uint16(len(peer)))
-	return replicaMethod.Call(ctx, l.port.Call, nameOf(peer), append(append(b, peer...), request...))
+	return replicaMethod.Call(ctx, l.port.Call, control.NameOf(peer), append(append(b, peer...), request...))
 }
 
 // serveReplica passes a request to the handler of the replica that it addresses.
@@ -64,7 +65,7 @@ func (p *Port) serveReplica(ctx context.Context, b rpc.Raw) (rpc.Raw, error) {
 	defer cancel()
 	defer context.AfterFunc(l.ctx, cancel)()
 	resp, err := serve(ctx, CallerID(ctx), request)
-	if s := p.traffic.forPeer(nameOf(CallerID(ctx))); s != nil && len(resp) >= minChunkBytes {
+	if s := p.traffic.forPeer(control.NameOf(CallerID(ctx))); s != nil && len(resp) >= minChunkBytes {
 		s.pendingChunkBytes.Add(int64(len(resp)))
 	}
 	return resp, err

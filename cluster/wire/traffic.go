@@ -9,6 +9,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
+	"quorumta/cluster/control"
 	"quorumta/internal/compress"
 )
 
@@ -112,7 +113,7 @@ func (t *traffic) publish(m metric.Meter, zone func(member string) string) error
 }
 
 // Zone returns the peer's zone, or "" if that is this node's zone or unknown.
-func (l *Layer) Zone(peer string) string { return l.port.o.Zone(nameOf(peer)) }
+func (l *Layer) Zone(peer string) string { return l.port.o.Zone(control.NameOf(peer)) }
 
 // Compressor returns the compressor for data sent to other zones.
 func (l *Layer) Compressor() *compress.Compressor { return l.port.compressor }

@@ -8,6 +8,7 @@ import (
 
 	"quorumta/cmd/quorumta/cli"
 	"quorumta/cmd/quorumta/kubecmd"
+	"quorumta/internal/textutil"
 	"quorumta/node"
 )
 
@@ -28,7 +29,7 @@ func (c *checkCmd) Run(ctx context.Context, s cli.Streams) error {
 		}
 	}
 	if result.NewDefects > 0 && !c.Force {
-		fmt.Fprintf(s.Err, "%s has %s that the node has not accepted; correct the entries above, or use --force\n", c.Config, formatCount(result.NewDefects, "defect"))
+		fmt.Fprintf(s.Err, "%s has %s that the node has not accepted; correct the entries above, or use --force\n", c.Config, textutil.FormatCount(result.NewDefects, "defect"))
 	}
 	if errors.Is(err, node.ErrPrinted) || (err == nil && result.OpenRelayAtFirstStart) {
 		return cli.ErrReported
@@ -45,24 +46,16 @@ func checkSummary(r node.CheckResult) string {
 	text := "is fine"
 	switch {
 	case r.FailingTokens > 0:
-		text = "has no errors, but the node is failing to get " + formatCount(r.FailingTokens, "OAuth token")
+		text = "has no errors, but the node is failing to get " + textutil.FormatCount(r.FailingTokens, "OAuth token")
 	case r.Unchecked > 0:
-		text = "has no errors, but " + formatCount(r.Unchecked, "item") + " could not be checked"
+		text = "has no errors, but " + textutil.FormatCount(r.Unchecked, "item") + " could not be checked"
 	case r.Warnings > 0:
-		return text + " except for " + formatCount(r.Warnings, "warning")
+		return text + " except for " + textutil.FormatCount(r.Warnings, "warning")
 	}
 	if r.Warnings > 0 {
-		text += "; see also " + formatCount(r.Warnings, "warning")
+		text += "; see also " + textutil.FormatCount(r.Warnings, "warning")
 	}
 	return text
-}
-
-// formatCount returns a number with a regular noun.
-func formatCount(n int, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return fmt.Sprint(n, " ", noun)
 }
 
 // checkImported implements importcmd.Checker.

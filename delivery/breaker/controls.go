@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"quorumta/internal/timeutil"
 	"quorumta/mail"
 )
 
@@ -61,8 +62,8 @@ func (c *controls) add(r *Result, began time.Time) {
 	}
 	c.domains = slices.DeleteFunc(c.domains, func(x *domainControls) bool { return x == d })
 	c.domains = prepend(c.domains, d, maxDomains)
-	d.delivered = laterOf(d.delivered, began)
-	c.lastDeliveredAt = laterOf(c.lastDeliveredAt, began)
+	d.delivered = timeutil.Later(d.delivered, began)
+	c.lastDeliveredAt = timeutil.Later(c.lastDeliveredAt, began)
 	fromSender := 1
 	d.envelopes = slices.DeleteFunc(d.envelopes, func(old Envelope) bool {
 		if old.To == e.To {

@@ -357,11 +357,3 @@ func addDistinct[T comparable](list []T, x T) []T {
 	}
 	return append(list, x)
 }
-
-// laterOf returns the later of two times.
-func laterOf(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
-}

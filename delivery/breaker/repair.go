@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"quorumta/internal/timeutil"
 	"quorumta/mail"
 	"quorumta/policy/providers"
 	"quorumta/queue/event"
@@ -79,7 +80,7 @@ func (g *group) recordAcceptance(domain string, began time.Time, announced bool)
 		return
 	}
 	update := g.repairs[domain]
-	update.acceptedAt = laterOf(update.acceptedAt, began)
+	update.acceptedAt = timeutil.Later(update.acceptedAt, began)
 	update.announced = update.announced || announced
 	g.repairs[domain] = update
 }

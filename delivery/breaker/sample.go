@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"quorumta/internal/timeutil"
 	"quorumta/mail"
 	"quorumta/queue/event"
 )
@@ -213,7 +214,7 @@ func (g *group) release(now time.Time) {
 // domain since the outage began, or since that domain last failed.
 func (g *group) isFirstDelivery(c *controls, domain string, began time.Time) bool {
 	failed := g.domains[domain]
-	since := laterOf(g.suspectedAt, failed)
+	since := timeutil.Later(g.suspectedAt, failed)
 	isComparable := !failed.IsZero() || !c.isSenderDomain(domain) || g.requestedSamples == 0
 	return isComparable && began.After(since) && !c.deliveredTo(domain).After(since)
 }
@@ -313,7 +314,7 @@ func (g *group) sampleSpacing(a assessment, now time.Time) time.Duration {
 	if !g.sampling {
 		return doubtInterval
 	}
-	spacing := now.Sub(laterOf(g.suspectedAt, g.releasedAt)) / 6
+	spacing := now.Sub(timeutil.Later(g.suspectedAt, g.releasedAt)) / 6
 	if g.hint == hintLimit { // a limit passes with time, and attempts may count against it
 		spacing *= 2
 	}
@@ -343,7 +344,7 @@ func (g *group) maySample(f *failure, now time.Time) bool {
 // sortForRetry puts the waiters first whose sender and domain were tried longest ago, so that a sender or domain that
 // keeps failing cannot hide a repair.
 func (g *group) sortForRetry(list []*failure) {
-	tried := func(f *failure) int64 { return laterOf(f.lastFailedAt, f.chosenAt).UnixNano() }
+	tried := func(f *failure) int64 { return timeutil.Later(f.lastFailedAt, f.chosenAt).UnixNano() }
 	senders := map[string]int64{}
 	domains := map[string]int64{}
 	for _, f := range g.waiters {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"quorumta/internal/timeutil"
 )
 
 const (
@@ -79,7 +81,7 @@ func (e *entry) extendHold(now time.Time) {
 	}
 	e.repeated = true
 	if !e.CheckOften {
-		e.hold = min(2*e.hold, maxHold)
+		e.hold = timeutil.Backoff{Min: minHold, Max: maxHold}.Next(e.hold)
 	}
 	e.holdUntil = now.Add(e.hold)
 }

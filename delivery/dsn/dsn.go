@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"quorumta/internal/goroutine"
+	"quorumta/internal/textutil"
 	"quorumta/mail"
 	"quorumta/mail/header"
 	"quorumta/queue/event"
@@ -228,7 +229,7 @@ func (r *report) compose() (*event.Accepted, error) {
 	if err != nil {
 		return nil, err
 	}
-	derived.Envelope.EightBit = !isASCII(text)
+	derived.Envelope.EightBit = !textutil.IsASCII(text)
 	derived.Envelope.UTF8 = r.utf8
 	if r.m.Accepted.Subject == "" && r.header["subject"] != "" {
 		r.subject = "" // the original's subject is not recorded, and a template may have quoted it
@@ -272,7 +273,7 @@ func (r *report) withDefaultAction(s Status) Status {
 // needsUTF8 reports whether an address in the DSN, or the returned content, requires SMTPUTF8. Otherwise the
 // DSN avoids it, because the sender's server may not support it.
 func (r *report) needsUTF8() bool {
-	if (r.m.Accepted.Envelope.UTF8 && !isASCII(r.returned.text)) || !r.to.ToASCII().IsASCII() {
+	if (r.m.Accepted.Envelope.UTF8 && !textutil.IsASCII(r.returned.text)) || !r.to.ToASCII().IsASCII() {
 		return true
 	}
 	for _, s := range r.rcpts {
@@ -325,7 +326,7 @@ func (r *report) render(d detailLevel) []byte {
 	w.writeField("MIME-Version", "1.0")
 	w.writeLine(`Content-Type: multipart/report; report-type=delivery-status;`)
 	w.writeLine("\t" + `boundary="` + parts.Boundary + `"`)
-	if !isASCII(status) || !isASCII(r.returned.text) {
+	if !textutil.IsASCII(status) || !textutil.IsASCII(r.returned.text) {
 		w.writeLine("Content-Transfer-Encoding: 8bit") // a part is 8-bit (RFC 2045, section 6.4)
 	}
 	w.writeLine("")

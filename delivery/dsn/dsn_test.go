@@ -17,6 +17,7 @@ import (
 	_ "github.com/emersion/go-message/charset"
 	"github.com/google/go-cmp/cmp"
 
+	"quorumta/internal/textutil"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
@@ -123,7 +124,7 @@ func check(t *testing.T, got *event.Accepted) parsed {
 			t.Errorf("DSN has a line of %d octets, want at most 998", len(line))
 		}
 	}
-	if !isASCII(text) && !got.Envelope.EightBit {
+	if !textutil.IsASCII(text) && !got.Envelope.EightBit {
 		t.Error("8-bit content without BODY=8BITMIME")
 	}
 	if !got.Envelope.From.IsNull() || len(got.Envelope.Recipients) != 1 || got.Envelope.Recipients[0].Notify != mail.NotifyNever {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"quorumta/internal/textutil"
 	"quorumta/mail"
 	"quorumta/queue/event"
 )
@@ -75,7 +76,7 @@ func (r *report) originalRecipient(orcpt string) string {
 	if !ok {
 		return ""
 	}
-	if !r.utf8 && !isASCII([]byte(address)) {
+	if !r.utf8 && !textutil.IsASCII([]byte(address)) {
 		return "utf-8; " + mail.EncodeUTF8XText(address)
 	}
 	return kind + "; " + address

@@ -8,6 +8,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"quorumta/internal/textutil"
 	"quorumta/mail"
 )
 
@@ -59,7 +60,7 @@ func (w *writer) writeField(name, value string) {
 // (returned content, and the status part of RFC 6533) stay 8-bit, so the DSN then requires 8BITMIME.
 func (w *writer) writePart(parts mail.MultipartWriter, contentType, description string, content []byte) {
 	fields := []string{"Content-Description: " + description}
-	if !isASCII(content) {
+	if !textutil.IsASCII(content) {
 		if strings.HasPrefix(contentType, "text/plain") {
 			fields = append(fields, "Content-Transfer-Encoding: quoted-printable")
 			content = encodeQuotedPrintable(content)
@@ -115,15 +116,6 @@ func runeStart(s string, n int) int {
 		n--
 	}
 	return n
-}
-
-func isASCII(text []byte) bool {
-	for _, c := range text {
-		if c >= utf8.RuneSelf {
-			return false
-		}
-	}
-	return true
 }
 
 var messageIDPattern = regexp.MustCompile(`^<[^<>\s"]+@[^<>\s"]+>$`)

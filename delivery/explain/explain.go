@@ -256,16 +256,8 @@ func (c *Case) explainFailingHost(w *Waiting, r *state.Recipient) {
 		return
 	}
 	w.For = ForHost
-	w.Reason = fmt.Sprintf("%s has been failing since %s, most recently on node %s: %s", address, f.First.UTC().Format(time.RFC3339), f.Node, formatReply(f.Reply))
+	w.Reason = fmt.Sprintf("%s has been failing since %s, most recently on node %s: %s", address, f.First.UTC().Format(time.RFC3339), f.Node, f.Reply.Describe())
 }
 
 // FormatFailure formats a host with its reply, or with the local error text if it did not reply.
-func FormatFailure(host string, r mail.Reply) string { return host + ": " + formatReply(r) }
-
-// formatReply returns the full SMTP reply, or only the text for a local error.
-func formatReply(r mail.Reply) string {
-	if r.Code == 0 {
-		return r.Text
-	}
-	return r.String()
-}
+func FormatFailure(host string, r mail.Reply) string { return host + ": " + r.Describe() }

@@ -162,7 +162,7 @@ func (t *Tracer) describeHostFailure(h route.Host, q *route.Request, target *rou
 		return ""
 	}
 	now := t.Now()
-	text := fmt.Sprintf("failing since %s, most recently on node %s: %s", formatTime(f.First), f.Node, formatReply(f.Reply))
+	text := fmt.Sprintf("failing since %s, most recently on node %s: %s", formatTime(f.First), f.Node, f.Reply.Describe())
 	if !f.Next.IsZero() {
 		text += "; next attempt " + formatTime(f.Next)
 	}

@@ -3,6 +3,8 @@ package limit
 import (
 	"math"
 	"time"
+
+	"quorumta/internal/timeutil"
 )
 
 // commonPeriods lists the times after a refusal at which a Pacer tests whether the limit has passed.
@@ -235,7 +237,7 @@ func (p *Pacer) resume(now time.Time) {
 	if p.wait >= longPeriod {
 		p.phase = phaseBatching
 		p.period = p.wait
-		p.batch = p.delivered.countSince(laterOf(p.reachedAt.Add(-p.period), p.resumedAt))
+		p.batch = p.delivered.countSince(timeutil.Later(p.reachedAt.Add(-p.period), p.resumedAt))
 		p.rate = 0
 	} else {
 		p.phase = phaseSpacing
@@ -321,12 +323,4 @@ func (p *Pacer) advance(now time.Time) {
 	if lapsed {
 		p.Reset()
 	}
-}
-
-// laterOf returns the later of two times.
-func laterOf(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
 }

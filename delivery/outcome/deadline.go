@@ -6,6 +6,7 @@ import (
 
 	"quorumta/delivery/dsn"
 	"quorumta/delivery/retry"
+	"quorumta/internal/timeutil"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
@@ -24,9 +25,9 @@ func (a *Attempt) applyDeliverBy(v *Verdict, now time.Time) {
 		v.Overdue = true
 		v.Due = time.Time{}
 	case !by.HasPassed(now):
-		v.Due = earlier(v.Due, by.At)
+		v.Due = timeutil.Earlier(v.Due, by.At)
 		if by.Return {
-			v.ExpiresAt = earlier(v.ExpiresAt, by.At)
+			v.ExpiresAt = timeutil.Earlier(v.ExpiresAt, by.At)
 		}
 	}
 }
@@ -40,13 +41,6 @@ func (a *Attempt) countWarnings(v *Verdict, ages retry.Warnings, now time.Time) 
 		v.Overdue = a.Message.Recipients[v.Recipient].WarningCount <= ages.CountDue(released, by.At)
 		v.warnings++
 	}
-}
-
-func earlier(a, b time.Time) time.Time {
-	if a.Before(b) {
-		return a
-	}
-	return b
 }
 
 // OverdueVerdicts returns failure verdicts for recipients whose DELIVERBY deadline has passed. Each carries the

@@ -8,6 +8,7 @@ import (
 	"quorumta/delivery/dsn"
 	"quorumta/delivery/retry"
 	"quorumta/delivery/transport"
+	"quorumta/internal/timeutil"
 	"quorumta/mail"
 	"quorumta/policy"
 	"quorumta/policy/providers"
@@ -139,8 +140,7 @@ func (r Rules) schedule(a *Attempt, v *Verdict, now time.Time) {
 // earlyRetryDelay returns the delay before a recipient is retried ahead of its retry rule. It doubles with each
 // deferral, so that a host that keeps deferring is soon tried only as often as the rule says.
 func earlyRetryDelay(tries uint32) time.Duration {
-	const maxDoublings = 20 // avoids overflow
-	return time.Second << min(tries, maxDoublings)
+	return timeutil.Backoff{Min: time.Second, Max: time.Second << 20}.Delay(int(tries))
 }
 
 // warnings returns the delay warning schedule of p, or the default.

@@ -5,13 +5,14 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"quorumta/internal/textutil"
 	"quorumta/mail"
 	"quorumta/mail/header"
 )
 
 // asciiHeader returns raw with every 8-bit header field encoded in ASCII.
 func asciiHeader(raw []byte) []byte {
-	if !hasEightBit(raw) {
+	if textutil.IsASCII(raw) {
 		return raw
 	}
 	var out bytes.Buffer
@@ -19,7 +20,7 @@ func asciiHeader(raw []byte) []byte {
 		n := fieldEnd(raw)
 		f := header.Field(raw[:n])
 		raw = raw[n:]
-		if f.Name() == "" && hasEightBit([]byte(f)) { // not a valid header field
+		if f.Name() == "" && !textutil.IsASCII(f) { // not a valid header field
 			f = header.NewField("X-Unreadable", strings.TrimSpace(string(f)))
 		}
 		f, _ = f.ToASCII()
@@ -31,7 +32,7 @@ func asciiHeader(raw []byte) []byte {
 // asciiStatusField encodes a field of a DSN or disposition notification in ASCII (RFC 3464, section 2; RFC
 // 8098, section 3.1). A *-Recipient field has the form "type; address", and its address is encoded as xtext.
 func asciiStatusField(f header.Field) string {
-	if !hasEightBit([]byte(f)) {
+	if textutil.IsASCII(f) {
 		return string(f)
 	}
 	if kind, address, ok := strings.Cut(f.Text(), ";"); ok && strings.HasSuffix(strings.ToLower(f.Name()), "-recipient") && utf8.ValidString(address) {
@@ -56,14 +57,4 @@ func fieldEnd(raw []byte) int {
 			return at
 		}
 	}
-}
-
-// hasEightBit reports whether text contains an octet above 127.
-func hasEightBit(text []byte) bool {
-	for _, c := range text {
-		if c >= utf8.RuneSelf {
-			return true
-		}
-	}
-	return false
 }

@@ -6,6 +6,8 @@ import (
 	"io"
 	"slices"
 	"strings"
+
+	"quorumta/internal/textutil"
 )
 
 // maxLineOctets is the maximum length of a line of content, excluding CRLF (RFC 5321, section 4.5.3.1.6).
@@ -86,7 +88,7 @@ type statsReader struct {
 func (r *statsReader) Read(p []byte) (int, error) {
 	n, err := r.r.Read(p)
 	r.n += int64(n)
-	r.eightBit = r.eightBit || hasEightBit(p[:n])
+	r.eightBit = r.eightBit || !textutil.IsASCII(p[:n])
 	for rest := p[:n]; !r.long; {
 		i := bytes.IndexByte(rest, '\n')
 		if i < 0 {
@@ -111,8 +113,8 @@ func (s *contentScanner) visitEntity(e *entity) {
 	for line := range bytes.Lines(e.raw) {
 		p.longHeader = p.longHeader || len(bytes.TrimRight(line, "\r\n")) > maxLineOctets
 	}
-	s.s.header = s.s.header || (len(s.s.parts) == 0 && hasEightBit(e.raw))
-	p.eightBitHeader = len(s.s.parts) > 0 && hasEightBit(e.raw)
+	s.s.header = s.s.header || (len(s.s.parts) == 0 && !textutil.IsASCII(e.raw))
+	p.eightBitHeader = len(s.s.parts) > 0 && !textutil.IsASCII(e.raw)
 	s.s.EightBit = s.s.EightBit || p.eightBitHeader
 	s.s.LongLines = s.s.LongLines || p.longHeader
 	s.s.parts = append(s.s.parts, p)

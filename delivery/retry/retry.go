@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"quorumta/internal/timeutil"
 	"quorumta/mail"
 	"quorumta/policy"
 	"quorumta/queue/event"
@@ -156,7 +157,7 @@ func (r *Rules) Plan(e Error) Plan {
 		return p
 	}
 	last := rule.Steps[len(rule.Steps)-1].Cutoff
-	p.Until = earlier(since, own).Add(last)
+	p.Until = timeutil.Earlier(since, own).Add(last)
 	elapsed := max(e.Now.Sub(since), 0)
 	if r.o.PerMessage {
 		p.Until = own.Add(last)
@@ -172,7 +173,7 @@ func (r *Rules) Plan(e Error) Plan {
 		p.Step = len(rule.Steps)
 		return p
 	}
-	p.Due = earlier(e.Now.Add(r.interval(rule.Steps[p.Step], elapsed-stepStart)), p.Until)
+	p.Due = timeutil.Earlier(e.Now.Add(r.interval(rule.Steps[p.Step], elapsed-stepStart)), p.Until)
 	return p
 }
 
@@ -216,11 +217,4 @@ func orNow(t, now time.Time) time.Time {
 		return now
 	}
 	return t
-}
-
-func earlier(a, b time.Time) time.Time {
-	if a.Before(b) {
-		return a
-	}
-	return b
 }

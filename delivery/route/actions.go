@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"quorumta/mail"
+	"quorumta/mail/header"
 	"quorumta/policy"
 	"quorumta/policy/taint"
 )
@@ -68,21 +69,11 @@ func (s *RecipientSettings) eval(f *policy.Input) (mail.Handling, error) {
 // field (RFC 5322, section 2.2).
 func checkHeaderField(text string) error {
 	name, _, ok := strings.Cut(text, ":")
-	if !ok || !isFieldName(name) {
+	if !ok || !header.IsName(name) {
 		return fmt.Errorf(`invalid header %q; expected "Name: value"`, text)
 	}
 	if strings.ContainsAny(text, "\r\n\x00") {
 		return fmt.Errorf("header %s has more than one line", name)
 	}
 	return nil
-}
-
-// isFieldName reports whether name is a valid header field name.
-func isFieldName(name string) bool {
-	for i := range len(name) {
-		if name[i] <= ' ' || name[i] >= 0x7f || name[i] == ':' {
-			return false
-		}
-	}
-	return name != ""
 }

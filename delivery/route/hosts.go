@@ -104,7 +104,7 @@ func parseEndpoint(text string, port uint16) (endpoint, error) {
 	// Validate the encoding first, because lowercasing replaces invalid bytes.
 	named := !strings.HasSuffix(name, ".")
 	valid := utf8.ValidString(name)
-	name = canonicalHost(name)
+	name = dns.Canonical(name)
 	if !valid || strings.ContainsAny(name, " \t/@:,[]%") || strings.Contains("."+name+".", "..") {
 		return endpoint{}, fmt.Errorf("host %q: expected name, name:port or [address]:port", text)
 	}

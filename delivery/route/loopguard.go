@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"quorumta/dns"
+	"quorumta/internal/timeutil"
 )
 
 const (
@@ -141,7 +142,7 @@ func (g *LoopGuard) Run(ctx context.Context) {
 		wait := listenerRefreshInterval
 		if !g.refresh(ctx) {
 			wait = retryDelay
-			retryDelay = min(2*retryDelay, listenerRefreshInterval)
+			retryDelay = timeutil.Backoff{Min: listenerRetryDelay, Max: listenerRefreshInterval}.Next(retryDelay)
 		}
 		timer := time.NewTimer(wait)
 		select {

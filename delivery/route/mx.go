@@ -32,7 +32,7 @@ func (t *Table) routeByMX(ctx context.Context, r *router, domain string) Decisio
 		return f.Self.override(selfLoop)
 	}
 	target := r.newTarget(siteKey(&r.Router, found.groups))
-	target.TLSRequirements.Domain = canonicalHost(domain)
+	target.TLSRequirements.Domain = dns.Canonical(domain)
 	if !found.fromSRV { // MTA-STS applies only to MX hosts
 		target.TLSRequirements.STS = r.TLSRequirements.STS
 		target.TLSRequirements.Alias = found.origin.Name
@@ -107,7 +107,7 @@ func (t *Table) lookupMailHosts(ctx context.Context, r *router, domain string) (
 		case implicit && matchesDomain(f.MXDomains, domain):
 			return nil, f.domainNotFound(domain, failDecision(r.Name, 550, "5.1.2", "domain "+domain+" has no MX record"))
 		case implicit:
-			list = []dns.MX{{Host: canonicalHost(domain)}}
+			list = []dns.MX{{Host: dns.Canonical(domain)}}
 		case errors.Is(err, dns.ErrNullMX):
 			// RFC 7505, section 4.
 			return nil, failDecision(r.Name, 556, "5.1.10", "domain "+domain+" does not accept mail (null MX)")
@@ -130,7 +130,7 @@ func (t *Table) lookupSRV(ctx context.Context, r *router, domain string) (*mailH
 	if r.HostOptions.SRV == "" {
 		return nil, Decision{}
 	}
-	list, origin, err := t.resolver.LookupSRV(ctx, "_"+r.HostOptions.SRV+"._tcp."+canonicalHost(domain))
+	list, origin, err := t.resolver.LookupSRV(ctx, "_"+r.HostOptions.SRV+"._tcp."+dns.Canonical(domain))
 	switch {
 	case errors.Is(err, dns.ErrNotFound), errors.Is(err, dns.ErrNoData):
 		return nil, Decision{}
@@ -145,7 +145,7 @@ func (t *Table) lookupSRV(ctx context.Context, r *router, domain string) (*mailH
 			found.groups = append(found.groups, nil)
 		}
 		last := len(found.groups) - 1
-		found.groups[last] = append(found.groups[last], endpoint{name: canonicalHost(srv.Target), port: srv.Port, weight: int(srv.Weight)})
+		found.groups[last] = append(found.groups[last], endpoint{name: dns.Canonical(srv.Target), port: srv.Port, weight: int(srv.Weight)})
 	}
 	return &found, Decision{}
 }
@@ -181,7 +181,7 @@ func (t *Table) routeByLiteral(r *router, domain string) Decision {
 func (t *Table) preferredOverOwnName(exchangers []dns.MX) []dns.MX {
 	limit := -1
 	for _, mx := range exchangers {
-		if canonicalHost(mx.Host) == t.hostname {
+		if dns.Canonical(mx.Host) == t.hostname {
 			limit = int(mx.Preference)
 			break // the list is sorted by preference
 		}
@@ -221,7 +221,7 @@ func groupByPreference(exchangers []dns.MX, port uint16) [][]endpoint {
 			groups = append(groups, nil)
 		}
 		last := len(groups) - 1
-		groups[last] = append(groups[last], endpoint{name: canonicalHost(mx.Host), port: port})
+		groups[last] = append(groups[last], endpoint{name: dns.Canonical(mx.Host), port: port})
 	}
 	return groups
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"unicode"
 
+	"quorumta/dns"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/security/tlspolicy"
@@ -123,7 +124,7 @@ func (w *walk) findNormalRoute(ctx context.Context) *normalRoute {
 		}
 		n.require(r)
 		if r.MX {
-			n.mxDomains[canonicalHost(q.Input.Rcpt.Domain)] = r
+			n.mxDomains[dns.Canonical(q.Input.Rcpt.Domain)] = r
 		}
 		if r.Accept == "" && q.Item == w.Item && q.Input.Rcpt == w.Input.Rcpt {
 			n.router = r

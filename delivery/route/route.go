@@ -192,7 +192,7 @@ func deferDecision(router, enhanced, text string) Decision {
 // markBogus sets BogusDomain to domain if err is a DNSSEC validation failure.
 func (d Decision) markBogus(domain string, err error) Decision {
 	if errors.Is(err, dns.ErrBogus) {
-		d.BogusDomain = canonicalHost(domain)
+		d.BogusDomain = dns.Canonical(domain)
 	}
 	return d
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
-	"strings"
 	"time"
 
 	"quorumta/delivery/route/aliases"
@@ -139,7 +138,7 @@ type router struct {
 // New validates the routers and returns a table. The error joins all problems found.
 func New(o Options) (*Table, error) {
 	t := &Table{
-		hostname: canonicalHost(o.Hostname), resolver: o.Resolver, ownListener: o.MemberAt, random: o.Random, files: o.Files,
+		hostname: dns.Canonical(o.Hostname), resolver: o.Resolver, ownListener: o.MemberAt, random: o.Random, files: o.Files,
 		index: map[string]int{}, assume: o.Assume, rewrite: o.Rewrite, described: map[*router]string{},
 	}
 	if t.files == nil {
@@ -269,6 +268,3 @@ func newRouter(r Router) (router, error) {
 	checked.nextHops = checked.describeNextHops()
 	return checked, nil
 }
-
-// canonicalHost returns a host name in lowercase and without a trailing dot.
-func canonicalHost(name string) string { return strings.ToLower(strings.TrimSuffix(name, ".")) }

@@ -17,6 +17,7 @@ import (
 	"quorumta/delivery/transport/smtpclient"
 	"quorumta/delivery/uplink"
 	"quorumta/internal/textfile"
+	"quorumta/internal/timeutil"
 	"quorumta/mail"
 	"quorumta/policy/providers"
 	"quorumta/queue/event"
@@ -471,7 +472,7 @@ func (s *Site) ShortenBackoff(next time.Time) {
 func backoff(n int, first, upper time.Duration) time.Duration {
 	d := upper
 	if n < 16 {
-		d = min(upper, first<<n)
+		d = timeutil.Backoff{Min: first, Max: upper}.Delay(n)
 	}
 	return d - d/10 + rand.N(d/5+1)
 }

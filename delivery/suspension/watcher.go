@@ -10,6 +10,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"quorumta/delivery/limit"
+	"quorumta/internal/timeutil"
 	"quorumta/queue/state"
 )
 
@@ -100,8 +101,8 @@ func (w *Watcher) Run(ctx context.Context) {
 		if !nextExpiry.IsZero() && loaded {
 			wait = max(nextExpiry.Sub(w.o.Now()), 0)
 		}
-		sleepOrChange(ctx, minReloadInterval, nil)
-		sleepOrChange(ctx, wait, changed)
+		timeutil.SleepOrWake(ctx, minReloadInterval, nil)
+		timeutil.SleepOrWake(ctx, wait, changed)
 	}
 }
 
@@ -121,17 +122,6 @@ func (w *Watcher) Refresh() (nextExpiry time.Time) {
 		nextExpiry = w.list.Set(entries)
 	}
 	return nextExpiry
-}
-
-// sleepOrChange waits until d has passed, changed is closed or ctx is canceled.
-func sleepOrChange(ctx context.Context, d time.Duration, changed <-chan struct{}) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-changed:
-	case <-timer.C:
-	}
 }
 
 // Throttling returns the combined effect of the throttles for a destination key, a Site.BaseKey key or a

@@ -192,16 +192,8 @@ func (w *worker) recordSuccesses(a *Attempt, verdicts []outcome.Verdict) map[del
 
 // returnedAfter returns the verdict that ends a claim after a failure for which other nodes are asked.
 func returnedAfter(node string, v *outcome.Verdict) outcome.Verdict {
-	text := "asking the other nodes after this failure on " + node + ": " + replyText(v.Reply)
+	text := "asking the other nodes after this failure on " + node + ": " + v.Reply.Describe()
 	return outcome.Verdict{Recipient: v.Recipient, Outcome: outcome.Returned, Reply: mail.Reply{Text: text}}
-}
-
-// replyText returns a host's reply with its codes, or the text of a local error.
-func replyText(r mail.Reply) string {
-	if r.Code == 0 {
-		return r.Text
-	}
-	return r.String()
 }
 
 // describeFailure returns the failure behind a verdict of a delivery attempt. It shares no memory with the message.
@@ -209,7 +201,7 @@ func (a *Attempt) describeFailure(v *outcome.Verdict) delegation.Failure {
 	s := a.site
 	sender := a.Message.Accepted.Envelope.From
 	f := delegation.Failure{
-		Cause: delegation.Cause{Key: s.Key()}, Stage: a.stage, Subject: "transport " + a.Transport, Reason: replyText(v.Reply),
+		Cause: delegation.Cause{Key: s.Key()}, Stage: a.stage, Subject: "transport " + a.Transport, Reason: v.Reply.Describe(),
 		Summary: a.quoteReply(v), Variant: sender.String(), Public: hopOf(s) == delegation.Public, Sticky: v.Outcome == outcome.Deferred,
 		Sporadic: a.stage == delegation.Transaction && v.Reply.Transient() && !v.HopRefused,
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"quorumta/delivery/outcome"
+	"quorumta/internal/timeutil"
 	"quorumta/mail"
 )
 
@@ -56,6 +57,5 @@ func (s *stalls) pause(a *outcome.Attempt, verdicts []outcome.Verdict) time.Dura
 	if count%stallsPerPause != 0 {
 		return 0
 	}
-	const maxDoublings = 16 // avoids overflow
-	return min(minStallPause<<min(count/stallsPerPause-1, maxDoublings), maxStallPause)
+	return timeutil.Backoff{Min: minStallPause, Max: maxStallPause}.Delay(count/stallsPerPause - 1)
 }

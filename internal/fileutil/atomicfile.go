@@ -81,6 +81,21 @@ func SyncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
+// SyncDirFS is like SyncDir for a directory of a virtual file system, such as Pebble's.
+func SyncDirFS[File syncCloser](disk interface{ OpenDir(string) (File, error) }, dir string) error {
+	d, err := disk.OpenDir(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(d.Sync(), d.Close())
+}
+
+// syncCloser is an open file or directory.
+type syncCloser interface {
+	Sync() error
+	Close() error
+}
+
 // ChownLike gives f the user and group of another file.
 func ChownLike(f *os.File, reference fs.FileInfo) error {
 	s, ok := reference.Sys().(*syscall.Stat_t)

@@ -29,3 +29,14 @@ func UntilAlignedTick(interval time.Duration) time.Duration {
 	now := time.Now()
 	return interval - now.Sub(now.Truncate(interval))
 }
+
+// SleepOrWake waits until d has passed, ctx is done or wake delivers a value.
+func SleepOrWake(ctx context.Context, d time.Duration, wake <-chan struct{}) {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+	case <-wake:
+	case <-timer.C:
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"quorumta/internal/textutil"
 	"quorumta/mail"
 )
 
@@ -14,8 +15,8 @@ import (
 // form, in which case it survives only as text.
 func (f Field) ToASCII() (downgraded Field, lossless bool) {
 	name := f.Name()
-	if isASCII(string(f)) || name == "" {
-		return f, isASCII(string(f))
+	if textutil.IsASCII(string(f)) || name == "" {
+		return f, textutil.IsASCII(string(f))
 	}
 	value := f.Text()
 	width := preferredLineLen - len(name) - len(": ")
@@ -66,7 +67,7 @@ func downgradeText(value string, width int) string {
 		address, ok := downgradeAddress(strings.Trim(word, "<>(),;."))
 		switch {
 		case word == "": // the value starts with white space
-		case isASCII(word) && n < maxLineLen-preferredLineLen:
+		case textutil.IsASCII(word) && n < maxLineLen-preferredLineLen:
 			end()
 			b.WriteString(between + word)
 		case ok && strings.Contains(word, "@"):
@@ -89,7 +90,7 @@ func downgradeText(value string, width int) string {
 // downgradeAddress converts an address's domain to A-labels. ok is false if the address is invalid or still not
 // ASCII.
 func downgradeAddress(text string) (address string, ok bool) {
-	if isASCII(text) {
+	if textutil.IsASCII(text) {
 		return text, true
 	}
 	a, err := mail.ParseAddress(stripComments(text, ""))
@@ -175,7 +176,7 @@ func nextDelimiter(value string) int {
 // downgradeMailbox converts a list element without angle brackets to ASCII. It is either an address with optional
 // comments, or a group name.
 func downgradeMailbox(text string, width int) (downgraded string, lossless bool) {
-	if isASCII(text) {
+	if textutil.IsASCII(text) {
 		return text, true
 	}
 	boxes := Mailboxes(text)
@@ -190,7 +191,7 @@ func downgradeMailbox(text string, width int) (downgraded string, lossless bool)
 	}
 	comment := func(s string) string {
 		inside := strings.Trim(s, " \t()")
-		if isASCII(inside) {
+		if textutil.IsASCII(inside) {
 			return s
 		}
 		return strings.Replace(s, inside, encodeWords(inside, 0), 1)
@@ -201,7 +202,7 @@ func downgradeMailbox(text string, width int) (downgraded string, lossless bool)
 // downgradePhrase encodes a non-ASCII display name, preserving the surrounding white space.
 func downgradePhrase(text string, width int) string {
 	name := strings.Trim(text, " \t")
-	if isASCII(name) {
+	if textutil.IsASCII(name) {
 		return text
 	}
 	plain := strings.NewReplacer(`\"`, `"`, `\\`, `\`, `"`, "").Replace(name)

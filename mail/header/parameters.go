@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"unicode/utf8"
+
+	"quorumta/internal/textutil"
 )
 
 // Parameter is a name=text parameter of a field such as Content-Type.
@@ -169,7 +171,7 @@ func downgradeParameters(value string) string {
 	for _, p := range list {
 		name := parseSegment(p).name
 		byName[name] = append(byName[name], p)
-		needsEncoding[name] = needsEncoding[name] || !isASCII(p.Text)
+		needsEncoding[name] = needsEncoding[name] || !textutil.IsASCII(p.Text)
 	}
 	var b strings.Builder
 	at := 0
@@ -219,7 +221,7 @@ func encodeParameter(name, text string) string {
 
 // replaceNonASCII replaces each non-ASCII byte with "?".
 func replaceNonASCII(s string) string {
-	if isASCII(s) {
+	if textutil.IsASCII(s) {
 		return s
 	}
 	b := []byte(s)

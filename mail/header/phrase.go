@@ -3,8 +3,8 @@ package header
 import (
 	"strings"
 	"unicode"
-	"unicode/utf8"
 
+	"quorumta/internal/textutil"
 	"quorumta/mail"
 )
 
@@ -22,7 +22,7 @@ func FormatMailbox(name string, a mail.Address) string {
 func formatPhrase(name string) string {
 	name = strings.Join(strings.FieldsFunc(name, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }), " ")
 	switch {
-	case !isASCII(name):
+	case !textutil.IsASCII(name):
 		return encodeWords(name, 0)
 	case strings.ContainsAny(name, `()<>[]:;@\,."`) || strings.Contains(name, "=?"):
 		return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(name) + `"`
@@ -37,10 +37,6 @@ func DisplayName(text string) string {
 	return strings.Trim(DecodeWords(text), " \t,;")
 }
 
-func isASCII(s string) bool {
-	return !strings.ContainsFunc(s, func(r rune) bool { return r >= utf8.RuneSelf })
-}
-
 // addressFields is the set of fields that contain address lists.
 var addressFields = map[string]bool{"from": true, "sender": true, "reply-to": true, "to": true, "cc": true, "bcc": true}
 
@@ -51,14 +47,14 @@ func HasAddresses(name string) bool {
 
 // EncodeNames encodes the non-ASCII display names in an address list.
 func EncodeNames(value string) string {
-	if isASCII(value) {
+	if textutil.IsASCII(value) {
 		return value
 	}
 	var b strings.Builder
 	done := 0
 	for _, m := range Mailboxes(value) {
 		name, _, ok := strings.Cut(value[m.Start:m.AddrStart], "<")
-		if !ok || isASCII(name) {
+		if !ok || textutil.IsASCII(name) {
 			continue
 		}
 		name = strings.TrimSpace(name)

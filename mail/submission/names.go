@@ -8,6 +8,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"quorumta/internal/textutil"
 	"quorumta/mail/header"
 )
 
@@ -73,7 +74,7 @@ func unqualifiedItems(value string) []unqualifiedItem {
 			item.kind = kindName
 		case beforeName && !isLowercaseWord(text):
 			item.kind = kindProbableName
-		case beforeName, !isLowercaseWord(text) && (len(all) > 1 || !isASCII(text)):
+		case beforeName, !isLowercaseWord(text) && (len(all) > 1 || !textutil.IsASCII(text)):
 			item.kind = kindAmbiguous
 		}
 		if !qualified {

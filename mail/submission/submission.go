@@ -9,6 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"quorumta/internal/textutil"
 	"quorumta/mail"
 	"quorumta/mail/header"
 )
@@ -194,14 +195,10 @@ func (r *Rules) qualifyField(f header.Field, isRecipient func(local string) bool
 	if !allowUTF8 && utf8.ValidString(value) {
 		value = header.EncodeNames(value)
 	}
-	if (!allowUTF8 && !isASCII(value)) || hasOverlongLine(value) {
+	if (!allowUTF8 && !textutil.IsASCII(value)) || hasOverlongLine(value) {
 		return f
 	}
 	return header.Field(string(f)[:strings.IndexByte(string(f), ':')+1] + value + "\r\n")
-}
-
-func isASCII(s string) bool {
-	return !strings.ContainsFunc(s, func(r rune) bool { return r >= 0x80 })
 }
 
 // maxValueLineBytes is the line length limit without CRLF (RFC 5322, section 2.1.1), less space for the field name.

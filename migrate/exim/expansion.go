@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"quorumta/internal/textutil"
 )
 
 // nodeKind is the type of an expansionNode.
@@ -136,15 +138,10 @@ func (p *expansionParser) parseEscape(b *strings.Builder) {
 	p.offset++
 }
 
-// isNameByte reports whether c can appear in a name.
-func isNameByte(c byte) bool {
-	return c == '_' || (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z')
-}
-
 // scanWord consumes and returns a name.
 func (p *expansionParser) scanWord() string {
 	from := p.offset
-	for p.offset < len(p.input) && isNameByte(p.input[p.offset]) {
+	for p.offset < len(p.input) && textutil.IsWordByte(p.input[p.offset]) {
 		p.offset++
 	}
 	return p.input[from:p.offset]

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"quorumta/internal/lazyregexp"
+	"quorumta/internal/textutil"
 	"quorumta/migrate"
 )
 
@@ -33,7 +34,7 @@ func cutSeparator(t expansionText) (byte, expansionText) {
 		return ':', t
 	}
 	rest := strings.TrimLeft(t[0].Text, " ")
-	if len(rest) < 2 || rest[0] != '<' || strings.IndexByte("!+*@^", rest[1]) >= 0 || isNameByte(rest[1]) {
+	if len(rest) < 2 || rest[0] != '<' || strings.IndexByte("!+*@^", rest[1]) >= 0 || textutil.IsWordByte(rest[1]) {
 		return ':', t
 	}
 	first := expansionNode{Kind: nodeLiteral, Text: strings.TrimLeft(rest[2:], " ")}

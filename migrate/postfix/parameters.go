@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"quorumta/internal/textfile"
+	"quorumta/internal/textutil"
 )
 
 // setting is a parameter assignment with its unexpanded value and its location.
@@ -173,7 +174,7 @@ func (p *parameters) expand(text string, depth int) string {
 			i = end
 		default:
 			end := i + 1
-			for end < len(text) && isNameChar(text[end]) {
+			for end < len(text) && textutil.IsWordByte(text[end]) {
 				end++
 			}
 			if end == i+1 {
@@ -185,11 +186,6 @@ func (p *parameters) expand(text string, depth int) string {
 		}
 	}
 	return b.String()
-}
-
-// isNameChar reports whether c can appear in a parameter name.
-func isNameChar(c byte) bool {
-	return c == '_' || (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z')
 }
 
 // closingBracket returns the index of the bracket that matches the one at index open, or -1.
@@ -228,7 +224,7 @@ func (p *parameters) expandBraced(text string, depth int) string {
 		rest = strings.TrimSpace(tail)
 	} else {
 		end := 0
-		for end < len(text) && isNameChar(text[end]) {
+		for end < len(text) && textutil.IsWordByte(text[end]) {
 			end++
 		}
 		value := p.expand(p.raw(text[:end]), depth)

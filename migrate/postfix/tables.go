@@ -13,6 +13,7 @@ import (
 
 	"quorumta/internal/lazyregexp"
 	"quorumta/internal/textfile"
+	"quorumta/internal/textutil"
 	"quorumta/migrate"
 )
 
@@ -305,7 +306,7 @@ var patternResult = lazyregexp.New(`^([a-zA-Z]*)\s+(.*)$`)
 // pattern and its flags as they are.
 func splitPattern(line string) (p pattern, ok bool) {
 	entry, negated := strings.CutPrefix(strings.TrimSpace(line), "!")
-	if entry == "" || isNameChar(entry[0]) {
+	if entry == "" || textutil.IsWordByte(entry[0]) {
 		return p, false
 	}
 	for i := 1; i < len(entry); i++ {

@@ -10,6 +10,7 @@ import (
 
 	"quorumta/internal/lazyregexp"
 	"quorumta/internal/textfile"
+	"quorumta/internal/textutil"
 )
 
 // Limits that stop recursive definitions and includes.
@@ -134,11 +135,6 @@ func (p *m4Interpreter) takeByte() string {
 	return p.take(func(byte) bool { n++; return n == 1 })
 }
 
-// isNameByte reports whether c can be part of a macro name.
-func isNameByte(c byte) bool {
-	return c == '_' || (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z')
-}
-
 // nextToken consumes a token and returns its output. punctuation is set for a single unquoted byte.
 func (p *m4Interpreter) nextToken() (text string, punctuation bool) {
 	switch c := p.peek(); {
@@ -158,9 +154,9 @@ func (p *m4Interpreter) nextToken() (text string, punctuation bool) {
 		return text[1:], false
 	case c == '#' && p.comments:
 		return p.take(func(c byte) bool { return c != '\n' }), false
-	case isNameByte(c) && c > '9':
+	case textutil.IsWordByte(c) && c > '9':
 		at := *p.currentInput()
-		return p.call(p.take(isNameByte), at), false
+		return p.call(p.take(textutil.IsWordByte), at), false
 	}
 	return p.takeByte(), true
 }

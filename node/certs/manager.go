@@ -26,6 +26,7 @@ import (
 	"quorumta/cluster/control"
 	"quorumta/config/value"
 	"quorumta/internal/encryption"
+	"quorumta/internal/timeutil"
 	"quorumta/internal/tlsutil"
 	"quorumta/node/pki"
 )
@@ -269,7 +270,7 @@ func (k *ACMEManager) Run(ctx context.Context) error {
 		pause := acmeCheckInterval
 		if fetchFailed {
 			pause = retry
-			retry = min(2*retry, acmeCheckInterval)
+			retry = timeutil.Backoff{Min: minFetchRetry, Max: acmeCheckInterval}.Next(retry)
 		} else {
 			retry = minFetchRetry
 		}
@@ -423,7 +424,7 @@ func (k *ACMEManager) scheduleRetry(settings *value.ACME, name string, err error
 // retryDelay returns the backoff after tries failures. It is shortened for a certificate that expires in left,
 // but never below the CA's requested delay, later.
 func retryDelay(failures int, remainingValidity, requestedDelay time.Duration) time.Duration {
-	pause := min(minBackoff<<min(failures, 10), maxBackoff)
+	pause := timeutil.Backoff{Min: minBackoff, Max: maxBackoff}.Delay(failures)
 	if remainingValidity > 0 {
 		pause = max(min(pause, remainingValidity/8), minBackoff)
 	}

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/crypto/acme"
+
+	"quorumta/internal/timeutil"
 )
 
 const (
@@ -64,7 +66,7 @@ func retryBackoff(n int, _ *http.Request, r *http.Response) time.Duration {
 	case delay > 0:
 		return delay
 	}
-	return time.Second << min(n-1, 3)
+	return timeutil.Backoff{Min: time.Second, Max: 8 * time.Second}.Delay(n - 1)
 }
 
 // pollingKey marks the context of requests after which the client waits for the CA to finish.

@@ -42,7 +42,7 @@ func (h *hop) addStep(stage api.TestStage, result api.TestResult, detail string)
 func (h *hop) fail(stage api.TestStage, f *site.Failure) {
 	h.failure = f
 	h.failedStage = stage
-	h.addStep(stage, api.TestFailed, describeReply(f.Reply))
+	h.addStep(stage, api.TestFailed, f.Reply.Describe())
 }
 
 // failWith records a step that has failed on this node, and returns h.
@@ -56,12 +56,4 @@ func (h *hop) hasPassed(stage api.TestStage) bool {
 	return slices.ContainsFunc(h.Steps, func(s api.TestStep) bool {
 		return s.Stage == stage && (s.Result == api.TestOK || s.Result == api.TestSkipped)
 	})
-}
-
-// describeReply returns a server's reply, or the text of a local error.
-func describeReply(r mail.Reply) string {
-	if r.Code == 0 {
-		return r.Text
-	}
-	return r.String()
 }

@@ -144,7 +144,7 @@ func failureStage(f *site.Failure) api.TestStage {
 // addFailure records a failed step. Greylisting and rate limits leave it open whether the hop would accept the mail.
 func (h *hop) addFailure(t *site.Diagnostic, stage api.TestStage, f *site.Failure) {
 	if t.IsThrottling(f) {
-		h.addStep(stage, api.TestUnknown, describeReply(f.Reply))
+		h.addStep(stage, api.TestUnknown, f.Reply.Describe())
 	} else {
 		h.fail(stage, f)
 	}

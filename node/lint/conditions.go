@@ -66,8 +66,3 @@ func conditionFindings(f *config.File, analyzer *policy.Analyzer, o ConditionOpt
 	}
 	return slices.Concat(slices.Compact(all), listFindings(f, uses), orderFindings(f, analyzer))
 }
-
-// every reports whether all elements of a list satisfy f.
-func every[T any](list []T, f func(T) bool) bool {
-	return !slices.ContainsFunc(list, func(x T) bool { return !f(x) })
-}

@@ -13,8 +13,3 @@ func (c *settingChecker) analyze(source string) *policy.Analysis { return c.anal
 func allSatisfy[T any](items []T, f func(T) bool) bool {
 	return !slices.ContainsFunc(items, func(item T) bool { return !f(item) })
 }
-
-// isASCII reports whether a domain is written as the node sees it.
-func isASCII(text string) bool {
-	return !slices.ContainsFunc([]byte(text), func(b byte) bool { return b >= 0x80 })
-}

@@ -39,7 +39,7 @@ func listFindings(f *config.File, uses map[string][]listUse) (all []conditionFin
 			}
 		}
 		matters := slices.ContainsFunc(uses[name], func(use listUse) bool { return use.role != roleTuning })
-		holdsNames := every(operands, func(o operand) bool {
+		holdsNames := allSatisfy(operands, func(o operand) bool {
 			return o.kind() != kindOther && o.kind() != kindFileName && o.kind() != kindLogin
 		})
 		for i, entry := range f.Lists[name].List {
@@ -67,7 +67,7 @@ func entryProblem(entry string, operands []operand) string {
 		return ""
 	}
 	only := func(is func(operand) bool) bool {
-		return len(operands) > 0 && every(operands, is)
+		return len(operands) > 0 && allSatisfy(operands, is)
 	}
 	hasKind := func(k operandKind) func(operand) bool { return func(o operand) bool { return o.kind() == k } }
 	tested := variableOperand("sender")

@@ -80,5 +80,5 @@ func canMatchWithout(re *syntax.Regexp, excluded func(rune) bool) bool {
 	case syntax.OpRepeat:
 		return re.Min == 0 || can(re.Sub[0])
 	}
-	return every(re.Sub, can)
+	return allSatisfy(re.Sub, can)
 }

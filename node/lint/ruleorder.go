@@ -121,7 +121,7 @@ func (c *ruleOrderCheck) findLateRejection(i int) conditionFinding {
 	isAboutMail := func(group string) bool {
 		return group == "sender" || group == "message" || (group == "rcpt" && !condition.HasNegation())
 	}
-	if len(groups) == 0 || !every(groups, isAboutMail) {
+	if len(groups) == 0 || !allSatisfy(groups, isAboutMail) {
 		return conditionFinding{}
 	}
 	for group := range c.acceptsBy {

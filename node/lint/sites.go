@@ -9,6 +9,7 @@ import (
 	"quorumta/config"
 	"quorumta/config/value"
 	"quorumta/internal/netutil"
+	"quorumta/internal/textutil"
 	"quorumta/policy"
 	"quorumta/policy/providers"
 )
@@ -127,7 +128,7 @@ func (c *settingChecker) listSamples(condition *policy.Analysis) []domainSample 
 			if strings.HasPrefix(name, ".") {
 				name = "sub" + name
 			}
-			if isASCII(name) {
+			if textutil.IsASCII(name) {
 				samples = append(samples, domainSample{domain: name})
 			}
 		}

@@ -135,7 +135,7 @@ func (a *directDelivery) deliver(ctx context.Context) error {
 		return errDiscarded
 	}
 	if d.Kind != route.Deliver {
-		return fmt.Errorf("cannot route the recipient: %s", describeReply(d.Reply))
+		return fmt.Errorf("cannot route the recipient: %s", d.Reply.Describe())
 	}
 	targets := []route.Target{d.Target}
 	if d.Upstreams != nil {
@@ -162,7 +162,7 @@ func (a *directDelivery) sendTo(ctx context.Context, target route.Target) error 
 	target.LookupTLSPolicy(ctx, a.TLS, &mail.Envelope{})
 	conn, failure := a.sites.Site(target, site.Origin{}).Connect(ctx, nil)
 	if failure != nil {
-		return fmt.Errorf("router %s: %s", a.decision.Router, describeReply(failure.Reply))
+		return fmt.Errorf("router %s: %s", a.decision.Router, failure.Reply.Describe())
 	}
 	defer conn.Close(ctx)
 	a.prepared, err = a.prepare(ctx, a.Outgoing, target, conn.Peer())
@@ -224,14 +224,6 @@ func (a *directDelivery) prepare(ctx context.Context, rules *outgoing.Rules, tar
 		PolicyInput: &input, From: handling.ReturnPath(input.Sender), FinalDelivery: peer.FinalDelivery,
 		Add: handling.Add, Remove: handling.Remove, Now: time.Now(), Transport: target.Transport,
 	})
-}
-
-// describeReply returns a server's reply, or only the text of a local error.
-func describeReply(r mail.Reply) string {
-	if r.Code == 0 {
-		return r.Text
-	}
-	return r.String()
 }
 
 // firstRejection returns the reply that ended a failed transaction.

@@ -23,7 +23,7 @@ func (s *DirectSender) Submit(ctx context.Context, nc net.Conn, channel config.A
 	options.Dial = func(context.Context, netip.AddrPort) (net.Conn, error) { return nc, nil }
 	conn, failure := site.New(options).Site(targetOf(channel, nc.RemoteAddr()), site.Origin{}).Connect(ctx, nil)
 	if failure != nil {
-		return errors.New(describeReply(failure.Reply))
+		return errors.New(failure.Reply.Describe())
 	}
 	defer conn.Close(ctx)
 	return runTransaction(ctx, conn, &transport.Message{

@@ -13,6 +13,7 @@ import (
 
 	"quorumta/cluster/control"
 	"quorumta/delivery/egress"
+	"quorumta/internal/timeutil"
 )
 
 const (
@@ -283,7 +284,7 @@ func (c *client) requestToken(ctx context.Context, credentials *egress.OAuthCred
 		r.Serial++
 		r.RefreshToken = token.Refresh
 	}
-	r.Backoff = min(minBackoff<<min(r.Failures, 10), maxBackoff)
+	r.Backoff = timeutil.Backoff{Min: minBackoff, Max: maxBackoff}.Delay(r.Failures)
 	if remaining := r.Expires.Sub(c.o.Now()); remaining > 0 {
 		r.Backoff = min(r.Backoff, max(remaining/4, expiryBackoff))
 	}

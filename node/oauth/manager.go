@@ -18,6 +18,7 @@ import (
 	"quorumta/admin/api"
 	"quorumta/cluster"
 	"quorumta/delivery/egress"
+	"quorumta/internal/goroutine"
 )
 
 const (
@@ -93,12 +94,12 @@ func (k *Manager) Configure(wanted map[string]egress.OAuthClient) {
 		}
 		if k.clients != nil { // not at startup, or a crash loop would bypass the backoff
 			c.updateStatus(func(s *status) { s.retry = true })
-			signal(c.wake)
+			goroutine.Signal(c.wake)
 		}
 		clients[name] = c
 	}
 	k.clients = clients
-	signal(k.changed)
+	goroutine.Signal(k.changed)
 }
 
 // Run keeps the tokens fresh until ctx ends. The cluster must keep running until it returns.
@@ -168,7 +169,7 @@ func (k *Manager) Replace(ctx context.Context, name, rejected string) (string, e
 		}
 		old = *s
 	})
-	signal(c.wake)
+	goroutine.Signal(c.wake)
 	s := c.awaitStatus(ctx, func(s *status) bool { return s.Serial != old.Serial || s.rejectedSerial != s.Serial || s.Error != "" })
 	switch {
 	case s.AccessToken != "" && s.AccessToken != rejected:
@@ -194,12 +195,4 @@ func (k *Manager) currentClients() map[string]*client {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.clients
-}
-
-// signal sends to c without blocking.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

@@ -18,6 +18,7 @@ import (
 	"quorumta/admin/api"
 	"quorumta/cluster/control"
 	"quorumta/internal/rpc"
+	"quorumta/internal/timeutil"
 )
 
 // RPC methods for renewals.
@@ -122,7 +123,7 @@ func (e *Rotator) RunRenewals(ctx context.Context) error {
 			e.Log.Warn("failed to renew the node's certificate; retrying", "expires", presented.NotAfter, "after", pause.String(), "error", err)
 		}
 		retryAt = time.Now().Add(pause - renewalCheckInterval/2)
-		pause = min(2*pause, maxRenewalBackoff)
+		pause = timeutil.Backoff{Min: renewalCheckInterval, Max: maxRenewalBackoff}.Next(pause)
 	}
 }
 

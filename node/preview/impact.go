@@ -9,6 +9,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"quorumta/admin/api"
+	"quorumta/internal/textutil"
 )
 
 // These limit the effects, the losses of mail and the unevaluated settings that a summary names.
@@ -111,8 +112,5 @@ func listSettings(places []string) string {
 
 // formatCount formats a number with its noun.
 func formatCount(n int, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return humanize.Comma(int64(n)) + " " + noun
+	return humanize.Comma(int64(n)) + " " + textutil.Plural(n, noun)
 }

@@ -257,16 +257,16 @@ func (t *tally) result() *api.Preview {
 		})
 	}
 	f.Summary = fmt.Sprintf("%s and %s. Of %s, %s would change and %s cannot be predicted.",
-		pluralize(f.Messages, "message"), pluralize(f.Rejections, "rejection"), pluralize(f.Decisions, "decision"), humanize.Comma(int64(f.Changed)), humanize.Comma(int64(f.Unknown)))
+		formatCount(f.Messages, "message"), formatCount(f.Rejections, "rejection"), formatCount(f.Decisions, "decision"), humanize.Comma(int64(f.Changed)), humanize.Comma(int64(f.Unknown)))
 	if n := len(f.Unevaluated); n > 0 {
-		f.Summary += " The preview did not evaluate " + pluralize(n, "changed setting") + "."
+		f.Summary += " The preview did not evaluate " + formatCount(n, "changed setting") + "."
 		f.Notes = append(f.Notes, "The preview does not cover changes to these keys: "+strings.Join(f.Unevaluated, ", ")+".")
 	}
 	for _, failure := range t.outboundErrs {
 		f.Notes = append(f.Notes, "The new configuration cannot prepare some of this mail for delivery, so the preview does not show how it would be sent: "+failure+".")
 	}
 	if t.assumedLogins > 0 {
-		f.Notes = append(f.Notes, "The new configuration changes the stored password of the login for "+pluralize(t.assumedLogins, "message")+
+		f.Notes = append(f.Notes, "The new configuration changes the stored password of the login for "+formatCount(t.assumedLogins, "message")+
 			". The changes listed assume that the client logs in with the new password. Decisions that depend only on that login are listed as unpredictable.")
 	}
 	total := t.accepted + t.rejected
@@ -275,25 +275,17 @@ func (t *tally) result() *api.Preview {
 	f.After = api.FailureRatios{Rejected: fraction(t.rejected+t.netRejected, total), Undelivered: fraction(t.undelivered+t.netUndelivered, tried)}
 	if t.diverged > 0 {
 		f.Notes = append(f.Notes, fmt.Sprintf("The current configuration already treats %s differently from the configuration that was in effect at the time. "+
-			"The changes listed are relative to the current configuration.", pluralize(t.diverged, "message")))
+			"The changes listed are relative to the current configuration.", formatCount(t.diverged, "message")))
 	}
 	return f
 }
 
-// pluralize formats a count with its noun: "1 message", "1,204 messages".
-func pluralize(n int, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return humanize.Comma(int64(n)) + " " + noun
-}
-
 // describe returns a sentence that summarizes the effect.
 func (e *effect) describe(c change) string {
-	count := pluralize(e.Decisions, "recipient")
+	count := formatCount(e.Decisions, "recipient")
 	switch {
 	case slices.Equal(e.domains, []string{""}):
-		count = pluralize(e.Decisions, "attempt")
+		count = formatCount(e.Decisions, "attempt")
 	case len(e.domains) <= maxNames && !slices.Contains(e.domains, ""): // an attempt may have no recipient
 		count += " at " + strings.Join(slices.Sorted(slices.Values(e.domains)), ", ")
 	}
@@ -301,7 +293,7 @@ func (e *effect) describe(c change) string {
 		count += " from " + e.senders[0]
 	}
 	if e.Messages != e.Decisions && c.kind != unknownVerdict {
-		count += " (" + pluralize(e.Messages, "message") + ")"
+		count += " (" + formatCount(e.Messages, "message") + ")"
 	}
 	if c.description == notReproducedReason || c.description == notQueriedReason {
 		return count + ": " + c.description + "."

@@ -10,6 +10,7 @@ import (
 
 	"quorumta/config"
 	"quorumta/config/value"
+	"quorumta/internal/netutil"
 )
 
 // listenerHazards returns the dangerous differences between the listeners of two configurations.
@@ -31,14 +32,7 @@ func listenerHazards(running, next *config.File) (found []string) {
 func replacesListener(l, old value.Listener, running, next []value.Listener) bool {
 	isGone := !slices.ContainsFunc(next, func(x value.Listener) bool { return x.Address == old.Address })
 	isNew := !slices.ContainsFunc(running, func(x value.Listener) bool { return x.Address == l.Address })
-	return l.Address == old.Address || (isNew && isGone && (l.Name == old.Name || hasSamePort(l.Address, old.Address)))
-}
-
-// hasSamePort reports whether two TCP addresses have the same port.
-func hasSamePort(a, b string) bool {
-	_, first, err := net.SplitHostPort(a)
-	_, otherPort, _ := net.SplitHostPort(b) // "" on error
-	return err == nil && first == otherPort
+	return l.Address == old.Address || (isNew && isGone && (l.Name == old.Name || netutil.HasSamePort(l.Address, old.Address)))
 }
 
 // CheckNewAddresses returns an error for each new address in the shared sections of next that this process cannot listen on.
@@ -80,7 +74,7 @@ func probeAddress(address string, own []string) error {
 	if err != nil || strings.HasPrefix(address, config.SystemdPrefix) || strings.HasPrefix(address, "/") || slices.Contains(own, address) {
 		return nil
 	}
-	if slices.ContainsFunc(own, func(used string) bool { return hasSamePort(used, address) }) {
+	if slices.ContainsFunc(own, func(used string) bool { return netutil.HasSamePort(used, address) }) {
 		address = net.JoinHostPort(host, "0")
 	}
 	l, err := net.Listen("tcp", address)

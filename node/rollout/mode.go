@@ -272,11 +272,3 @@ func (r *Manager) updateOutdated(ctx context.Context) error {
 	defer cancel()
 	return r.o.Node.StoreItem(ctx, mark, []byte("outdated: "+mark.Label), before.Number, 1)
 }
-
-// notify puts a value into a channel of capacity 1, unless it has one.
-func notify(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}

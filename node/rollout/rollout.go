@@ -21,8 +21,10 @@ import (
 	"quorumta/config"
 	"quorumta/config/store"
 	"quorumta/internal/fileutil"
+	"quorumta/internal/goroutine"
 	"quorumta/internal/memo"
 	"quorumta/internal/rpc"
+	"quorumta/internal/timeutil"
 )
 
 const (
@@ -193,12 +195,12 @@ func (r *Manager) RecordLoaded(digest string, restartKeys []string) {
 			r.startedNodePart = node
 		}
 	}
-	notify(r.reloaded)
+	goroutine.Signal(r.reloaded)
 }
 
 // serveReapply makes Run apply the newest configuration again, which overwrites manual edits.
 func (r *Manager) serveReapply(context.Context, struct{}) (struct{}, error) {
-	notify(r.reapply)
+	goroutine.Signal(r.reapply)
 	return struct{}{}, nil
 }
 
@@ -240,7 +242,7 @@ func (r *Manager) Run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			break
 		}
-		notify(reconciled)
+		goroutine.Signal(reconciled)
 		missing := errors.Is(err, cluster.ErrNoContent)
 		starting := missing && (unsynced != nil || time.Since(syncedAt) < startupGrace)
 		if !starting {
@@ -257,7 +259,7 @@ func (r *Manager) Run(ctx context.Context) error {
 			pause = minBackoff
 		case err != nil:
 			retry = time.After(pause)
-			pause = min(2*pause, maxBackoff)
+			pause = timeutil.Backoff{Min: minBackoff, Max: maxBackoff}.Next(pause)
 		default:
 			pause = minBackoff
 			force = false

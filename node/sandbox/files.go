@@ -16,7 +16,9 @@ import (
 
 	"quorumta/config"
 	"quorumta/config/schema"
+	"quorumta/internal/fileutil"
 	"quorumta/internal/runas"
+	"quorumta/internal/textutil"
 )
 
 // testedUser is a user whose access is tested.
@@ -88,7 +90,7 @@ func (a testedUser) checkReadable(path string, secret bool) []string {
 	if err != nil || (!info.Mode().IsRegular() && !info.IsDir()) {
 		return nil
 	}
-	real := resolveSymlinks(path)
+	real := fileutil.ResolveSymlinks(path)
 	commands := a.traverseCommands(path)
 	denied := isDenied(real, a.User, func(fd int) error {
 		f, err := os.Open("/proc/self/fd/" + strconv.Itoa(fd))
@@ -142,7 +144,7 @@ func RetargetRemedies(messages, temporary, source string) string {
 // checkSocket returns a message if the user cannot connect to the socket at path. It suggests only a group to join,
 // because opening a directory to everyone would expose the other sockets in it.
 func (a testedUser) checkSocket(path string) []string {
-	real := resolveSymlinks(path)
+	real := fileutil.ResolveSymlinks(path)
 	var commands []string
 	for _, dir := range a.inaccessibleParents(path) {
 		commands = append(commands, a.addToGroupCommand(dir, 0o010))
@@ -168,7 +170,7 @@ func (a testedUser) checkProgram(path string, node testedUser) []string {
 	}
 	commands := a.traverseCommands(path)
 	needsCopy := a.isAnyRecipient || (commands != nil && a.UID() != node.UID())
-	if real := resolveSymlinks(path); a.isDenied(real, unix.X_OK) {
+	if real := fileutil.ResolveSymlinks(path); a.isDenied(real, unix.X_OK) {
 		commands = append(commands, a.grantCommand(real, 0o010, "rx"))
 	}
 	if commands == nil {
@@ -183,14 +185,6 @@ func (a testedUser) checkProgram(path string, node testedUser) []string {
 		remedy = "; use a copy without secrets that all users can run, for example in /usr/local/bin"
 	}
 	return []string{fmt.Sprintf("%s cannot be run by %s%s", path, name, remedy)}
-}
-
-// resolveSymlinks returns path without symbolic links, or unchanged if it does not exist.
-func resolveSymlinks(path string) string {
-	if real, err := filepath.EvalSymlinks(path); err == nil {
-		return real
-	}
-	return path
 }
 
 // maxLinks is the kernel's limit for the symbolic links in one path.
@@ -294,5 +288,5 @@ func shellQuote(path string) string {
 	if shellSafe.MatchString(path) {
 		return path
 	}
-	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
+	return textutil.ShellQuote(path)
 }

@@ -8,6 +8,7 @@ import (
 
 	"quorumta/config"
 	"quorumta/config/schema"
+	"quorumta/internal/fileutil"
 )
 
 // Unit holds the settings of a systemd unit that restrict file access (systemd.exec(5)), by name. Each value is
@@ -111,9 +112,9 @@ type BlockedPath struct {
 // BlockedPaths returns the needs that the sandbox hides or makes read-only, each path once.
 func (s Unit) BlockedPaths(refs []config.FileRef) (all []BlockedPath) {
 	for _, n := range refs {
-		reason := s.blockReason(resolveSymlinks(n.Path), writtenDir(n))
+		reason := s.blockReason(fileutil.ResolveSymlinks(n.Path), writtenDir(n))
 		for _, dir := range parentDirs(n.Path) { // a symbolic link can be hidden, too
-			if reason == "" && resolveSymlinks(n.Path) != n.Path && !IsBelow(resolveSymlinks(n.Path), dir) {
+			if reason == "" && fileutil.ResolveSymlinks(n.Path) != n.Path && !IsBelow(fileutil.ResolveSymlinks(n.Path), dir) {
 				reason = s.blockReason(dir, "")
 			}
 		}
@@ -130,9 +131,9 @@ func writtenDir(n config.FileRef) string {
 	case n.Kind != schema.Output:
 		return ""
 	case n.Key == "log.to" || n.Key == "admin.socket" || n.Key == "admin.queue" || strings.HasSuffix(n.Key, ".address"):
-		return resolveSymlinks(filepath.Dir(n.Path))
+		return fileutil.ResolveSymlinks(filepath.Dir(n.Path))
 	}
-	return resolveSymlinks(n.Path)
+	return fileutil.ResolveSymlinks(n.Path)
 }
 
 // blockReason returns what keeps the node from reading path or, if dir is not empty, from writing it there, and the

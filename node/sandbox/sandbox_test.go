@@ -9,6 +9,7 @@ import (
 
 	"quorumta/config"
 	"quorumta/config/schema"
+	"quorumta/internal/fileutil"
 )
 
 func TestSandboxFollowsTheUnitAndItsDropIns(t *testing.T) {
@@ -70,7 +71,7 @@ func TestSandboxAdviceNamesADirectory(t *testing.T) {
 }
 
 func TestSandboxHidesALink(t *testing.T) {
-	dir := resolveSymlinks(t.TempDir())
+	dir := fileutil.ResolveSymlinks(t.TempDir())
 	if err := os.Symlink("/etc/passwd", dir+"/link"); err != nil {
 		t.Fatal(err)
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"quorumta/internal/textfile"
+	"quorumta/internal/timeutil"
 )
 
 const (
@@ -220,13 +221,14 @@ func (s *server) recordFailure(reason error, down bool) {
 // probeUntilRecovered pings a dead server with backoff until it responds or no mail needs it anymore. In both
 // cases the next message may try it.
 func (s *server) probeUntilRecovered(relapses int) {
+	schedule := timeutil.Backoff{Min: minBackoff, Max: maxBackoff}
 	backoff := time.Duration(0) // a single message may have caused the failure
 	if relapses > 1 {
-		backoff = min(minBackoff<<min(relapses, 10), maxBackoff)
+		backoff = schedule.Delay(relapses)
 	}
 	for {
 		time.Sleep(backoff)
-		backoff = min(max(2*backoff, minBackoff), maxBackoff)
+		backoff = schedule.Next(backoff)
 		err := s.ping(context.Background())
 		s.mu.Lock()
 		unwanted := time.Since(s.lastNeededAt) > demandWindow

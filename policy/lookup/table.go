@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"quorumta/internal/errutil"
+	"quorumta/internal/timeutil"
 	"quorumta/internal/tracing"
 )
 
@@ -218,10 +219,7 @@ func (t *Table) recordFailureLocked(err error) {
 	t.failures++
 	t.lastErr = err
 	if t.failures >= maxFailures {
-		backoff := maxBackoff
-		if n := t.failures - maxFailures; n < 5 {
-			backoff = min(maxBackoff, minBackoff<<n)
-		}
+		backoff := timeutil.Backoff{Min: minBackoff, Max: maxBackoff}.Delay(t.failures - maxFailures)
 		t.backoffUntil = t.o.Now().Add(backoff)
 	}
 }

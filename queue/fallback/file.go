@@ -12,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"quorumta/internal/fileutil"
 	"quorumta/mail"
 	"quorumta/queue/event"
 )
@@ -275,16 +276,7 @@ func (f *File) rename(suffix string) error {
 		}
 		f.path = path
 	}
-	return syncDir(f.fs, dir)
-}
-
-// syncDir makes the entries of a directory durable.
-func syncDir(disk vfs.FS, path string) error {
-	dir, err := disk.OpenDir(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return fileutil.SyncDirFS(f.fs, dir)
 }
 
 // removeDurably deletes a file if it exists, and syncs its directory.
@@ -292,5 +284,5 @@ func removeDurably(disk vfs.FS, path string) error {
 	if err := disk.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return syncDir(disk, disk.PathDir(path))
+	return fileutil.SyncDirFS(disk, disk.PathDir(path))
 }

@@ -18,6 +18,7 @@ import (
 
 	"quorumta/internal/encryption"
 	"quorumta/internal/errutil"
+	"quorumta/internal/fileutil"
 	"quorumta/internal/timeutil"
 	"quorumta/queue"
 	"quorumta/queue/content"
@@ -299,7 +300,8 @@ func (q *Queue) updateShard(ctx context.Context, id uint16) *shard {
 func (q *Queue) serve(ctx context.Context, m *message) {
 	for ctx.Err() == nil {
 		p := m.shard.period.Load()
-		for delay := minRetryDelay; p.ctx.Err() == nil; delay = min(2*delay, maxRetryDelay) {
+		backoff := timeutil.Backoff{Min: minRetryDelay, Max: maxRetryDelay}
+		for delay := backoff.Min; p.ctx.Err() == nil; delay = backoff.Next(delay) {
 			if p.mayHandOver && q.tryHandOver(ctx, p, m) {
 				q.remove(m)
 				return
@@ -314,7 +316,7 @@ func (q *Queue) serve(ctx context.Context, m *message) {
 
 // createFile creates a file in the queue's directory, which it creates durably if necessary.
 func (q *Queue) createFile(path string) (vfs.File, error) {
-	if err := errors.Join(q.o.FS.MkdirAll(q.dir, 0o700), syncDir(q.o.FS, q.o.DataDir)); err != nil {
+	if err := errors.Join(q.o.FS.MkdirAll(q.dir, 0o700), fileutil.SyncDirFS(q.o.FS, q.o.DataDir)); err != nil {
 		return nil, err
 	}
 	return q.o.FS.Create(path, vfs.WriteCategoryUnspecified)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"quorumta/internal/fileutil"
 	"quorumta/queue/state"
 )
 
@@ -97,7 +98,7 @@ func (q *Queue) writeSnapshot(s *snapshot) error {
 	if err := errors.Join(json.NewEncoder(out).Encode(s), out.Sync(), out.Close()); err != nil {
 		return err
 	}
-	return errors.Join(q.o.FS.Rename(path+unfinishedSuffix, path), syncDir(q.o.FS, q.dir))
+	return errors.Join(q.o.FS.Rename(path+unfinishedSuffix, path), fileutil.SyncDirFS(q.o.FS, q.dir))
 }
 
 // removeSnapshot deletes the snapshot file. After a failure, the next call tries again.

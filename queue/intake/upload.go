@@ -307,7 +307,8 @@ func (u *Upload) commitParts() error {
 func (u *Upload) moveToOtherShard(cause error) error {
 	u.spoolTail(u.placement.pendingPart)
 	start := time.Now().Add(-u.waited)
-	for wait := 10 * time.Millisecond; ; wait = min(2*wait, 100*time.Millisecond) {
+	backoff := timeutil.Backoff{Min: 10 * time.Millisecond, Max: 100 * time.Millisecond}
+	for wait := backoff.Min; ; wait = backoff.Next(wait) {
 		u.avoid[u.placement.shard] = true
 		u.discard()
 		if u.spool == nil {
@@ -485,7 +486,8 @@ func (u *Upload) discard() {
 		defer cancel()
 		abandoned := event.Group{ID: p.id, Events: []event.Event{&event.Abandoned{Submitter: p.submitter}}}
 		// It may share an entry with a part, and fail with it.
-		for wait := 20 * time.Millisecond; !u.intake.o.Shards.Propose(ctx, p.shard, abandoned).IsDefinite(); wait *= 2 {
+		backoff := timeutil.Backoff{Min: 20 * time.Millisecond, Max: timeutil.NoLimit}
+		for wait := backoff.Min; !u.intake.o.Shards.Propose(ctx, p.shard, abandoned).IsDefinite(); wait = backoff.Next(wait) {
 			if ctx.Err() != nil || !timeutil.Sleep(cleanupCtx, wait) {
 				return
 			}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"quorumta/internal/timeutil"
+	"quorumta/queue/batch"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
@@ -120,7 +121,8 @@ func (b *Store) propose(ctx context.Context, write *localWrite) error {
 		return err
 	}
 	outcomeUnknown := false
-	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {
+	backoff := batch.RetryBackoff()
+	for wait := backoff.Min; ; wait = backoff.Next(wait) {
 		shard, ok := ownerShard(b.o.Leaders.Shards(), write.Key)
 		if g.ID.Shard() != shard {
 			g.ID = b.o.NewID(shard)

@@ -9,6 +9,7 @@ import (
 	"time"
 	"weak"
 
+	"quorumta/internal/goroutine"
 	"quorumta/internal/rpc"
 	"quorumta/internal/timeutil"
 )
@@ -68,18 +69,10 @@ func New(o Options) *Node {
 }
 
 // wake triggers an early refresh.
-func (nd *Node) wake() { trySignal(nd.wakeup) }
+func (nd *Node) wake() { goroutine.Signal(nd.wakeup) }
 
 // refreshNow triggers a refresh without the usual gap.
-func (nd *Node) refreshNow() { trySignal(nd.urgentWakeup) }
-
-// trySignal sends on a channel without blocking.
-func trySignal(ch chan struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
-	}
-}
+func (nd *Node) refreshNow() { goroutine.Signal(nd.urgentWakeup) }
 
 // Granted returns a channel that is signaled when one of this node's grants grows. It must have only one
 // receiver.

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"quorumta/internal/goroutine"
 )
 
 const (
@@ -279,7 +281,7 @@ func (p *Permit) storeGrant(g Grant, requestedAt time.Time) {
 	}
 	if g.Share > p.grant.Share || g.Connections > p.grant.Connections {
 		p.grewAt = p.node.o.Now()
-		trySignal(p.node.granted)
+		goroutine.Signal(p.node.granted)
 	}
 	p.grant = g
 	p.grantExpiry = requestedAt.Add(leaseDuration)

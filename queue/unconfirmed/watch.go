@@ -29,7 +29,8 @@ func (l *List) watchUntilCompleted(id mail.MessageID) {
 	}
 	l.o.Log.Warn("delivering a message with an unconfirmed commit that is too old to be withdrawn; it may arrive twice", "id", id)
 	l.o.Spawn(func(ctx context.Context) {
-		for wait := time.Second; timeutil.Sleep(ctx, wait); wait = min(2*wait, maxWatchInterval) {
+		backoff := timeutil.Backoff{Min: time.Second, Max: maxWatchInterval}
+		for wait := backoff.Min; timeutil.Sleep(ctx, wait); wait = backoff.Next(wait) {
 			v := l.proposeRemoval(ctx, id)
 			if completed := v.IsDefinite() && v.Result != state.Stale; (completed && l.recordInDoubt(ctx, id)) || (v.NotProposed() && l.o.IsShardGone(id)) {
 				l.mu.Lock()

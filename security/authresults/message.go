@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"quorumta/dns"
+	"quorumta/internal/textutil"
 	"quorumta/mail/header"
 	"quorumta/security/dkim"
 )
@@ -135,7 +136,7 @@ func (m *message) hashBody(r io.Reader) error {
 func (m *message) verifyDKIM() []Signature {
 	var all []Signature
 	for _, s := range m.signatures {
-		found := Signature{Domain: s.Domain, Selector: s.Selector, Algorithm: truncate(s.Algorithm, 20), Start: truncate(s.Value, 8)}
+		found := Signature{Domain: s.Domain, Selector: s.Selector, Algorithm: textutil.FirstBytes(s.Algorithm, 20), Start: textutil.FirstBytes(s.Value, 8)}
 		err := s.err
 		if err == nil && s.lookupErr == nil {
 			err = s.Verify(m.header, m.bodyHashes[s.BodyCanonicalization()], s.records, m.now)
@@ -160,9 +161,6 @@ func (m *message) verifyDKIM() []Signature {
 	}
 	return all
 }
-
-// truncate returns at most the first limit bytes of s.
-func truncate(s string, limit int) string { return s[:min(len(s), limit)] }
 
 // verifyARC validates the message's ARC chain.
 func (m *message) verifyARC(ctx context.Context) ARC {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"quorumta/internal/textutil"
 	"quorumta/mail/header"
 )
 
@@ -61,7 +62,7 @@ func TrustedAuthResults(h header.Header, servers []string) []string {
 	for _, f := range h.All("Authentication-Results") {
 		parts := splitResults(f.Text())
 		id, _, _ := strings.Cut(strings.TrimSpace(parts[0]), " ")
-		if !containsFold(servers, id) {
+		if !textutil.ContainsFold(servers, id) {
 			continue
 		}
 		for _, part := range parts[1:] {
@@ -72,16 +73,6 @@ func TrustedAuthResults(h header.Header, servers []string) []string {
 		}
 	}
 	return list
-}
-
-// containsFold reports whether list contains s, ignoring case.
-func containsFold(list []string, s string) bool {
-	for _, have := range list {
-		if strings.EqualFold(have, s) {
-			return true
-		}
-	}
-	return false
 }
 
 // splitResults splits s at semicolons that are outside quoted strings and comments.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 
+	"quorumta/internal/textutil"
 	"quorumta/security/mtasts"
 	"quorumta/security/tlsrpt"
 )
@@ -229,8 +230,5 @@ func reasonOf(err error) string {
 // truncateReason limits a failure reason to 120 bytes.
 func truncateReason(s string) string {
 	const maxLen = 120
-	if len(s) > maxLen {
-		s = s[:maxLen]
-	}
-	return s
+	return textutil.FirstBytes(s, maxLen)
 }

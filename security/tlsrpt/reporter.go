@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/internal/timeutil"
 	"quorumta/internal/tlsutil"
 )
 
@@ -225,7 +226,7 @@ func (r *Reporter) sendDue(ctx context.Context, o Options) {
 			o.Log.Warn("failed to send a TLS report; giving up", "domain", p.Domain, "error", err)
 		default:
 			p.next = o.Now().Add(p.wait)
-			p.wait *= 2
+			p.wait = timeutil.Backoff{Min: firstRetryDelay, Max: timeutil.NoLimit}.Next(p.wait)
 			rest = append(rest, p)
 		}
 	}

@@ -137,7 +137,7 @@ func (f *Forwarder) forwardAccount(ctx context.Context, slots *semaphore.Weighte
 	remaining, err := f.forwardBatch(ctx, slots, names)
 	t.hasRemaining.Store(remaining > 0 || err != nil)
 	if t.hasRemaining.Load() {
-		t.backoff = min(2*t.backoff, maxForwardBackoff)
+		t.backoff = timeutil.Backoff{Min: dropPollInterval, Max: maxForwardBackoff}.Next(t.backoff)
 	} else {
 		t.backoff = dropPollInterval
 	}

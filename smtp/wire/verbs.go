@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	gosmtp "github.com/emersion/go-smtp"
+
+	"quorumta/internal/textutil"
 )
 
 // handle dispatches one command. Each handler checks its own preconditions.
@@ -227,7 +229,7 @@ func (c *Conn) handleRcpt(arg string) {
 // lacksSMTPUTF8 reports whether MAIL or RCPT must be rejected because the transaction did not declare SMTPUTF8.
 // A tolerated client may omit the parameter unless the extension is withheld from it.
 func (c *Conn) lacksSMTPUTF8(address, parameters string, offers Offers) bool {
-	return !isASCII(parameters) || (!isASCII(address) && (!c.tolerant || offers.Withholds("SMTPUTF8")))
+	return !textutil.IsASCII(parameters) || (!textutil.IsASCII(address) && (!c.tolerant || offers.Withholds("SMTPUTF8")))
 }
 
 // requireRecipients reports whether the transaction is ready for content, and replies with an error if not.
@@ -321,13 +323,4 @@ func (c *Conn) reset() {
 	}
 	c.tx = transaction{}
 	c.gate.set(true, c.conn)
-}
-
-func isASCII(s string) bool {
-	for i := range len(s) {
-		if s[i] >= 0x80 {
-			return false
-		}
-	}
-	return true
 }

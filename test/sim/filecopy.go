@@ -5,6 +5,8 @@ import (
 	"io/fs"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"quorumta/internal/fileutil"
 )
 
 // CopyFiles returns a new disk with a copy of the directory, made as a file-level backup of a running node is:
@@ -12,7 +14,7 @@ import (
 func (d *Disk) CopyFiles(dir string, pause func()) (*Disk, error) {
 	to := d.stalls.NewDisk()
 	err := d.copyTree(to.mem, dir, pause)
-	return to, errors.Join(err, syncDir(to.mem, ""))
+	return to, errors.Join(err, fileutil.SyncDirFS(to.mem, ""))
 }
 
 // copyTree copies a file or a directory to the same path on another file system, and syncs the copy.
@@ -35,13 +37,5 @@ func (d *Disk) copyTree(to vfs.FS, path string, pause func()) error {
 			return err
 		}
 	}
-	return syncDir(to, path)
-}
-
-func syncDir(fs vfs.FS, path string) error {
-	dir, err := fs.OpenDir(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return fileutil.SyncDirFS(to, path)
 }

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"quorumta/cluster/store/filesystem"
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -33,7 +35,7 @@ func openDir(fs vfs.FS, path string) (*snapshotDir, error) {
 	if err := fs.MkdirAll(path, 0o700); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(syncDir(fs, fs.PathDir(path)), d.load()); err != nil {
+	if err := errors.Join(filesystem.SyncDir(fs, fs.PathDir(path)), d.load()); err != nil {
 		return nil, err
 	}
 	return d, nil
@@ -44,7 +46,7 @@ func RemoveDir(fs vfs.FS, path string) error {
 	if err := fs.RemoveAll(path); err != nil {
 		return fmt.Errorf("cannot remove the snapshots: %w", err)
 	}
-	return syncDir(fs, fs.PathDir(path))
+	return filesystem.SyncDir(fs, fs.PathDir(path))
 }
 
 // load reads the newest metadata and deletes all other files, except its data and a partial download.
@@ -154,7 +156,7 @@ func (d *snapshotDir) writeMetadata(metadata *Metadata) error {
 	if err := d.fs.Rename(path+tempSuffix, path); err != nil {
 		return err
 	}
-	return syncDir(d.fs, d.path)
+	return filesystem.SyncDir(d.fs, d.path)
 }
 
 // DownloadPath returns the path of the download file.
@@ -175,7 +177,7 @@ func (d *snapshotDir) AdoptDownload(id string) error {
 	if err := d.fs.Rename(d.DownloadPath(), d.file(id+dataSuffix)); err != nil {
 		return fmt.Errorf("cannot move the downloaded snapshot into place: %w", err)
 	}
-	return syncDir(d.fs, d.path)
+	return filesystem.SyncDir(d.fs, d.path)
 }
 
 // dataFile is a received stream with its path, for error messages.
@@ -192,16 +194,4 @@ func (d *snapshotDir) OpenData(id string) (dataFile, error) {
 	path := d.file(id + dataSuffix)
 	f, err := d.fs.Open(path, vfs.SequentialReadsOption)
 	return dataFile{f, path}, err
-}
-
-// syncDir makes a directory's entries durable.
-func syncDir(fs vfs.FS, path string) error {
-	d, err := fs.OpenDir(path)
-	if err != nil {
-		return fmt.Errorf("cannot flush a directory to disk: %w", err)
-	}
-	if err := errors.Join(d.Sync(), d.Close()); err != nil {
-		return fmt.Errorf("cannot flush the directory %s to disk: %w", path, err)
-	}
-	return nil
 }

@@ -6,6 +6,8 @@ import (
 	"io"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"quorumta/cluster/store/filesystem"
 )
 
 // incomingData writes and verifies a snapshot's data as it arrives. It is used by one goroutine and ends with
@@ -76,7 +78,7 @@ func (in *incomingData) Finish() error {
 	if err := errors.Join(f.Sync(), f.Close()); err != nil {
 		return fmt.Errorf("cannot flush the snapshot to disk: %w", err)
 	}
-	return syncDir(in.dir.fs, in.dir.path)
+	return filesystem.SyncDir(in.dir.fs, in.dir.path)
 }
 
 // Cancel stops verification and deletes the data file.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"quorumta/internal/timeutil"
 )
 
 // Readers uses epochs to determine when all reads that were in progress at some moment have ended. An epoch
@@ -45,7 +47,8 @@ func (r *Readers) Epoch() uint64 {
 func (r *Readers) Wait(ctx context.Context, timeout time.Duration) bool {
 	target := r.epoch.Load() + 2
 	deadline := time.Now().Add(timeout)
-	for pause := 100 * time.Microsecond; ; pause = min(2*pause, 50*time.Millisecond) {
+	backoff := timeutil.Backoff{Min: 100 * time.Microsecond, Max: 50 * time.Millisecond}
+	for pause := backoff.Min; ; pause = backoff.Next(pause) {
 		r.Epoch()
 		if r.Epoch() >= target {
 			return true

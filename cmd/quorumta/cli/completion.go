@@ -4,6 +4,8 @@ import (
 	"embed"
 	"strings"
 	"text/template"
+
+	"quorumta/internal/textutil"
 )
 
 //go:embed *.tmpl
@@ -49,5 +51,5 @@ func flagNames(c commandDoc) string {
 
 // shellQuote quotes text as a single shell word, replacing newlines with spaces.
 func shellQuote(text string) string {
-	return "'" + strings.ReplaceAll(strings.ReplaceAll(text, "\n", " "), "'", `'\''`) + "'"
+	return textutil.ShellQuote(strings.ReplaceAll(text, "\n", " "))
 }

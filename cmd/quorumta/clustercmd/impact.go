@@ -11,6 +11,7 @@ import (
 
 	"quorumta/admin/api"
 	"quorumta/cmd/quorumta/cli"
+	"quorumta/internal/textutil"
 	"quorumta/mail"
 )
 
@@ -173,5 +174,5 @@ func quoteWord(text string) string {
 	if plainWord.MatchString(text) {
 		return text
 	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+	return textutil.ShellQuote(text)
 }

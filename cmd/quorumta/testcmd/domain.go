@@ -11,6 +11,7 @@ import (
 	"quorumta/cmd/quorumta/cli"
 	"quorumta/config"
 	"quorumta/internal/errutil"
+	"quorumta/internal/textutil"
 	"quorumta/mail"
 )
 
@@ -69,13 +70,7 @@ func printDomainReport(w io.Writer, r *api.DomainReport) error {
 			line("", "add:", record.Line)
 		}
 	}
-	count := func(n int, noun string) string {
-		if n != 1 {
-			noun += "s"
-		}
-		return fmt.Sprint(n, " ", noun)
-	}
-	fmt.Fprintf(&b, "\n%s: %s, %s, %d unknown\n", r.Domain, count(r.Errors, "error"), count(r.Warnings, "warning"), r.Unknown)
+	fmt.Fprintf(&b, "\n%s: %s, %s, %d unknown\n", r.Domain, textutil.FormatCount(r.Errors, "error"), textutil.FormatCount(r.Warnings, "warning"), r.Unknown)
 	if r.Incomplete {
 		b.WriteString("The check is incomplete because a node or a server did not respond. Run it again later.\n")
 	}

@@ -11,6 +11,7 @@ import (
 	"quorumta/delivery/transport"
 	"quorumta/internal/runas"
 	"quorumta/internal/tempfile"
+	"quorumta/internal/timeutil"
 	"quorumta/mail"
 	"quorumta/policy"
 )
@@ -128,7 +129,8 @@ func (c *mboxConn) openMailbox(ctx context.Context, path string) (*mboxFile, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
 	defer cancel()
-	for pause := 50 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+	backoff := timeutil.Backoff{Min: 50 * time.Millisecond, Max: time.Second}
+	for pause := backoff.Min; ; pause = backoff.Next(pause) {
 		b := &mboxFile{path: path, runAs: runAs, mode: mode}
 		err := runAs.Do(b.open)
 		if err == nil {

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"quorumta/internal/fileutil"
 	"quorumta/internal/runas"
 )
 
@@ -145,7 +146,7 @@ func (m *mboxFile) appendMessage(text io.Reader) (undone bool, err error) {
 		err = m.f.Sync()
 	}
 	if err == nil && m.created {
-		err = m.runAs.Do(func() error { return syncDir(filepath.Dir(m.path)) })
+		err = m.runAs.Do(func() error { return fileutil.SyncDir(filepath.Dir(m.path)) })
 	}
 	if err == nil {
 		return false, nil
@@ -168,14 +169,6 @@ func (m *mboxFile) missingSeparator(end int64) (string, error) {
 		return "\n\n", nil
 	}
 	return "\n\n\n", nil
-}
-
-func syncDir(path string) error {
-	d, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }
 
 // close unlocks and closes the mailbox.

@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"quorumta/delivery/transport"
+	"quorumta/internal/textutil"
 	"quorumta/mail"
 )
 
@@ -33,7 +34,7 @@ func readReply(r *bufio.Reader) (mail.Reply, []string, error) {
 		}
 		c, last, text, ok := splitLine(line)
 		if !ok {
-			return mail.Reply{}, nil, fmt.Errorf("%w: invalid reply %q", transport.ErrProtocol, truncate(sanitize(string(line)), 80))
+			return mail.Reply{}, nil, fmt.Errorf("%w: invalid reply %q", transport.ErrProtocol, textutil.Truncate(sanitize(string(line)), 80))
 		}
 		if code != 0 && c != code {
 			return mail.Reply{}, nil, fmt.Errorf("%w: the code of a multiline reply changed from %d to %d", transport.ErrProtocol, code, c)
@@ -69,7 +70,7 @@ func splitLine(line []byte) (code int, last bool, text string, ok bool) {
 // makeReply joins the lines and extracts the enhanced status code that each repeats (RFC 2034, section 4).
 func makeReply(code int, lines []string) mail.Reply {
 	enhanced, text := cutEnhanced(code, lines[0])
-	reply := mail.Reply{Code: code, Enhanced: enhanced, Text: truncate(text, maxReplyText)}
+	reply := mail.Reply{Code: code, Enhanced: enhanced, Text: textutil.Truncate(text, maxReplyText)}
 	if len(lines) == 1 {
 		return reply
 	}
@@ -80,7 +81,7 @@ func makeReply(code int, lines []string) mail.Reply {
 			texts[i] = rest
 		}
 	}
-	reply.Text = truncate(strings.Join(texts, "\n"), maxReplyText)
+	reply.Text = textutil.Truncate(strings.Join(texts, "\n"), maxReplyText)
 	return reply
 }
 
@@ -111,15 +112,4 @@ func sanitize(s string) string {
 		}
 		return r
 	}, s)
-}
-
-// truncate shortens s to at most n bytes at a character boundary.
-func truncate(s string, n int) string {
-	if len(s) <= n {
-		return s
-	}
-	for n > 0 && !utf8.RuneStart(s[n]) {
-		n--
-	}
-	return s[:n]
 }
