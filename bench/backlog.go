@@ -23,9 +23,9 @@ type backlogCmd struct {
 	Size     int           `help:"Message size in bytes." default:"10000"`
 	Sessions int           `help:"Number of SMTP sessions, spread over all nodes." default:"50"`
 	Window   time.Duration `help:"Length of the periods at the start and end of the run whose rates are compared." default:"20s"`
-	Drain    time.Duration `help:"Timeout for draining the queue." default:"30m"`
-	Share    float64       `help:"Rate of new mail for a third host while the queue drains, as a fraction of the maximum relay rate." default:"0.25"`
-	Everyday float64       `help:"Messages per second at which the delay of new mail is measured while the queue drains." default:"50"`
+	Drain    time.Duration `help:"Timeout for draining the queue." default:"30m" name:"drain"`
+	Share    float64       `help:"Rate of new mail for a third host while the queue drains, as a fraction of the maximum relay rate." default:"0.25" name:"share"`
+	Everyday float64       `help:"Messages per second at which the delay of new mail is measured while the queue drains." default:"50" name:"everyday"`
 }
 
 // Run queues mail for a host that refuses connections and one that never responds, restarts a node, brings

@@ -27,8 +27,8 @@ func applySetup(p *throughput.Plan, setup *throughput.CheckedSetup) (err error) 
 type checkedCmd struct {
 	clusterFlags
 	gridFlags
-	Rooms string `help:"Directory in which Postfix and its filters are installed and kept; must not be under /usr, /etc, /var or /run." type:"path"`
-	Alone bool   `help:"Measure only quorumta. The comparison with Postfix requires root."`
+	Rooms string `help:"Directory in which Postfix and its filters are installed and kept; must not be under /usr, /etc, /var or /run." type:"path" name:"rooms"`
+	Alone bool   `help:"Measure only quorumta. The comparison with Postfix requires root." name:"alone"`
 }
 
 // Run measures clusters and Postfix with the same checks on every message. It fails if any message was relayed

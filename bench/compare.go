@@ -19,12 +19,12 @@ import (
 type gridFlags struct {
 	Sizes    []int         `help:"Message size in bytes." default:"10000"`
 	Sessions []int         `help:"Number of concurrent connections." default:"50"`
-	Carry    []int         `help:"Messages per connection; 1 opens a new connection for each message." default:"100"`
+	Carry    []int         `help:"Messages per connection; 1 opens a new connection for each message." default:"100" name:"carry"`
 	Rate     float64       `help:"Messages per second, regardless of the relay's speed; 0 means as fast as possible." default:"0"`
 	Deferred int           `help:"Repeat each workload with a next hop that defers this percentage of the messages at random." default:"0"`
-	For      time.Duration `help:"Duration of the measured load in each workload." default:"10s"`
-	Warm     time.Duration `help:"Duration of the warm-up before each measurement." default:"2s"`
-	Drain    time.Duration `help:"Timeout for delivery after the load ends." default:"30s"`
+	For      time.Duration `help:"Duration of the measured load in each workload." default:"10s" name:"for"`
+	Warm     time.Duration `help:"Duration of the warm-up before each measurement." default:"2s" name:"warm"`
+	Drain    time.Duration `help:"Timeout for delivery after the load ends." default:"30s" name:"drain"`
 	Rounds   int           `help:"Number of rounds; tables show medians." default:"3"`
 	Dir      string        `help:"Directory for data and configurations, on the disk to be measured." type:"path"`
 	Out      string        `help:"Path prefix for the JSON report and plots: NAME.json and NAME-….svg." placeholder:"docs/internals/performance/NAME" type:"path"`

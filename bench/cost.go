@@ -25,8 +25,8 @@ type costCmd struct {
 	Rows     *regexp.Regexp `help:"With --features: measure only the rows whose \"INTERFACE: FEATURE\" matches this regular expression." placeholder:"REGEXP"`
 	Scale    float64        `help:"With --features: factor for all sizes." default:"1"`
 	Seed     uint64         `help:"With --features: seed of the generated inputs." default:"1"`
-	Alone    bool           `help:"With --features: measure only quorumta. The comparison with Postfix requires root."`
-	Rooms    string         `help:"With --features: directory in which Postfix is installed and kept; must not be under /usr, /etc, /var or /run." type:"path"`
+	Alone    bool           `help:"With --features: measure only quorumta. The comparison with Postfix requires root." name:"alone"`
+	Rooms    string         `help:"With --features: directory in which Postfix is installed and kept; must not be under /usr, /etc, /var or /run." type:"path" name:"rooms"`
 }
 
 // costReport is the JSON output of "bench cost" and "bench scale".

@@ -21,13 +21,13 @@ type depthCmd struct {
 	Nodes    int           `help:"Number of nodes in the cluster." default:"3"`
 	Config   []string      `help:"Setting to add to each configuration: \"SECTION.KEY: VALUE\", or a line to append. Repeatable." sep:"none"`
 	Levels   []int64       `help:"Queue sizes to measure, in ascending order." default:"1000,10000,100000,1000000"`
-	Sent     int64         `help:"Largest queue to fill by SMTP; larger queues are restored from a generated backup." default:"5000"`
+	Sent     int64         `help:"Largest queue to fill by SMTP; larger queues are restored from a generated backup." default:"5000" name:"sent"`
 	Deferred bool          `help:"Restore messages as deferred for hours. By default they are due for an unreachable destination, like those sent by SMTP."`
 	Size     int           `help:"Size of a queued message in bytes." default:"1000"`
-	Bulk     int           `help:"Number of sessions that fill the queue." default:"200"`
+	Bulk     int           `help:"Number of sessions that fill the queue." default:"200" name:"bulk"`
 	NewSize  int           `help:"Size of a new message in bytes." default:"10000"`
 	Sessions int           `help:"Number of sessions that send new mail." default:"50"`
-	For      time.Duration `help:"Duration of the load at each queue size." default:"20s"`
+	For      time.Duration `help:"Duration of the load at each queue size." default:"20s" name:"for"`
 	Dir      string        `help:"Directory for data." type:"path"`
 	Out      string        `help:"Path prefix for the JSON report and plots: NAME.json and NAME-….svg." type:"path"`
 }

@@ -19,10 +19,10 @@ import (
 // faultsCmd implements "bench faults".
 type faultsCmd struct {
 	Binary  string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." type:"existingfile"`
-	Old     string        `help:"Older quorumta binary from which to upgrade the nodes." type:"existingfile"`
+	Old     string        `help:"Older quorumta binary from which to upgrade the nodes." type:"existingfile" name:"old"`
 	All     bool          `help:"Inject every fault, in random order."`
 	Month   bool          `help:"Simulate a month of administrative tasks and incidents on one cluster, and also check alerts and rejections. --fault selects among its rounds."`
-	Away    time.Duration `help:"With --month: duration of the smarthost outage." default:"10m"`
+	Away    time.Duration `help:"With --month: duration of the smarthost outage." default:"10m" name:"away"`
 	Fault   []string      `help:"Fault to inject. Repeatable."`
 	Repeat  int           `help:"Number of times to run the faults; the median and worst results are printed." default:"1"`
 	List    bool          `help:"List the available faults."`
@@ -32,10 +32,10 @@ type faultsCmd struct {
 
 	// These flags configure the cluster under test and its load.
 	Nodes int           `help:"Number of nodes (default 3, or 5 with --month)."`
-	For   time.Duration `help:"Duration of the load in each round (default 15s, or 2m with --month)."`
+	For   time.Duration `help:"Duration of the load in each round (default 15s, or 2m with --month)." name:"for"`
 	Rate  float64       `help:"Messages per second (default 50, or 150 with --month)."`
-	Plain bool          `help:"Run without network namespaces and dedicated file systems, and skip the faults that need them."`
-	Leads int           `help:"Before a leader fails, make it lead this many shards (default: leave leadership as it is)."`
+	Plain bool          `help:"Run without network namespaces and dedicated file systems, and skip the faults that need them." name:"plain"`
+	Leads int           `help:"Before a leader fails, make it lead this many shards (default: leave leadership as it is)." name:"leads"`
 	Login bool          `help:"Make the clients authenticate over TLS."`
 
 	Dir  string `help:"Directory in which to keep configurations and logs." type:"path"`

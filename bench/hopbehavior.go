@@ -19,21 +19,21 @@ import (
 // habitsCmd implements "bench habits".
 type habitsCmd struct {
 	clusterFlags
-	Habit     []string `help:"Habits of the next hop to measure." enum:"scan,connections,rate,greylist" default:"scan,connections,rate,greylist"`
-	Older     string   `help:"Another quorumta binary to measure." type:"existingfile"`
+	Habit     []string `help:"Habits of the next hop to measure." enum:"scan,connections,rate,greylist" default:"scan,connections,rate,greylist" name:"habit"`
+	Older     string   `help:"Another quorumta binary to measure." type:"existingfile" name:"older"`
 	NoPostfix bool     `help:"Skip Postfix, which requires root."`
 
 	Scan        time.Duration `help:"Habit scan: time for which the next hop scans each message." default:"200ms"`
 	Connections int           `help:"Habit connections: number of connections that the next hop allows." default:"3"`
 	Rate        int           `help:"Habit rate: number of messages that the next hop allows in each period." default:"14"`
-	Per         time.Duration `help:"Habit rate: length of the period." default:"1s"`
+	Per         time.Duration `help:"Habit rate: length of the period." default:"1s" name:"per"`
 	Window      sink.Window   `help:"Habit rate: how the next hop counts (sliding, fixed or bucket)." enum:"sliding,fixed,bucket" default:"sliding"`
 	Greylist    time.Duration `help:"Habit greylist: time for which the next hop defers each new recipient." default:"60s"`
 
 	Messages int           `help:"Number of messages; 0 means 2,000 for scan, 50 for greylist and otherwise 600." default:"0"`
 	Spread   bool          `help:"Submit the mail to all nodes instead of one."`
 	Timeout  time.Duration `help:"Time after which a run is stopped." default:"100s"`
-	Rooms    string        `help:"Directory in which Postfix is installed and kept; must not be under /usr, /etc, /var or /run." type:"path"`
+	Rooms    string        `help:"Directory in which Postfix is installed and kept; must not be under /usr, /etc, /var or /run." type:"path" name:"rooms"`
 	Dir      string        `help:"Directory for data and configurations." type:"path"`
 	Out      string        `help:"Path prefix for the JSON report: NAME.json." placeholder:"NAME" type:"path"`
 }

@@ -19,7 +19,7 @@ type loadFlags struct {
 	Targets        []string      `help:"SMTP addresses of the nodes, as host:port." required:""`
 	Sessions       int           `help:"Number of connections, spread over all targets." default:"50"`
 	Rate           float64       `help:"Messages per second across all sessions; 0 means as fast as possible." default:"0"`
-	For            time.Duration `help:"Duration of the load." default:"0s"`
+	For            time.Duration `help:"Duration of the load." default:"0s" name:"for"`
 	Count          int64         `help:"Number of messages to send." default:"0"`
 	Size           int           `help:"Message size in bytes." default:"10000"`
 	Recipients     int           `help:"Number of recipients per message." default:"1"`

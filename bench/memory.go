@@ -20,9 +20,9 @@ import (
 // memoryCmd implements "bench memory".
 type memoryCmd struct {
 	Binary string `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
-	Warm   int64  `help:"Bytes of warm-up traffic, in messages of 100 KB." default:"1000000000"`
+	Warm   int64  `help:"Bytes of warm-up traffic, in messages of 100 KB." default:"1000000000" name:"warm"`
 	Size   int    `help:"Size of the large message in bytes." default:"49000000"`
-	Idle   int    `help:"Number of idle connections to the first node." default:"2000"`
+	Idle   int    `help:"Number of idle connections to the first node." default:"2000" name:"idle"`
 	TLS    bool   `help:"Use TLS for the idle connections." name:"tls"`
 }
 

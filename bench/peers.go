@@ -24,15 +24,15 @@ type peersCmd struct {
 	All    bool   `help:"Run every workload in docs/internals/measurements.md on three nodes and print a verdict. Each workload sets its own sizes and durations. Takes about 40 minutes."`
 	Disks  bool   `help:"Compare three nodes with Postfix at 1, 10 and 50 sessions, with each server's disk limited to --writes."`
 	Writes []int  `help:"With --disks: writes per second that a disk allows." default:"3000,500"`
-	Older  string `help:"With --all or --disks: another quorumta binary, which runs each workload alternately with --binary." type:"existingfile"`
-	Kept   string `help:"With --all or --disks: the JSON file of an earlier run (see --out) to compare each workload with." type:"existingfile"`
+	Older  string `help:"With --all or --disks: another quorumta binary, which runs each workload alternately with --binary." type:"existingfile" name:"older"`
+	Kept   string `help:"With --all or --disks: the JSON file of an earlier run (see --out) to compare each workload with." type:"existingfile" name:"kept"`
 
 	Peer    []string `help:"Mail server to compare with (default: all). Repeatable." enum:"postfix,chasquid"`
-	Rooms   string   `help:"Directory in which the other servers are installed and kept; must not be under /usr, /etc, /var or /run." type:"path"`
-	Share   float64  `help:"Offer every server this fraction (such as 0.7) of the maximum acceptance rate of --of; 0 means as fast as possible." default:"0"`
-	Of      string   `help:"Server whose maximum rate --share refers to." default:"postfix"`
+	Rooms   string   `help:"Directory in which the other servers are installed and kept; must not be under /usr, /etc, /var or /run." type:"path" name:"rooms"`
+	Share   float64  `help:"Offer every server this fraction (such as 0.7) of the maximum acceptance rate of --of; 0 means as fast as possible." default:"0" name:"share"`
+	Of      string   `help:"Server whose maximum rate --share refers to." default:"postfix" name:"of"`
 	NoTrace bool     `help:"Skip the strace check of the syncs that precede the 250 reply."`
-	Held    bool     `help:"Make the next hop refuse mail, so that only acceptance is measured."`
+	Held    bool     `help:"Make the next hop refuse mail, so that only acceptance is measured." name:"held"`
 }
 
 // Run installs the other MTAs, traces their syncs, measures all subjects in turn, and compares them with

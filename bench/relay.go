@@ -21,9 +21,9 @@ import (
 type relayCmd struct {
 	clusterFlags
 	gridFlags
-	Floor      bool          `help:"Also measure a minimal relay with the same durability (three synced logs and nothing else), and show the results relative to it."`
+	Floor      bool          `help:"Also measure a minimal relay with the same durability (three synced logs and nothing else), and show the results relative to it." name:"floor"`
 	Encryption bool          `help:"Also measure each cluster with encryption at rest, and show its cost and the traffic between the nodes."`
-	Against    string        `help:"Also measure this other quorumta binary, and show the results relative to it." type:"existingfile" placeholder:"BINARY"`
+	Against    string        `help:"Also measure this other quorumta binary, and show the results relative to it." type:"existingfile" placeholder:"BINARY" name:"against"`
 	ZoneDelay  time.Duration `help:"Put each node in its own zone, with this one-way latency between the zones. Requires root."`
 }
 

@@ -21,10 +21,10 @@ type searchCmd struct {
 	Count    int64   `help:"Number of messages to relay before the searches start." default:"1000000"`
 	Size     int     `help:"Message size in bytes." default:"1000"`
 	Sessions int     `help:"Number of SMTP sessions." default:"50"`
-	Share    float64 `help:"Rate of new mail during the searches, as a fraction of the rate at which those messages were relayed." default:"0.5"`
+	Share    float64 `help:"Rate of new mail during the searches, as a fraction of the rate at which those messages were relayed." default:"0.5" name:"share"`
 	Rounds   int     `help:"Number of times each search is run." default:"15"`
 	Dir      string  `help:"Directory for data." type:"path"`
-	Running  string  `help:"Directory of a running cluster, as written by init. Only the searches are run, against that cluster." type:"existingdir"`
+	Running  string  `help:"Directory of a running cluster, as written by init. Only the searches are run, against that cluster." type:"existingdir" name:"running"`
 }
 
 // Run builds a message history and measures searches in it.

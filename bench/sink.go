@@ -19,9 +19,9 @@ type sinkFlags struct {
 	Action  string        `help:"How to respond: accept, defer, reject, close, silent or refuse." default:"accept"`
 	Percent int           `help:"Apply the action to only this percentage; 0 means all." default:"0"`
 	Stage   string        `help:"Stage at which defer and reject apply: rcpt or dot." default:"dot"`
-	Counted bool          `help:"Count messages interrupted by close as delivered."`
+	Counted bool          `help:"Count messages interrupted by close as delivered." name:"counted"`
 	Delay   time.Duration `help:"Delay before the reply to the final dot." default:"0s"`
-	Drop    int64         `help:"Drop one in this many messages, to check that the verdict fails." default:"0"`
+	Drop    int64         `help:"Drop one in this many messages, to check that the verdict fails." default:"0" name:"drop"`
 	Limit   int           `help:"Maximum number of message and recipient pairs to track; 0 means 4,000,000." default:"0"`
 }
 

@@ -13,8 +13,8 @@ import (
 type submitCmd struct {
 	clusterFlags
 	gridFlags
-	Rooms string `help:"Directory in which Postfix and Dovecot are installed and kept; must not be under /usr, /etc, /var or /run." type:"path"`
-	Alone bool   `help:"Measure only quorumta. The comparison with Postfix requires root."`
+	Rooms string `help:"Directory in which Postfix and Dovecot are installed and kept; must not be under /usr, /etc, /var or /run." type:"path" name:"rooms"`
+	Alone bool   `help:"Measure only quorumta. The comparison with Postfix requires root." name:"alone"`
 }
 
 // Run measures clusters and Postfix with the same TLS, authentication and policy setup.

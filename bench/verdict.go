@@ -44,7 +44,7 @@ func (c *verdictCmd) Run() error {
 type runCmd struct {
 	loadFlags
 	sinkFlags
-	Settle time.Duration `help:"How long to wait without progress for acknowledged mail to arrive." default:"30s"`
+	Settle time.Duration `help:"How long to wait without progress for acknowledged mail to arrive." default:"30s" name:"settle"`
 	Events string        `help:"File or pipe with the output of quorumta events, read at the end." type:"path"`
 }
 

@@ -17,7 +17,7 @@ type wanCmd struct {
 	clusterFlags
 	gridFlags
 	Delays []time.Duration `help:"One-way latencies between nodes to measure." default:"0,1ms,5ms,20ms,50ms"`
-	Share  float64         `help:"After the full-speed run, offer this fraction (such as 0.7) of the relay rate at the lowest latency; 0 skips this." default:"0"`
+	Share  float64         `help:"After the full-speed run, offer this fraction (such as 0.7) of the relay rate at the lowest latency; 0 skips this." default:"0" name:"share"`
 }
 
 // Run measures end-to-end relaying with added latency between the nodes.

@@ -29,10 +29,10 @@ type Command struct {
 	Nodes    int           `help:"Number of nodes." default:"3"`
 	Sites    int           `help:"Number of healthy destinations." default:"1000"`
 	Messages int64         `help:"Messages for the healthy destinations in each round." default:"60000"`
-	Beside   int64         `help:"Messages for each of the dead destination and the slow destination." default:"5000"`
-	Slow     time.Duration `help:"Time that the slow destination takes per message." default:"5s"`
-	Mailing  int           `help:"Number of recipients of the bulk mailing, all at one destination." default:"100000"`
-	Singles  int64         `help:"Number of single messages sent to other destinations during the mailing, at ten per second." default:"200"`
+	Beside   int64         `help:"Messages for each of the dead destination and the slow destination." default:"5000" name:"beside"`
+	Slow     time.Duration `help:"Time that the slow destination takes per message." default:"5s" name:"slow"`
+	Mailing  int           `help:"Number of recipients of the bulk mailing, all at one destination." default:"100000" name:"mailing"`
+	Singles  int64         `help:"Number of single messages sent to other destinations during the mailing, at ten per second." default:"200" name:"singles"`
 	Sessions int           `help:"Number of SMTP sessions." default:"100"`
 	Address  string        `help:"First of three IP addresses on which port 25 is used." default:"127.77.0.1"`
 

@@ -26,9 +26,9 @@ type LimitsCommand struct {
 	Connections int           `help:"Cluster-wide connection limit." default:"10"`
 	PerMinute   int           `help:"Cluster-wide limit on messages per minute." default:"100"`
 	Delay       time.Duration `help:"Time that the next hop takes per message." default:"4s"`
-	For         time.Duration `help:"Duration of the measurement, after a one-minute warm-up." default:"4m"`
-	Move        time.Duration `help:"Interval between leadership transfers." default:"3s"`
-	Incoming    int64         `help:"Test an inbound rate limit of this many messages per hour instead, while a node is killed."`
+	For         time.Duration `help:"Duration of the measurement, after a one-minute warm-up." default:"4m" name:"for"`
+	Move        time.Duration `help:"Interval between leadership transfers." default:"3s" name:"move"`
+	Incoming    int64         `help:"Test an inbound rate limit of this many messages per hour instead, while a node is killed." name:"incoming"`
 }
 
 // limitsReport holds the limits and what the next hop observed.

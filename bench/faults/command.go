@@ -14,12 +14,12 @@ import (
 
 // ZonesCommand implements "bench zones".
 type ZonesCommand struct {
-	What    string        `arg:"" help:"Fault to inject. dies: the node in one of two zones is killed and restarted; cut: it is partitioned from the other nodes but not from its clients; rough: the links lose 1 % of packets, add up to 30 ms of jitter and carry 10 Mbit/s." enum:"dies,cut,rough"`
+	What    string        `arg:"" help:"Fault to inject. dies: the node in one of two zones is killed and restarted; cut: it is partitioned from the other nodes but not from its clients; rough: the links lose 1 % of packets, add up to 30 ms of jitter and carry 10 Mbit/s." enum:"dies,cut,rough" name:"what"`
 	Binary  string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
 	Delay   time.Duration `help:"One-way latency between zones." default:"5ms"`
-	For     time.Duration `help:"Duration of the fault." default:"1m"`
+	For     time.Duration `help:"Duration of the fault." default:"1m" name:"for"`
 	Rate    float64       `help:"Messages per second; 0 uses a fraction of the maximum acceptance rate." default:"0"`
-	Share   float64       `help:"Fraction of the maximum acceptance rate to offer if no rate is given." default:"0.7"`
+	Share   float64       `help:"Fraction of the maximum acceptance rate to offer if no rate is given." default:"0.7" name:"share"`
 	Size    int           `help:"Message size in bytes." default:"10000"`
 	Clients int           `help:"Number of concurrent sessions." default:"100"`
 	Witness bool          `help:"Run a witness instead of a full node in the third zone."`

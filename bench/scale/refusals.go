@@ -27,7 +27,7 @@ type RejectionsCommand struct {
 	Nodes  int           `help:"Number of nodes." default:"3"`
 	Count  int64         `help:"Number of rejections, each for a different sender." default:"1000000"`
 	Rounds int           `help:"Number of relay rounds. Each runs once without rejections and once with that number of rejections per hour." default:"80"`
-	For    time.Duration `help:"Duration of each half of a round." default:"1500ms"`
+	For    time.Duration `help:"Duration of each half of a round." default:"1500ms" name:"for"`
 }
 
 // Limits on the disk usage of the rejections, the loss of relay throughput, and the search time.

@@ -19,12 +19,12 @@ type Command struct {
 	Nodes     int           `help:"Number of nodes." default:"3"`
 	Rate      float64       `help:"Messages per second, with sizes from 2 KB to 1 MB." default:"300"`
 	Sessions  int           `help:"Maximum number of sessions for each of the four sizes." default:"12"`
-	For       time.Duration `help:"Duration of the load." default:"1h"`
-	Every     time.Duration `help:"Interval at which a node is killed or restarted; 0 means never." default:"1m"`
-	Down      time.Duration `help:"Keep the first node down for this long, starting a third of the way into the run."`
+	For       time.Duration `help:"Duration of the load." default:"1h" name:"for"`
+	Every     time.Duration `help:"Interval at which a node is killed or restarted; 0 means never." default:"1m" name:"every"`
+	Down      time.Duration `help:"Keep the first node down for this long, starting a third of the way into the run." name:"down"`
 	IdleShard bool          `help:"Send the last node a single message, so that its shard stays idle."`
 	LogKeep   int64         `help:"Set cluster.log_keep to this many MB (default: the node's own default)." name:"log-keep-mb"`
-	Drain     time.Duration `help:"Timeout for delivering the remaining mail." default:"5m"`
+	Drain     time.Duration `help:"Timeout for delivering the remaining mail." default:"5m" name:"drain"`
 	Seed      uint64        `help:"Random seed, to repeat an earlier sequence; 0 generates one." default:"0"`
 	Dir       string        `help:"Directory in which to keep configurations, data and logs." type:"path"`
 	JSON      string        `help:"File to write the JSON report to." type:"path" name:"json"`
