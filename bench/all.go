@@ -14,16 +14,16 @@ import (
 )
 
 const (
-	// currentSubject and older are the subject names of the clusters that run --binary and --older.
+	// currentSubject and olderSubject are the subject names of the clusters that run --binary and --older.
 	currentSubject = "quorumta-3"
 	olderSubject   = "older"
-	// equalShare is the rate offered in the equal-load cell, as a fraction of Postfix's maximum.
+	// equalShare is the rate offered in the equal-load workload, as a fraction of Postfix's maximum.
 	equalShare = 0.7
-	// deferredPercent is the share of the mail that the next hop defers in the cell with an imperfect hop.
+	// deferredPercent is the share of the mail that the next hop defers in the workload with an imperfect hop.
 	deferredPercent = 2
 )
 
-// fullLoad returns the reference cell (workload), in which a single node is measured too.
+// fullLoad returns the reference workload, in which a single node is measured too.
 func fullLoad() throughput.Workload {
 	return throughput.Workload{Size: 10_000, Sessions: 50, PerConnection: 100}
 }
@@ -41,9 +41,9 @@ func otherWorkloads() (workloads []throughput.Workload) {
 	return workloads
 }
 
-// runAll measures every cell once per round and prints how a three-node cluster compares.
+// runAll measures every workload once per round and prints how a three-node cluster compares.
 func (c *peersCmd) runAll(ctx context.Context, installRoot string) error {
-	earlier, err := readEarlierResults(c.Kept)
+	earlier, err := readEarlierResults(c.EarlierReport)
 	if err != nil {
 		return err
 	}
@@ -68,7 +68,7 @@ func (c *peersCmd) runAll(ctx context.Context, installRoot string) error {
 // runComparison runs the plans and prints how the three-node cluster compares with the bases and --older.
 func (c *peersCmd) runComparison(ctx context.Context, comparison throughput.Comparison, plans []throughput.Plan) error {
 	comparison.Subject = currentSubject
-	if c.Older != "" {
+	if c.OldBinary != "" {
 		comparison.Older = olderSubject
 	}
 	return c.compareWithTable(ctx, func(r throughput.Report) error {
@@ -78,7 +78,7 @@ func (c *peersCmd) runComparison(ctx context.Context, comparison throughput.Comp
 	}, plans...)
 }
 
-// checkAllMeasured returns an error if the three-node cluster lacks a round of any cell, because the table
+// checkAllMeasured returns an error if the three-node cluster lacks a round of any workload, because the table
 // would not reveal the gap.
 func checkAllMeasured(plans []throughput.Plan, results []throughput.Result) error {
 	var errs []error
@@ -113,7 +113,7 @@ func readEarlierResults(path string) ([]throughput.Result, error) {
 	return r.Results, nil
 }
 
-// allPlans installs the other MTAs and returns the plans for all cells.
+// allPlans installs the other MTAs and returns the plans for all workloads.
 func (c *peersCmd) allPlans(ctx context.Context, installRoot string, setup *throughput.CheckedSetup) ([]throughput.Plan, error) {
 	others := c.install(ctx, installRoot)
 	if !slices.ContainsFunc(others, func(k harness.SubjectKind) bool { return k.Name == "postfix" }) {
@@ -154,7 +154,7 @@ func (c *peersCmd) loginPlan(ctx context.Context, installRoot string, setup *thr
 	return p, err
 }
 
-// shortPlan returns a plan for the full-load cell, labeled with variant. Its durations are short enough for all plans
+// shortPlan returns a plan for the full-load workload, labeled with variant. Its durations are short enough for all plans
 // to finish within an hour.
 func (c *peersCmd) shortPlan(kinds []harness.SubjectKind, variant string) throughput.Plan {
 	p := c.plan()
@@ -168,14 +168,14 @@ func (c *peersCmd) shortPlan(kinds []harness.SubjectKind, variant string) throug
 	return p
 }
 
-// builds returns the clusters for --binary and --older. If site is not nil, it edits their configurations.
+// builds returns the clusters for --binary and --older. If editConfig is not nil, it edits their configurations.
 func (c *peersCmd) builds(editConfig func([]byte) []byte) []harness.SubjectKind {
 	o := c.options(3)
 	if editConfig != nil {
 		o = c.optionsFor(3, editConfig)
 	}
 	kinds := []harness.SubjectKind{harness.QuorumtaKind(currentSubject, o)}
-	o.Binary = c.Older
+	o.Binary = c.OldBinary
 	if o.Binary != "" {
 		kinds = append(kinds, harness.QuorumtaKind(olderSubject, o))
 	}

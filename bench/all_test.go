@@ -9,7 +9,7 @@ import (
 	"quorumta/bench/throughput"
 )
 
-// The published run has every cell, and checkAllMeasured names a cell that lacks a round.
+// The published run has every workload, and checkAllMeasured names a workload that lacks a round.
 func TestPublishedRunHasEveryCell(t *testing.T) {
 	earlier, err := readEarlierResults("../docs/internals/performance/all.json")
 	if err != nil {

@@ -21,7 +21,7 @@ type availabilityCmd struct {
 	Event      []string      `help:"Events to run: restart, kill, freeze, disk, first-site, second-site, power, pause, two-paused, all-paused, reboots, partition. The default is all."`
 	Fallback   bool          `help:"Enable the cluster's fallback queue." default:"true" negatable:""`
 	Outage     time.Duration `help:"Time from a failure to its repair." default:"20s"`
-	Settle     time.Duration `help:"Time after the last submission at which missing mail counts as lost." default:"90s" name:"settle"`
+	SettleTime time.Duration `help:"Time after the last submission at which missing mail counts as lost." default:"90s" name:"settle"`
 	Dir        string        `help:"New directory in which to keep the logs. All users must be able to enter it." type:"path"`
 	Out        string        `help:"Path prefix for the JSON report: NAME.json." placeholder:"NAME" type:"path"`
 }
@@ -44,7 +44,7 @@ func (c *availabilityCmd) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	o := availability.Options{Binary: c.Binary, Keepalived: c.Keepalived, Dir: c.Dir, Fallback: c.Fallback, Outage: c.Outage, Settle: c.Settle}
+	o := availability.Options{Binary: c.Binary, Keepalived: c.Keepalived, Dir: c.Dir, Fallback: c.Fallback, Outage: c.Outage, Settle: c.SettleTime}
 	if o.Dir == "" {
 		dir, remove, err := makeWorkDir("")
 		if err != nil {

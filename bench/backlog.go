@@ -18,21 +18,21 @@ import (
 
 // backlogCmd implements "bench backlog".
 type backlogCmd struct {
-	Binary   string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
-	Count    int64         `help:"Number of messages, half for each host." default:"200000"`
-	Size     int           `help:"Message size in bytes." default:"10000"`
-	Sessions int           `help:"Number of SMTP sessions, spread over all nodes." default:"50"`
-	Window   time.Duration `help:"Length of the periods at the start and end of the run whose rates are compared." default:"20s"`
-	Drain    time.Duration `help:"Timeout for draining the queue." default:"30m" name:"drain"`
-	Share    float64       `help:"Rate of new mail for a third host while the queue drains, as a fraction of the maximum relay rate." default:"0.25" name:"share"`
-	Everyday float64       `help:"Messages per second at which the delay of new mail is measured while the queue drains." default:"50" name:"everyday"`
+	Binary       string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
+	Count        int64         `help:"Number of messages, half for each host." default:"200000"`
+	Size         int           `help:"Message size in bytes." default:"10000"`
+	Sessions     int           `help:"Number of SMTP sessions, spread over all nodes." default:"50"`
+	Window       time.Duration `help:"Length of the periods at the start and end of the run whose rates are compared." default:"20s"`
+	DrainTimeout time.Duration `help:"Timeout for draining the queue." default:"30m" name:"drain"`
+	RateFraction float64       `help:"Rate of new mail for a third host while the queue drains, as a fraction of the maximum relay rate." default:"0.25" name:"share"`
+	ProbeRate    float64       `help:"Messages per second at which the delay of new mail is measured while the queue drains." default:"50" name:"everyday"`
 }
 
 // Run queues mail for a host that refuses connections and one that never responds, restarts a node, brings
 // both hosts back, and waits until all mail is delivered.
 func (c *backlogCmd) Run(ctx context.Context) error {
-	if c.Everyday <= 0 {
-		return fmt.Errorf("--everyday is %g, but must be above 0", c.Everyday)
+	if c.ProbeRate <= 0 {
+		return fmt.Errorf("--everyday is %g, but must be above 0", c.ProbeRate)
 	}
 	dir, err := os.MkdirTemp("", "backlog-")
 	if err != nil {
@@ -63,8 +63,8 @@ func (c *backlogCmd) Run(ctx context.Context) error {
 		return err
 	}
 	defer t.Close()
-	traffic := &liveTraffic{trial: t, hop: live, sessions: c.Sessions, size: c.Size, everydayRate: c.Everyday}
-	if err := traffic.relayAlone(ctx, c.Window, c.Share); err != nil {
+	traffic := &liveTraffic{trial: t, hop: live, sessions: c.Sessions, size: c.Size, probeRate: c.ProbeRate}
+	if err := traffic.relayAlone(ctx, c.Window, c.RateFraction); err != nil {
 		return err
 	}
 	if err := c.fill(ctx, t); err != nil {
@@ -157,7 +157,7 @@ func (c *backlogCmd) drain(ctx context.Context, t *harness.Trial, traffic *liveT
 		return err
 	}
 	started := time.Now()
-	waiting, cancel := context.WithTimeout(ctx, c.Drain)
+	waiting, cancel := context.WithTimeout(ctx, c.DrainTimeout)
 	defer cancel()
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -173,7 +173,7 @@ func (c *backlogCmd) drain(ctx context.Context, t *harness.Trial, traffic *liveT
 		select {
 		case <-tick.C:
 		case <-waiting.Done():
-			return fmt.Errorf("only %d of %d messages were delivered after %v", got, c.Count, c.Drain)
+			return fmt.Errorf("only %d of %d messages were delivered after %v", got, c.Count, c.DrainTimeout)
 		}
 	}
 	elapsed := time.Since(started).Seconds()

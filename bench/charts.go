@@ -30,7 +30,7 @@ func writeChart(out, name string, d chart) error {
 	return errors.Join(d.WriteSVG(f), f.Close())
 }
 
-// drawComparison plots the medians as bar charts, and the latency distribution of the first cell.
+// drawComparison plots the medians as bar charts, and the latency distribution of the first workload.
 func drawComparison(out string, r throughput.Report) error {
 	return errors.Join(
 		writeChart(out, "rate", barChart(r.Medians, "Messages relayed per second", "messages/s", func(r throughput.Result) float64 {
@@ -46,7 +46,7 @@ func drawComparison(out string, r throughput.Report) error {
 	)
 }
 
-// barChart returns a bar chart of one metric, with a group per cell and a bar per subject.
+// barChart returns a bar chart of one metric, with a group per workload and a bar per subject.
 func barChart(medians []throughput.Result, title, unit string, metric func(throughput.Result) float64) report.BarChart {
 	b := report.BarChart{Title: title, YLabel: unit}
 	for _, m := range medians {
@@ -67,7 +67,7 @@ func barChart(medians []throughput.Result, title, unit string, metric func(throu
 	return b
 }
 
-// drawLatencies plots, for the first cell and over all rounds, the percentage of messages whose end-of-data
+// drawLatencies plots, for the first workload and over all rounds, the percentage of messages whose end-of-data
 // latency exceeded each value.
 func drawLatencies(out string, rs []throughput.Result) error {
 	l := report.LineChart{

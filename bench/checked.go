@@ -23,24 +23,24 @@ func applySetup(p *throughput.Plan, setup *throughput.CheckedSetup) (err error) 
 	return err
 }
 
-// checkedCmd implements "bench checked".
-type checkedCmd struct {
+// fullPolicyCmd implements "bench checked".
+type fullPolicyCmd struct {
 	clusterFlags
 	gridFlags
-	Rooms string `help:"Directory in which Postfix and its filters are installed and kept; must not be under /usr, /etc, /var or /run." type:"path" name:"rooms"`
-	Alone bool   `help:"Measure only quorumta. The comparison with Postfix requires root." name:"alone"`
+	InstallDir string `help:"Directory in which Postfix and its filters are installed and kept; must not be under /usr, /etc, /var or /run." type:"path" name:"rooms"`
+	NoPostfix  bool   `help:"Measure only quorumta. The comparison with Postfix requires root." name:"alone"`
 }
 
 // Run measures clusters and Postfix with the same checks on every message. It fails if any message was relayed
 // unchecked.
-func (c *checkedCmd) Run(ctx context.Context) error {
+func (c *fullPolicyCmd) Run(ctx context.Context) error {
 	dir, remove, err := makeWorkDir(c.Dir)
 	if err != nil {
 		return err
 	}
 	defer remove()
 	dns := nameserver
-	if c.Alone {
+	if c.NoPostfix {
 		dns = "127.0.0.1:0"
 	}
 	setup, err := throughput.NewCheckedSetup(dir, dns)
@@ -55,8 +55,8 @@ func (c *checkedCmd) Run(ctx context.Context) error {
 	for _, n := range c.Nodes {
 		p.Kinds = append(p.Kinds, harness.QuorumtaKind(fmt.Sprintf("quorumta-%d", n), c.optionsFor(n, setup.Configure)))
 	}
-	if !c.Alone {
-		installRoot, err := throughput.InstallDir(c.Rooms)
+	if !c.NoPostfix {
+		installRoot, err := throughput.InstallDir(c.InstallDir)
 		if err != nil {
 			return err
 		}

@@ -22,9 +22,9 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// smallest returns flags for one small, short cell.
+// smallest returns flags for one small, short workload.
 func smallest(out string) gridFlags {
-	return gridFlags{Sizes: []int{1000}, Sessions: []int{3}, Carry: []int{10}, For: time.Second, Drain: 20 * time.Second, Rounds: 1, Out: out}
+	return gridFlags{Sizes: []int{1000}, Sessions: []int{3}, PerConnection: []int{10}, Duration: time.Second, DrainTimeout: 20 * time.Second, Rounds: 1, Out: out}
 }
 
 // readReport reads a comparison's JSON report and checks that its plots exist.
@@ -65,7 +65,7 @@ func TestBaselineRelayDeliversAndReportsCost(t *testing.T) {
 	}
 }
 
-// With Plan.FollowUpShare, a cell is repeated at a fraction of the relay rate and reported separately.
+// With Plan.FollowUpShare, a workload is repeated at a fraction of the relay rate and reported separately.
 func TestCellIsRepeatedAtReducedRate(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	p := smallest("").plan()
@@ -119,7 +119,7 @@ func TestCommandsOnOneNode(t *testing.T) {
 		}
 	})
 	t.Run("submit", func(t *testing.T) {
-		if err := (&submitCmd{clusterFlags: one, gridFlags: smallest(out), Alone: true}).Run(t.Context()); err != nil {
+		if err := (&submitCmd{clusterFlags: one, gridFlags: smallest(out), NoPostfix: true}).Run(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		if r := readReport(t, out).Results[0]; r.Accepted == 0 || !r.IsComplete() {
@@ -127,7 +127,7 @@ func TestCommandsOnOneNode(t *testing.T) {
 		}
 	})
 	t.Run("checked", func(t *testing.T) { // Run fails if a message was not checked
-		if err := (&checkedCmd{clusterFlags: one, gridFlags: smallest(out), Alone: true}).Run(t.Context()); err != nil {
+		if err := (&fullPolicyCmd{clusterFlags: one, gridFlags: smallest(out), NoPostfix: true}).Run(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		if r := readReport(t, out).Results[0]; r.Accepted == 0 || !r.IsComplete() {
@@ -153,7 +153,7 @@ func TestCommandsOnOneNode(t *testing.T) {
 		}
 	})
 	t.Run("depth", func(t *testing.T) {
-		c := depthCmd{Binary: binary, Nodes: 1, Levels: []int64{50}, Size: 1000, Bulk: 5, NewSize: 1000, Sessions: 2, For: time.Second}
+		c := depthCmd{Binary: binary, Nodes: 1, Levels: []int64{50}, Size: 1000, FillSessions: 5, NewSize: 1000, Sessions: 2, Duration: time.Second}
 		if err := c.Run(t.Context()); err != nil {
 			t.Fatal(err)
 		}

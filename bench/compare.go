@@ -15,19 +15,19 @@ import (
 	"quorumta/bench/throughput"
 )
 
-// gridFlags select the cells (workloads) to measure and their duration.
+// gridFlags select the workloads to measure and their duration.
 type gridFlags struct {
-	Sizes    []int         `help:"Message size in bytes." default:"10000"`
-	Sessions []int         `help:"Number of concurrent connections." default:"50"`
-	Carry    []int         `help:"Messages per connection; 1 opens a new connection for each message." default:"100" name:"carry"`
-	Rate     float64       `help:"Messages per second, regardless of the relay's speed; 0 means as fast as possible." default:"0"`
-	Deferred int           `help:"Repeat each workload with a next hop that defers this percentage of the messages at random." default:"0"`
-	For      time.Duration `help:"Duration of the measured load in each workload." default:"10s" name:"for"`
-	Warm     time.Duration `help:"Duration of the warm-up before each measurement." default:"2s" name:"warm"`
-	Drain    time.Duration `help:"Timeout for delivery after the load ends." default:"30s" name:"drain"`
-	Rounds   int           `help:"Number of rounds; tables show medians." default:"3"`
-	Dir      string        `help:"Directory for data and configurations, on the disk to be measured." type:"path"`
-	Out      string        `help:"Path prefix for the JSON report and plots: NAME.json and NAME-….svg." placeholder:"docs/internals/performance/NAME" type:"path"`
+	Sizes         []int         `help:"Message size in bytes." default:"10000"`
+	Sessions      []int         `help:"Number of concurrent connections." default:"50"`
+	PerConnection []int         `help:"Messages per connection; 1 opens a new connection for each message." default:"100" name:"carry"`
+	Rate          float64       `help:"Messages per second, regardless of the relay's speed; 0 means as fast as possible." default:"0"`
+	Deferred      int           `help:"Repeat each workload with a next hop that defers this percentage of the messages at random." default:"0"`
+	Duration      time.Duration `help:"Duration of the measured load in each workload." default:"10s" name:"for"`
+	WarmUp        time.Duration `help:"Duration of the warm-up before each measurement." default:"2s" name:"warm"`
+	DrainTimeout  time.Duration `help:"Timeout for delivery after the load ends." default:"30s" name:"drain"`
+	Rounds        int           `help:"Number of rounds; tables show medians." default:"3"`
+	Dir           string        `help:"Directory for data and configurations, on the disk to be measured." type:"path"`
+	Out           string        `help:"Path prefix for the JSON report and plots: NAME.json and NAME-….svg." placeholder:"docs/internals/performance/NAME" type:"path"`
 
 	// record, unless nil, is added to the JSON report.
 	record *harness.Provenance
@@ -54,15 +54,15 @@ func (f *gridFlags) recordProvenance(ctx context.Context, binary string) error {
 	return err
 }
 
-// plan returns a plan with one cell for each combination of the flags.
+// plan returns a plan with one workload for each combination of the flags.
 func (f gridFlags) plan() throughput.Plan {
 	p := throughput.Plan{
-		Dir: f.Dir, Rounds: f.Rounds, Options: throughput.Options{Duration: f.For, WarmUp: f.Warm, Drain: f.Drain},
+		Dir: f.Dir, Rounds: f.Rounds, Options: throughput.Options{Duration: f.Duration, WarmUp: f.WarmUp, Drain: f.DrainTimeout},
 		Logf: func(line string) { fmt.Fprintln(os.Stderr, line) },
 	}
 	for _, size := range f.Sizes {
 		for _, sessions := range f.Sessions {
-			for _, perConnection := range f.Carry {
+			for _, perConnection := range f.PerConnection {
 				workload := throughput.Workload{Size: size, Sessions: sessions, PerConnection: perConnection, Rate: f.Rate}
 				p.Workloads = append(p.Workloads, workload)
 				if f.Deferred != 0 {
@@ -161,7 +161,7 @@ func (f clusterFlags) kinds() []harness.SubjectKind {
 	return out
 }
 
-// optionsFor returns cluster options whose configuration is edited first by site and then by --config.
+// optionsFor returns cluster options whose configuration is edited first by editConfig and then by --config.
 func (f clusterFlags) optionsFor(nodes int, editConfig func([]byte) []byte) harness.QuorumtaOptions {
 	o := f.options(nodes)
 	o.Edit = func(_ string, config []byte) []byte { return harness.AddSettings(editConfig(config), f.Config...) }

@@ -21,12 +21,12 @@ type costCmd struct {
 	Idle    time.Duration `help:"How long to measure each cluster while idle; 0 skips this." default:"3s"`
 	NoSyncs bool          `help:"Skip the second run under strace that counts syncs."`
 
-	Features bool           `help:"Instead, measure the CPU time of each feature through each interface, at a usual size and at ten times that size. quorumta-client is taken from the directory of the binary."`
-	Rows     *regexp.Regexp `help:"With --features: measure only the rows whose \"INTERFACE: FEATURE\" matches this regular expression." placeholder:"REGEXP"`
-	Scale    float64        `help:"With --features: factor for all sizes." default:"1"`
-	Seed     uint64         `help:"With --features: seed of the generated inputs." default:"1"`
-	Alone    bool           `help:"With --features: measure only quorumta. The comparison with Postfix requires root." name:"alone"`
-	Rooms    string         `help:"With --features: directory in which Postfix is installed and kept; must not be under /usr, /etc, /var or /run." type:"path" name:"rooms"`
+	Features   bool           `help:"Instead, measure the CPU time of each feature through each interface, at a usual size and at ten times that size. quorumta-client is taken from the directory of the binary."`
+	Rows       *regexp.Regexp `help:"With --features: measure only the rows whose \"INTERFACE: FEATURE\" matches this regular expression." placeholder:"REGEXP"`
+	Scale      float64        `help:"With --features: factor for all sizes." default:"1"`
+	Seed       uint64         `help:"With --features: seed of the generated inputs." default:"1"`
+	NoPostfix  bool           `help:"With --features: measure only quorumta. The comparison with Postfix requires root." name:"alone"`
+	InstallDir string         `help:"With --features: directory in which Postfix is installed and kept; must not be under /usr, /etc, /var or /run." type:"path" name:"rooms"`
 }
 
 // costReport is the JSON output of "bench cost" and "bench scale".
@@ -37,7 +37,7 @@ type costReport struct {
 	Reports []throughput.CostReport `json:"reports"`
 }
 
-// Run measures each cluster with each cell.
+// Run measures each cluster with each workload.
 func (c *costCmd) Run(ctx context.Context) error {
 	if c.Features {
 		return c.measureFeatures(ctx)
@@ -57,8 +57,8 @@ func (c *costCmd) measureFeatures(ctx context.Context) error {
 	}
 	defer remove()
 	o := throughput.FeatureOptions{Dir: dir, Rows: c.Rows, Scale: c.Scale, Seed: c.Seed, Idle: c.Idle, Logf: c.plan().Logf}
-	if !c.Alone {
-		installRoot, err := throughput.InstallDir(c.Rooms)
+	if !c.NoPostfix {
+		installRoot, err := throughput.InstallDir(c.InstallDir)
 		if err != nil {
 			return err
 		}
@@ -81,7 +81,7 @@ func (c *costCmd) measureFeatures(ctx context.Context) error {
 	return nil
 }
 
-// measure runs every combination of round, cell and cluster size and collects the costs.
+// measure runs every combination of round, workload and cluster size and collects the costs.
 func (c *costCmd) measure(ctx context.Context) (costReport, error) {
 	report := costReport{Command: strings.Join(os.Args[1:], " "), Started: time.Now().UTC(), Machine: measure.ThisHost()}
 	dir, remove, err := makeWorkDir(c.Dir)

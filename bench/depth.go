@@ -17,19 +17,19 @@ import (
 
 // depthCmd implements "bench depth".
 type depthCmd struct {
-	Binary   string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
-	Nodes    int           `help:"Number of nodes in the cluster." default:"3"`
-	Config   []string      `help:"Setting to add to each configuration: \"SECTION.KEY: VALUE\", or a line to append. Repeatable." sep:"none"`
-	Levels   []int64       `help:"Queue sizes to measure, in ascending order." default:"1000,10000,100000,1000000"`
-	Sent     int64         `help:"Largest queue to fill by SMTP; larger queues are restored from a generated backup." default:"5000" name:"sent"`
-	Deferred bool          `help:"Restore messages as deferred for hours. By default they are due for an unreachable destination, like those sent by SMTP."`
-	Size     int           `help:"Size of a queued message in bytes." default:"1000"`
-	Bulk     int           `help:"Number of sessions that fill the queue." default:"200" name:"bulk"`
-	NewSize  int           `help:"Size of a new message in bytes." default:"10000"`
-	Sessions int           `help:"Number of sessions that send new mail." default:"50"`
-	For      time.Duration `help:"Duration of the load at each queue size." default:"20s" name:"for"`
-	Dir      string        `help:"Directory for data." type:"path"`
-	Out      string        `help:"Path prefix for the JSON report and plots: NAME.json and NAME-….svg." type:"path"`
+	Binary        string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
+	Nodes         int           `help:"Number of nodes in the cluster." default:"3"`
+	Config        []string      `help:"Setting to add to each configuration: \"SECTION.KEY: VALUE\", or a line to append. Repeatable." sep:"none"`
+	Levels        []int64       `help:"Queue sizes to measure, in ascending order." default:"1000,10000,100000,1000000"`
+	MaxSentBySMTP int64         `help:"Largest queue to fill by SMTP; larger queues are restored from a generated backup." default:"5000" name:"sent"`
+	Deferred      bool          `help:"Restore messages as deferred for hours. By default they are due for an unreachable destination, like those sent by SMTP."`
+	Size          int           `help:"Size of a queued message in bytes." default:"1000"`
+	FillSessions  int           `help:"Number of sessions that fill the queue." default:"200" name:"bulk"`
+	NewSize       int           `help:"Size of a new message in bytes." default:"10000"`
+	Sessions      int           `help:"Number of sessions that send new mail." default:"50"`
+	Duration      time.Duration `help:"Duration of the load at each queue size." default:"20s" name:"for"`
+	Dir           string        `help:"Directory for data." type:"path"`
+	Out           string        `help:"Path prefix for the JSON report and plots: NAME.json and NAME-….svg." type:"path"`
 }
 
 // depthReport is the JSON output of "bench depth".
@@ -50,9 +50,9 @@ func (c *depthCmd) Run(ctx context.Context) error {
 	result := depthReport{Command: strings.Join(os.Args[1:], " "), Started: time.Now().UTC(), Machine: measure.ThisHost()}
 	result.DepthReport, err = scale.MeasureDepth(ctx, scale.DepthOptions{
 		Cluster: clusterFlags{Binary: c.Binary, Config: c.Config}.options(c.Nodes), Dir: dir,
-		Levels: c.Levels, Sent: c.Sent, Deferred: c.Deferred, Size: c.Size, Sessions: c.Bulk,
+		Levels: c.Levels, Sent: c.MaxSentBySMTP, Deferred: c.Deferred, Size: c.Size, Sessions: c.FillSessions,
 		Workload: throughput.Workload{Size: c.NewSize, Sessions: c.Sessions, PerConnection: 100},
-		Work:     throughput.Options{Duration: c.For, WarmUp: 2 * time.Second},
+		Work:     throughput.Options{Duration: c.Duration, WarmUp: 2 * time.Second},
 		Logf:     func(line string) { fmt.Fprintln(os.Stderr, line) },
 	})
 	if len(result.Levels) == 0 {

@@ -16,7 +16,7 @@ func (c *peersCmd) runDisks(ctx context.Context, installRoot string) error {
 	if err := inject.VolumesAvailable(); err != nil {
 		return fmt.Errorf("--disks cannot limit disks on this machine: %w", err)
 	}
-	earlier, err := readEarlierResults(c.Kept)
+	earlier, err := readEarlierResults(c.EarlierReport)
 	if err != nil {
 		return err
 	}

@@ -18,25 +18,25 @@ import (
 
 // faultsCmd implements "bench faults".
 type faultsCmd struct {
-	Binary  string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." type:"existingfile"`
-	Old     string        `help:"Older quorumta binary from which to upgrade the nodes." type:"existingfile" name:"old"`
-	All     bool          `help:"Inject every fault, in random order."`
-	Month   bool          `help:"Simulate a month of administrative tasks and incidents on one cluster, and also check alerts and rejections. --fault selects among its rounds."`
-	Away    time.Duration `help:"With --month: duration of the smarthost outage." default:"10m" name:"away"`
-	Fault   []string      `help:"Fault to inject. Repeatable."`
-	Repeat  int           `help:"Number of times to run the faults; the median and worst results are printed." default:"1"`
-	List    bool          `help:"List the available faults."`
-	Table   bool          `help:"Print a Markdown table of earlier reports instead of running faults."`
-	Reports []string      `arg:"" optional:"" help:"With --table: reports written by --json." type:"existingfile"`
-	Seed    uint64        `help:"Random seed, to repeat an earlier sequence; 0 generates one." default:"0"`
+	Binary          string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." type:"existingfile"`
+	OldBinary       string        `help:"Older quorumta binary from which to upgrade the nodes." type:"existingfile" name:"old"`
+	All             bool          `help:"Inject every fault, in random order."`
+	Month           bool          `help:"Simulate a month of administrative tasks and incidents on one cluster, and also check alerts and rejections. --fault selects among its rounds."`
+	SmarthostOutage time.Duration `help:"With --month: duration of the smarthost outage." default:"10m" name:"away"`
+	Fault           []string      `help:"Fault to inject. Repeatable."`
+	Repeat          int           `help:"Number of times to run the faults; the median and worst results are printed." default:"1"`
+	List            bool          `help:"List the available faults."`
+	Table           bool          `help:"Print a Markdown table of earlier reports instead of running faults."`
+	Reports         []string      `arg:"" optional:"" help:"With --table: reports written by --json." type:"existingfile"`
+	Seed            uint64        `help:"Random seed, to repeat an earlier sequence; 0 generates one." default:"0"`
 
 	// These flags configure the cluster under test and its load.
-	Nodes int           `help:"Number of nodes (default 3, or 5 with --month)."`
-	For   time.Duration `help:"Duration of the load in each round (default 15s, or 2m with --month)." name:"for"`
-	Rate  float64       `help:"Messages per second (default 50, or 150 with --month)."`
-	Plain bool          `help:"Run without network namespaces and dedicated file systems, and skip the faults that need them." name:"plain"`
-	Leads int           `help:"Before a leader fails, make it lead this many shards (default: leave leadership as it is)." name:"leads"`
-	Login bool          `help:"Make the clients authenticate over TLS."`
+	Nodes        int           `help:"Number of nodes (default 3, or 5 with --month)."`
+	Duration     time.Duration `help:"Duration of the load in each round (default 15s, or 2m with --month)." name:"for"`
+	Rate         float64       `help:"Messages per second (default 50, or 150 with --month)."`
+	LoopbackOnly bool          `help:"Run without network namespaces and dedicated file systems, and skip the faults that need them." name:"plain"`
+	LedShards    int           `help:"Before a leader fails, make it lead this many shards (default: leave leadership as it is)." name:"leads"`
+	Login        bool          `help:"Make the clients authenticate over TLS."`
 
 	Dir  string `help:"Directory in which to keep configurations and logs." type:"path"`
 	JSON string `help:"File to write the JSON report to." type:"path" name:"json"`
@@ -67,8 +67,8 @@ func (c *faultsCmd) Run(ctx context.Context) error {
 		return err
 	}
 	run.Report, err = faults.Run(ctx, faults.Options{
-		Binary: c.Binary, OldBinary: c.Old, Dir: c.Dir, Nodes: c.Nodes, Faults: c.Fault, Repeat: c.Repeat, Seed: c.Seed,
-		Duration: c.For, Rate: c.Rate, LoopbackOnly: c.Plain, LedShards: c.Leads, Login: c.Login, Month: c.Month, SmarthostOutage: c.Away,
+		Binary: c.Binary, OldBinary: c.OldBinary, Dir: c.Dir, Nodes: c.Nodes, Faults: c.Fault, Repeat: c.Repeat, Seed: c.Seed,
+		Duration: c.Duration, Rate: c.Rate, LoopbackOnly: c.LoopbackOnly, LedShards: c.LedShards, Login: c.Login, Month: c.Month, SmarthostOutage: c.SmarthostOutage,
 	}, func(line string) { fmt.Fprintln(os.Stderr, line) })
 	run.Provenance.Finish()
 	if len(run.Results) > 0 {
@@ -82,13 +82,13 @@ func (c *faultsCmd) Run(ctx context.Context) error {
 
 // describeRun returns a report without results. It queries the binaries only if the report will be saved.
 func (c *faultsCmd) describeRun(ctx context.Context) (run report.FaultRun, err error) {
-	run = report.FaultRun{LedShards: c.Leads, Login: c.Login}
+	run = report.FaultRun{LedShards: c.LedShards, Login: c.Login}
 	if c.JSON == "" {
 		return run, nil
 	}
 	run.Provenance, err = harness.NewProvenance(ctx, c.Binary)
-	if err == nil && c.Old != "" {
-		run.OldCommit, err = harness.BinaryCommit(ctx, c.Old)
+	if err == nil && c.OldBinary != "" {
+		run.OldCommit, err = harness.BinaryCommit(ctx, c.OldBinary)
 	}
 	return run, err
 }

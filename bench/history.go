@@ -12,11 +12,11 @@ type historyCmd struct {
 	File     string        `arg:"" help:"Backup file to write."`
 	Messages int           `help:"Number of completed messages." default:"1000000"`
 	Shards   int           `help:"Number of shards to spread the messages over." default:"3"`
-	For      time.Duration `help:"Age of the oldest message." default:"72h" name:"for"`
+	MaxAge   time.Duration `help:"Age of the oldest message." default:"72h" name:"for"`
 }
 
 // Run writes a backup that contains the history of the requested number of relayed messages.
 func (c *historyCmd) Run(ctx context.Context) error {
 	now := time.Now()
-	return history.Write(ctx, c.File, history.Options{Messages: c.Messages, Shards: c.Shards, From: now.Add(-c.For), Until: now})
+	return history.Write(ctx, c.File, history.Options{Messages: c.Messages, Shards: c.Shards, From: now.Add(-c.MaxAge), Until: now})
 }

@@ -60,7 +60,7 @@ func (c *historySizeCmd) Run(ctx context.Context) error {
 
 // buildDataDir returns the data directory of a stopped node that has restored and indexed the history.
 func (c *historySizeCmd) buildDataDir(ctx context.Context, dir string) (string, error) {
-	backup := historyCmd{File: filepath.Join(dir, "backup"), Messages: c.Messages, Shards: 3, For: 72 * time.Hour}
+	backup := historyCmd{File: filepath.Join(dir, "backup"), Messages: c.Messages, Shards: 3, MaxAge: 72 * time.Hour}
 	if err := backup.Run(ctx); err != nil {
 		return "", err
 	}

@@ -16,33 +16,33 @@ import (
 	"quorumta/bench/throughput"
 )
 
-// habitsCmd implements "bench habits".
-type habitsCmd struct {
+// hopBehaviorCmd implements "bench habits".
+type hopBehaviorCmd struct {
 	clusterFlags
-	Habit     []string `help:"Habits of the next hop to measure." enum:"scan,connections,rate,greylist" default:"scan,connections,rate,greylist" name:"habit"`
-	Older     string   `help:"Another quorumta binary to measure." type:"existingfile" name:"older"`
+	Behavior  []string `help:"Habits of the next hop to measure." enum:"scan,connections,rate,greylist" default:"scan,connections,rate,greylist" name:"habit"`
+	OldBinary string   `help:"Another quorumta binary to measure." type:"existingfile" name:"older"`
 	NoPostfix bool     `help:"Skip Postfix, which requires root."`
 
 	Scan        time.Duration `help:"Habit scan: time for which the next hop scans each message." default:"200ms"`
 	Connections int           `help:"Habit connections: number of connections that the next hop allows." default:"3"`
 	Rate        int           `help:"Habit rate: number of messages that the next hop allows in each period." default:"14"`
-	Per         time.Duration `help:"Habit rate: length of the period." default:"1s" name:"per"`
+	Period      time.Duration `help:"Habit rate: length of the period." default:"1s" name:"per"`
 	Window      sink.Window   `help:"Habit rate: how the next hop counts (sliding, fixed or bucket)." enum:"sliding,fixed,bucket" default:"sliding"`
 	Greylist    time.Duration `help:"Habit greylist: time for which the next hop defers each new recipient." default:"60s"`
 
-	Messages int           `help:"Number of messages; 0 means 2,000 for scan, 50 for greylist and otherwise 600." default:"0"`
-	Spread   bool          `help:"Submit the mail to all nodes instead of one."`
-	Timeout  time.Duration `help:"Time after which a run is stopped." default:"100s"`
-	Rooms    string        `help:"Directory in which Postfix is installed and kept; must not be under /usr, /etc, /var or /run." type:"path" name:"rooms"`
-	Dir      string        `help:"Directory for data and configurations." type:"path"`
-	Out      string        `help:"Path prefix for the JSON report: NAME.json." placeholder:"NAME" type:"path"`
+	Messages   int           `help:"Number of messages; 0 means 2,000 for scan, 50 for greylist and otherwise 600." default:"0"`
+	Spread     bool          `help:"Submit the mail to all nodes instead of one."`
+	Timeout    time.Duration `help:"Time after which a run is stopped." default:"100s"`
+	InstallDir string        `help:"Directory in which Postfix is installed and kept; must not be under /usr, /etc, /var or /run." type:"path" name:"rooms"`
+	Dir        string        `help:"Directory for data and configurations." type:"path"`
+	Out        string        `help:"Path prefix for the JSON report: NAME.json." placeholder:"NAME" type:"path"`
 }
 
 const (
-	// habitRoundTrip is the next hop's round-trip time, and habitDelay the time that a hop with a limit takes for a
+	// hopRoundTrip is the next hop's round-trip time, and limitedHopDelay the time that a hop with a limit takes for a
 	// message.
-	habitRoundTrip = 20 * time.Millisecond
-	habitDelay     = 50 * time.Millisecond
+	hopRoundTrip    = 20 * time.Millisecond
+	limitedHopDelay = 50 * time.Millisecond
 )
 
 // hopBehavior is one behavior of a next hop, with the mail that is sent to it.
@@ -58,7 +58,7 @@ type hopBehavior struct {
 
 // hopBehaviorResult is one run of one subject.
 type hopBehaviorResult struct {
-	Habit    string `json:"habit"`
+	Behavior string `json:"habit"`
 	Subject  string `json:"subject"`
 	Messages int64  `json:"messages"`
 	Arrived  int64  `json:"arrived"`
@@ -70,15 +70,15 @@ type hopBehaviorResult struct {
 }
 
 // Validate is called by the flag parser.
-func (c *habitsCmd) Validate() error {
-	if c.Connections < 1 || c.Rate < 1 || c.Per <= 0 || c.Messages < 0 {
+func (c *hopBehaviorCmd) Validate() error {
+	if c.Connections < 1 || c.Rate < 1 || c.Period <= 0 || c.Messages < 0 {
 		return errors.New("--connections, --rate and --per must be positive, and --messages must not be negative")
 	}
 	return nil
 }
 
-// Run measures each subject with each habit and prints the table.
-func (c *habitsCmd) Run(ctx context.Context) error {
+// Run measures each subject with each behavior and prints the table.
+func (c *hopBehaviorCmd) Run(ctx context.Context) error {
 	if !c.NoPostfix && os.Geteuid() != 0 {
 		return errors.New("installing Postfix in its sandbox requires root; --no-postfix skips it")
 	}
@@ -92,8 +92,8 @@ func (c *habitsCmd) Run(ctx context.Context) error {
 }
 
 // measureAll returns the results of all runs, or of those before the first error.
-func (c *habitsCmd) measureAll(ctx context.Context, dir string) (results []hopBehaviorResult, err error) {
-	for _, name := range c.Habit {
+func (c *hopBehaviorCmd) measureAll(ctx context.Context, dir string) (results []hopBehaviorResult, err error) {
+	for _, name := range c.Behavior {
 		h := c.behaviorNamed(name)
 		kinds, err := c.subjects(ctx, h)
 		if err != nil {
@@ -111,10 +111,10 @@ func (c *habitsCmd) measureAll(ctx context.Context, dir string) (results []hopBe
 	return results, nil
 }
 
-// behaviorNamed returns the habit with the given name.
-func (c *habitsCmd) behaviorNamed(name string) hopBehavior {
+// behaviorNamed returns the behavior with the given name.
+func (c *hopBehaviorCmd) behaviorNamed(name string) hopBehavior {
 	h := hopBehavior{
-		mode:     sink.Mode{RoundTrip: sink.Duration(habitRoundTrip), Delay: sink.Duration(habitDelay)},
+		mode:     sink.Mode{RoundTrip: sink.Duration(hopRoundTrip), Delay: sink.Duration(limitedHopDelay)},
 		messages: cmp.Or(c.Messages, 600),
 		tuning:   []string{"minimal_backoff_time=10s", "queue_run_delay=5s"},
 	}
@@ -128,11 +128,11 @@ func (c *habitsCmd) behaviorNamed(name string) hopBehavior {
 		h.description = fmt.Sprintf("allows %d connections", c.Connections)
 		h.mode.MaxConnections = c.Connections
 		// A pipelined transaction takes one round trip for the envelope and one for the content.
-		h.limit = time.Duration(h.messages) * (2*habitRoundTrip + habitDelay) / time.Duration(c.Connections)
+		h.limit = time.Duration(h.messages) * (2*hopRoundTrip + limitedHopDelay) / time.Duration(c.Connections)
 		h.tuning = append(h.tuning, fmt.Sprint("smtp_destination_concurrency_limit=", c.Connections))
 	case "rate":
-		h.description = fmt.Sprintf("allows %d in %s (%s)", c.Rate, c.Per, c.Window)
-		h.mode.Rate = sink.Rate{Messages: c.Rate, Per: sink.Duration(c.Per), Window: c.Window}
+		h.description = fmt.Sprintf("allows %d in %s (%s)", c.Rate, c.Period, c.Window)
+		h.mode.Rate = sink.Rate{Messages: c.Rate, Per: sink.Duration(c.Period), Window: c.Window}
 		h.limit = h.mode.Rate.MinDuration(h.messages)
 		h.tuning = append(h.tuning, "smtp_destination_concurrency_limit=1")
 	case "greylist":
@@ -146,20 +146,20 @@ func (c *habitsCmd) behaviorNamed(name string) hopBehavior {
 	return h
 }
 
-// subjects returns the relays to compare for a habit.
-func (c *habitsCmd) subjects(ctx context.Context, h hopBehavior) ([]harness.SubjectKind, error) {
+// subjects returns the relays to compare for a behavior.
+func (c *hopBehaviorCmd) subjects(ctx context.Context, h hopBehavior) ([]harness.SubjectKind, error) {
 	kinds := c.kinds()
-	if c.Older != "" {
+	if c.OldBinary != "" {
 		for _, n := range c.Nodes {
 			o := c.options(n)
-			o.Binary = c.Older
+			o.Binary = c.OldBinary
 			kinds = append(kinds, harness.QuorumtaKind(fmt.Sprintf("older-%d", n), o))
 		}
 	}
 	if c.NoPostfix {
 		return kinds, nil
 	}
-	installRoot, err := throughput.InstallDir(c.Rooms)
+	installRoot, err := throughput.InstallDir(c.InstallDir)
 	if err != nil {
 		return nil, err
 	}
@@ -172,8 +172,8 @@ func (c *habitsCmd) subjects(ctx context.Context, h hopBehavior) ([]harness.Subj
 	return append(kinds, plain, tuned), err
 }
 
-// measure sends a burst through a new subject to a new next hop with the habit h.
-func (c *habitsCmd) measure(ctx context.Context, h hopBehavior, k harness.SubjectKind, dir string) (r hopBehaviorResult, err error) {
+// measure sends a burst through a new subject to a new next hop with the behavior h.
+func (c *hopBehaviorCmd) measure(ctx context.Context, h hopBehavior, k harness.SubjectKind, dir string) (r hopBehaviorResult, err error) {
 	hop, err := throughput.NewHop(h.mode)
 	if err != nil {
 		return r, err
@@ -208,7 +208,7 @@ func (c *habitsCmd) measure(ctx context.Context, h hopBehavior, k harness.Subjec
 	_, arrived := hop.Wait(ctx, 0, o.Count, c.Timeout, c.Timeout-time.Since(startedAt))
 	stats := hop.Stats()
 	return hopBehaviorResult{
-		Habit: h.description, Subject: k.Name, Messages: o.Count, Arrived: arrived, Seconds: time.Since(startedAt).Seconds(),
+		Behavior: h.description, Subject: k.Name, Messages: o.Count, Arrived: arrived, Seconds: time.Since(startedAt).Seconds(),
 		LimitSeconds: h.limit.Seconds(), Refusals: stats.Deferred, Connections: stats.Connections,
 	}, ctx.Err()
 }
@@ -229,7 +229,7 @@ func printBehaviorResults(w io.Writer, results []hopBehaviorResult) error {
 			seconds = "over " + seconds
 			over = "unknown"
 		}
-		fmt.Fprintf(t, "%s\t%s\t%d of %d\t%s\t%s\t%s\t%d\t%d\n", r.Habit, r.Subject, r.Arrived, r.Messages, seconds, limit, over, r.Refusals, r.Connections)
+		fmt.Fprintf(t, "%s\t%s\t%d of %d\t%s\t%s\t%s\t%d\t%d\n", r.Behavior, r.Subject, r.Arrived, r.Messages, seconds, limit, over, r.Refusals, r.Connections)
 	}
 	return t.Flush()
 }

@@ -25,8 +25,8 @@ type liveTraffic struct {
 	// relayRate is the maximum relay rate, and offeredRate the rate sent while a backlog drains, in messages per
 	// second.
 	relayRate, offeredRate float64
-	// everydayRate is a rate far below saturation, at which the delay is measured.
-	everydayRate float64
+	// probeRate is a rate far below saturation, at which the delay is measured.
+	probeRate float64
 }
 
 // relayAlone measures the relay rate with an empty queue, first at full speed and then at the given fraction
@@ -63,7 +63,7 @@ func (l *liveTraffic) measureDelays(ctx context.Context, d time.Duration) ([]tim
 	var mu sync.Mutex // guards began
 	startedAt := map[string]time.Time{}
 	report, err := l.trial.Load(ctx, load.Options{
-		Sessions: l.sessions, Size: l.size, Rate: l.everydayRate, Duration: d, Domains: []string{liveDomain},
+		Sessions: l.sessions, Size: l.size, Rate: l.probeRate, Duration: d, Domains: []string{liveDomain},
 		OnRecord: func(r load.Record) {
 			mu.Lock()
 			defer mu.Unlock()
@@ -110,7 +110,7 @@ func (l *liveTraffic) measureDrain(ctx context.Context, d time.Duration, total i
 	if err != nil {
 		return err
 	}
-	fmt.Printf("new mail at %.0f/s: all %d arrived, after p50 %v, p99 %v, max %v; backlog left: %d\n", l.everydayRate, len(delays),
+	fmt.Printf("new mail at %.0f/s: all %d arrived, after p50 %v, p99 %v, max %v; backlog left: %d\n", l.probeRate, len(delays),
 		delays[(len(delays)-1)/2], delays[(len(delays)*99-1)/100], delays[len(delays)-1], total-drained())
 	before = drained()
 	start = time.Now()

@@ -19,7 +19,7 @@ type loadFlags struct {
 	Targets        []string      `help:"SMTP addresses of the nodes, as host:port." required:""`
 	Sessions       int           `help:"Number of connections, spread over all targets." default:"50"`
 	Rate           float64       `help:"Messages per second across all sessions; 0 means as fast as possible." default:"0"`
-	For            time.Duration `help:"Duration of the load." default:"0s" name:"for"`
+	Duration       time.Duration `help:"Duration of the load." default:"0s" name:"for"`
 	Count          int64         `help:"Number of messages to send." default:"0"`
 	Size           int           `help:"Message size in bytes." default:"10000"`
 	Recipients     int           `help:"Number of recipients per message." default:"1"`
@@ -35,7 +35,7 @@ type loadFlags struct {
 // options converts the flags to load.Options with the given Record callback.
 func (f loadFlags) options(record func(load.Record)) load.Options {
 	return load.Options{
-		Targets: f.Targets, Sessions: f.Sessions, Rate: f.Rate, Duration: f.For, Count: f.Count,
+		Targets: f.Targets, Sessions: f.Sessions, Rate: f.Rate, Duration: f.Duration, Count: f.Count,
 		Size: f.Size, Recipients: f.Recipients, Domains: f.Domains, From: f.From,
 		PerConnection: f.PerConnection, ConnectTimeout: f.ConnectTimeout,
 		CommandTimeout: f.CommandTimeout, DotTimeout: f.DotTimeout, OnRecord: record,

@@ -59,26 +59,26 @@ type cli struct {
 	Scale   scaleCmd   `cmd:"" help:"Measure the cost of a message in clusters of 3 to 15 nodes."`
 	Depth   depthCmd   `cmd:"" help:"Measure the throughput of new mail with 1,000 to 10 million queued messages."`
 	Peers   peersCmd   `cmd:"" help:"Run the same workloads alternately on quorumta clusters and on other mail servers."`
-	Far     wanCmd     `cmd:"" help:"Measure relay throughput with high latency between nodes." name:"far"`
+	WAN     wanCmd     `cmd:"" help:"Measure relay throughput with high latency between nodes." name:"far"`
 	Submit  submitCmd  `cmd:"" help:"Compare with Postfix, with TLS and authentication for every session, and 200 rules with ten tables for every recipient."`
 
-	Checked checkedCmd `cmd:"" help:"Run the submit workload with SPF, DKIM, DMARC, a milter, signing and outbound TLS, compared with Postfix and its filters." name:"checked"`
-	Habits  habitsCmd  `cmd:"" help:"Compare with a default and a tuned Postfix for next hops that scan slowly, limit connections or messages, or greylist." name:"habits"`
+	FullPolicy  fullPolicyCmd  `cmd:"" help:"Run the submit workload with SPF, DKIM, DMARC, a milter, signing and outbound TLS, compared with Postfix and its filters." name:"checked"`
+	HopBehavior hopBehaviorCmd `cmd:"" help:"Compare with a default and a tuned Postfix for next hops that scan slowly, limit connections or messages, or greylist." name:"habits"`
 
 	// These commands measure the response time of queries and generate the data for them.
 	History historyCmd `cmd:"" help:"Generate the backup of a cluster that has relayed millions of messages."`
 	Search  searchCmd  `cmd:"" help:"Measure search latency with a large history, while new mail arrives."`
-	View    webUICmd   `cmd:"" help:"Measure web UI response times under full load." name:"view"`
+	WebUI   webUICmd   `cmd:"" help:"Measure web UI response times under full load." name:"view"`
 
 	HistorySize historySizeCmd `cmd:"" help:"Measure the disk space that a message takes in the history and the search index."`
 
-	Refusals scale.RejectionsCommand      `cmd:"" help:"Measure the cost of a million rejections, and the time to find one of them." name:"refusals"`
-	Replay   scale.ReplayCommand          `cmd:"" help:"Measure the time to replay a day of traffic against another configuration, and the effect on new mail."`
-	Foretold scale.PreviewAccuracyCommand `cmd:"" help:"Check that configuration changes have the effects that their impact previews predict." name:"foretold"`
+	Rejections      scale.RejectionsCommand      `cmd:"" help:"Measure the cost of a million rejections, and the time to find one of them." name:"refusals"`
+	Replay          scale.ReplayCommand          `cmd:"" help:"Measure the time to replay a day of traffic against another configuration, and the effect on new mail."`
+	PreviewAccuracy scale.PreviewAccuracyCommand `cmd:"" help:"Check that configuration changes have the effects that their impact previews predict." name:"foretold"`
 
 	// These commands are hidden. Other commands run them as subprocesses.
-	FloorNode baselineNodeCmd      `cmd:"" hidden:"" name:"floor-node"`
-	Lines     inject.ShaperCommand `cmd:"" hidden:"" name:"lines"`
+	BaselineNode baselineNodeCmd      `cmd:"" hidden:"" name:"floor-node"`
+	Shaper       inject.ShaperCommand `cmd:"" hidden:"" name:"lines"`
 }
 
 // errVerdict means that the relay violated a delivery guarantee. The printed verdict has the details.

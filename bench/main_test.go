@@ -14,9 +14,9 @@ func TestRunFailsOnlyWhenMailIsLost(t *testing.T) {
 	for drop, want := range map[int64]error{0: nil, 60: errVerdict} {
 		address := testenv.ReserveAddress(t).String()
 		c := runCmd{
-			loadFlags: loadFlags{Targets: []string{address}, Sessions: 4, Count: 100, JSON: true},
-			sinkFlags: sinkFlags{Listen: address, Control: testenv.ReserveAddress(t).String(), Drop: drop},
-			Settle:    100 * time.Millisecond,
+			loadFlags:  loadFlags{Targets: []string{address}, Sessions: 4, Count: 100, JSON: true},
+			sinkFlags:  sinkFlags{Listen: address, Control: testenv.ReserveAddress(t).String(), DropEvery: drop},
+			SettleTime: 100 * time.Millisecond,
 		}
 		if err := c.Run(t.Context()); !errors.Is(err, want) {
 			t.Errorf("Run with --drop %d = %v, want %v", drop, err, want)
@@ -29,7 +29,7 @@ func TestVerdictReadsFiles(t *testing.T) {
 	for drop, want := range map[int64]error{0: nil, 60: errVerdict} {
 		dir := t.TempDir()
 		records, seen := filepath.Join(dir, "load"), filepath.Join(dir, "sink")
-		s, stop, err := sinkFlags{Listen: "127.0.0.1:0", Drop: drop}.start(t.Context())
+		s, stop, err := sinkFlags{Listen: "127.0.0.1:0", DropEvery: drop}.start(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -19,11 +19,11 @@ import (
 
 // memoryCmd implements "bench memory".
 type memoryCmd struct {
-	Binary string `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
-	Warm   int64  `help:"Bytes of warm-up traffic, in messages of 100 KB." default:"1000000000" name:"warm"`
-	Size   int    `help:"Size of the large message in bytes." default:"49000000"`
-	Idle   int    `help:"Number of idle connections to the first node." default:"2000" name:"idle"`
-	TLS    bool   `help:"Use TLS for the idle connections." name:"tls"`
+	Binary          string `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
+	WarmUpBytes     int64  `help:"Bytes of warm-up traffic, in messages of 100 KB." default:"1000000000" name:"warm"`
+	Size            int    `help:"Size of the large message in bytes." default:"49000000"`
+	IdleConnections int    `help:"Number of idle connections to the first node." default:"2000" name:"idle"`
+	TLS             bool   `help:"Use TLS for the idle connections." name:"tls"`
 }
 
 // megabyte is decimal, as in all published results.
@@ -41,8 +41,8 @@ func (c *memoryCmd) Run(ctx context.Context) error {
 		return err
 	}
 	defer t.Close()
-	fmt.Fprintf(os.Stderr, "warming up with %d MB\n", c.Warm/megabyte)
-	if err := c.send(ctx, t, load.Options{Sessions: 20, Size: 100_000, Count: c.Warm / 100_000}); err != nil {
+	fmt.Fprintf(os.Stderr, "warming up with %d MB\n", c.WarmUpBytes/megabyte)
+	if err := c.send(ctx, t, load.Options{Sessions: 20, Size: 100_000, Count: c.WarmUpBytes / 100_000}); err != nil {
 		return err
 	}
 	warm, err := peakMemory(t)
@@ -57,7 +57,7 @@ func (c *memoryCmd) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(os.Stderr, "%d idle connections\n", c.Idle)
+	fmt.Fprintf(os.Stderr, "%d idle connections\n", c.IdleConnections)
 	idle, totalMemory, err := c.measureIdle(ctx, t)
 	if err != nil {
 		return err
@@ -67,7 +67,7 @@ func (c *memoryCmd) Run(ctx context.Context) error {
 	for i, n := range t.Cluster.Nodes {
 		fmt.Fprintf(w, "%s\t%d MB\t%d MB\t%d MB\t\n", n.Name, warm[i]/megabyte, large[i]/megabyte, (large[i]-warm[i])/megabyte)
 	}
-	fmt.Fprintf(w, "\n%d idle connections\t%d MB\t\t\t\n", c.Idle, idle/megabyte)
+	fmt.Fprintf(w, "\n%d idle connections\t%d MB\t\t\t\n", c.IdleConnections, idle/megabyte)
 	fmt.Fprintf(w, "the node that holds them\t%d MB\t\t\t\n", totalMemory/megabyte)
 	return w.Flush()
 }
@@ -101,7 +101,7 @@ func peakMemory(t *harness.Trial) ([]int64, error) {
 
 // raiseConnectionLimits edits a configuration to allow the idle connections plus 100 more.
 func (c *memoryCmd) raiseConnectionLimits(_ string, config []byte) []byte {
-	limit := fmt.Sprint(c.Idle + 100)
+	limit := fmt.Sprint(c.IdleConnections + 100)
 	return connectionLimits.ReplaceAll(config, []byte("${1}"+limit+"${2}"+limit))
 }
 
@@ -114,7 +114,7 @@ func (c *memoryCmd) measureIdle(ctx context.Context, t *harness.Trial) (added, t
 	if err != nil {
 		return 0, 0, err
 	}
-	for i := range c.Idle {
+	for i := range c.IdleConnections {
 		conn, err := c.greet(ctx, n.SMTP)
 		if err != nil {
 			return 0, 0, fmt.Errorf("connection %d: %w", i+1, err)

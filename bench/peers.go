@@ -21,18 +21,18 @@ type peersCmd struct {
 	gridFlags
 
 	// These flags belong to "bench peers --all" and "bench peers --disks".
-	All    bool   `help:"Run every workload in docs/internals/measurements.md on three nodes and print a verdict. Each workload sets its own sizes and durations. Takes about 40 minutes."`
-	Disks  bool   `help:"Compare three nodes with Postfix at 1, 10 and 50 sessions, with each server's disk limited to --writes."`
-	Writes []int  `help:"With --disks: writes per second that a disk allows." default:"3000,500"`
-	Older  string `help:"With --all or --disks: another quorumta binary, which runs each workload alternately with --binary." type:"existingfile" name:"older"`
-	Kept   string `help:"With --all or --disks: the JSON file of an earlier run (see --out) to compare each workload with." type:"existingfile" name:"kept"`
+	All           bool   `help:"Run every workload in docs/internals/measurements.md on three nodes and print a verdict. Each workload sets its own sizes and durations. Takes about 40 minutes."`
+	Disks         bool   `help:"Compare three nodes with Postfix at 1, 10 and 50 sessions, with each server's disk limited to --writes."`
+	Writes        []int  `help:"With --disks: writes per second that a disk allows." default:"3000,500"`
+	OldBinary     string `help:"With --all or --disks: another quorumta binary, which runs each workload alternately with --binary." type:"existingfile" name:"older"`
+	EarlierReport string `help:"With --all or --disks: the JSON file of an earlier run (see --out) to compare each workload with." type:"existingfile" name:"kept"`
 
-	Peer    []string `help:"Mail server to compare with (default: all). Repeatable." enum:"postfix,chasquid"`
-	Rooms   string   `help:"Directory in which the other servers are installed and kept; must not be under /usr, /etc, /var or /run." type:"path" name:"rooms"`
-	Share   float64  `help:"Offer every server this fraction (such as 0.7) of the maximum acceptance rate of --of; 0 means as fast as possible." default:"0" name:"share"`
-	Of      string   `help:"Server whose maximum rate --share refers to." default:"postfix" name:"of"`
-	NoTrace bool     `help:"Skip the strace check of the syncs that precede the 250 reply."`
-	Held    bool     `help:"Make the next hop refuse mail, so that only acceptance is measured." name:"held"`
+	Peer         []string `help:"Mail server to compare with (default: all). Repeatable." enum:"postfix,chasquid"`
+	InstallDir   string   `help:"Directory in which the other servers are installed and kept; must not be under /usr, /etc, /var or /run." type:"path" name:"rooms"`
+	RateFraction float64  `help:"Offer every server this fraction (such as 0.7) of the maximum acceptance rate of --of; 0 means as fast as possible." default:"0" name:"share"`
+	Reference    string   `help:"Server whose maximum rate --share refers to." default:"postfix" name:"of"`
+	NoTrace      bool     `help:"Skip the strace check of the syncs that precede the 250 reply."`
+	AcceptOnly   bool     `help:"Make the next hop refuse mail, so that only acceptance is measured." name:"held"`
 }
 
 // Run installs the other MTAs, traces their syncs, measures all subjects in turn, and compares them with
@@ -41,13 +41,13 @@ func (c *peersCmd) Run(ctx context.Context) error {
 	if c.All && c.Disks {
 		return errors.New("--all and --disks are separate runs; choose one")
 	}
-	if c.Disks && (c.Held || c.Share != 0 || c.Rate != 0 || c.Deferred != 0) {
+	if c.Disks && (c.AcceptOnly || c.RateFraction != 0 || c.Rate != 0 || c.Deferred != 0) {
 		return errors.New("--disks defines its own workloads and cannot be combined with --held, --share, --rate or --deferred")
 	}
-	if !c.All && !c.Disks && (c.Older != "" || c.Kept != "") {
+	if !c.All && !c.Disks && (c.OldBinary != "" || c.EarlierReport != "") {
 		return errors.New("--older and --kept require --all or --disks")
 	}
-	if c.All && (c.Held || c.Share != 0 || c.Rate != 0 || c.Deferred != 0) {
+	if c.All && (c.AcceptOnly || c.RateFraction != 0 || c.Rate != 0 || c.Deferred != 0) {
 		return errors.New("--all defines its own workloads and cannot be combined with --held, --share, --rate or --deferred")
 	}
 	if os.Geteuid() != 0 {
@@ -56,7 +56,7 @@ func (c *peersCmd) Run(ctx context.Context) error {
 	if err := c.recordProvenance(ctx, c.Binary); err != nil {
 		return err
 	}
-	installRoot, err := throughput.InstallDir(c.Rooms)
+	installRoot, err := throughput.InstallDir(c.InstallDir)
 	if err != nil {
 		return err
 	}
@@ -67,10 +67,10 @@ func (c *peersCmd) Run(ctx context.Context) error {
 		return c.runDisks(ctx, installRoot)
 	}
 	p := c.plan()
-	p.HopRefuses = c.Held
-	p.Share = c.Share
-	p.Reference = c.Of
-	p.Kinds = append(append(c.kinds(), throughput.BaselineKind(c.Held)), c.install(ctx, installRoot)...)
+	p.HopRefuses = c.AcceptOnly
+	p.Share = c.RateFraction
+	p.Reference = c.Reference
+	p.Kinds = append(append(c.kinds(), throughput.BaselineKind(c.AcceptOnly)), c.install(ctx, installRoot)...)
 	if err := c.traceDurability(ctx, p.Kinds); err != nil {
 		return err
 	}

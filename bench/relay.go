@@ -21,10 +21,10 @@ import (
 type relayCmd struct {
 	clusterFlags
 	gridFlags
-	Floor      bool          `help:"Also measure a minimal relay with the same durability (three synced logs and nothing else), and show the results relative to it." name:"floor"`
-	Encryption bool          `help:"Also measure each cluster with encryption at rest, and show its cost and the traffic between the nodes."`
-	Against    string        `help:"Also measure this other quorumta binary, and show the results relative to it." type:"existingfile" placeholder:"BINARY" name:"against"`
-	ZoneDelay  time.Duration `help:"Put each node in its own zone, with this one-way latency between the zones. Requires root."`
+	Baseline    bool          `help:"Also measure a minimal relay with the same durability (three synced logs and nothing else), and show the results relative to it." name:"floor"`
+	Encryption  bool          `help:"Also measure each cluster with encryption at rest, and show its cost and the traffic between the nodes."`
+	OtherBinary string        `help:"Also measure this other quorumta binary, and show the results relative to it." type:"existingfile" placeholder:"BINARY" name:"against"`
+	ZoneDelay   time.Duration `help:"Put each node in its own zone, with this one-way latency between the zones. Requires root."`
 }
 
 // encryptedSuffix ends the name of a subject that has encryption turned on.
@@ -35,7 +35,7 @@ func (c *relayCmd) Run(ctx context.Context) error {
 	p := c.plan()
 	newKind := harness.QuorumtaKind
 	if c.ZoneDelay > 0 {
-		if len(c.Nodes) != 1 || c.Floor {
+		if len(c.Nodes) != 1 || c.Baseline {
 			return errors.New("--zone-delay requires one cluster size, and cannot be combined with --floor")
 		}
 		setup, err := faults.NewWAN(ctx, c.Nodes[0])
@@ -63,13 +63,13 @@ func (c *relayCmd) Run(ctx context.Context) error {
 			encrypted := withSetting(o, func(string) string { return "encryption: {key_file: " + strconv.Quote(keyFile) + "}" })
 			p.Kinds = append(p.Kinds, newKind(name+encryptedSuffix, encrypted))
 		}
-		o.Binary = c.Against
-		if c.Against != "" {
+		o.Binary = c.OtherBinary
+		if c.OtherBinary != "" {
 			bases = append(bases, fmt.Sprintf("other-%d", n))
 			p.Kinds = append(p.Kinds, newKind(bases[len(bases)-1], o))
 		}
 	}
-	if c.Floor {
+	if c.Baseline {
 		p.Kinds = append(p.Kinds, throughput.BaselineKind(false))
 		bases = append(bases, "floor")
 	}

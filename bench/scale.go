@@ -26,7 +26,7 @@ type scaleCmd struct {
 	Login    bool          `help:"Use the workload of \"bench submit\", with cluster-wide rate limits for each account."`
 	NoSyncs  bool          `help:"Skip the second run under strace that counts syncs."`
 	Size     int           `help:"Message size in bytes." default:"10000"`
-	For      time.Duration `help:"Duration of the load on each cluster." default:"10s" name:"for"`
+	Duration time.Duration `help:"Duration of the load on each cluster." default:"10s" name:"for"`
 	Idle     time.Duration `help:"How long to measure each cluster while idle." default:"5s"`
 	Rounds   int           `help:"Number of rounds." default:"3"`
 	Dir      string        `help:"Directory for data." type:"path"`
@@ -97,7 +97,7 @@ func (c *scaleCmd) options(nodes int, setup *throughput.SubmissionSetup) through
 		Cluster:  harness.QuorumtaOptions{Binary: c.Binary, Nodes: nodes},
 		Dir:      setup.Dir,
 		Workload: throughput.Workload{Size: c.Size, Sessions: sessionsPerNode * nodes, PerConnection: 100, Rate: c.PerShard * float64(nodes)},
-		Work:     throughput.Options{Duration: c.For, WarmUp: 2 * time.Second, Drain: 30 * time.Second},
+		Work:     throughput.Options{Duration: c.Duration, WarmUp: 2 * time.Second, Drain: 30 * time.Second},
 		Idle:     c.Idle, NoSyncs: c.NoSyncs, NoAllocations: true,
 	}
 	if c.Rate > 0 {

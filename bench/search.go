@@ -15,22 +15,22 @@ import (
 
 // searchCmd implements "bench search".
 type searchCmd struct {
-	Binary   string  `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
-	Nodes    int     `help:"Number of nodes in the cluster." default:"3"`
-	Backup   string  `help:"Backup written by bench history, restored as the cluster's history." type:"existingfile"`
-	Count    int64   `help:"Number of messages to relay before the searches start." default:"1000000"`
-	Size     int     `help:"Message size in bytes." default:"1000"`
-	Sessions int     `help:"Number of SMTP sessions." default:"50"`
-	Share    float64 `help:"Rate of new mail during the searches, as a fraction of the rate at which those messages were relayed." default:"0.5" name:"share"`
-	Rounds   int     `help:"Number of times each search is run." default:"15"`
-	Dir      string  `help:"Directory for data." type:"path"`
-	Running  string  `help:"Directory of a running cluster, as written by init. Only the searches are run, against that cluster." type:"existingdir" name:"running"`
+	Binary       string  `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
+	Nodes        int     `help:"Number of nodes in the cluster." default:"3"`
+	Backup       string  `help:"Backup written by bench history, restored as the cluster's history." type:"existingfile"`
+	Count        int64   `help:"Number of messages to relay before the searches start." default:"1000000"`
+	Size         int     `help:"Message size in bytes." default:"1000"`
+	Sessions     int     `help:"Number of SMTP sessions." default:"50"`
+	RateFraction float64 `help:"Rate of new mail during the searches, as a fraction of the rate at which those messages were relayed." default:"0.5" name:"share"`
+	Rounds       int     `help:"Number of times each search is run." default:"15"`
+	Dir          string  `help:"Directory for data." type:"path"`
+	ClusterDir   string  `help:"Directory of a running cluster, as written by init. Only the searches are run, against that cluster." type:"existingdir" name:"running"`
 }
 
 // Run builds a message history and measures searches in it.
 func (c *searchCmd) Run(ctx context.Context) error {
-	if c.Running != "" {
-		nodes, err := harness.RunningNodes(c.Binary, c.Running)
+	if c.ClusterDir != "" {
+		nodes, err := harness.RunningNodes(c.Binary, c.ClusterDir)
 		if err != nil {
 			return err
 		}
@@ -66,9 +66,9 @@ func (c *searchCmd) Run(ctx context.Context) error {
 	defer sending.Wait()
 	defer cancel()
 	return c.search(ctx, t.Cluster.Nodes, func() {
-		if c.Share > 0 {
+		if c.RateFraction > 0 {
 			sending.Go(func() {
-				_, _ = t.Load(loadCtx, load.Options{Sessions: c.Sessions, Size: c.Size, Rate: r.Rate * c.Share})
+				_, _ = t.Load(loadCtx, load.Options{Sessions: c.Sessions, Size: c.Size, Rate: r.Rate * c.RateFraction})
 			})
 		}
 	})

@@ -14,22 +14,22 @@ import (
 
 // sinkFlags are sink.Options on the command line.
 type sinkFlags struct {
-	Listen  string        `help:"SMTP address, host:port." default:"127.0.0.1:2525"`
-	Control string        `help:"Control port, host:port: GET /stats, GET /ids, GET and POST /mode."`
-	Action  string        `help:"How to respond: accept, defer, reject, close, silent or refuse." default:"accept"`
-	Percent int           `help:"Apply the action to only this percentage; 0 means all." default:"0"`
-	Stage   string        `help:"Stage at which defer and reject apply: rcpt or dot." default:"dot"`
-	Counted bool          `help:"Count messages interrupted by close as delivered." name:"counted"`
-	Delay   time.Duration `help:"Delay before the reply to the final dot." default:"0s"`
-	Drop    int64         `help:"Drop one in this many messages, to check that the verdict fails." default:"0" name:"drop"`
-	Limit   int           `help:"Maximum number of message and recipient pairs to track; 0 means 4,000,000." default:"0"`
+	Listen           string        `help:"SMTP address, host:port." default:"127.0.0.1:2525"`
+	Control          string        `help:"Control port, host:port: GET /stats, GET /ids, GET and POST /mode."`
+	Action           string        `help:"How to respond: accept, defer, reject, close, silent or refuse." default:"accept"`
+	Percent          int           `help:"Apply the action to only this percentage; 0 means all." default:"0"`
+	Stage            string        `help:"Stage at which defer and reject apply: rcpt or dot." default:"dot"`
+	CountInterrupted bool          `help:"Count messages interrupted by close as delivered." name:"counted"`
+	Delay            time.Duration `help:"Delay before the reply to the final dot." default:"0s"`
+	DropEvery        int64         `help:"Drop one in this many messages, to check that the verdict fails." default:"0" name:"drop"`
+	Limit            int           `help:"Maximum number of message and recipient pairs to track; 0 means 4,000,000." default:"0"`
 }
 
 // options converts the flags to sink.Options.
 func (f sinkFlags) options() sink.Options {
 	return sink.Options{Listen: f.Listen, Limit: f.Limit, Mode: sink.Mode{
-		Action: sink.Action(f.Action), Percent: f.Percent, Stage: f.Stage, Count: f.Counted,
-		Delay: sink.Duration(f.Delay), DropEvery: f.Drop,
+		Action: sink.Action(f.Action), Percent: f.Percent, Stage: f.Stage, Count: f.CountInterrupted,
+		Delay: sink.Duration(f.Delay), DropEvery: f.DropEvery,
 	}}
 }
 

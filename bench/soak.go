@@ -52,7 +52,7 @@ func (c *soakCmd) Run(ctx context.Context, k *kong.Context) error {
 	}
 	o := soak.UptimeOptions{
 		Binary: c.Binary, Dir: c.Dir, Nodes: c.Nodes, Messages: c.Messages, SizeBytes: c.Size, Sessions: c.Sessions,
-		Drain: c.Drain, Progress: os.Stderr,
+		Drain: c.DrainTimeout, Progress: os.Stderr,
 	}
 	if o.Dir == "" {
 		dir, remove, err := makeWorkDir("")

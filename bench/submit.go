@@ -13,8 +13,8 @@ import (
 type submitCmd struct {
 	clusterFlags
 	gridFlags
-	Rooms string `help:"Directory in which Postfix and Dovecot are installed and kept; must not be under /usr, /etc, /var or /run." type:"path" name:"rooms"`
-	Alone bool   `help:"Measure only quorumta. The comparison with Postfix requires root." name:"alone"`
+	InstallDir string `help:"Directory in which Postfix and Dovecot are installed and kept; must not be under /usr, /etc, /var or /run." type:"path" name:"rooms"`
+	NoPostfix  bool   `help:"Measure only quorumta. The comparison with Postfix requires root." name:"alone"`
 }
 
 // Run measures clusters and Postfix with the same TLS, authentication and policy setup.
@@ -33,10 +33,10 @@ func (c *submitCmd) Run(ctx context.Context) error {
 	for _, n := range c.Nodes {
 		p.Kinds = append(p.Kinds, harness.QuorumtaKind(fmt.Sprintf("quorumta-%d", n), c.optionsFor(n, setup.Configure)))
 	}
-	if c.Alone {
+	if c.NoPostfix {
 		return c.compare(ctx, p)
 	}
-	installRoot, err := throughput.InstallDir(c.Rooms)
+	installRoot, err := throughput.InstallDir(c.InstallDir)
 	if err != nil {
 		return err
 	}

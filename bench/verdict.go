@@ -44,8 +44,8 @@ func (c *verdictCmd) Run() error {
 type runCmd struct {
 	loadFlags
 	sinkFlags
-	Settle time.Duration `help:"How long to wait without progress for acknowledged mail to arrive." default:"30s" name:"settle"`
-	Events string        `help:"File or pipe with the output of quorumta events, read at the end." type:"path"`
+	SettleTime time.Duration `help:"How long to wait without progress for acknowledged mail to arrive." default:"30s" name:"settle"`
+	Events     string        `help:"File or pipe with the output of quorumta events, read at the end." type:"path"`
 }
 
 // Run generates load, waits until all acknowledged mail has arrived or progress stops, and prints the verdict.
@@ -60,7 +60,7 @@ func (c *runCmd) Run(ctx context.Context) error {
 		return errors.Join(err, stop())
 	}
 	report := l.Run(ctx)
-	waitForRecipients(ctx, s, report.Recipients, c.Settle)
+	waitForRecipients(ctx, s, report.Recipients, c.SettleTime)
 	if err := errors.Join(stop(), printReport(os.Stderr, report)); err != nil {
 		return err
 	}

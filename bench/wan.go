@@ -16,8 +16,8 @@ import (
 type wanCmd struct {
 	clusterFlags
 	gridFlags
-	Delays []time.Duration `help:"One-way latencies between nodes to measure." default:"0,1ms,5ms,20ms,50ms"`
-	Share  float64         `help:"After the full-speed run, offer this fraction (such as 0.7) of the relay rate at the lowest latency; 0 skips this." default:"0" name:"share"`
+	Delays       []time.Duration `help:"One-way latencies between nodes to measure." default:"0,1ms,5ms,20ms,50ms"`
+	RateFraction float64         `help:"After the full-speed run, offer this fraction (such as 0.7) of the relay rate at the lowest latency; 0 skips this." default:"0" name:"share"`
 }
 
 // Run measures end-to-end relaying with added latency between the nodes.
@@ -38,7 +38,7 @@ func (c *wanCmd) Run(ctx context.Context) (err error) {
 		delays[k.Name] = d
 		p.Kinds = append(p.Kinds, k)
 	}
-	p.FollowUpShare = c.Share
+	p.FollowUpShare = c.RateFraction
 	p.Reference = slices.Min(c.Delays).String()
 	return c.compareWithTable(ctx, func(r throughput.Report) error { return faults.PrintWANResults(os.Stdout, r.Medians, delays) }, p)
 }

@@ -20,7 +20,7 @@ type webUICmd struct {
 	Nodes    int           `help:"Number of nodes in the cluster." default:"3"`
 	Size     int           `help:"Message size in bytes." default:"10000"`
 	Sessions int           `help:"Number of sessions that send at full speed; 0 means no load." default:"50"`
-	Warm     time.Duration `help:"Duration of the load before the first page is requested." default:"10s" name:"warm"`
+	WarmUp   time.Duration `help:"Duration of the load before the first page is requested." default:"10s" name:"warm"`
 	Rounds   int           `help:"Number of times each page is requested." default:"100"`
 	Pages    []string      `help:"Paths of the pages to request." default:"/,/messages?q=sink.example,/sites,/cluster"`
 	Dir      string        `help:"Directory for data." type:"path"`
@@ -53,7 +53,7 @@ func (c *webUICmd) Run(ctx context.Context) error {
 			}
 		})
 		select {
-		case <-time.After(c.Warm):
+		case <-time.After(c.WarmUp):
 		case <-ctx.Done():
 			return ctx.Err()
 		}

@@ -26,7 +26,7 @@ type ApplicationFlags struct {
 	Delay       time.Duration `help:"Time that the shared destination takes per message." default:"100ms"`
 	Duration    time.Duration `help:"Length of each measurement." default:"60s"`
 	Postfix     bool          `help:"Also measure Postfix, which requires root and Debian." default:"true" negatable:""`
-	Rooms       string        `help:"Directory in which Postfix is installed and kept; must not be under /usr, /etc, /var or /run." type:"path" name:"rooms"`
+	InstallDir  string        `help:"Directory in which Postfix is installed and kept; must not be under /usr, /etc, /var or /run." type:"path" name:"rooms"`
 }
 
 // limits returns the connection limits. One that is not a number is 0.

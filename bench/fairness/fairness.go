@@ -25,16 +25,16 @@ import (
 // Command implements "bench fairness". The scenario "destinations" requires root, because its MX records point to
 // port 25 on loopback addresses.
 type Command struct {
-	Binary   string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
-	Nodes    int           `help:"Number of nodes." default:"3"`
-	Sites    int           `help:"Number of healthy destinations." default:"1000"`
-	Messages int64         `help:"Messages for the healthy destinations in each round." default:"60000"`
-	Beside   int64         `help:"Messages for each of the dead destination and the slow destination." default:"5000" name:"beside"`
-	Slow     time.Duration `help:"Time that the slow destination takes per message." default:"5s" name:"slow"`
-	Mailing  int           `help:"Number of recipients of the bulk mailing, all at one destination." default:"100000" name:"mailing"`
-	Singles  int64         `help:"Number of single messages sent to other destinations during the mailing, at ten per second." default:"200" name:"singles"`
-	Sessions int           `help:"Number of SMTP sessions." default:"100"`
-	Address  string        `help:"First of three IP addresses on which port 25 is used." default:"127.77.0.1"`
+	Binary            string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
+	Nodes             int           `help:"Number of nodes." default:"3"`
+	Sites             int           `help:"Number of healthy destinations." default:"1000"`
+	Messages          int64         `help:"Messages for the healthy destinations in each round." default:"60000"`
+	UnhealthyMessages int64         `help:"Messages for each of the dead destination and the slow destination." default:"5000" name:"beside"`
+	SlowDelay         time.Duration `help:"Time that the slow destination takes per message." default:"5s" name:"slow"`
+	MailingRecipients int           `help:"Number of recipients of the bulk mailing, all at one destination." default:"100000" name:"mailing"`
+	SingleMessages    int64         `help:"Number of single messages sent to other destinations during the mailing, at ten per second." default:"200" name:"singles"`
+	Sessions          int           `help:"Number of SMTP sessions." default:"100"`
+	Address           string        `help:"First of three IP addresses on which port 25 is used." default:"127.77.0.1"`
 
 	Scenario         string `help:"What to measure: dead and slow destinations and a mailing, or two applications at one slow destination." enum:"destinations,applications" default:"destinations"`
 	ApplicationFlags `embed:"" group:"Scenario applications"`
@@ -102,7 +102,7 @@ func (c *Command) measure(ctx context.Context) (r StarvationReport, err error) {
 		return r, err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	slow, err := sink.Listen(sink.Options{Listen: c.address(2), Mode: sink.Mode{Delay: sink.Duration(c.Slow)}})
+	slow, err := sink.Listen(sink.Options{Listen: c.address(2), Mode: sink.Mode{Delay: sink.Duration(c.SlowDelay)}})
 	if err != nil {
 		return r, err
 	}
@@ -176,7 +176,7 @@ func (c *Command) measureWithUnhealthy(ctx context.Context, t *harness.Trial, r 
 	if err != nil {
 		return err
 	}
-	unhealthyLoad := load.Options{Sessions: c.Sessions, Count: 2 * c.Beside, Size: 2000, Domains: []string{"dead." + zone, "slow." + zone}}
+	unhealthyLoad := load.Options{Sessions: c.Sessions, Count: 2 * c.UnhealthyMessages, Size: 2000, Domains: []string{"dead." + zone, "slow." + zone}}
 	_, err = t.Load(ctx, unhealthyLoad)
 	if err != nil {
 		return err
@@ -210,7 +210,7 @@ func (c *Command) measureWithMailing(ctx context.Context, t *harness.Trial, r *S
 	const each = 500
 	before := t.Sink.Stats().Recipients
 	mailing := load.Options{
-		Sessions: 4, Count: int64(max(1, c.Mailing/each)), Recipients: min(each, c.Mailing), Size: 5000,
+		Sessions: 4, Count: int64(max(1, c.MailingRecipients/each)), Recipients: min(each, c.MailingRecipients), Size: 5000,
 		Domains: []string{"mailing." + zone}, From: "mailing@bench.example",
 	}
 	_, err = t.Load(ctx, mailing)
@@ -218,7 +218,7 @@ func (c *Command) measureWithMailing(ctx context.Context, t *harness.Trial, r *S
 		return err
 	}
 	r.DelayWithMailing, err = c.maxSingleDelay(ctx, t)
-	r.Mailed = t.Sink.Stats().Recipients - before - c.Singles
+	r.Mailed = t.Sink.Stats().Recipients - before - c.SingleMessages
 	return err
 }
 
@@ -227,7 +227,7 @@ func (c *Command) maxSingleDelay(ctx context.Context, t *harness.Trial) (time.Du
 	var mu sync.Mutex
 	sent := map[string]time.Time{}
 	l, err := t.NewLoad(load.Options{
-		Sessions: 5, Count: c.Singles, Rate: 10, Size: 2000, Domains: c.healthyDomains(), From: "person@bench.example",
+		Sessions: 5, Count: c.SingleMessages, Rate: 10, Size: 2000, Domains: c.healthyDomains(), From: "person@bench.example",
 		OnRecord: func(r load.Record) {
 			mu.Lock()
 			defer mu.Unlock()

@@ -62,7 +62,7 @@ func (c *LimitsCommand) runIncoming(ctx context.Context) error {
 // measureWithKill offers twice the inbound limit to all nodes, and kills the given node when half of the limit
 // has been accepted.
 func (c *LimitsCommand) measureWithKill(ctx context.Context, node int) (r inboundLimitResult, err error) {
-	r.Limit = c.Incoming
+	r.Limit = c.InboundLimit
 	dir, err := os.MkdirTemp("", "limits-")
 	if err != nil {
 		return r, err
@@ -73,7 +73,7 @@ func (c *LimitsCommand) measureWithKill(ctx context.Context, node int) (r inboun
 	t, err := harness.StartTrial(starting, harness.TrialOptions{
 		Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Trust: harness.LoopbackNetwork,
 		Edit: func(_ string, config []byte) []byte {
-			return fmt.Appendf(config, "\nrates:\n  - {name: all, per: sender, messages: %d/1h}\n", c.Incoming)
+			return fmt.Appendf(config, "\nrates:\n  - {name: all, per: sender, messages: %d/1h}\n", c.InboundLimit)
 		},
 	})
 	if err != nil {
@@ -84,8 +84,8 @@ func (c *LimitsCommand) measureWithKill(ctx context.Context, node int) (r inboun
 	r.Killed = victim.Name
 	var accepted atomic.Int64
 	half := make(chan struct{})
-	l, err := t.NewLoad(load.Options{Sessions: 12, Count: 2 * c.Incoming, Size: 2000, OnRecord: func(x load.Record) {
-		if x.Class == load.Acknowledged && accepted.Add(1) == c.Incoming/2 {
+	l, err := t.NewLoad(load.Options{Sessions: 12, Count: 2 * c.InboundLimit, Size: 2000, OnRecord: func(x load.Record) {
+		if x.Class == load.Acknowledged && accepted.Add(1) == c.InboundLimit/2 {
 			close(half)
 		}
 	}})

@@ -21,14 +21,14 @@ import (
 // It checks that the limits on connections and messages per minute to a next hop hold while shard leadership moves
 // every few seconds. With --incoming, it checks an inbound rate limit while a node is killed.
 type LimitsCommand struct {
-	Binary      string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
-	Nodes       int           `help:"Number of nodes." default:"3"`
-	Connections int           `help:"Cluster-wide connection limit." default:"10"`
-	PerMinute   int           `help:"Cluster-wide limit on messages per minute." default:"100"`
-	Delay       time.Duration `help:"Time that the next hop takes per message." default:"4s"`
-	For         time.Duration `help:"Duration of the measurement, after a one-minute warm-up." default:"4m" name:"for"`
-	Move        time.Duration `help:"Interval between leadership transfers." default:"3s" name:"move"`
-	Incoming    int64         `help:"Test an inbound rate limit of this many messages per hour instead, while a node is killed." name:"incoming"`
+	Binary           string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
+	Nodes            int           `help:"Number of nodes." default:"3"`
+	Connections      int           `help:"Cluster-wide connection limit." default:"10"`
+	PerMinute        int           `help:"Cluster-wide limit on messages per minute." default:"100"`
+	Delay            time.Duration `help:"Time that the next hop takes per message." default:"4s"`
+	Duration         time.Duration `help:"Duration of the measurement, after a one-minute warm-up." default:"4m" name:"for"`
+	TransferInterval time.Duration `help:"Interval between leadership transfers." default:"3s" name:"move"`
+	InboundLimit     int64         `help:"Test an inbound rate limit of this many messages per hour instead, while a node is killed." name:"incoming"`
 }
 
 // limitsReport holds the limits and what the next hop observed.
@@ -66,7 +66,7 @@ func (r limitsReport) Print(w io.Writer) error {
 
 // Run measures, prints the report, and fails if a limit was exceeded or underused.
 func (c *LimitsCommand) Run(ctx context.Context) error {
-	if c.Incoming > 0 {
+	if c.InboundLimit > 0 {
 		return c.runIncoming(ctx)
 	}
 	r, err := c.measure(ctx)
@@ -99,14 +99,14 @@ func (c *LimitsCommand) measure(ctx context.Context) (limitsReport, error) {
 		return r, err
 	}
 	defer t.Close()
-	whole := time.Minute + c.For
+	whole := time.Minute + c.Duration
 	count := int64(float64(c.PerMinute)*whole.Minutes()*1.5) + 300 // more than can be delivered
 	if _, err := t.Load(ctx, load.Options{Sessions: 12, Count: count, Size: 2000}); err != nil {
 		return r, err
 	}
 	start := time.Now()
 	for time.Since(start) < whole {
-		if err := timeutil.SleepErr(ctx, c.Move); err != nil {
+		if err := timeutil.SleepErr(ctx, c.TransferInterval); err != nil {
 			return r, err
 		}
 		if c.transferRandomLeader(ctx, t) {

@@ -101,7 +101,7 @@ func (r *sharedRelay) settleAndMeasure(ctx context.Context, name string, connect
 
 // measurePostfix measures one Postfix instance with the last connection limit.
 func (c *Command) measurePostfix(ctx context.Context) (s sharingResult, err error) {
-	installRoot, err := throughput.InstallDir(c.Rooms)
+	installRoot, err := throughput.InstallDir(c.InstallDir)
 	if err != nil {
 		return s, err
 	}

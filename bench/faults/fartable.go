@@ -11,7 +11,7 @@ import (
 	"quorumta/bench/throughput"
 )
 
-// PrintWANResults writes a table of medians, sorted by one-way delay within each cell. Relay rates are also shown
+// PrintWANResults writes a table of medians, sorted by one-way delay within each workload. Relay rates are also shown
 // relative to the shortest delay. delays maps subject names to their delay.
 func PrintWANResults(w io.Writer, medians []throughput.Result, delays map[string]time.Duration) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', tabwriter.AlignRight)

@@ -155,7 +155,7 @@ func (d *Disk) Unthrottle() error {
 
 const fillName = "fill"
 
-// Fill allocates all free space except leave bytes, until Unfill.
+// Fill allocates all free space except freeBytes, until Unfill.
 func (d *Disk) Fill(freeBytes int64) error {
 	var s unix.Statfs_t
 	if err := unix.Statfs(d.Dir, &s); err != nil {

@@ -18,7 +18,7 @@ func (h *Host) Do(f func() error) error {
 	return nil
 }
 
-// InNamespace is like Host.Do for the network namespace in the file space, such as /proc/PID/ns/net.
+// InNamespace is like Host.Do for the network namespace in the file namespacePath, such as /proc/PID/ns/net.
 func InNamespace(namespacePath string, f func() error) error {
 	target, err := os.Open(namespacePath)
 	if err != nil {

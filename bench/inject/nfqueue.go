@@ -47,7 +47,7 @@ type nfQueue struct {
 	number uint16
 }
 
-// openQueue binds a queue. If whole is true, GSO packets of up to 64 KB are queued unsegmented. Otherwise
+// openQueue binds a queue. If gso is true, GSO packets of up to 64 KB are queued unsegmented. Otherwise
 // packets have their size on the wire.
 func openQueue(number uint16, gso bool) (*nfQueue, error) {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_NETFILTER)

@@ -199,7 +199,7 @@ func (c *conn) readEHLOReply() (code int, text string, err error) {
 	})
 }
 
-// readReplyLines reads a reply and calls each with the text of every line.
+// readReplyLines reads a reply and calls onLine with the text of every line.
 func (c *conn) readReplyLines(onLine func([]byte)) (code int, text string, err error) {
 	for {
 		line, err := c.r.ReadSlice('\n')

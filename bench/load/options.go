@@ -125,7 +125,7 @@ func (o Options) withDefaults() (Options, error) {
 	return o, nil
 }
 
-// defaultTo returns instead if v is zero, and otherwise v.
+// defaultTo returns fallback if v is zero, and otherwise v.
 func defaultTo[T comparable](v, fallback T) T {
 	var zero T
 	if v == zero {

@@ -41,7 +41,7 @@ var (
 	capacityVariants = []string{plainRelay, withPolicy, allChecks}
 )
 
-// standardWorkload returns the cell for 10 KB messages on long-lived connections.
+// standardWorkload returns the workload of 10 KB messages on long-lived connections.
 func standardWorkload(sessions int, variant string) throughput.Workload {
 	return throughput.Workload{Size: 10_000, Sessions: sessions, PerConnection: 100, Variant: variant}
 }

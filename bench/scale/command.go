@@ -12,17 +12,17 @@ import (
 
 // LargeCommand implements "bench large".
 type LargeCommand struct {
-	Binary   string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
-	Lists    []int         `help:"Sizes of the mailing lists; each gets one message, and another with 10% deferred and 10% rejected." default:"30000,100000"`
-	Postfix  int           `help:"Number of recipients of a message with such failures whose CPU time is compared with that of Postfix, which requires root; 0 skips this case."`
-	Rooms    string        `help:"Directory in which Postfix is installed and kept; must not be under /usr, /etc, /var or /run." type:"path" name:"rooms"`
-	Messages int           `help:"Number of large messages sent concurrently; 0 skips this case." default:"20"`
-	Size     int           `help:"Size of each large message in bytes." default:"49000000"`
-	Domains  int           `help:"Number of domains that recover from an outage, with one message each; 0 skips this case." default:"10000"`
-	Aliases  int           `help:"Number of lines in an alias file that is replaced under load; 0 skips this case." default:"1000000"`
-	Reloads  int           `help:"Number of times the alias file is replaced." default:"5"`
-	Wait     time.Duration `help:"Timeout for each case." default:"5m" name:"wait"`
-	JSON     string        `help:"File to write the JSON report to." type:"path" name:"json"`
+	Binary     string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
+	Lists      []int         `help:"Sizes of the mailing lists; each gets one message, and another with 10% deferred and 10% rejected." default:"30000,100000"`
+	Postfix    int           `help:"Number of recipients of a message with such failures whose CPU time is compared with that of Postfix, which requires root; 0 skips this case."`
+	InstallDir string        `help:"Directory in which Postfix is installed and kept; must not be under /usr, /etc, /var or /run." type:"path" name:"rooms"`
+	Messages   int           `help:"Number of large messages sent concurrently; 0 skips this case." default:"20"`
+	Size       int           `help:"Size of each large message in bytes." default:"49000000"`
+	Domains    int           `help:"Number of domains that recover from an outage, with one message each; 0 skips this case." default:"10000"`
+	Aliases    int           `help:"Number of lines in an alias file that is replaced under load; 0 skips this case." default:"1000000"`
+	Reloads    int           `help:"Number of times the alias file is replaced." default:"5"`
+	Timeout    time.Duration `help:"Timeout for each case." default:"5m" name:"wait"`
+	JSON       string        `help:"File to write the JSON report to." type:"path" name:"json"`
 }
 
 // Run measures, prints the report, and fails if a time or memory limit was exceeded.

@@ -19,7 +19,7 @@ import (
 // compareWithPostfix sends one message with c.Postfix recipients, of which some fail, through three nodes and through
 // Postfix. It returns the CPU time of both.
 func (c *LargeCommand) compareWithPostfix(ctx context.Context) (*mailingComparison, error) {
-	installRoot, err := throughput.InstallDir(c.Rooms)
+	installRoot, err := throughput.InstallDir(c.InstallDir)
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +59,7 @@ func withRecipientLimit(postfix harness.SubjectKind, recipients int) harness.Sub
 func (c *LargeCommand) measureMailing(ctx context.Context, kind harness.SubjectKind) (cpu time.Duration, err error) {
 	var serving sync.WaitGroup
 	defer serving.Wait()
-	ctx, cancel := context.WithTimeout(ctx, c.Wait)
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	hop, err := sink.Listen(sink.Options{Listen: "127.0.0.1:0", Mode: withFailures()})
 	if err != nil {
@@ -75,7 +75,7 @@ func (c *LargeCommand) measureMailing(ctx context.Context, kind harness.SubjectK
 	if err := relay.Start(ctx); err != nil {
 		return 0, err
 	}
-	l, err := load.New(load.Options{Targets: relay.Addresses(), Sessions: 1, Count: 1, Size: 5000, Recipients: c.Postfix, CommandTimeout: c.Wait})
+	l, err := load.New(load.Options{Targets: relay.Addresses(), Sessions: 1, Count: 1, Size: 5000, Recipients: c.Postfix, CommandTimeout: c.Timeout})
 	if err != nil {
 		return 0, err
 	}

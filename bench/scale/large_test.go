@@ -12,7 +12,7 @@ import (
 // A small version of each scenario completes, and the background mail arrives.
 func TestSmallScenariosComplete(t *testing.T) {
 	binary := testenv.Binary(t)
-	c := LargeCommand{Binary: binary, Lists: []int{300}, Messages: 2, Size: 1_000_000, Domains: 60, Aliases: 1000, Reloads: 2, Wait: time.Minute}
+	c := LargeCommand{Binary: binary, Lists: []int{300}, Messages: 2, Size: 1_000_000, Domains: 60, Aliases: 1000, Reloads: 2, Timeout: time.Minute}
 	r, err := c.measure(t.Context())
 	if err != nil {
 		t.Fatal(err)

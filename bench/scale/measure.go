@@ -58,7 +58,7 @@ func withOtherSubject(k SampledMessage, samples []SampledMessage) SampledMessage
 // errSearchTooSlow means that a search exceeded its time limit.
 var errSearchTooSlow = errors.New("a search exceeded its time limit")
 
-// MeasureSearches runs each kind of search for each known message, on the nodes in turn, and prints the command's
+// MeasureSearches runs each kind of search for each sampled message, on the nodes in turn, and prints the command's
 // duration. It fails if a median exceeds its limit.
 func MeasureSearches(ctx context.Context, nodes []*harness.Node, samples []SampledMessage, to io.Writer) error {
 	w := tabwriter.NewWriter(to, 0, 8, 2, ' ', tabwriter.AlignRight)

@@ -23,11 +23,11 @@ import (
 
 // RejectionsCommand implements "bench refusals".
 type RejectionsCommand struct {
-	Binary string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
-	Nodes  int           `help:"Number of nodes." default:"3"`
-	Count  int64         `help:"Number of rejections, each for a different sender." default:"1000000"`
-	Rounds int           `help:"Number of relay rounds. Each runs once without rejections and once with that number of rejections per hour." default:"80"`
-	For    time.Duration `help:"Duration of each half of a round." default:"1500ms" name:"for"`
+	Binary   string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
+	Nodes    int           `help:"Number of nodes." default:"3"`
+	Count    int64         `help:"Number of rejections, each for a different sender." default:"1000000"`
+	Rounds   int           `help:"Number of relay rounds. Each runs once without rejections and once with that number of rejections per hour." default:"80"`
+	Duration time.Duration `help:"Duration of each half of a round." default:"1500ms" name:"for"`
 }
 
 // Limits on the disk usage of the rejections, the loss of relay throughput, and the search time.
@@ -188,7 +188,7 @@ func (c *RejectionsCommand) measureRate(ctx context.Context, t *harness.Trial, f
 	}
 	start := time.Now()
 	before := t.Sink.Stats().Messages
-	time.Sleep(c.For)
+	time.Sleep(c.Duration)
 	rate := float64(t.Sink.Stats().Messages-before) / time.Since(start).Seconds()
 	stop()
 	return rate, errors.Join(flooding.Wait(), ctx.Err())

@@ -157,7 +157,7 @@ func totalCPU(c *harness.ClusterSubject) (sum time.Duration, err error) {
 	return sum, nil
 }
 
-// measureRestored restores a cluster with l.Queued copies of the messages in the backup small, and measures
+// measureRestored restores a cluster with l.Queued copies of the messages in seedBackup, and measures
 // it.
 func (tb depthTestbed) measureRestored(ctx context.Context, seedBackup string, l *DepthLevel) (err error) {
 	start := time.Now()

@@ -83,7 +83,7 @@ func (c *LargeCommand) runScenario(ctx context.Context, w scenario) (row scenari
 		return row, err
 	}
 	defer b.Close()
-	return row, b.measure(ctx, w, c.Wait, &row)
+	return row, b.measure(ctx, w, c.Timeout, &row)
 }
 
 // measure runs the scenario under background load and fills in row.

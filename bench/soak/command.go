@@ -15,19 +15,19 @@ import (
 
 // Command implements "bench soak".
 type Command struct {
-	Binary    string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
-	Nodes     int           `help:"Number of nodes." default:"3"`
-	Rate      float64       `help:"Messages per second, with sizes from 2 KB to 1 MB." default:"300"`
-	Sessions  int           `help:"Maximum number of sessions for each of the four sizes." default:"12"`
-	For       time.Duration `help:"Duration of the load." default:"1h" name:"for"`
-	Every     time.Duration `help:"Interval at which a node is killed or restarted; 0 means never." default:"1m" name:"every"`
-	Down      time.Duration `help:"Keep the first node down for this long, starting a third of the way into the run." name:"down"`
-	IdleShard bool          `help:"Send the last node a single message, so that its shard stays idle."`
-	LogKeep   int64         `help:"Set cluster.log_keep to this many MB (default: the node's own default)." name:"log-keep-mb"`
-	Drain     time.Duration `help:"Timeout for delivering the remaining mail." default:"5m" name:"drain"`
-	Seed      uint64        `help:"Random seed, to repeat an earlier sequence; 0 generates one." default:"0"`
-	Dir       string        `help:"Directory in which to keep configurations, data and logs." type:"path"`
-	JSON      string        `help:"File to write the JSON report to." type:"path" name:"json"`
+	Binary          string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
+	Nodes           int           `help:"Number of nodes." default:"3"`
+	Rate            float64       `help:"Messages per second, with sizes from 2 KB to 1 MB." default:"300"`
+	Sessions        int           `help:"Maximum number of sessions for each of the four sizes." default:"12"`
+	Duration        time.Duration `help:"Duration of the load." default:"1h" name:"for"`
+	RestartInterval time.Duration `help:"Interval at which a node is killed or restarted; 0 means never." default:"1m" name:"every"`
+	Outage          time.Duration `help:"Keep the first node down for this long, starting a third of the way into the run." name:"down"`
+	IdleShard       bool          `help:"Send the last node a single message, so that its shard stays idle."`
+	LogKeep         int64         `help:"Set cluster.log_keep to this many MB (default: the node's own default)." name:"log-keep-mb"`
+	DrainTimeout    time.Duration `help:"Timeout for delivering the remaining mail." default:"5m" name:"drain"`
+	Seed            uint64        `help:"Random seed, to repeat an earlier sequence; 0 generates one." default:"0"`
+	Dir             string        `help:"Directory in which to keep configurations, data and logs." type:"path"`
+	JSON            string        `help:"File to write the JSON report to." type:"path" name:"json"`
 }
 
 // Run runs the soak test, prints the report, and fails unless the report is OK.
@@ -46,8 +46,8 @@ func (c *Command) Run(ctx context.Context) error {
 	}
 	r, err := Run(ctx, Options{
 		Binary: c.Binary, Dir: filepath.Join(dir, "cluster"), Nodes: c.Nodes, Rate: c.Rate, Sessions: c.Sessions,
-		Duration: c.For, RestartInterval: c.Every, Drain: c.Drain, Seed: c.Seed,
-		LongOutage: c.Down, IdleShard: c.IdleShard, LogKeep: c.LogKeep * megabyte,
+		Duration: c.Duration, RestartInterval: c.RestartInterval, Drain: c.DrainTimeout, Seed: c.Seed,
+		LongOutage: c.Outage, IdleShard: c.IdleShard, LogKeep: c.LogKeep * megabyte,
 		Logf: func(line string) { fmt.Fprintln(os.Stderr, line) },
 	})
 	if c.JSON != "" && len(r.Samples) > 0 {

@@ -13,7 +13,7 @@ import (
 	"quorumta/bench/measure"
 )
 
-// Plan describes a comparison in which every kind runs every cell once per round.
+// Plan describes a comparison in which every kind runs every workload once per round.
 type Plan struct {
 	// Dir is the parent of the subjects' directories.
 	Dir       string
@@ -21,20 +21,20 @@ type Plan struct {
 	Workloads []Workload
 	Rounds    int
 	Options
-	// Share, if not 0, sets each cell's rate to that fraction of the maximum acceptance rate of the kind named
+	// Share, if not 0, sets each workload's rate to that fraction of the maximum acceptance rate of the kind named
 	// Reference, measured first in each round. This compares latencies at equal load.
 	Share     float64
 	Reference string
-	// FollowUpShare, if not 0, repeats each cell at that fraction of the relay rate just measured for the kind named
+	// FollowUpShare, if not 0, repeats each workload at that fraction of the relay rate just measured for the kind named
 	// Of. The first pass saturates the machine; the second shows latency at normal load.
 	FollowUpShare float64
 	// Logf receives progress messages.
 	Logf func(string)
 }
 
-// Compare runs the plans in turn, for the first plan's number of rounds. Within a cell, the kinds run back to
+// Compare runs the plans in turn, for the first plan's number of rounds. Within a workload, the kinds run back to
 // back in random order, so that noise affects all alike. A kind that fails is reported through Logf and omitted
-// from that cell. The only error returned is ctx.Err().
+// from that workload. The only error returned is ctx.Err().
 func Compare(ctx context.Context, plans ...Plan) ([]Result, error) {
 	var all []Result
 	for round := range max(1, plans[0].Rounds) {
@@ -45,7 +45,7 @@ func Compare(ctx context.Context, plans ...Plan) ([]Result, error) {
 	return all, ctx.Err()
 }
 
-// runRound runs every cell once, stopping early if ctx is done.
+// runRound runs every workload once, stopping early if ctx is done.
 func (p Plan) runRound(ctx context.Context, round int) (all []Result) {
 	for _, c := range p.Workloads {
 		if ctx.Err() != nil {
@@ -65,7 +65,7 @@ func (p Plan) runRound(ctx context.Context, round int) (all []Result) {
 	return all
 }
 
-// runAllKinds runs the cell for each kind in random order, stopping early if ctx is done.
+// runAllKinds runs the workload for each kind in random order, stopping early if ctx is done.
 func (p Plan) runAllKinds(ctx context.Context, round int, c Workload) []Result {
 	kinds := slices.Clone(p.Kinds)
 	rand.Shuffle(len(kinds), func(i, j int) { kinds[i], kinds[j] = kinds[j], kinds[i] })
@@ -87,7 +87,7 @@ func (p Plan) runAllKinds(ctx context.Context, round int, c Workload) []Result {
 	return all
 }
 
-// followUpWorkload returns the cell at the reduced rate that FollowUpShare requests, given the first pass's results. It
+// followUpWorkload returns the workload at the reduced rate that FollowUpShare requests, given the first pass's results. It
 // returns false if there is none.
 func (p Plan) followUpWorkload(c Workload, results []Result) (Workload, bool) {
 	i := slices.IndexFunc(results, func(r Result) bool { return r.Subject == p.Reference })
@@ -118,7 +118,7 @@ func (p Plan) withOfferedRate(ctx context.Context, c Workload) (Workload, error)
 	return c, nil
 }
 
-// runOnce starts a new subject, runs the cell, and removes the subject.
+// runOnce starts a new subject, runs the workload, and removes the subject.
 func (p Plan) runOnce(ctx context.Context, k harness.SubjectKind, c Workload) (r Result, err error) {
 	hop, err := openHop(p.Hop)
 	if err != nil {
@@ -137,7 +137,7 @@ func (p Plan) runOnce(ctx context.Context, k harness.SubjectKind, c Workload) (r
 	return Run(ctx, k.Name, s, hop, c, p.Options)
 }
 
-// medianResult combines the rounds of one subject and cell. Each rate, latency and cost is its own median, counts
+// medianResult combines the rounds of one subject and workload. Each rate, latency and cost is its own median, counts
 // are summed, and Round is the number of rounds.
 func medianResult(rs []Result) Result {
 	m := rs[0]
@@ -197,11 +197,11 @@ func median(v []float64) float64 {
 	return v[len(v)/2]
 }
 
-// Medians returns the medianResult for each cell and subject. Cells keep the order of their first result, with the
+// Medians returns the medianResult for each workload and subject. Workloads keep the order of their first result, with the
 // fastest subject first.
 func Medians(rs []Result) []Result {
 	var workloads []Workload
-	first := map[Workload]Workload{} // the cell with its first rate
+	first := map[Workload]Workload{} // the workload with its first rate
 	groups := map[Workload]map[string][]Result{}
 	for _, r := range rs {
 		c := r.Workload

@@ -12,7 +12,7 @@ import (
 	"quorumta/bench/sink"
 )
 
-// Result is the measurement of one subject in one cell.
+// Result is the measurement of one subject in one workload.
 type Result struct {
 	Subject  string   `json:"subject"`
 	Round    int      `json:"round"`
@@ -85,7 +85,7 @@ const (
 	settleTime          = 300 * time.Millisecond
 )
 
-// Run measures one cell on a running subject that delivers to h.
+// Run measures one workload on a running subject that delivers to h.
 func Run(ctx context.Context, name string, s harness.Subject, h *Hop, c Workload, o Options) (Result, error) {
 	o = o.withDefaults()
 	if err := h.SetMode(sinkMode(c, o)); err != nil {
@@ -142,7 +142,7 @@ func sentBytes(ctx context.Context, s harness.Subject) (float64, error) {
 	return 0, nil
 }
 
-// sinkMode returns the next hop's mode for a cell.
+// sinkMode returns the next hop's mode for a workload.
 func sinkMode(c Workload, o Options) sink.Mode {
 	if o.HopRefuses {
 		return sink.Mode{Action: sink.Refuse}

@@ -46,7 +46,7 @@ func (r Result) speed() float64 {
 	return r.RelayRate
 }
 
-// Speeds returns a subject's speed in a cell for each round. If base is set, each is divided by base's speed
+// Speeds returns a subject's speed in a workload for each round. If base is set, each is divided by base's speed
 // in the same round, which makes runs on different machines comparable.
 func Speeds(all []Result, c Workload, subject, base string) (speeds []float64) {
 	for _, r := range all {
@@ -65,7 +65,7 @@ func Speeds(all []Result, c Workload, subject, base string) (speeds []float64) {
 	return speeds
 }
 
-// equalExceptRate reports whether two cells are equal apart from their rate, which may differ between rounds.
+// equalExceptRate reports whether two workloads are equal apart from their rate, which may differ between rounds.
 func (c Workload) equalExceptRate(other Workload) bool {
 	c.Rate = other.Rate
 	return c == other
@@ -81,7 +81,7 @@ type Comparison struct {
 	Earlier []Result
 }
 
-// Print writes one line per cell, with the median and range over the rounds.
+// Print writes one line per workload, with the median and range over the rounds.
 func (s Comparison) Print(w io.Writer, all []Result) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintf(t, "cell\t%s, relayed/s", s.Subject)

@@ -23,7 +23,7 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-// A run on a machine of half the speed is compared by ratios, and a fixed-rate cell by CPU cost.
+// A run on a machine of half the speed is compared by ratios, and a fixed-rate workload by CPU cost.
 func TestStanding(t *testing.T) {
 	full, paced := Workload{Size: 1000, Sessions: 5}, Workload{Size: 1000, Sessions: 5, Variant: "equal load"}
 	run := func(peer, ours, cpu float64) (all []Result) {

@@ -6,7 +6,7 @@ import (
 	"text/tabwriter"
 )
 
-// PrintMedians writes a table of medians, with each result's ratio to each base in the same cell.
+// PrintMedians writes a table of medians, with each result's ratio to each base in the same workload.
 func PrintMedians(w io.Writer, medians []Result, bases ...string) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprint(t, "cell\tsubject\trounds\taccept/s\trelay/s\tdot p50 ms\tp95\tp99\tmax\tCPU ms\twritten/byte\tmemory MB\tprocesses\tundelivered\tduplicates\trefused\ttool ms\t")
@@ -26,7 +26,7 @@ func PrintMedians(w io.Writer, medians []Result, bases ...string) error {
 	return t.Flush()
 }
 
-// formatRateRatio formats r's relay rate relative to that of the subject base in the same cell. It uses acceptance rates
+// formatRateRatio formats r's relay rate relative to that of the subject base in the same workload. It uses acceptance rates
 // if base relayed nothing, and returns "" if base has no result.
 func formatRateRatio(medians []Result, r Result, base string) string {
 	for _, b := range medians {

@@ -13,8 +13,8 @@ func result(subject string, c Workload, rate, p99 float64) Result {
 		Nodes: []NodeUsage{{CPU: 1, Memory: 1e6, Processes: 1}, {CPU: 2, Memory: 1e6, Processes: 1}}}
 }
 
-// Medians are computed per cell, subject and metric, fastest subject first. A rate that differs between rounds
-// does not create a new cell.
+// Medians are computed per workload, subject and metric, fastest subject first. A rate that differs between rounds
+// does not create a new workload.
 func TestMedians(t *testing.T) {
 	ten := Workload{Size: 10_000, Sessions: 50, PerConnection: 100, Rate: 70}
 	later := ten

@@ -23,11 +23,11 @@ type Workload struct {
 	Share float64 `json:"share,omitempty"`
 	// DeferredPercent is the share of the final dots that the next hop answers with a temporary system error.
 	DeferredPercent int `json:"deferred_percent,omitempty"`
-	// Variant labels any other difference from the other cells of the run.
+	// Variant labels any other difference from the other workloads of the run.
 	Variant string `json:"with,omitempty"`
 }
 
-// String returns the cell's label in tables.
+// String returns the workload's label in tables.
 func (c Workload) String() string {
 	s := fmt.Sprintf("%s × %d", FormatSize(int64(c.Size)), c.Sessions)
 	if c.PerConnection == 1 {
@@ -62,7 +62,7 @@ func FormatSize(n int64) string {
 	return fmt.Sprintf("%d B", n)
 }
 
-// Options configures the run of one cell. Zero values have defaults only where noted.
+// Options configures the run of one workload. Zero values have defaults only where noted.
 type Options struct {
 	// Duration is how long clients send; 0 means 10 s. WarmUp is the unmeasured warm-up before that; 0 means none.
 	Duration, WarmUp time.Duration

@@ -224,7 +224,7 @@ func checkSynopsis(name, text string) string {
 	switch {
 	case !ok:
 		return fmt.Sprintf("its comment does not begin with %q, but with %q", begin, first)
-	case len(words) < verb+3 || !strings.HasSuffix(words[verb], "s"):
+	case len(words) < verb+3 || !strings.HasSuffix(strings.TrimSuffix(words[verb], ","), "s"):
 		return fmt.Sprintf("its first sentence does not say what it is or does: %q", first)
 	case len(first) > maxSynopsisChars:
 		return fmt.Sprintf("its first sentence has %d characters, the limit is %d", len(first), maxSynopsisChars)
@@ -267,6 +267,7 @@ func TestDocsCodeFinds(t *testing.T) {
 	}
 	for text, valid := range map[string]bool{
 		"Package x keeps rows in memory.":              true,
+		"Package x keeps, sorts and finds rows.":       true,
 		"Package x are commands about rows.":           false,
 		"Package x keeps.":                             false,
 		"It keeps rows in memory.":                     false,

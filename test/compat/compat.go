@@ -52,7 +52,7 @@ func Withdrawn(t testing.TB, baselineName string, patterns ...string) (changes [
 	return changes
 }
 
-// Check compares offered with the baseline file named list, and fails the test for each item that is missing
+// Check compares offered with the baseline file baselineName, and fails the test for each item that is missing
 // or has changed its meaning. An item is either "name: meaning" or just a name.
 func Check(t testing.TB, baselineName string, offered []string, changes ...Change) {
 	t.Helper()

@@ -29,7 +29,7 @@ func TestMutations(t *testing.T) {
 	binaries, controls := map[string]string{}, map[string]func() error{}
 	for _, m := range mutations {
 		t.Run(m.name, func(t *testing.T) {
-			pkg := filepath.Join(moduleRoot, cmp.Or(m.room, "test/sim"))
+			pkg := filepath.Join(moduleRoot, cmp.Or(m.pkg, "test/sim"))
 			if binaries[pkg] == "" {
 				binary := filepath.Join(dir, fmt.Sprintf("%d.test", len(binaries)))
 				build := exec.Command("go", "test", testenv.TagsFlag(), "-c", "-overlay", overlay, "-o", binary, ".")

@@ -12,7 +12,7 @@ type edit struct{ file, old, new string }
 type mutation struct {
 	name  string
 	plant []edit
-	room  string // package whose tests must detect it; "" for this one
+	pkg   string // package whose tests must detect it; "" for this one
 	// run selects the tests that must detect it, and args are their flags.
 	run  string
 	args []string
@@ -71,7 +71,7 @@ var mutations = []mutation{
 		name:      "asynchronous heartbeats, alone",
 		violation: "answered beside the main loop",
 		plant:     asynchronous,
-		room:      "cluster/transport",
+		pkg:       "cluster/transport",
 		run:       "^TestHeartbeatsGoThroughTheMainLoop$",
 	},
 	{
@@ -102,8 +102,8 @@ var mutations = []mutation{
 			"func (f timeoutFollower) ApplyTimeout() { f.setTimeouts(unscaled) }",
 			"func (f timeoutFollower) ApplyTimeout() {}",
 		}},
-		room: "cluster/group",
-		run:  "^TestLeaderToleratesSilenceUpToAgreedTimeout$",
+		pkg: "cluster/group",
+		run: "^TestLeaderToleratesSilenceUpToAgreedTimeout$",
 	},
 	{
 		name:      "patience that a restart forgets",
@@ -113,8 +113,8 @@ var mutations = []mutation{
 			"config.HeartbeatTimeout = g.timeoutPromise.Timeout()",
 			"config.HeartbeatTimeout = g.o.HeartbeatTimeout",
 		}},
-		room: "cluster/group",
-		run:  "^TestNoTwoLeasesRun$",
+		pkg: "cluster/group",
+		run: "^TestNoTwoLeasesRun$",
 	},
 	{
 		name:      "a leader that was elected early delivers before the earlier lease has ended",
@@ -134,8 +134,8 @@ var mutations = []mutation{
 			"r.promises.extend(\"\", r.noVoteBefore)",
 			`r.promises.extend("", time.Now())`,
 		}},
-		room: "cluster/group",
-		run:  "^TestReopenedReplicaReportsUnknownPromises$",
+		pkg: "cluster/group",
+		run: "^TestReopenedReplicaReportsUnknownPromises$",
 	},
 	{
 		name:      "less patience asked for before the lease is shorter",
@@ -145,8 +145,8 @@ var mutations = []mutation{
 			"\tl.lease.Shorten(timeout)\n",
 			"",
 		}},
-		room: "cluster/group",
-		run:  "^TestLeaderCountsOnWhatIsKept$",
+		pkg: "cluster/group",
+		run: "^TestLeaderCountsOnWhatIsKept$",
 	},
 	{
 		name:      "fold reads the clock",
@@ -237,8 +237,8 @@ var mutations = []mutation{
 			"\t\tif j.pausedForSpace() {\n\t\t\treturn errLowDiskSpace\n\t\t}\n\t\tj.replacingTail = true\n",
 			"",
 		}},
-		room: "cluster/group",
-		run:  "^TestEntriesAreReplacedWhenThereIsRoom$",
+		pkg: "cluster/group",
+		run: "^TestEntriesAreReplacedWhenThereIsRoom$",
 	},
 	{
 		name:      "a message submitted again taken by another shard while its own has no second zone",
@@ -248,8 +248,8 @@ var mutations = []mutation{
 			"		case errors.Is(err, group.ErrNotLeader) && own.shouldWait(id):",
 			"		case errors.Is(err, cluster.ErrOneZone) && !f.IsIdempotencyKey():\n		case errors.Is(err, group.ErrNotLeader) && own.shouldWait(id):",
 		}},
-		room: "queue",
-		run:  "^TestAHomeIsWaitedFor$",
+		pkg: "queue",
+		run: "^TestAHomeIsWaitedFor$",
 	},
 	{
 		name:      "a failed withdrawal reported as a message that was not proposed",
@@ -259,8 +259,8 @@ var mutations = []mutation{
 			`fmt.Errorf("%s: %v", msg, err)`,
 			`fmt.Errorf("%s: %w", msg, err)`,
 		}},
-		room: "queue/leader",
-		run:  "^TestWhatWasNotWithdrawnWasProposed$",
+		pkg: "queue/leader",
+		run: "^TestWhatWasNotWithdrawnWasProposed$",
 	},
 	{
 		name:      "a message submitted again proposed while the first may still be withdrawn",
@@ -270,8 +270,8 @@ var mutations = []mutation{
 			`if first := l.findOriginal(w.Group); first != "" {`,
 			`if first := l.findOriginal(w.Group); first != "" && false {`,
 		}},
-		room: "queue/leader",
-		run:  "^TestWhatNobodyWasToldOfIsWithdrawn$",
+		pkg: "queue/leader",
+		run: "^TestWhatNobodyWasToldOfIsWithdrawn$",
 	},
 	{
 		name:      "a message sent that was held after its claim",
@@ -281,8 +281,8 @@ var mutations = []mutation{
 			"	if !ok || st.held || s.suspends(st.exemptEra) {",
 			"	if !ok || s.suspends(st.exemptEra) {",
 		}},
-		room: "queue/leader",
-		run:  "^TestAHeldMessageIsNotSent$",
+		pkg: "queue/leader",
+		run: "^TestAHeldMessageIsNotSent$",
 	},
 	{
 		name:      "the dot to an earlier host forgotten",
@@ -292,14 +292,14 @@ var mutations = []mutation{
 			"\t\te.dotsSent--\n",
 			"		e.dotsSent = 0\n",
 		}},
-		room: "queue/leader",
-		run:  "^TestTheDotToAnEarlierHostWasSent$",
+		pkg: "queue/leader",
+		run: "^TestTheDotToAnEarlierHostWasSent$",
 	},
 	{
 		name:      "a claim returned while the lease of its leader may be valid",
 		violation: "dot sent = true: committed",
 		plant:     []edit{{"queue/leader/orphans.go", "&& !l.orphanResolution.exclusive {", "&& false {"}},
-		room:      "queue/leader",
+		pkg:       "queue/leader",
 		run:       "^TestClaimIsNotReturnedWhileItsLeaseMayBeValid$",
 	},
 	{
@@ -310,8 +310,8 @@ var mutations = []mutation{
 			"	if err != nil || !replaced {",
 			"	if err != nil && !replaced && false {",
 		}},
-		room: "delivery",
-		run:  "^TestReportsStayWithoutAJointOne$",
+		pkg: "delivery",
+		run: "^TestReportsStayWithoutAJointOne$",
 	},
 	{
 		name:      "the vote of an earlier term counted in the next",
@@ -321,8 +321,8 @@ var mutations = []mutation{
 			"\tif string(key) == voteTermKey {",
 			"	if string(key) == voteTermKey && false {",
 		}},
-		room: "cluster/store",
-		run:  "^TestAVoteThatWasCutOffIsNone$",
+		pkg: "cluster/store",
+		run: "^TestAVoteThatWasCutOffIsNone$",
 	},
 	{
 		name:      "an answer that counts for the next append, too",
@@ -332,8 +332,8 @@ var mutations = []mutation{
 			"		for range appends {\n",
 			"		for range len(appends) + 1 {\n",
 		}},
-		room: "cluster/transport",
-		run:  "^TestAnAnswerCountsForOneAppend$",
+		pkg: "cluster/transport",
+		run: "^TestAnAnswerCountsForOneAppend$",
 	},
 	{
 		name:      "an append that is sent again taken for the next one",
@@ -343,8 +343,8 @@ var mutations = []mutation{
 			"next.PrevLogEntry != end.Index || ",
 			"",
 		}},
-		room: "cluster/transport",
-		run:  "^TestWhatIsSentAgainStandsAlone$",
+		pkg: "cluster/transport",
+		run: "^TestWhatIsSentAgainStandsAlone$",
 	},
 	{
 		name:      "a refused append taken for a stored one",
@@ -354,7 +354,7 @@ var mutations = []mutation{
 			"	*f.resp = resp\n	if !resp.Success || resp.Term != f.args.Term {",
 			"	resp.Success = err == nil\n	*f.resp = resp\n	if !resp.Success || resp.Term != f.args.Term {",
 		}},
-		room: "cluster/transport",
-		run:  "^TestAFailedAppendEndsThePipeline$",
+		pkg: "cluster/transport",
+		run: "^TestAFailedAppendEndsThePipeline$",
 	},
 }

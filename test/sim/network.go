@@ -108,8 +108,8 @@ type Sent struct {
 	FromListener bool
 }
 
-// Delay delays each later write to host by the duration that late returns, preserving order within a
-// connection. late must not retain its argument or use the network. It is never called concurrently.
+// Delay delays each later write to host by the duration that delay returns, preserving order within a
+// connection. delay must not retain its argument or use the network. It is never called concurrently.
 func (n *Network) Delay(host string, delay func(Sent) time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -173,7 +173,7 @@ func restartAdvice(status *api.Status, keys []string) string {
 	return "restart " + strings.Join(names, ", ") + " one at a time: " + strings.Join(purposes, "; ")
 }
 
-// upload sends the files of the directory around main to the node, and completes q.
+// upload sends the files of the directory around mainPath to the node, and completes q.
 func (c *ApplyCommand) upload(ctx context.Context, client *api.Client, s cli.Streams, mainPath string, q *api.PushRequest) (shared config.Part, err error) {
 	base, err := configcmd.ReadBase(mainPath)
 	if err == nil && !c.Force {
@@ -230,7 +230,7 @@ func (c *ApplyCommand) restrict(dir *store.Directory, state *config.DirectorySta
 	return dir.Restrict(stored, names)
 }
 
-// supportsPartialPush reports whether the node with the configuration file main supports formatversion.PartialPush. After a package upgrade, it may
+// supportsPartialPush reports whether the node with the configuration file mainPath supports formatversion.PartialPush. After a package upgrade, it may
 // be older than this command.
 func supportsPartialPush(ctx context.Context, client *api.Client, mainPath string) bool {
 	u, err := client.UpgradeStatus(ctx)

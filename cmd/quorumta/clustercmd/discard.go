@@ -42,7 +42,7 @@ func isStopped(ctx context.Context, node config.Location) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED)
 }
 
-// discardOffline sets aside the edits around the configuration file main while its node is down.
+// discardOffline sets aside the edits around the configuration file mainPath while its node is down.
 func (c *ApplyCommand) discardOffline(mainPath string, s cli.Streams) error {
 	text, _ := textfile.Read(mainPath) // an unreadable file is discarded too
 	if f, err := config.DecodeLeniently(text, mainPath, ""); err == nil && f.Cluster.ManagedBy == "files" {
@@ -66,7 +66,7 @@ func (c *ApplyCommand) discardOffline(mainPath string, s cli.Streams) error {
 }
 
 // becomeWriterOf makes a root process continue as the account that maintains the directory of the configuration file
-// main. That account controls the stored copies and any symbolic links, so root must not act on them.
+// mainPath. That account controls the stored copies and any symbolic links, so root must not act on them.
 func becomeWriterOf(mainPath string) error {
 	if os.Geteuid() != 0 {
 		return nil

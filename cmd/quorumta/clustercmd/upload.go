@@ -36,7 +36,7 @@ func prepareConfig(ctx context.Context, t *cli.Target, s cli.Streams, path strin
 	})
 }
 
-// uploadDirectory implements prepareConfig for the directory around the file main. adjust can change its selection of files.
+// uploadDirectory implements prepareConfig for the directory around the file mainPath. adjust can change its selection of files.
 func uploadDirectory(ctx context.Context, client *api.Client, s cli.Streams, mainPath string, adjust func(*store.Directory) error) (text string, shared config.Part, err error) {
 	dir, err := store.OpenDirectoryOf(mainPath)
 	if err != nil {

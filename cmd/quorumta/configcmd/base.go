@@ -28,7 +28,7 @@ type Base struct {
 	mainPath string
 }
 
-// ReadBase returns the base of the directory around the configuration file main. Call it before reading any other
+// ReadBase returns the base of the directory around the configuration file mainPath. Call it before reading any other
 // file, so that a concurrent update makes the base look older and never newer.
 func ReadBase(mainPath string) (Base, error) {
 	b := Base{State: config.ReadDirectoryState(mainPath), mainPath: mainPath}

@@ -13,7 +13,7 @@ import (
 	"quorumta/internal/textfile"
 )
 
-// AwaitApply waits briefly until the node with the configuration file main can take part in a change, and reports
+// AwaitApply waits briefly until the node with the configuration file mainPath can take part in a change, and reports
 // whether it keeps plain files instead of versions.
 func AwaitApply(ctx context.Context, client *api.Client, mainPath string) (standalone bool, err error) {
 	text, err := textfile.Read(mainPath)

@@ -12,7 +12,7 @@ import (
 )
 
 // refuseNode makes the next hop refuse to relay for one leader, until the history shows that another node has
-// delivered in its place or sending ends.
+// delivered in its place or sendCtx is done.
 func (l *timeline) refuseNode(ctx, sendCtx context.Context) error {
 	victim, _, err := l.chooseVictim(ctx, 0)
 	if err != nil {

@@ -76,7 +76,7 @@ func (l *timeline) reportProgress(sendCtx context.Context, total time.Duration) 
 	}
 }
 
-// killNodes kills and restarts one node after another until sending ends. It completes a round that
+// killNodes kills and restarts one node after another until sendCtx is done. It completes a round that
 // has begun, so that all nodes are running when it returns nil.
 func (l *timeline) killNodes(ctx, sendCtx context.Context, total time.Duration) error {
 	next := l.started.Add(min(firstKillDelay, total/3))

@@ -27,7 +27,7 @@ func (r envelopeRewrite) String() string {
 	return fmt.Sprintf("rewrite %s: the %s <%s> becomes <%s>", r.Rule, r.In, r.Before, r.After)
 }
 
-// routeEnvelope rewrites the envelope in facts as a node does when it accepts a message, and routes the result.
+// routeEnvelope rewrites the envelope in input as a node does when it accepts a message, and routes the result.
 func (s *simulator) routeEnvelope(ctx context.Context, f *config.File, input *policy.Input, isPostmaster bool) (*routeResult, error) {
 	rewrites, err := compile.Rewrites(f)
 	if err != nil {
