@@ -1,4 +1,4 @@
-// Package migrate provides the shared parts of the Postfix, Exim and Sendmail importers: an expression builder, the
+// Package migrate holds the shared parts of the Postfix, Exim and Sendmail importers: an expression builder, the
 // conversion of restriction lists to policy rules, the YAML writer, the import report, probes and log parsers.
 //
 // An importer never guesses. A setting that cannot be converted is omitted and listed in the report. Where that

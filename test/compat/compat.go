@@ -125,7 +125,7 @@ func compare(old, current []string) (problems []string) {
 	return problems
 }
 
-// isCompatible reports whether an item's current meaning, now, still works for users who rely on its old
+// isCompatible reports whether an item's current meaning still works for users who rely on its old
 // meaning.
 func isCompatible(current, oldMeaning string) bool {
 	for _, condition := range relaxableSuffixes {
