@@ -1,15 +1,16 @@
 package egress
 
 import (
-	"encoding/binary"
+	"cmp"
 	"errors"
-	"fmt"
-	"io"
 	"math"
 	"math/rand/v2"
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
+
+	"golang.org/x/net/proxy"
 )
 
 // Socks is a SOCKS5 proxy (RFC 1928) for outbound connections.
@@ -42,106 +43,62 @@ func weightedShuffle(servers []Socks) []int {
 	return list
 }
 
-// Constants of the SOCKS5 protocol.
-const (
-	socksVersion  = 5
-	socksConnect  = 1
-	socksIPv4     = 1
-	socksName     = 3
-	socksIPv6     = 4
-	socksNoAuth   = 0
-	socksPassword = 2
-)
+// openConn is a proxy.Dialer that returns a connection which is already open.
+type openConn struct{ conn net.Conn }
 
-// connect performs the SOCKS5 handshake on nc and requests a connection to the given address.
+// Dial implements proxy.Dialer.
+func (c openConn) Dial(_, _ string) (net.Conn, error) { return c.conn, nil }
+
+// connect performs the SOCKS5 handshake on nc and requests a connection to the given address. After it, the next byte
+// on nc comes from the remote host.
 func (s *Socks) connect(nc net.Conn, to netip.AddrPort) error {
-	method := byte(socksNoAuth)
-	if s.User != "" {
-		method = socksPassword
-	}
-	if _, err := nc.Write([]byte{socksVersion, 1, method}); err != nil {
-		return err
-	}
-	var chosen [2]byte
-	if _, err := io.ReadFull(nc, chosen[:]); err != nil {
-		return err
-	}
-	if chosen[0] != socksVersion || chosen[1] != method {
-		return errors.New("the proxy did not accept the authentication method; check whether it needs a user name and password")
-	}
-	if method == socksPassword {
-		if err := s.login(nc); err != nil {
-			return err
-		}
-	}
-	request := []byte{socksVersion, socksConnect, 0}
-	if addr := to.Addr().Unmap(); addr.Is4() {
-		request = append(append(request, socksIPv4), addr.AsSlice()...)
-	} else {
-		request = append(append(request, socksIPv6), addr.AsSlice()...)
-	}
-	if _, err := nc.Write(binary.BigEndian.AppendUint16(request, to.Port())); err != nil {
-		return err
-	}
-	return readSocksReply(nc)
-}
-
-// login authenticates to the SOCKS server with user name and password (RFC 1929, section 2).
-func (s *Socks) login(nc net.Conn) error {
-	password, err := ReadSecret(s.PasswordFile)
+	auth, err := s.credentials()
 	if err != nil {
 		return err
 	}
-	if len(s.User) > math.MaxUint8 || len(password) > math.MaxUint8 {
-		return errors.New("the user name or password is longer than 255 bytes")
-	}
-	request := append([]byte{1, byte(len(s.User))}, s.User...)
-	request = append(append(request, byte(len(password))), password...)
-	if _, err := nc.Write(request); err != nil {
+	dialer, err := proxy.SOCKS5("tcp", s.Server.String(), auth, openConn{nc})
+	if err != nil {
 		return err
 	}
-	var response [2]byte
-	if _, err := io.ReadFull(nc, response[:]); err != nil {
-		return err
-	}
-	if response[1] != 0 {
-		return errors.New("the proxy rejected the credentials")
+	target := netip.AddrPortFrom(to.Addr().WithZone(""), to.Port()) // with a zone, it would be sent as a name
+	if _, err := dialer.Dial("tcp", target.String()); err != nil {
+		return explainSocksError(err)
 	}
 	return nil
 }
 
-// readSocksReply reads the reply to a SOCKS request (RFC 1928, section 6) and returns an error if it reports
-// failure. It consumes the bound address too, so the next byte on nc comes from the remote host.
-func readSocksReply(nc net.Conn) error {
-	var head [4]byte
-	if _, err := io.ReadFull(nc, head[:]); err != nil {
-		return err
+// credentials returns the user name and password, or nil if the server needs none.
+func (s *Socks) credentials() (*proxy.Auth, error) {
+	if s.User == "" {
+		return nil, nil
 	}
-	reasons := [...]string{
-		"", "general failure", "not allowed by the proxy's rules", "network unreachable", "host unreachable", "connection refused",
-		"TTL expired", "command not supported", "address type not supported",
+	password, err := ReadSecret(s.PasswordFile)
+	if err != nil {
+		return nil, err
 	}
-	switch code := int(head[1]); {
-	case head[0] != socksVersion:
+	return &proxy.Auth{User: s.User, Password: password}, nil
+}
+
+// socksMessages rewords the errors of package proxy, which have no types.
+var socksMessages = map[string]string{
+	"no acceptable authentication methods":            "the proxy did not accept the authentication method; check whether it needs a user name and password",
+	"username/password authentication failed":         "the proxy rejected the credentials",
+	"invalid username/password":                       "the user name or password is longer than 255 bytes",
+	"unknown error general SOCKS server failure":      "general failure",
+	"unknown error connection not allowed by ruleset": "not allowed by the proxy's rules",
+}
+
+// explainSocksError returns the cause of a failed handshake, without the addresses that package proxy adds.
+func explainSocksError(err error) error {
+	cause := cmp.Or(errors.Unwrap(err), err)
+	if message, ok := socksMessages[cause.Error()]; ok {
+		return errors.New(message)
+	}
+	if reply, ok := strings.CutPrefix(cause.Error(), "unknown error "); ok {
+		return errors.New(reply)
+	}
+	if strings.HasPrefix(cause.Error(), "unexpected protocol version") {
 		return errors.New("the server is not a SOCKS5 proxy")
-	case code >= len(reasons):
-		return fmt.Errorf("the SOCKS proxy returned error code %d", code)
-	case code != 0:
-		return errors.New(reasons[code])
 	}
-	size := 0
-	switch head[3] {
-	case socksIPv4:
-		size = net.IPv4len
-	case socksIPv6:
-		size = net.IPv6len
-	case socksName:
-		var n [1]byte
-		if _, err := io.ReadFull(nc, n[:]); err != nil {
-			return err
-		}
-		size = int(n[0])
-	}
-	_, err := io.CopyN(io.Discard, nc, int64(size+2))
-	return err
+	return cause
 }
