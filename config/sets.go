@@ -9,6 +9,7 @@ import (
 
 	"quorumta/config/strict"
 	"quorumta/config/value"
+	"quorumta/internal/textfile"
 )
 
 // NetworkSet is a named set of networks, given as a list, in a file, or by other sets.
@@ -64,7 +65,7 @@ func isBinaryFile(name string) bool {
 	defer func() { _ = f.Close() }()
 	head := make([]byte, 512)
 	n, _ := io.ReadFull(f, head)
-	return bytes.IndexByte(head[:n], 0) >= 0 && !bytes.HasPrefix(head, []byte{0xff, 0xfe}) && !bytes.HasPrefix(head, []byte{0xfe, 0xff})
+	return bytes.IndexByte(head[:n], 0) >= 0 && !textfile.HasUTF16BOM(head)
 }
 
 // checkTableFile verifies that a table file exists, is a regular file and is not a compiled database. Its

@@ -112,7 +112,7 @@ func decodeText(file io.ReaderAt, size int64) (*io.SectionReader, error) {
 func isUTF16(file io.ReaderAt) bool {
 	var bom [2]byte
 	_, _ = file.ReadAt(bom[:], 0) // reading the content reports an error
-	return bom == [2]byte{0xff, 0xfe} || bom == [2]byte{0xfe, 0xff}
+	return textfile.HasUTF16BOM(bom[:])
 }
 
 // isBinary reports whether a file that is not in UTF-16 has a NUL byte near its start, as databases do.

@@ -133,7 +133,11 @@ func ReadSecret(path string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("cannot read the password or token file: %w", err)
 	}
-	line, _, _ := strings.Cut(string(textfile.Decode(text)), "\n")
+	text = textfile.Decode(text)
+	if err := textfile.CheckDecoded(text); err != nil {
+		return "", fmt.Errorf("%s: %w", path, err)
+	}
+	line, _, _ := strings.Cut(string(text), "\n")
 	line = strings.TrimSuffix(line, "\r")
 	if line == "" {
 		return "", fmt.Errorf("the first line of the password or token file %s is empty", path)

@@ -14,13 +14,13 @@ import (
 // byteOrderMark is U+FEFF encoded in UTF-8.
 const byteOrderMark = "\uFEFF"
 
-// Read reads a file, and decodes it as Decode does.
+// Read reads a file, and decodes it as Decode does. It fails for UTF-16 that cannot be decoded.
 func Read(path string) ([]byte, error) {
 	raw, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
-	return Decode(raw), nil
+	return decodeFile(path, raw)
 }
 
 // ReadFS is like Read for a file in an fs.FS.
@@ -29,17 +29,29 @@ func ReadFS(files fs.FS, name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return Decode(raw), nil
+	return decodeFile(name, raw)
+}
+
+// decodeFile decodes and checks the content of the named file.
+func decodeFile(name string, raw []byte) ([]byte, error) {
+	text := Decode(raw)
+	if err := CheckDecoded(text); err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return text, nil
 }
 
 // Decode converts a file's content to UTF-8 and removes byte-order marks. If the only line endings are
-// carriage returns, they become newlines. Bytes that are neither UTF-8 nor UTF-16 are left unchanged, and so are lines
-// of UTF-8 that were appended to UTF-16.
+// carriage returns, they become newlines. Anything but UTF-16 with a byte-order mark is taken to be UTF-8, and its
+// invalid bytes are left unchanged. Damaged or mixed UTF-16 is returned as it is, for CheckDecoded and EncodingErrors
+// to report.
 func Decode(raw []byte) []byte {
-	if text, ok := decodeUTF16(raw); ok {
+	if HasUTF16BOM(raw) {
+		text, ok := decodeUTF16(raw)
+		if !ok {
+			return raw
+		}
 		raw = text
-	} else if _, isDamaged := utf16Order(raw); isDamaged {
-		return raw
 	}
 	if bytes.IndexByte(raw, '\r') >= 0 && bytes.IndexByte(raw, '\n') < 0 && utf8.Valid(raw) {
 		raw = bytes.ReplaceAll(raw, []byte("\r"), []byte("\n"))

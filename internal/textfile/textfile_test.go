@@ -31,8 +31,7 @@ func TestDecodeConvertsToUTF8(t *testing.T) {
 		"bytes like a mark":    {"\xff\xfe\x00\xd8", "\xff\xfe\x00\xd8"},
 		"carriage returns":     {"a: b\rc: d\r", "a: b\nc: d\n"},
 		"a random secret":      {"\xfc\ra", "\xfc\ra"},
-		"UTF-16 without marks": {"a\x00:\x00 \x00\xfc\x00\n\x00", "a: ü\n"},
-		"the same, turned":     {"\x00a\x00:\x00 \x00\xfc\x00\n", "a: ü\n"},
+		"invalid after a mark": {"\uFEFFm\xfcller\x00\n", "m\xfcller\x00\n"},
 		"zero bytes at an end": {"a: b\n\x00\x00\x00", "a: b\n\x00\x00\x00"},
 		"a key of 32 bytes":    {"\x8a\x00\x17\x99\x21\x00\xfe\x10", "\x8a\x00\x17\x99\x21\x00\xfe\x10"},
 		"half a character":     {"\xff\xfea", "\xff\xfea"},
@@ -109,9 +108,6 @@ func TestAppendedUTF16IsAnError(t *testing.T) {
 	for _, order := range []unicode.Endianness{unicode.LittleEndian, unicode.BigEndian} {
 		const lines = "почта.example REJECT\r\nspam.example REJECT\r\njunk.example REJECT\r\n"
 		encoder := unicode.UTF16(order, unicode.IgnoreBOM).NewEncoder()
-		if whole, _ := encoder.String(lines); string(Decode([]byte(whole))) != lines {
-			t.Errorf("Decode() = %q, want %q", Decode([]byte(whole)), lines)
-		}
 		appended, _ := encoder.String("a" + lines)
 		for _, start := range []string{"#\n", "a.example OK", "a.example OK\n", "a.example OK\r\n", "\uFEFFa.example OK\n", "\xfc.example OK\r\n"} {
 			if text := Decode([]byte(start + appended)); len(EncodingErrors(text, "")) == 0 {
@@ -121,36 +117,31 @@ func TestAppendedUTF16IsAnError(t *testing.T) {
 	}
 }
 
-func TestTextAppendedToUTF16IsRead(t *testing.T) {
+func TestUnmarkedAndMixedUTF16IsRefused(t *testing.T) {
 	const lines = "spam.example REJECT\r\njunk.example REJECT\r\n"
 	for _, order := range []unicode.Endianness{unicode.LittleEndian, unicode.BigEndian} {
-		for _, mark := range []unicode.BOMPolicy{unicode.UseBOM, unicode.IgnoreBOM} {
-			wide := func(text string) string {
-				raw, _ := unicode.UTF16(order, mark).NewEncoder().String(text)
-				return raw
+		encode := func(text string) string {
+			raw, _ := unicode.UTF16(order, unicode.UseBOM).NewEncoder().String(text)
+			return raw
+		}
+		for _, end := range []string{"", "# 東京支店", "# 打印机在上海\n", "打印机在上海\n", "# 東京線上", "上", "あいうえお", "ਸਰਸਰ", "почта"} {
+			if got := string(Decode([]byte(encode(lines + end)))); got != lines+end {
+				t.Errorf("Decode() = %q, want %q", got, lines+end)
 			}
-			check := func(raw, want string) {
-				t.Helper()
-				if got := string(Decode([]byte(raw))); got != want {
-					t.Errorf("Decode(%q) = %q, want %q", raw, got, want)
-				}
+		}
+		marked := encode(lines)
+		unmarked := marked[2:]
+		files := []string{unmarked, marked[:len(marked)-1]}
+		for _, line := range []string{"a.example OK\n", "ab.example OK\n", "a.example OK\r\n", "root: anna\r\n", "10.1.2.3/8\r\n", "müller: anna\n"} {
+			files = append(files, marked+line, marked+line+marked, marked+line+unmarked, encode("c OK")+line, marked+strings.TrimSpace(line), encode("")+line)
+		}
+		for _, raw := range files {
+			text, err := ReadFS(fstest.MapFS{"x": {Data: []byte(raw)}}, "x")
+			if err == nil || !strings.Contains(err.Error(), "save the file as UTF-8") {
+				t.Errorf("ReadFS(%q) = %q, %v; want advice to save it as UTF-8", raw, text, err)
 			}
-			for _, end := range []string{"", "# 東京支店", "# 東京支店\n", "# 線上\n", "# 東上京支店\n", "# 東京線上", "上", "あいうえお", "ਸਰਸਰ REJECT\n", "почта"} {
-				check(wide(lines+end), lines+end)
-			}
-			for _, appended := range []string{"a.example OK\n", "ab.example OK\n", "a.example OK\r\n", "müller: anna\n\nb.example OK\n"} {
-				check(wide(lines)+appended, lines+appended)
-				check(wide(lines)+"\uFEFF"+appended, lines+appended)
-				check(wide(lines+"c OK")+appended, lines+"c OK\n"+appended)
-				check(wide(lines)+appended+wide(lines)+appended, lines+appended+lines+appended)
-				check(wide("")+appended, appended)
-			}
-			check(wide(lines)+"root ann\n"+wide(lines)+"root ann\n", lines+"root ann\n"+lines+"root ann\n")
-			for _, appended := range []string{"\n", "\r\n", "root\n", "a.example OK", "ab.example OK", "m\xfcller: ann\r\n", "m\xfcller: anna\r\n"} {
-				check(wide(lines)+appended, lines+appended)
-			}
-			if cut := wide(lines + "c"); len(EncodingErrors(Decode([]byte(cut[:len(cut)-1])), "")) == 0 {
-				t.Error("a file that ends inside a character is decoded without an error")
+			if len(EncodingErrors(Decode([]byte(raw)), "")) == 0 {
+				t.Errorf("%q has no encoding errors", raw)
 			}
 		}
 	}
@@ -180,8 +171,8 @@ func TestUTF16IsReadInAnyLanguage(t *testing.T) {
 				}
 				raw, _ = unicode.UTF16(order, unicode.UseBOM).NewEncoder().String(text + "\r\n")
 				for _, line := range []string{"a.example OK\n", "192.0.2.10 OK\n", "root: anna\r\n"} {
-					if got, want := string(Decode([]byte(raw+line))), text+"\r\n"+line; got != want {
-						t.Fatalf("Decode(%q) = %q, want %q", raw+line, got, want)
+					if got := Decode([]byte(raw + line)); CheckDecoded(got) == nil {
+						t.Fatalf("Decode(%q) = %q, without an error", raw+line, got)
 					}
 				}
 			}

@@ -188,7 +188,7 @@ func checkIsText(text []byte) (errs LineErrors) {
 	if textfile.IsErrorPage(text) {
 		return LineErrors{{Line: 1, Message: "the file contains a web page or an HTTP error instead of a table: check the job that downloads it"}}
 	}
-	if bytes.IndexByte(text, 0) >= 0 {
+	if bytes.IndexByte(text, 0) >= 0 || textfile.HasUTF16BOM(text) {
 		for _, x := range textfile.EncodingErrors(text, "") {
 			errs = append(errs, LineError{Line: x.Line, Message: x.Message})
 		}

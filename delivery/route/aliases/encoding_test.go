@@ -44,3 +44,14 @@ func TestQuotedListIsReported(t *testing.T) {
 		t.Errorf("errors = %v, want one", errs)
 	}
 }
+
+func TestUndecodedUTF16IsUnusable(t *testing.T) {
+	const unmarked = "a\x00:\x00 \x00b\x00\n\x00"
+	for _, raw := range []string{unmarked, "\xff\xfe" + unmarked + "root: anna\r\n"} {
+		for _, isList := range []bool{false, true} {
+			if p := parseFile([]byte(raw), isList); !strings.Contains(p.unusable, "save the file as UTF-8") {
+				t.Errorf("parseFile(%q, %v).unusable = %q, want advice to save it as UTF-8", raw, isList, p.unusable)
+			}
+		}
+	}
+}

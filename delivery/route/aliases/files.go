@@ -338,6 +338,10 @@ type parsedFile struct {
 func parseFile(raw []byte, isList bool) *parsedFile {
 	p := &parsedFile{size: int64(len(raw))}
 	text := textfile.Decode(raw)
+	if err := textfile.CheckDecoded(text); err != nil {
+		p.unusable = " " + err.Error()
+		return p
+	}
 	if textfile.IsErrorPage(text) {
 		p.unusable = " the file contains a web page instead of aliases; check the job that downloads it"
 		return p
