@@ -7,6 +7,7 @@ import (
 
 	"quorumta/config/value"
 	"quorumta/internal/lazyregexp"
+	"quorumta/internal/timeutil"
 	"quorumta/mail"
 	"quorumta/mail/header"
 	"quorumta/policy"
@@ -127,7 +128,7 @@ func (c *checker) checkRuleEffects(path string, r *value.Rule, groups ...string)
 	if strings.Contains(r.Delay, "${") {
 		return
 	}
-	switch d, err := value.ParseDuration(r.Delay); {
+	switch d, err := timeutil.ParseDuration(r.Delay); {
 	case err != nil:
 		c.errorAt(path+".delay", strconv.Quote(r.Delay)+": "+err.Error(), "")
 	case d > maxRuleDelay:

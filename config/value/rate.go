@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorumta/internal/lazyregexp"
+	"quorumta/internal/timeutil"
 	"quorumta/mail"
 )
 
@@ -155,7 +156,7 @@ func ParseRate(text string) (count int64, per time.Duration, err error) {
 	if window != "" && window[0] >= 'a' && window[0] <= 'z' { // 100/h
 		window = "1" + window
 	}
-	per, err = ParseDuration(window)
+	per, err = timeutil.ParseDuration(window)
 	if err != nil || per < time.Second || per > maxRatePeriod {
 		return 0, 0, fmt.Errorf("invalid rate limit %q: the period must be between 1s and 31d, as in 100/1h", text)
 	}

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"quorumta/internal/timeutil"
 )
 
 // Duration is a time.Duration written as 90s, 15m, 4h or 7d.
@@ -21,41 +23,17 @@ type Size int64
 type Prefix netip.Prefix
 
 var (
-	errDuration = errors.New("expected a duration such as 90s, 15m, 4h or 7d")
-	errSize     = errors.New("expected a size such as 512, 50KB, 50MB or 5GB")
-	errPrefix   = errors.New(`expected an IP address or a network such as 10.20.0.0/16 or "2001:db8::/32"`)
+	errSize   = errors.New("expected a size such as 512, 50KB, 50MB or 5GB")
+	errPrefix = errors.New(`expected an IP address or a network such as 10.20.0.0/16 or "2001:db8::/32"`)
 )
 
 // Parse sets d from a duration such as 90s, 7d or 1h30m.
 func (d *Duration) Parse(s string) error {
-	v, err := ParseDuration(s)
+	v, err := timeutil.ParseDuration(s)
 	if err == nil {
 		*d = Duration(v)
 	}
 	return err
-}
-
-// ParseDuration parses a non-negative duration such as 90s, 15m, 4h, 7d or 1d12h.
-func ParseDuration(s string) (time.Duration, error) {
-	if days, rest, ok := strings.Cut(s, "d"); ok {
-		n, err := strconv.ParseUint(days, 10, 16)
-		if err != nil {
-			return 0, errDuration
-		}
-		remainder := time.Duration(0)
-		if rest != "" {
-			remainder, err = time.ParseDuration(rest)
-			if err != nil || remainder < 0 {
-				return 0, errDuration
-			}
-		}
-		return time.Duration(n)*24*time.Hour + remainder, nil
-	}
-	v, err := time.ParseDuration(s)
-	if err != nil || v < 0 {
-		return 0, errDuration
-	}
-	return v, nil
 }
 
 // Parse sets b from a size such as 50MB. On error b keeps its value, so that the default causes no further

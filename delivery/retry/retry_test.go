@@ -225,6 +225,7 @@ func TestParseStep(t *testing.T) {
 		"F 2h 15m":       "F 2h 15m",
 		"G,16h,1h,1.5":   "G 16h 1h 1.5",
 		" H 1d12h 90s 2": "H 1d12h 1m30s 2",
+		"F 1.5h 15m":     "F 1h30m 15m",
 		"F 2w 1d":        "F 14d 1d",
 	} {
 		step, err := ParseStep(text)
@@ -233,21 +234,21 @@ func TestParseStep(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"":                `"F cutoff interval"`,
-		"X 1h 1m":         `"F cutoff interval"`,
-		"F 1h":            "expected 2 values after F, as in F 2h 15m",
-		"F 1h 15m 2":      "expected 2 values after F",
-		"G 1h 15m":        "expected 3 values after G, as in G 16h 1h 1.5",
-		"F 1h 15":         `invalid duration "15"`,
-		"F 1.5h 15m":      `invalid duration "1.5h"`,
-		"F 0s 15m":        "cutoff must be greater than zero",
-		"F 1h 0s":         "too short",
-		"G 1h 1m 0.5":     "factor 0.5 must be between 1 and 100",
-		"G 1h 1m x":       "expected a number",
-		"G 1h 1m NaN":     "factor NaN",
-		"F 99999999w 1d":  "longer than ten years",
-		"F 520w520w 1d":   "longer than ten years",
-		"F 9999999999d 1": "longer than ten years",
+		"":               `"F cutoff interval"`,
+		"X 1h 1m":        `"F cutoff interval"`,
+		"F 1h":           "expected 2 values after F, as in F 2h 15m",
+		"F 1h 15m 2":     "expected 2 values after F",
+		"G 1h 15m":       "expected 3 values after G, as in G 16h 1h 1.5",
+		"F 1h 15":        `invalid duration "15"`,
+		"F 1h 1.5s":      `invalid duration "1.5s"`,
+		"F 0s 15m":       "cutoff must be greater than zero",
+		"F 1h 0s":        "too short",
+		"G 1h 1m 0.5":    "factor 0.5 must be between 1 and 100",
+		"G 1h 1m x":      "expected a number",
+		"G 1h 1m NaN":    "factor NaN",
+		"F 99999999w 1d": "invalid duration",
+		"F 520w520w 1d":  "longer than ten years",
+		"F 9999d 1":      "longer than ten years",
 	} {
 		if _, err := ParseStep(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %s", text, err, want)

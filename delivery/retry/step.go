@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"quorumta/internal/timeutil"
 )
 
 // Step is one phase of a retry schedule.
@@ -118,29 +120,16 @@ const (
 // maxDuration keeps sums of durations from overflowing.
 const maxDuration = 520 * week
 
-// parseDuration parses a duration such as "15m" or "1d12h", up to maxDuration.
+// parseDuration parses a duration of whole seconds, up to maxDuration.
 func parseDuration(s string) (time.Duration, error) {
-	units := map[byte]time.Duration{'s': time.Second, 'm': time.Minute, 'h': time.Hour, 'd': day, 'w': week}
-	var total time.Duration
-	for rest := s; ; {
-		digits := 0
-		for digits < len(rest) && rest[digits] >= '0' && rest[digits] <= '9' {
-			digits++
-		}
-		if digits == 0 || digits == len(rest) || units[rest[digits]] == 0 {
-			return 0, fmt.Errorf("invalid duration %q; examples are 15m, 4h and 1d12h", s)
-		}
-		n, err := strconv.ParseInt(rest[:digits], 10, 32)
-		unit := units[rest[digits]]
-		if err != nil || n > int64(maxDuration/unit) || total+time.Duration(n)*unit > maxDuration {
-			return 0, fmt.Errorf("%q is longer than ten years", s)
-		}
-		total += time.Duration(n) * unit
-		rest = rest[digits+1:]
-		if rest == "" {
-			return total, nil
-		}
+	d, err := timeutil.ParseDuration(s)
+	if err != nil || d%time.Second != 0 {
+		return 0, fmt.Errorf("invalid duration %q; examples are 15m, 4h and 1d12h", s)
 	}
+	if d > maxDuration {
+		return 0, fmt.Errorf("%q is longer than ten years", s)
+	}
+	return d, nil
 }
 
 // formatDuration formats d in days, hours, minutes and seconds, such as "1d12h".

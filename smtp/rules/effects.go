@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"quorumta/internal/timeutil"
 	"quorumta/mail"
 	"quorumta/mail/header"
 	"quorumta/policy"
@@ -108,13 +109,17 @@ func (e *Effects) evalDelay(input *policy.Input) (delay time.Duration, err error
 		return 0, nil
 	}
 	text, err := e.Delay.Eval(input)
+	magnitude, isNegative := strings.CutPrefix(text, "-")
 	if err == nil && text != "" {
-		delay, err = time.ParseDuration(text)
+		delay, err = timeutil.ParseDuration(magnitude)
 	}
 	if err != nil {
 		return 0, fmt.Errorf("delay: %w", err)
 	}
-	return max(0, min(delay, MaxDelay)), nil
+	if isNegative {
+		return 0, nil
+	}
+	return min(delay, MaxDelay), nil
 }
 
 // eval returns the header field, or "" for none. Untrusted input can only be part of the value, never the name
