@@ -40,6 +40,10 @@ type Analysis struct {
 	TableUses          []TableUse
 
 	env *Env
+	// variablesOutsideKeys lists the Variables that are used elsewhere than in the key of a call of find or get.
+	variablesOutsideKeys []string
+	// selectors lists the variables on the left of == or in, unless that test is negated.
+	selectors []string
 	// operand is set if the expression is only a variable.
 	operand Operand
 	// operator is the logical operator that joins terms, or "" for a test.
@@ -88,6 +92,29 @@ func parseWithoutMacros(source string) (*ast.AST, bool) {
 	return tree, len(issues.GetErrors()) == 0
 }
 
+// LookupCall is an expression that only calls find or get on a lookup table.
+type LookupCall struct {
+	// Table is the table's name, and Key the canonical text of the key's expression.
+	Table, Key string
+	// HasDefault is set if the call has a second argument. Default is its value if it is a string literal.
+	HasDefault bool
+	Default    string
+}
+
+// ParseLookupCall parses an expression, and reports whether it is a LookupCall.
+func ParseLookupCall(source string) (call LookupCall, ok bool) {
+	tree, ok := parseWithoutMacros(source)
+	if !ok || lookupTable(tree.Expr()) == "" {
+		return LookupCall{}, false
+	}
+	args := tree.Expr().AsCall().Args()
+	call = LookupCall{Table: lookupTable(tree.Expr()), Key: canonicalText(args[0], tree.SourceInfo(), source), HasDefault: len(args) > 1}
+	if call.HasDefault {
+		call.Default, _ = stringLiteral(args[1])
+	}
+	return call, true
+}
+
 // describe analyzes a part of the syntax tree of source.
 func (z *Analyzer) describe(e ast.Expr, info *ast.SourceInfo, source string) *Analysis {
 	a := &Analysis{Text: canonicalText(e, info, source), env: z.env, ResultVariables: resultVariables(e), operand: analysisBuilder{}.operand(e)}
@@ -127,6 +154,16 @@ func canonicalText(e ast.Expr, info *ast.SourceInfo, source string) string {
 
 // Uses reports whether the expression reads any of the named variables, or a variable in any of the named groups.
 func (a *Analysis) Uses(names ...string) bool { return usesAny(a.Variables, names) }
+
+// UsesOutsideKeys is like Uses, but ignores the keys that are passed to find and get.
+func (a *Analysis) UsesOutsideKeys(names ...string) bool {
+	return usesAny(a.variablesOutsideKeys, names)
+}
+
+// SelectsBy reports whether a condition tests a variable with == or in, and negates none of its tests.
+func (a *Analysis) SelectsBy(variable string) bool {
+	return slices.Contains(a.selectors, variable) && !a.HasNegation()
+}
 
 // usesAny implements Analysis.Uses.
 func usesAny(variables, names []string) bool {

@@ -77,6 +77,8 @@ type analysisBuilder struct {
 	// loopRanges maps the variables of the enclosing macros to the lists that they range over.
 	loopRanges map[string]ast.Expr
 	negated    bool
+	// inKey is set within the key of a call of find or get.
+	inKey bool
 }
 
 // walk adds e and its subexpressions.
@@ -109,7 +111,11 @@ func (s analysisBuilder) walk(e ast.Expr) {
 // walkCall implements walk for a function, an operator or a macro.
 func (s analysisBuilder) walkCall(e ast.Expr) {
 	args := operandsOf(e.AsCall())
-	switch function := e.AsCall().FunctionName(); {
+	function := e.AsCall().FunctionName()
+	if (function == operators.Equals || function == operators.In) && !s.negated {
+		s.selectors = append(s.selectors, s.operand(args[0]).Name)
+	}
+	switch {
 	case slices.Contains(loopMacros, function) && len(args) > 2:
 		s.walk(args[0])
 		inner := map[string]ast.Expr{}
@@ -133,7 +139,10 @@ func (s analysisBuilder) walkCall(e ast.Expr) {
 			use.HasDefault = lookupTable(args[2]) == "" && (!isLiteral || text != "")
 		}
 		s.addTableUses(use, args[1])
-		args = args[1:]
+		key := s
+		key.inKey = true
+		key.walk(args[1])
+		args = args[2:]
 	default:
 		s.addCall(function, args[0], args[1])
 	}
@@ -151,6 +160,9 @@ func isTable(name string) bool {
 func (s analysisBuilder) addVariable(name string) {
 	if !slices.Contains(s.Variables, name) {
 		s.Variables = append(s.Variables, name)
+	}
+	if !s.inKey && !slices.Contains(s.variablesOutsideKeys, name) {
+		s.variablesOutsideKeys = append(s.variablesOutsideKeys, name)
 	}
 }
 

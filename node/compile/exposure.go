@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"quorumta/config"
-	"quorumta/internal/lazyregexp"
+	"quorumta/policy"
 )
 
 // internalRanges are the kinds of address that no internet mail host has. A recipient's DNS records must not
@@ -26,22 +26,23 @@ var internalRanges = []struct {
 	}, true},
 }
 
-// domainCondition matches a condition that selects specific recipient domains, whose hosts the operator knows.
-var domainCondition = lazyregexp.New(`\brcpt\.domain\s*(==|in\b)`)
-
-var (
-	// tableLookup matches a table lookup in a host template. Its result is trusted.
-	tableLookup = lazyregexp.New("lookups\\.(`[^`]*`|\\w+)\\.(find|get)\\([^()]*\\)")
-	// untrustedInput matches variables that come from the message or its client.
-	untrustedInput = lazyregexp.New(`\b(rcpt|sender|from|header|client\.name|client\.helo)\b`)
-)
+// untrustedVariables come from the message or its client.
+var untrustedVariables = []string{"rcpt", "sender", "from", "header", "client.name", "client.helo"}
 
 // hasUntrustedHosts reports whether outsiders can choose a router's hosts, through MX records or variables in
-// its host templates.
-func hasUntrustedHosts(r *config.Router) bool {
-	return r.MX != nil || slices.ContainsFunc(slices.Concat(append(r.Hosts[:len(r.Hosts):len(r.Hosts)], r.Fallback)...), func(host string) bool {
-		return config.HasExpression(host) && untrustedInput.MatchString(tableLookup.ReplaceAllString(host, ""))
-	})
+// its host templates. The values of tables are trusted.
+func hasUntrustedHosts(z *policy.Analyzer, r *config.Router) bool {
+	if r.MX != nil {
+		return true
+	}
+	for _, host := range append(slices.Concat(r.Hosts...), r.Fallback...) {
+		for _, expression := range z.AnalyzeTemplate(host) {
+			if expression.UsesOutsideKeys(untrustedVariables...) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // SecurityWarnings returns security warnings: routers that can be directed to internal addresses, and world-readable
@@ -54,9 +55,11 @@ func SecurityWarnings(f *config.File) []string {
 // addresses.
 func internalRouteWarnings(f *config.File) []string {
 	var out []string
+	z := f.Env().NewAnalyzer()
 	for i := range f.Routers {
 		r := &f.Routers[i]
-		if !hasUntrustedHosts(r) || (domainCondition.MatchString(r.If) && !strings.Contains(r.If, "!")) {
+		// The operator knows the hosts of specific recipient domains.
+		if !hasUntrustedHosts(z, r) || z.Analyze(r.If).SelectsBy("rcpt.domain") {
 			continue
 		}
 		ignore := hostOptions(f, r).Ignore

@@ -4,27 +4,23 @@ import (
 	"crypto/fips140"
 	"errors"
 	"os"
-	"regexp"
 	"slices"
-	"strings"
 
 	"quorumta/config"
 	"quorumta/config/strict"
 	"quorumta/config/value"
 	"quorumta/internal/tlsutil"
 	"quorumta/node/lint"
+	"quorumta/policy"
 	"quorumta/policy/table"
 	"quorumta/security/login"
 )
 
-// directHashLookup matches an expression that returns a table's value for the login unchanged.
-var directHashLookup = regexp.MustCompile("^\\s*lookups\\.(`[^`]+`|\\w+)\\.(?:get|find)\\(\\s*login\\s*\\)\\s*$")
-
 // PasswordTable returns the name of the table in which a backend's password expression looks up the login, or "" if
 // the expression does anything else.
 func PasswordTable(expression string) string {
-	if m := directHashLookup.FindStringSubmatch(expression); m != nil {
-		return strings.Trim(m[1], "`")
+	if call, ok := policy.ParseLookupCall(expression); ok && call.Key == "login" && !call.HasDefault {
+		return call.Table
 	}
 	return ""
 }

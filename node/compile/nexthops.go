@@ -25,14 +25,14 @@ func (v *tableReview) unusableNextHops() (out []strict.Finding) {
 				continue
 			}
 			check, criteria := nextHopChecker(f, r)
-			if m := valueLookup.FindStringSubmatch(host); m != nil {
-				name := strings.Trim(m[2], "`")
+			if before, call, after, ok := splitLookupTemplate(host); ok {
+				name := call.Table
 				tested := v.testedValues(name, conditions)
 				out = append(out, v.invalidValues(name, fmt.Sprintf("hop %q %q %s", host, tested, criteria), func(text string) error {
 					if tested.match(text) {
 						return nil
 					}
-					return check(m[1] + text + m[4])
+					return check(before + text + after)
 				})...)
 				continue
 			}

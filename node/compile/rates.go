@@ -3,7 +3,6 @@ package compile
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -73,9 +72,17 @@ func compileRate(env *policy.Env, r *value.Rate) (x rules.Rate, err error) {
 	return x, nil
 }
 
-// valueLookup matches a template that takes a table's value unchanged. It captures the text before the expression,
-// the table's name, the default value and the text after the expression.
-var valueLookup = regexp.MustCompile("^([^$]*)\\$\\{\\s*lookups\\.(`[^`]+`|\\w+)\\.(?:get|find)\\((?:[^()]|\\([^()]*\\))*?(?:,\\s*['\"]([^'\"]+)['\"])?\\s*\\)\\s*\\}([^$]*)$")
+// splitLookupTemplate returns the only expression of a template and the text around it, if the expression takes a
+// table's value unchanged.
+func splitLookupTemplate(template string) (before string, call policy.LookupCall, after string, ok bool) {
+	sources := policy.TemplateExpressions(template)
+	if len(sources) != 1 {
+		return "", call, "", false
+	}
+	before, after, _ = strings.Cut(template, "${"+sources[0]+"}")
+	call, ok = policy.ParseLookupCall(sources[0])
+	return before, call, after, ok
+}
 
 // maxCachedValues limits the valid values of one table that are checked only once.
 const maxCachedValues = 1000
@@ -86,22 +93,22 @@ func (v *tableReview) unusableLimits() (out []strict.Finding) {
 	for i := range f.Rates {
 		r := &f.Rates[i]
 		for _, l := range r.Limits() {
-			m := valueLookup.FindStringSubmatch(l.Text)
-			if m == nil {
+			before, call, after, ok := splitLookupTemplate(l.Text)
+			if !ok {
 				continue
 			}
 			check := func(text string) error {
-				_, err := l.Parse(m[1] + text + m[4])
-				err = cmp.Or(err, l.CheckWhole(m[1]+text+m[4]))
+				_, err := l.Parse(before + text + after)
+				err = cmp.Or(err, l.CheckWhole(before+text+after))
 				if err != nil {
 					return fmt.Errorf("rate limit %s cannot use this value: %w", r.Name, err)
 				}
 				return nil
 			}
-			if err := check(m[3]); m[3] != "" && err != nil {
-				out = append(out, f.DefectAt(fmt.Sprintf("rates[%d].%s", i, l.Key), err.Error(), m[3]))
+			if err := check(call.Default); call.Default != "" && err != nil {
+				out = append(out, f.DefectAt(fmt.Sprintf("rates[%d].%s", i, l.Key), err.Error(), call.Default))
 			}
-			out = append(out, v.invalidValues(strings.Trim(m[2], "`"), fmt.Sprintf("limit %q %#v", r.Name, l), check)...)
+			out = append(out, v.invalidValues(call.Table, fmt.Sprintf("limit %q %#v", r.Name, l), check)...)
 		}
 	}
 	return out

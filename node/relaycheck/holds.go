@@ -3,7 +3,6 @@ package relaycheck
 import (
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -14,9 +13,6 @@ import (
 	"quorumta/policy/table"
 	"quorumta/smtp/rules"
 )
-
-// networkReference matches the name of a network in an expression.
-var networkReference = regexp.MustCompile(`\bnets\.(\w+|` + "`[^`]+`)")
 
 // HoldWarnings returns a warning for each recipient rule whose hold is known to end in a refusal: for a client that may
 // not relay, or for a recipient who has a router but whom no rule accepts. f and c are as for FindOpening.
@@ -69,8 +65,10 @@ func heldKeys(f *config.File, r *value.Rule) (keys []string) {
 			addHeld(entriesOf(f, m[3], strings.Trim(m[4], "`")))
 		}
 	}
-	for _, m := range networkReference.FindAllStringSubmatch(expr, -1) {
-		if n, ok := f.Nets[strings.Trim(m[1], "`")]; ok {
+	z := f.Env().NewAnalyzer()
+	for _, variable := range slices.Concat(z.Analyze(r.If).Variables, z.Analyze(r.Verdict).Variables) {
+		name, isNetwork := strings.CutPrefix(variable, "nets.")
+		if n, ok := f.Nets[name]; ok && isNetwork {
 			for _, network := range n.List {
 				add(netip.Prefix(network).String(), "")
 			}

@@ -2,20 +2,12 @@ package testcmd
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 
 	"quorumta/config"
 	"quorumta/config/value"
 	"quorumta/delivery/limit"
-)
-
-// These patterns match a string in a condition, and the variables that a site rule takes from the first message.
-var (
-	stringLiteral  = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'`)
-	routerVariable = regexp.MustCompile(`\brouter\b`)
-	domainVariable = regexp.MustCompile(`\brcpt\s*\.\s*domain\b`)
 )
 
 // limitCaveat returns why the named site rule may not apply at a destination with configured hosts, or "". A node
@@ -29,12 +21,13 @@ func limitCaveat(f *config.File, rule string, dest limit.Destination) string {
 	router := &f.Routers[own]
 	otherRouters := slices.ContainsFunc(f.Routers, func(r config.Router) bool { return r.Name != router.Name && mayShareHosts(router, &r) })
 	otherDomains := otherRouters || !matchesOnlyDomain(router, dest.Domain)
+	z := f.Env().NewAnalyzer()
 	for _, s := range f.Sites[:chosen+1] {
 		if (s.Per == "address") != (f.Sites[chosen].Per == "address") {
 			continue
 		}
-		condition := stringLiteral.ReplaceAllString(s.If, `""`)
-		if (otherRouters && routerVariable.MatchString(condition)) || (otherDomains && domainVariable.MatchString(condition)) {
+		condition := z.Analyze(s.If)
+		if (otherRouters && condition.Uses("router")) || (otherDomains && condition.Uses("rcpt.domain")) {
 			return "may not apply: other mail can share this destination, and the first message routed to it selects the rule"
 		}
 	}
