@@ -86,7 +86,7 @@ func TestNodesTakeTurnsAfterADoubt(t *testing.T) {
 					dots := breakOffAtDot(c, how, broken...)
 					id := c.leader.submit(nil, "a@x.example")
 					c.drained(10*time.Second + time.Duration(len(broken)-1)*time.Minute)
-					if got := c.leader.history(id); strings.Count(got, "doubted") != len(broken) || dots[0].Load() != 1 {
+					if got := c.leader.history(id); strings.Count(got, "indoubt") != len(broken) || dots[0].Load() != 1 {
 						t.Errorf("the leader has sent %d dots; history: %s", dots[0].Load(), got)
 					}
 				})
@@ -120,7 +120,7 @@ func TestHeldDoubtIsNotDelegated(t *testing.T) {
 		breakOffAtDot(c, "close", 0)
 		id := c.leader.submit(nil, "a@x.example")
 		time.Sleep(30 * time.Second)
-		if got := c.leader.history(id); strings.Count(got, "claimed") != 1 || !strings.Contains(got, "doubted") {
+		if got := c.leader.history(id); strings.Count(got, "claimed") != 1 || !strings.Contains(got, "indoubt") {
 			t.Errorf("history: %s", got)
 		}
 	})

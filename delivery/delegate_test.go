@@ -273,7 +273,7 @@ func TestLostHelperLeavesADoubtOnlyAfterThePermit(t *testing.T) {
 			resume()
 			time.Sleep(15 * time.Second)
 			expectReceived(t, c, "hop.example", [3]int{0, doubts, 1})
-			if got := history(); strings.Count(got, "doubted") != doubts {
+			if got := history(); strings.Count(got, "indoubt") != doubts {
 				t.Errorf("history after a partition at %s: %s", command, got)
 			}
 		})

@@ -257,8 +257,8 @@ func TestInDoubt(t *testing.T) {
 		a.reply = once(".", "close")
 		id := h.submit(nil, "1@a.example", "2@a.example")
 		h.waitEmpty()
-		if story := h.history(id); !strings.Contains(story, "doubted[0 1] deferred[0 1] 0") {
-			t.Errorf("history = %q, want both recipients doubted and deferred", story)
+		if story := h.history(id); !strings.Contains(story, "indoubt[0 1] deferred[0 1] 0") {
+			t.Errorf("history = %q, want both recipients in doubt and deferred", story)
 		}
 		if len(a.got()) != 2 {
 			t.Errorf("the server received %d copies, want 2", len(a.got()))
@@ -350,7 +350,7 @@ func TestSuccessReport(t *testing.T) {
 func TestDrain(t *testing.T) {
 	for name, c := range map[string]struct{ at, want string }{
 		"before the dot": {"DATA", "returned[0]"},
-		"after the dot":  {".", "doubted[0]"},
+		"after the dot":  {".", "indoubt[0]"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

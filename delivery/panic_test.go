@@ -64,7 +64,7 @@ func TestPanicInDeliveryAffectsOneMessage(t *testing.T) {
 				h.waitFor("the other message", func() bool { return len(other.got()) == 1 })
 				want := "accepted claimed[0] returned[0]"
 				if c.checked {
-					want = "accepted claimed[0] doubted[0]"
+					want = "accepted claimed[0] indoubt[0]"
 				}
 				h.waitFor("the outcome", func() bool { return strings.HasPrefix(h.history(id), want) })
 			})
@@ -117,8 +117,8 @@ func TestPanicInRecordingHoldsMessage(t *testing.T) {
 			m, _, err := h.Queue.Show(context.Background(), id)
 			return err == nil && m != nil && m.Held
 		})
-		if story := h.history(id); !strings.HasSuffix(story, " doubted[0] held") {
-			t.Errorf("history = %q, want it to end with doubted[0] held", story)
+		if story := h.history(id); !strings.HasSuffix(story, " indoubt[0] held") {
+			t.Errorf("history = %q, want it to end with indoubt[0] held", story)
 		}
 	})
 }

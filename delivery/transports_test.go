@@ -68,7 +68,7 @@ func TestLMTPDoubtsOnlyUnansweredRecipients(t *testing.T) {
 		if len(got) != 2 || len(got[1].to) != 2 {
 			t.Fatalf("received %+v, want a second message for 2 recipients", got)
 		}
-		want := "accepted claimed[0 1 2] delivered[0] doubted[1 2] deferred[1 2] 0 claimed[1 2] delivered[1 2]"
+		want := "accepted claimed[0 1 2] delivered[0] indoubt[1 2] deferred[1 2] 0 claimed[1 2] delivered[1 2]"
 		if story := h.history(id); story != want {
 			t.Errorf("got  %s\nwant %s", story, want)
 		}

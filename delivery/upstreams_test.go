@@ -135,7 +135,7 @@ func TestUpstreamFailoverDependsOnReplies(t *testing.T) {
 		"the first takes it":    {nil, nil, "claimed[0 1] delivered[0 1]", nil},
 		"the first takes one":   {always("RCPT TO:<2@", "451 4.3.0 later"), nil, "claimed[0 1] delivered[0] returned[1] claimed[1] delivered[1]", []string{"2@there.example"}},
 		"no such address":       {always("RCPT TO:<2@", "550 5.1.1 unknown"), nil, "failed[1] 550", nil},
-		"no reply to the dot":   {always(".", "close"), nil, "claimed[0 1] doubted[0 1] deferred[0 1] 0", nil},
+		"no reply to the dot":   {always(".", "close"), nil, "claimed[0 1] indoubt[0 1] deferred[0 1] 0", nil},
 		"refused after the dot": {always(".", "554 5.2.252 SendAsDenied"), nil, "returned[0 1] claimed[0 1] delivered[0 1]", []string{"1@there.example", "2@there.example"}},
 		"both refuse":           {always("MAIL FROM:<s", "552 5.3.4 too big"), always("MAIL FROM:<s", "554 5.7.1 no"), "failed[0 1] 554", nil},
 		"later, then never":     {always("MAIL", "451 4.3.0 later"), always("MAIL", "554 5.7.1 no"), "deferred[0 1] 554", nil},

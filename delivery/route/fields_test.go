@@ -11,7 +11,7 @@ import (
 // selectingFields only decide which router takes a recipient, and which hosts it finds.
 var selectingFields = []string{
 	"Name", "If", "Affix", "MX", "Accept", "Redirect", "Flow",
-	"WaysOut", "Ignore", "MXDomains", "MXFail", "FailDefer", "SRV", "Secondary", "NotFound", "Timeout", "Self", "Texts",
+	"Upstreams", "Ignore", "MXDomains", "MXFail", "FailDefer", "SRV", "Secondary", "NotFound", "Timeout", "Self", "Templates",
 }
 
 // deliveryFields affect how mail is delivered. siteKey and routeOverride copy them by hand.
@@ -27,18 +27,18 @@ var deliveryFields = map[string]struct {
 	"Port":      {change: func(r *Router) { r.Port = 2525 }, separatesSites: true},
 	"TLS":       {change: func(r *Router) { r.TLS = TLSVerify }, separatesSites: true, survivesReroute: true},
 	"Transport": {change: func(r *Router) { r.Transport = "other" }, separatesSites: true, survivesReroute: true},
-	"Say":       {change: func(r *Router) { r.Recipient.Remove = []string{"X-Secret"} }, survivesReroute: true},
+	"Recipient": {change: func(r *Router) { r.Recipient.Remove = []string{"X-Secret"} }, survivesReroute: true},
 	// The resulting TLS policy is added to the key later.
-	"Demand": {change: func(r *Router) { r.TLSRequirements.DANE = tlspolicy.DANERequire }, survivesReroute: true},
+	"TLSRequirements": {change: func(r *Router) { r.TLSRequirements.DANE = tlspolicy.DANERequire }, survivesReroute: true},
 	// Only the router's own hosts are trusted with the trace context.
-	"Trace": {change: func(r *Router) { r.PropagateTrace = true }},
+	"PropagateTrace": {change: func(r *Router) { r.PropagateTrace = true }},
 }
 
 func TestEveryRouterFieldIsClassified(t *testing.T) {
 	fields := slices.Concat(reflect.VisibleFields(reflect.TypeFor[Router]()), reflect.VisibleFields(reflect.TypeFor[HostOptions]()))
 	for _, field := range fields {
 		_, affectsDelivery := deliveryFields[field.Name]
-		if !affectsDelivery && field.Name != "Find" && !slices.Contains(selectingFields, field.Name) {
+		if !affectsDelivery && field.Name != "HostOptions" && !slices.Contains(selectingFields, field.Name) {
 			t.Errorf("decide whether siteKey and routeOverride need the field %s, and add it to deliveryFields or selectingFields", field.Name)
 		}
 	}
