@@ -2,11 +2,11 @@ package mail
 
 import "bytes"
 
-// MERGED(mimeparts) writes the body of a multipart message (RFC 2046, section 5.1.1). Unlike mime/multipart,
-// it keeps the order of a part's header fields. A Writer is not safe for concurrent use.
-
 // MultipartWriter writes delimiters and part headers to Out. The caller writes each part's content to Out directly, and
 // must choose a Boundary that occurs in none of it.
+//
+// Unlike mime/multipart, it keeps the order of a part's header fields (RFC 2046, section 5.1.1). It is not safe for
+// concurrent use.
 type MultipartWriter struct {
 	Out      *bytes.Buffer
 	Boundary string

@@ -15,26 +15,27 @@ import (
 )
 
 // inspectContent runs header completion, filters and content rules, in that order, on a fully received
-// message. It returns the header edits.
-func (s *session) inspectContent(t *transaction, a *inboundStream) ([]mail.HeaderEdit, error) {
-	if t.policy.Content == nil && a.Filters == nil && t.senderAuth == nil && !s.mayEditHeader() && s.client.Login == "" && len(t.policy.Inspection.StoredFields) == 0 {
-		return nil, nil // nothing inspects the content
+// message. It leaves their edits in t.header.
+func (s *session) inspectContent(t *transaction, a *inboundStream) error {
+	edited := s.submission != nil || len(t.header.edits) > 0 || s.awaitsCompletion(t)
+	if t.policy.Content == nil && a.Filters == nil && t.senderAuth == nil && !edited && s.client.Login == "" && len(t.policy.Inspection.StoredFields) == 0 {
+		return nil // nothing inspects the content
 	}
 	defer s.cancelOnDisconnect(t)()
-	m := &StageInput{Input: s.policyVariables(mail.Address{}), Envelope: &t.envelope, upload: a, ctx: t.trace.ctx}
+	m := &StageInput{Input: s.policyVariables(mail.Address{}), Envelope: &t.envelope, upload: a, ctx: t.trace.ctx, header: &t.header}
 	defer s.recordHeaderInputs(t, m)
-	if err := s.completeHeader(m); err != nil {
-		return nil, s.stageFailure(stageContent, err)
+	if err := s.completeHeaderLate(t, m); err != nil {
+		return err
 	}
 	if err := s.authorizeAuthors(m); err != nil {
-		return nil, err
+		return err
 	}
 	readError := s.addContentVariables(t, m)
 	if err := s.finishFilters(t, a, m); err != nil {
-		return nil, err
+		return err
 	}
 	if err := s.runContentStage(t, m); err != nil {
-		return nil, err
+		return err
 	}
 	err := readError()
 	if err == nil {
@@ -44,9 +45,9 @@ func (s *session) inspectContent(t *transaction, a *inboundStream) ([]mail.Heade
 		err = context.Cause(t.trace.ctx)
 	}
 	if err != nil {
-		return nil, s.stageFailure(stageContent, err)
+		return s.stageFailure(stageContent, err)
 	}
-	return m.edits, nil
+	return nil
 }
 
 // cancelOnDisconnect cancels all work on the message soon after the client disconnects, until end is called.
@@ -85,12 +86,11 @@ func (s *session) addContentVariables(t *transaction, m *StageInput) (readError 
 	if t.policy.RecordSubjectIf != nil {
 		f.Content.Subject = t.capturingSubject(f.Content.Subject)
 	}
-	if len(t.submissionEdits) > 0 { // completing the header repairs its addresses
-		f.Content.ValidAddresses = func() (bool, error) { return policy.ContentOf(m.unedited().Content).ValidAddresses() }
+	if len(t.header.edits) > 0 { // completing the header repairs its addresses
+		f.Content.ValidAddresses = func() (bool, error) { return policy.ContentOf(m.originalContent).ValidAddresses() }
 	}
 	if v := t.senderAuth; v != nil {
-		original := m.unedited()
-		v.SetContent(t.trace.ctx, original.Content)
+		v.SetContent(t.trace.ctx, m.originalContent)
 		f.Content.SPF = func() (string, error) { return v.SPF(t.trace.ctx), nil }
 		f.Content.DKIM = v.DKIMDomains
 		f.Content.DMARC = v.DMARC
@@ -201,13 +201,13 @@ func (s *session) addAuthResults(t *transaction, m *StageInput) error {
 
 // rewriteHeader records in m the edits that turn the client's header into to.
 func (s *session) rewriteHeader(m *StageInput, to header.Header) error {
-	from, err := m.unedited().Header()
+	from, err := m.originalHeader()
 	if err != nil {
 		return err
 	}
 	edits, err := s.diffHeader(from, to)
 	if err == nil {
-		m.setEdits(edits)
+		m.header.setEdits(edits)
 	}
 	return err
 }

@@ -56,6 +56,21 @@ const loggedRecipients = 20
 // which the interface allows.
 func (s *session) Data(r io.Reader) error {
 	t := s.tx
+	id, err := s.receive(t, r)
+	switch {
+	case err == errDiscarded:
+		return s.acknowledgeDiscarded(t)
+	case err != nil:
+		return s.rejectMessage(t, err)
+	}
+	s.recordAccepted(t, id)
+	s.reportDiscards(t, t.header.MessageID, id)
+	return queuedReply(id)
+}
+
+// receive takes a message through every step from its first byte to its commit, and returns its ID. It returns
+// errDiscarded if the message is to be acknowledged but not stored.
+func (s *session) receive(t *transaction, r io.Reader) (mail.MessageID, error) {
 	start := time.Now()
 	buf := getBuffer(&s.server.chunkPool)
 	defer buf.release()
@@ -63,43 +78,70 @@ func (s *session) Data(r io.Reader) error {
 		r = submission.SeparateBody(r)
 	}
 	r = s.markLongLines(t, r)
-	var h HeaderScanner
+
+	// Read the header. head is the first chunk, and is valid until buf is filled again.
 	s.server.throttle(s.conn.Context())
-	head, err := readHead(r, *buf.bytes, &h)
-	s.startTrace(t, traceFields{head, h.Traceparent}, start)
-	t.captureHeader(head, &h)
+	head, err := t.header.read(r, *buf.bytes)
+	s.startTrace(t, traceFields{head, t.header.Traceparent}, start)
+	t.captureSubject()
 	if err != nil {
-		return s.rejectMessage(t, err)
+		return "", err
 	}
-	if h.ReceivedCount > s.server.limits.Load().MaxReceivedFields {
-		return s.rejectMessage(t, rejectLoop.reply())
+	if s.isLooping(t) {
+		return "", rejectLoop.reply()
 	}
 	if len(t.envelope.Recipients) == 0 { // rules discarded every recipient
-		return s.discardContent(t, r, head, *buf.bytes, &h)
+		return "", s.discardContent(t, r, head, *buf.bytes)
 	}
-	if h.Done {
-		t.recordAuthor(head)
-	}
+	t.recordAuthor()
+
+	// Complete the header and the envelope, which our Received header and the filters depend on.
 	t.applyRedirects()
-	if err := s.completeHeaderEarly(t, head, h.Done); err != nil {
-		return s.rejectMessage(t, err)
+	if err := s.completeHeaderEarly(t); err != nil {
+		return "", err
 	}
 	if err := s.rewriteSender(rewrite.EnvelopeFrom); err != nil {
-		return s.rejectMessage(t, err)
+		return "", err
 	}
 	if err := s.prioritizeByHeader(t, head); err != nil {
-		return s.rejectMessage(t, err)
+		return "", err
 	}
-	id, err := s.store(t, head, r, &buf, &h)
-	switch {
-	case err == errDiscarded:
-		return s.acknowledgeDiscarded(t, &h)
-	case err != nil:
-		return s.rejectMessage(t, err)
+
+	// Stream the content to the queue and the filters.
+	fingerprint := s.fingerprint(t, t.header.MessageID)
+	wait := s.newOutageWait("data")
+	defer wait.addSpan(t.trace.ctx)
+	defer wait.finish()
+	upload, err := s.beginUpload(t, head, fingerprint, wait)
+	if err != nil {
+		return "", err
 	}
-	s.recordAccepted(t, id)
-	s.reportDiscards(t, h.MessageID, id)
-	return queuedReply(id)
+	defer upload.stopFilters()
+	if err := s.streamContent(t, upload, fingerprint, head, r, *buf.bytes); err != nil {
+		upload.Abort()
+		return "", err
+	}
+	t.trace.endReceive()
+	buf.release() // filters and the commit may be slow
+
+	// Decide about the whole message.
+	if err := s.checkMessage(t, upload); err != nil {
+		upload.Abort()
+		return "", err
+	}
+
+	// Commit it.
+	metadata, err := s.buildSubmission(t, upload)
+	if err != nil {
+		upload.Abort()
+		return "", err
+	}
+	return upload.Commit(metadata)
+}
+
+// isLooping reports whether the header has had too many Received fields so far.
+func (s *session) isLooping(t *transaction) bool {
+	return t.header.ReceivedCount > s.server.limits.Load().MaxReceivedFields
 }
 
 // chunkPause is the wait before each chunk under memory pressure. It limits a session to 128 KiB/s.
@@ -118,105 +160,92 @@ func (s *Server) throttle(ctx context.Context) {
 	}
 }
 
-// readHead reads into buf until the header ends, the content ends or buf is full, and returns the bytes read.
-func readHead(r io.Reader, buf []byte, h *HeaderScanner) ([]byte, error) {
-	n := 0
-	for !h.Done && len(buf)-n >= 2 {
-		m, err := r.Read(buf[n:])
-		h.Scan(buf[n : n+m])
-		n += m
-		if err == io.EOF {
-			break
-		}
-		if err != nil {
-			return nil, wrapReadError(err)
-		}
+// beginUpload starts the upload of a message and starts the filters whose conditions match.
+func (s *session) beginUpload(t *transaction, head []byte, fingerprint *intake.Fingerprint, wait *outageWait) (*inboundStream, error) {
+	at := s.server.o.Now()
+	a := &inboundStream{Begin: func() (Upload, error) {
+		return s.beginStoring(t.trace.ctx, fingerprint, wait, func(id mail.MessageID) []byte {
+			return s.hideClient(receivedField(s.server.o.Hostname, s.client, &t.envelope, s.cipher, id, at))
+		})
+	}}
+	chain, err := s.filterChain(t)
+	if err == nil && len(chain) > 0 {
+		a.Filters, err = chain.Begin(t.trace.receiveContext(), s.filterMail(t), s.policyVariables(mail.Address{}))
+		a.FirstChunkForFilters = t.header.applyEdits(head)
+		a.DelayFilters = s.submission != nil && !t.header.completed
 	}
-	return buf[:n], nil
+	if err != nil {
+		return nil, s.stageFailure(stageFilters, err)
+	}
+	a.Upload, err = a.Begin()
+	if err != nil {
+		a.stopFilters()
+	}
+	return a, err
 }
 
-// store streams the content into the queue, commits it and returns the message ID. head is the part that has
-// already been read into buf.
-func (s *session) store(t *transaction, head []byte, r io.Reader, buf *pooledBuffer, h *HeaderScanner) (mail.MessageID, error) {
-	fingerprint := s.fingerprint(t, h.MessageID)
-	wait := s.newOutageWait("data")
-	defer wait.addSpan(t.trace.ctx)
-	defer wait.finish()
-	upload, err := s.beginUpload(t, head, fingerprint, wait)
-	if err != nil {
-		return "", err
-	}
-	defer upload.stopFilters()
+// streamContent writes head and the rest of r to the upload and the fingerprint. It reads into buf.
+func (s *session) streamContent(t *transaction, upload Upload, fingerprint *intake.Fingerprint, head []byte, r io.Reader, buf []byte) error {
 	for p, last := head, false; ; {
 		if _, err := upload.Write(p); err != nil {
-			upload.Abort()
-			return "", err
+			return err
 		}
 		t.size += int64(len(p))
 		_, _ = fingerprint.Write(p)
 		// RFC 6152, section 3: the next hop must be told about 8-bit content, whatever the client declared.
 		t.envelope.EightBit = t.envelope.EightBit || hasEightBit(p)
 		if last {
-			break
+			return nil
 		}
 		s.server.throttle(t.trace.ctx)
-		n, err := r.Read(*buf.bytes)
+		n, err := r.Read(buf)
 		last = err == io.EOF // a reader may return the last bytes together with io.EOF
 		if last && n == 0 {
-			break
+			return nil
 		}
 		if err != nil && !last {
-			upload.Abort()
-			return "", wrapReadError(err)
+			return wrapReadError(err)
 		}
-		p = (*buf.bytes)[:n]
-		h.Scan(p)
-		if h.ReceivedCount > s.server.limits.Load().MaxReceivedFields {
-			upload.Abort()
-			return "", rejectLoop.reply()
+		p = buf[:n]
+		t.header.Scan(p)
+		if s.isLooping(t) {
+			return rejectLoop.reply()
 		}
 	}
-	t.trace.endReceive()
-	buf.release() // filters and the commit may be slow
-	submission, err := s.prepareSubmission(t, upload, h)
-	if err != nil {
-		upload.Abort()
-		return "", err
-	}
-	return upload.Commit(submission)
 }
 
-// prepareSubmission runs every step between the last byte of a message and its commit, and returns the
-// metadata to store with the content.
-func (s *session) prepareSubmission(t *transaction, upload *inboundStream, h *HeaderScanner) (intake.Submission, error) {
+// checkMessage applies the rate limits, the content checks and the suppression list to a fully received message. It
+// records a bounce or complaint even if the message is discarded.
+func (s *session) checkMessage(t *transaction, upload *inboundStream) error {
 	t.recorded.contentComplete = true
 	t.recorded.size = t.size
 	// RFC 8689, section 4.1: the TLS-Required header is ignored if REQUIRETLS was given.
-	t.envelope.TLSOptional = !t.envelope.RequireTLS && h.TLSOptional() && s.server.o.Store.SupportsExtendedParameters()
+	t.envelope.TLSOptional = !t.envelope.RequireTLS && t.header.TLSOptional() && s.server.o.Store.SupportsExtendedParameters()
 	if err := s.countActualSize(t); err != nil {
-		return intake.Submission{}, err
+		return err
 	}
-	edits, err := s.inspectContent(t, upload)
+	err := s.inspectContent(t, upload)
 	if err == nil || err == errDiscarded {
-		err = cmp.Or(s.recordFeedback(t, h, upload.Content), err)
-	}
-	if err == nil {
-		err = s.dropSuppressed(t)
+		err = cmp.Or(s.recordFeedback(t, upload.Content), err)
 	}
 	if err != nil {
-		return intake.Submission{}, err
+		return err
 	}
-	headerID := cmp.Or(h.MessageID, addedMessageID(edits))
-	subject := h.Subject()
+	return s.dropSuppressed(t)
+}
+
+// buildSubmission returns the metadata to store with the content, including any journal report.
+func (s *session) buildSubmission(t *transaction, upload *inboundStream) (intake.Submission, error) {
+	headerID := cmp.Or(t.header.MessageID, t.header.addedMessageID())
+	subject := t.header.Subject()
 	withSubject := s.recordsSubject(t)
 	if !withSubject {
 		subject = ""
-		edits, err = t.embedSubjectChanges(upload, edits)
-		if err != nil {
+		if err := t.embedSubjectChanges(upload); err != nil {
 			return intake.Submission{}, s.stageFailure(stageContent, err)
 		}
 	}
-	above, below := t.splitTopEdits(edits)
+	above, below := t.splitTopEdits(t.header.edits)
 	submission := intake.Submission{
 		Envelope:            t.envelope,
 		Client:              s.client,
@@ -234,35 +263,12 @@ func (s *session) prepareSubmission(t *transaction, upload *inboundStream, h *He
 	omitted := t.omittedRecipients()
 	submission.Omitted = omitted.listed
 	submission.MoreOmitted = omitted.unlistedCount
-	submission.Journal, err = s.buildJournalReport(t, &submission, upload, edits)
+	journal, err := s.buildJournalReport(t, &submission, upload)
 	if err != nil {
 		return intake.Submission{}, s.stageFailure(stageJournal, err)
 	}
+	submission.Journal = journal
 	return submission, nil
-}
-
-// beginUpload starts the upload of a message and starts the filters whose conditions match.
-func (s *session) beginUpload(t *transaction, head []byte, fingerprint *intake.Fingerprint, wait *outageWait) (*inboundStream, error) {
-	at := s.server.o.Now()
-	a := &inboundStream{Begin: func() (Upload, error) {
-		return s.beginStoring(t.trace.ctx, fingerprint, wait, func(id mail.MessageID) []byte {
-			return s.hideClient(receivedField(s.server.o.Hostname, s.client, &t.envelope, s.cipher, id, at))
-		})
-	}}
-	chain, err := s.filterChain(t)
-	if err == nil && len(chain) > 0 {
-		a.Filters, err = chain.Begin(t.trace.receiveContext(), s.filterMail(t), s.policyVariables(mail.Address{}))
-		a.FirstChunkForFilters = t.withCompletedHeader(head)
-		a.DelayFilters = s.submission != nil && t.submissionEdits == nil
-	}
-	if err != nil {
-		return nil, s.stageFailure(stageFilters, err)
-	}
-	a.Upload, err = a.Begin()
-	if err != nil {
-		a.stopFilters()
-	}
-	return a, err
 }
 
 // errIncomplete means that the client disconnected or aborted the message.

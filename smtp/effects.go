@@ -70,29 +70,30 @@ func (s *session) logDiscardedRecipient(to mail.Address, rule string) {
 // errDiscarded means that the message is acknowledged but not stored.
 var errDiscarded = errors.New("the message was discarded by a policy rule")
 
-// discardContent reads and drops a message that has no recipients left, and returns the reply.
-func (s *session) discardContent(t *transaction, r io.Reader, head, buf []byte, h *HeaderScanner) error {
+// discardContent reads and drops a message that has no recipients left. It returns errDiscarded unless that
+// fails.
+func (s *session) discardContent(t *transaction, r io.Reader, head, buf []byte) error {
 	var first bytes.Buffer // a discarded bounce is still recorded as feedback
-	if mayBeFeedback(t, h) {
+	if mayBeFeedback(t) {
 		if _, err := first.ReadFrom(io.MultiReader(bytes.NewReader(head), io.LimitReader(r, feedback.MaxParsedBytes))); err != nil {
-			return s.rejectMessage(t, wrapReadError(err))
+			return wrapReadError(err)
 		}
 	}
 	n, err := io.CopyBuffer(io.Discard, struct{ io.Reader }{r}, buf)
 	if err != nil {
-		return s.rejectMessage(t, wrapReadError(err))
+		return wrapReadError(err)
 	}
 	t.size = int64(max(len(head), first.Len())) + n
-	if err := s.recordFeedback(t, h, func() (io.Reader, error) { return &first, nil }); err != nil {
-		return s.rejectMessage(t, err)
+	if err := s.recordFeedback(t, func() (io.Reader, error) { return &first, nil }); err != nil {
+		return err
 	}
-	return s.acknowledgeDiscarded(t, h)
+	return errDiscarded
 }
 
 // acknowledgeDiscarded logs and reports a discarded message, and returns a 250 reply without a queue ID.
-func (s *session) acknowledgeDiscarded(t *transaction, h *HeaderScanner) error {
+func (s *session) acknowledgeDiscarded(t *transaction) error {
 	t.accepted = true
-	s.reportDiscards(t, h.MessageID, "")
+	s.reportDiscards(t, t.header.MessageID, "")
 	s.server.o.Log.InfoContext(t.trace.ctx, "discarded", "client", s.client.IP, "helo", s.client.Helo,
 		"from", t.envelope.From.String(), "to", formatRecipients(t.envelope.Recipients), "size", t.size,
 		"rule", strings.Join(event.RuleNames(t.rules), ","))

@@ -11,14 +11,15 @@ import (
 )
 
 // mayBeFeedback reports whether a message may be a bounce or a complaint and should be parsed as one.
-func mayBeFeedback(t *transaction, h *HeaderScanner) bool {
-	return t.originalSender.IsNull() || strings.EqualFold(t.originalSender.Local, "mailer-daemon") || h.IsReport() || feedback.IsComplaintSubject(h.Subject())
+func mayBeFeedback(t *transaction) bool {
+	return t.originalSender.IsNull() || strings.EqualFold(t.originalSender.Local, "mailer-daemon") || t.header.IsReport() ||
+		feedback.IsComplaintSubject(t.header.Subject())
 }
 
 // recordFeedback adds a bounce or complaint to the history of the message that it refers to (PROTOCOL 54). It
 // runs before the 250 reply, so the client resends the report after an error.
-func (s *session) recordFeedback(t *transaction, h *HeaderScanner, content func() (io.Reader, error)) error {
-	if s.server.o.Queue == nil || !mayBeFeedback(t, h) {
+func (s *session) recordFeedback(t *transaction, content func() (io.Reader, error)) error {
+	if s.server.o.Queue == nil || !mayBeFeedback(t) {
 		return nil
 	}
 	text, err := content()

@@ -179,7 +179,7 @@ func (s *session) applyFilterChanges(t *transaction, a *inboundStream, m *StageI
 			return err
 		}
 	}
-	head, err := m.unedited().Header()
+	head, err := m.originalHeader()
 	if err != nil {
 		return err
 	}
@@ -188,6 +188,7 @@ func (s *session) applyFilterChanges(t *transaction, a *inboundStream, m *StageI
 		return fmt.Errorf("cannot read the replacement body: %w", err)
 	}
 	size, eightBit, err := a.Replace(head, body)
+	t.header.markReplaced()
 	t.size = size
 	t.envelope.EightBit = t.envelope.EightBit || eightBit
 	return err

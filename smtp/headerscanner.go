@@ -7,9 +7,6 @@ import (
 	"quorumta/mail/header"
 )
 
-// MERGED(watch) scans the header of a message as it streams by, in bounded memory. A Header is not safe for
-// concurrent use.
-
 const (
 	// maxScannedFieldBytes is the number of bytes kept of a field.
 	maxScannedFieldBytes = 256
@@ -19,6 +16,7 @@ const (
 )
 
 // HeaderScanner counts Received fields and keeps the unfolded start of a few others. The zero value is ready to use.
+// It scans the header as it streams by, in bounded memory, and is not safe for concurrent use.
 type HeaderScanner struct {
 	ReceivedCount int
 	MessageID     string

@@ -1,7 +1,6 @@
 package smtp
 
 import (
-	"bytes"
 	"slices"
 	"strconv"
 	"strings"
@@ -55,13 +54,10 @@ type inputRecording struct {
 	contentInputs policy.RecordedInput
 	// author is the input for the From header as it arrived. It is used unless noted has one.
 	author policy.RecordedInput
-	// subject and head are the subject and the header as they arrived, if Policy.RecordSubjectIf needs them.
+	// subject is the subject as it arrived, if Policy.RecordSubjectIf needs it.
 	subject string
-	head    []byte
 	// readSubject is message.subject, if a rule has read it and it may be private.
 	readSubject *textutil.ExcerptSource
-	// scanner scans the header, if Policy.RecordSubjectIf needs it.
-	scanner *HeaderScanner
 	// contentComplete is set once all content, of size bytes, has been received.
 	contentComplete bool
 	size            int64
@@ -187,35 +183,30 @@ func (s *session) rejectionInputs(rejected *wire.Rejection, rule string) policy.
 	return in
 }
 
-// recordAuthor records the From fields in head, which must contain the whole header. Signing and rewriting rules
-// usually depend on them. It runs for every message, so it does not parse the header.
-func (t *transaction) recordAuthor(head []byte) {
-	var from []byte
-	count := 0
-	inFromHeader := false
-	for line := range bytes.Lines(head) {
-		if len(bytes.TrimRight(line, "\r\n")) == 0 {
+// recordAuthor records the From fields of a header that has ended in the first chunk. Signing and rewriting rules
+// usually depend on them.
+func (t *transaction) recordAuthor() {
+	if !t.header.inMemory() {
+		return
+	}
+	authors := make([]string, 0, 1)
+	for _, f := range t.header.original {
+		if strings.HasPrefix(strings.TrimLeft(string(f), "\r"), "\n") { // rules take it for the empty line
 			break
 		}
-		if line[0] != ' ' && line[0] != '\t' {
-			name, _, _ := bytes.Cut(line, []byte(":"))
-			inFromHeader = bytes.EqualFold(bytes.TrimRight(name, " \t"), []byte("From"))
-			if inFromHeader {
-				count++
-			}
-		}
-		if inFromHeader {
-			from = append(from, line...)
+		if f.Is("From") {
+			authors = append(authors, string(f))
 		}
 	}
-	_, value, _ := strings.Cut(string(from), ":")
+	from := strings.Join(authors, "")
+	_, value, _ := strings.Cut(from, ":")
 	value = strings.TrimSpace(value)
 	sender := t.originalSender.String()
 	name, bracketed := strings.CutSuffix(value, "<"+sender+">")
-	if count == 1 && sender != "" && (value == sender || (bracketed && !strings.ContainsAny(name, ",<@(:;\\") && strings.Count(name, `"`)%2 == 0)) {
+	if len(authors) == 1 && sender != "" && (value == sender || (bracketed && !strings.ContainsAny(name, ",<@(:;\\") && strings.Count(name, `"`)%2 == 0)) {
 		t.recorded.author = inputAuthorIsSender + "="
 	} else {
-		t.recorded.author = policy.RecordedInput("").With(inputAuthors, string(from))
+		t.recorded.author = policy.RecordedInput("").With(inputAuthors, from)
 	}
 }
 

@@ -1,6 +1,7 @@
 package smtp
 
 import (
+	"strings"
 	"testing"
 
 	"quorumta/mail"
@@ -18,7 +19,11 @@ func TestAuthorIsRecorded(t *testing.T) {
 		"": false,
 	} {
 		tx := &transaction{originalSender: mail.Address{Local: "ann", Domain: "corp.example"}}
-		tx.recordAuthor([]byte("Subject: x\r\n From: c@corp.example\r\n" + header + "To: d@corp.example\r\n\r\nFrom: e@corp.example\r\n"))
+		content := "Subject: x\r\n From: c@corp.example\r\n" + header + "To: d@corp.example\r\n\r\nFrom: e@corp.example\r\n"
+		if _, err := tx.header.read(strings.NewReader(content), make([]byte, chunkSize)); err != nil {
+			t.Fatal(err)
+		}
+		tx.recordAuthor()
 		want := policy.RecordedInput("").With(inputAuthors, header)
 		if same {
 			want = policy.RecordedInput("").With(inputAuthorIsSender, "")

@@ -27,9 +27,9 @@ type Routers interface {
 // routerHeaderLimit is the number of header bytes that router conditions can see.
 const routerHeaderLimit = 64 << 10
 
-// buildJournalReport returns the journal report for a fully received message, whose header is changed by
-// edits. It returns nil if no rule or router requests one (PROTOCOL 53).
-func (s *session) buildJournalReport(t *transaction, x *intake.Submission, upload Upload, edits []mail.HeaderEdit) (*intake.Journal, error) {
+// buildJournalReport returns the journal report for a fully received message. It returns nil if no rule or
+// router requests one (PROTOCOL 53).
+func (s *session) buildJournalReport(t *transaction, x *intake.Submission, upload Upload) (*intake.Journal, error) {
 	var routers Routers
 	if t.policy.Inspection.Routers != nil {
 		routers = t.policy.Inspection.Routers()
@@ -38,7 +38,7 @@ func (s *session) buildJournalReport(t *transaction, x *intake.Submission, uploa
 		return nil, nil
 	}
 	defer s.cancelOnDisconnect(t)()
-	m := &StageInput{upload: upload, ctx: t.trace.ctx, edits: edits}
+	m := &StageInput{upload: upload, ctx: t.trace.ctx, header: &t.header}
 	members, err := s.previewRouting(t, routers, m)
 	if err != nil {
 		return nil, err
@@ -50,6 +50,9 @@ func (s *session) buildJournalReport(t *transaction, x *intake.Submission, uploa
 	r := &journalReport{
 		hostname: s.server.o.Hostname, postmaster: s.server.o.Postmaster, at: s.server.o.Now(),
 		message: x, archives: archives, members: members, submitted: s.submission != nil || s.client.Login != "",
+	}
+	if err := context.Cause(m.ctx); err != nil { // the preview may have ignored it
+		return nil, fmt.Errorf("cannot read the header: %w", err)
 	}
 	// If the header is too long to parse, the report does not distinguish To and Cc.
 	r.header, err = m.Header()

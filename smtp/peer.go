@@ -22,9 +22,6 @@ import (
 	"quorumta/queue/intake"
 )
 
-// MERGED(caller) determines the peer identity of a connection: its address, certificate, local account or API
-// application. It has no state.
-
 // clientKey is the key by which connections are counted per client.
 type clientKey struct {
 	Net      netip.Prefix

@@ -12,7 +12,7 @@ func (s *session) prioritizeByHeader(t *transaction, head []byte) error {
 		return nil
 	}
 	input := s.policyVariables(mail.Address{})
-	input.Header = func() (map[string]string, error) { return header.ValuesByName(t.withCompletedHeader(head)), nil }
+	input.Header = func() (map[string]string, error) { return header.ValuesByName(t.header.applyEdits(head)), nil }
 	return s.prioritize(t, input)
 }
 

@@ -42,7 +42,7 @@ func parseReply(text string) mail.Reply {
 	return mail.Reply{Code: code, Text: rest}
 }
 
-// replayContent replays the steps of Data and prepareSubmission in the same order.
+// replayContent replays the steps of receive in the same order.
 func (r *Replayer) replayContent(s *session, out *ReplayResult) ReplayedRecipient {
 	t := s.tx
 	limit := s.endpoint.wire.Load().MaxMessageBytes
@@ -65,7 +65,8 @@ func (r *Replayer) replayContent(s *session, out *ReplayResult) ReplayedRecipien
 		err = s.countActualSize(t)
 	}
 	if err == nil && s.client.Login != "" && len(s.endpoint.Logins) > 0 {
-		m.header, err = r.fromHeader()
+		m.header = &inboundHeader{}
+		m.header.edited, err = r.fromHeader()
 		if err == nil {
 			err = s.authorizeAuthors(m)
 		}

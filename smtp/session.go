@@ -102,8 +102,7 @@ type transaction struct {
 	trace    *transactionSpan // nil until the header has been read
 	accepted bool
 	size     int64
-	// submissionEdits holds the submission edits to the header. It is nil until they are known.
-	submissionEdits []mail.HeaderEdit
+	header   inboundHeader
 	// fieldsAboveReceived holds the fields that filters placed above our Received header.
 	fieldsAboveReceived string
 	// cancels release the contexts of cancelOnDisconnect, which the server's context would otherwise retain. The

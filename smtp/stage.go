@@ -1,12 +1,12 @@
 package smtp
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"quorumta/mail"
@@ -36,9 +36,8 @@ type StageInput struct {
 	upload Upload
 	// ctx ends when the decision about the content is no longer needed.
 	ctx context.Context
-	// edits holds the header edits so far, and header caches the edited header.
-	edits  []mail.HeaderEdit
-	header header.Header
+	// header is the header of the content, with the edits so far. It is nil before the content stage.
+	header *inboundHeader
 	// actions holds the per-recipient actions of earlier rules.
 	actions []event.PolicyAction
 	// conn is the connection state. It is set only for the connect stage.
@@ -82,6 +81,15 @@ var errNoContent = errors.New("the message content is not available at this stag
 // Content returns a new reader for the client's message, with the header edits made before this stage. It
 // streams from the queue's spool, so a stage need not hold the message in memory.
 func (m *StageInput) Content() (io.Reader, error) {
+	content, err := m.originalContent()
+	if err != nil {
+		return nil, err
+	}
+	return header.ApplyEdits(content, m.header.edits), nil
+}
+
+// originalContent is like Content, without the header edits.
+func (m *StageInput) originalContent() (io.Reader, error) {
 	if m.upload == nil {
 		return nil, errNoContent
 	}
@@ -89,7 +97,7 @@ func (m *StageInput) Content() (io.Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	return header.ApplyEdits(&contextReader{m.ctx, content}, m.edits), nil
+	return &contextReader{m.ctx, content}, nil
 }
 
 // contextReader is a reader that fails once its context has ended.
@@ -109,28 +117,52 @@ func (r *contextReader) Read(b []byte) (int, error) {
 // Header returns a copy of the header of Content. A header over 1 MiB is an error, which Decide should return
 // so that the message is rejected.
 func (m *StageInput) Header() (header.Header, error) {
-	if m.header == nil {
-		content, err := m.Content()
+	h := m.header
+	if h == nil {
+		return nil, errNoContent
+	}
+	if h.edited == nil {
+		edited, err := m.headerWith(h.edits)
 		if err != nil {
 			return nil, err
 		}
-		m.header, err = readHeader(content)
+		h.edited = edited
+	}
+	return slices.Clone(h.edited), nil
+}
+
+// originalHeader is like Header, without the edits. The caller must not modify the result.
+func (m *StageInput) originalHeader() (header.Header, error) { return m.headerWith(nil) }
+
+// headerWith returns the header with the given edits. It reads the upload only if the header is not in memory.
+func (m *StageInput) headerWith(edits []mail.HeaderEdit) (header.Header, error) {
+	if m.upload == nil {
+		return nil, errNoContent
+	}
+	if err := context.Cause(m.ctx); err != nil {
+		return nil, fmt.Errorf("cannot read the header: %w", err)
+	}
+	h := m.header
+	if len(edits) == 0 && (h.inMemory() || h.original != nil) {
+		return h.original, nil
+	}
+	var content io.Reader = strings.NewReader(h.text)
+	if !h.inMemory() {
+		var err error
+		content, err = m.originalContent()
 		if err != nil {
-			return nil, fmt.Errorf("cannot read the header: %w", err)
+			return nil, err
 		}
 	}
-	return slices.Clone(m.header), nil
-}
-
-// readHeader parses the header at the start of content. Its buffer is small, because it is allocated for each message.
-func readHeader(content io.Reader) (header.Header, error) {
-	return header.Read(bufio.NewReaderSize(content, 512), maxHeaderBytes)
-}
-
-// setEdits replaces the header edits and clears the cached header.
-func (m *StageInput) setEdits(edits []mail.HeaderEdit) {
-	m.edits = edits
-	m.header = nil
+	// The result of edits is parsed, since a field that is inserted above a stray continuation line absorbs it.
+	list, err := readHeader(header.ApplyEdits(content, edits))
+	if err != nil {
+		return nil, fmt.Errorf("cannot read the header: %w", err)
+	}
+	if len(edits) == 0 {
+		h.original = list
+	}
+	return list, nil
 }
 
 // Rules is a Stage made of configured rules. The first verdict decides. Rules block only on lookups, which

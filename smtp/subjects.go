@@ -2,7 +2,6 @@ package smtp
 
 import (
 	"bufio"
-	"bytes"
 	"errors"
 	"io"
 	"slices"
@@ -39,15 +38,10 @@ func (t *transaction) capturingSubject(read func() (string, error)) func() (stri
 	}
 }
 
-// captureHeader saves what recordsSubject and redactSubject need from head, the first bytes of the content.
-func (t *transaction) captureHeader(head []byte, h *HeaderScanner) {
-	if t.policy.RecordSubjectIf == nil {
-		return
-	}
-	t.recorded.subject = strings.TrimSpace(h.Subject())
-	t.recorded.scanner = h
-	if h.Done && strings.Contains(t.policy.RecordSubjectIf.String(), "header") {
-		t.recorded.head = bytes.Clone(head)
+// captureSubject saves the subject in the first chunk for redactSubject.
+func (t *transaction) captureSubject() {
+	if t.policy.RecordSubjectIf != nil {
+		t.recorded.subject = strings.TrimSpace(t.header.Subject())
 	}
 }
 
@@ -61,10 +55,10 @@ func (s *session) recordsSubject(t *transaction) bool {
 		return false
 	}
 	header := sync.OnceValues(func() (map[string]string, error) {
-		if t.recorded.head == nil {
+		if t.header.text == "" || !strings.Contains(t.policy.RecordSubjectIf.String(), "header") {
 			return nil, errors.New("the header is incomplete or too long")
 		}
-		return header.ValuesByName(t.recorded.head), nil
+		return header.ValuesByName([]byte(t.header.text)), nil
 	})
 	recipients := slices.Clone(t.recorded.givenRecipients)
 	for _, r := range t.envelope.Recipients {
@@ -97,7 +91,7 @@ func (t *transaction) isAutomaticResponse() bool {
 	if t.originalSender.IsNull() || strings.EqualFold(t.originalSender.Local, "mailer-daemon") {
 		return true
 	}
-	return t.recorded.scanner != nil && t.recorded.scanner.IsAutomaticResponse()
+	return t.header.IsAutomaticResponse()
 }
 
 // redactSubject removes a subject that must not be recorded from text, such as a reply that quotes it. If a rule
@@ -131,37 +125,41 @@ func (s *session) redactError(err error) error {
 }
 
 // embedSubjectChanges writes a subject that a filter or rule has changed into the content, because header edits
-// and policy actions are part of the history. It returns the edits that remain.
-func (t *transaction) embedSubjectChanges(a *inboundStream, edits []mail.HeaderEdit) ([]mail.HeaderEdit, error) {
+// and policy actions are part of the history. Only the edits above our Received header remain.
+func (t *transaction) embedSubjectChanges(a *inboundStream) error {
+	edits := t.header.edits
 	edited := slices.ContainsFunc(edits, func(e mail.HeaderEdit) bool { return hasSubject(e.Insert) })
 	if !edited && !slices.ContainsFunc(t.actions.List, t.addsSubject) {
-		return edits, nil
+		return nil
 	}
 	above, below := t.splitTopEdits(edits)
 	if hasSubject(above) {
 		above = ""
 		below = edits
 	}
-	content, err := (&StageInput{upload: a, ctx: t.trace.ctx, edits: below}).Content()
+	content, err := a.Content()
 	if err != nil {
-		return nil, err
+		return err
 	}
-	body := bufio.NewReader(content)
+	body := bufio.NewReader(header.ApplyEdits(&contextReader{t.trace.ctx, content}, below))
 	h, err := header.Read(body, maxHeaderBytes+maxAddedBytes)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	size, eightBit, err := a.Replace(t.applySubjectActions(h), io.NopCloser(body))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	t.size = size
 	t.recorded.size = size
 	t.envelope.EightBit = t.envelope.EightBit || eightBit
-	if above == "" {
-		return nil, nil
+	var remaining []mail.HeaderEdit
+	if above != "" {
+		remaining = []mail.HeaderEdit{{Insert: above}}
 	}
-	return []mail.HeaderEdit{{Insert: above}}, nil
+	t.header.markReplaced()
+	t.header.setEdits(remaining)
+	return nil
 }
 
 // applySubjectActions returns h with the subject that rules have set, and deletes these changes from the policy

@@ -65,27 +65,6 @@ func (s *session) headerRules() *submission.Rules {
 	return &submission.Rules{EnvelopeOnly: true, Remove: submission.BlindCopyFields()}
 }
 
-// mayEditHeader reports whether completeHeader has anything to do for the current message.
-func (s *session) mayEditHeader() bool {
-	return s.submission != nil || len(s.tx.submissionEdits) > 0 || (s.tx.submissionEdits == nil && s.headerRules() != nil)
-}
-
-// mentionsBlindCopies reports whether the header at the start of head may have a Bcc or Resent-Bcc field. It spares
-// other messages the parsing.
-func mentionsBlindCopies(head []byte) bool {
-	for line := range bytes.Lines(head) {
-		if len(line) <= len("\r\n") && line[0] == '\r' {
-			break
-		}
-		for _, name := range submission.BlindCopyFields() {
-			if len(line) > len(name) && strings.EqualFold(string(line[:len(name)]), name) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
 // commandSettings returns the settings for a client's local account, or the zero value if it has none.
 func (p *endpoint) commandSettings(client *connState) submission.CommandSettings {
 	if p.Submission == nil {
@@ -127,37 +106,72 @@ func (s *session) hideClient(received []byte) []byte {
 	return append([]byte("Received: by "), rest...)
 }
 
-// completeHeader applies the submission edits to m before filters and rules read its header.
-func (s *session) completeHeader(m *StageInput) error {
-	if !s.mayEditHeader() {
+// completeHeaderEarly completes a header that has ended in the first chunk. Priority rules and streaming filters need
+// the result while the content is still arriving.
+func (s *session) completeHeaderEarly(t *transaction) error {
+	h := &t.header
+	if !h.inMemory() {
 		return nil
 	}
-	if s.tx.submissionEdits == nil { // the header did not fit in the first chunk
-		h, err := m.Header()
-		if s.submission == nil && errors.Is(err, header.ErrTooLong) {
-			return nil // a script has sent text without a header
-		}
-		if err == nil {
-			err = s.computeSubmissionEdits(h)
-		}
-		if err != nil {
-			return fmt.Errorf("cannot add the missing headers to the submitted message: %w", err)
-		}
+	if s.submission == nil && (!slices.ContainsFunc(h.original, mayBeBlindCopy) || s.headerRules() == nil) {
+		h.completed = true
+		return nil
 	}
-	m.setEdits(s.tx.submissionEdits)
+	if err := s.completeHeader(t, slices.Clone(h.original)); err != nil {
+		return s.completionFailure(err)
+	}
 	return nil
 }
 
-// computeSubmissionEdits stores in the transaction the edits that complete the header h.
-func (s *session) computeSubmissionEdits(h header.Header) error {
+// completeHeaderLate completes any other header, once the whole message has arrived.
+func (s *session) completeHeaderLate(t *transaction, m *StageInput) error {
+	if !s.awaitsCompletion(t) {
+		return nil
+	}
+	h, err := m.Header()
+	if s.submission == nil && errors.Is(err, header.ErrTooLong) {
+		return nil // a script has sent text without a header
+	}
+	if err == nil {
+		err = s.completeHeader(t, h)
+	}
+	if err != nil {
+		return s.completionFailure(err)
+	}
+	return nil
+}
+
+// awaitsCompletion reports whether submission rules have yet to be applied to the header.
+func (s *session) awaitsCompletion(t *transaction) bool {
+	return !t.header.completed && s.headerRules() != nil
+}
+
+// completionFailure returns the rejection of a message whose header cannot be completed.
+func (s *session) completionFailure(err error) error {
+	return s.stageFailure(stageContent, fmt.Errorf("cannot add the missing headers to the submitted message: %w", err))
+}
+
+// mayBeBlindCopy reports whether f begins like a Bcc or Resent-Bcc field.
+func mayBeBlindCopy(f header.Field) bool {
+	for _, name := range submission.BlindCopyFields() {
+		if len(f) > len(name) && strings.EqualFold(string(f[:len(name)]), name) {
+			return true
+		}
+	}
+	return false
+}
+
+// completeHeader applies the submission rules to h, the client's header, and records the edits in t.
+func (s *session) completeHeader(t *transaction, h header.Header) error {
 	rules := *s.headerRules()
-	rules.LeaveUnqualified = rules.LeaveUnqualified || (rules.HeaderOnly && h.Get("From") != "" && s.tx.hasOnlyRecipientsIn(s.endpoint.Submission.UnqualifiedFor))
+	rules.LeaveUnqualified = rules.LeaveUnqualified || (rules.HeaderOnly && h.Get("From") != "" && t.hasOnlyRecipientsIn(s.endpoint.Submission.UnqualifiedFor))
 	completed := rules.CompleteHeader(h, s.submissionOrigin())
 	if s.submission != nil {
 		completed = s.endpoint.commandSettings(s.state).AdjustSenderField(completed, s.accountAddress())
 	}
 	edits, err := s.diffHeader(h, completed)
-	s.tx.submissionEdits = append([]mail.HeaderEdit{}, edits...)
+	t.header.setEdits(edits)
+	t.header.completed = true
 	return err
 }
 
@@ -172,59 +186,10 @@ func (t *transaction) hasOnlyRecipientsIn(domains []string) bool {
 	return len(t.envelope.Recipients) > 0
 }
 
-// completeHeaderEarly computes the submission edits if head contains the whole header. Priority rules and
-// streaming filters need them while the content is still arriving.
-func (s *session) completeHeaderEarly(t *transaction, head []byte, headerComplete bool) error {
-	if !headerComplete {
-		return nil
-	}
-	if s.submission == nil && (!mentionsBlindCopies(head) || s.headerRules() == nil) {
-		t.submissionEdits = []mail.HeaderEdit{}
-		return nil
-	}
-	h, err := readHeader(bytes.NewReader(head))
-	if err == nil {
-		err = s.computeSubmissionEdits(h)
-	}
-	if err != nil {
-		return s.stageFailure(stageContent, fmt.Errorf("cannot add the missing headers to the submitted message: %w", err))
-	}
-	return nil
-}
-
-// withCompletedHeader returns head, the start of the content, with the submission edits applied.
-func (t *transaction) withCompletedHeader(head []byte) []byte {
-	if len(t.submissionEdits) == 0 {
-		return head
-	}
-	var b bytes.Buffer
-	_, _ = b.ReadFrom(header.ApplyEdits(bytes.NewReader(head), t.submissionEdits)) // reads from memory
-	return b.Bytes()
-}
-
 // submissionOrigin returns the envelope, time and a random ID with which the header is completed.
 func (s *session) submissionOrigin() submission.Origin {
 	return submission.Origin{
 		From: s.tx.originalSender, Recipients: s.tx.recorded.givenRecipients,
 		ID: strings.ToLower(rand.Text()), At: s.server.o.Now(), UTF8: s.tx.envelope.UTF8,
 	}
-}
-
-// unedited returns a copy of m with the header as the client sent it.
-func (m *StageInput) unedited() *StageInput {
-	as := *m
-	as.setEdits(nil)
-	return &as
-}
-
-// addedMessageID returns the Message-ID that edits add, or "".
-func addedMessageID(edits []mail.HeaderEdit) string {
-	for _, e := range edits {
-		for _, line := range e.Lines() {
-			if id, ok := strings.CutPrefix(line, "+Message-ID: "); ok {
-				return id
-			}
-		}
-	}
-	return ""
 }

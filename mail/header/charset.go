@@ -16,11 +16,7 @@ import (
 	"golang.org/x/text/encoding/unicode/utf32"
 )
 
-// MERGED(encoded) decodes encoded words (RFC 2047) and escaped parameters (RFC 2231) in headers. It is as
-// lenient as mail clients, which accept much that the standards forbid. Decoding takes linear time for any
-// input, and all functions are safe for concurrent use.
-
-// DecodeCharset converts text from charset to UTF-8, replacing invalid bytes with "?". DecodeCharset in an unknown charset is
+// DecodeCharset converts text from charset to UTF-8, replacing invalid bytes with "?". Text in an unknown charset is
 // not converted, since most charsets extend ASCII.
 func DecodeCharset(charset, text string) string {
 	charset = normalizeCharsetLabel(charset)

@@ -5,8 +5,6 @@ import (
 	"unicode"
 )
 
-// MERGED(filename) interprets file names as mail clients and file systems do. It is safe for concurrent use.
-
 // FileExtension returns the lowercase text after the last dot of a file name. It ignores invisible characters, and
 // the trailing characters that mail clients and file systems drop.
 func FileExtension(name string) string {

@@ -11,10 +11,6 @@ import (
 	"quorumta/policy"
 )
 
-// MERGED(rates) applies rate limits to inbound mail, keyed by login, sender, client or any other template.
-// Time windows are counted cluster-wide by Counters, and open connections per node. A Table is read-only after
-// construction and safe for concurrent use.
-
 // Quantity is a quantity that a rate can limit.
 type Quantity string
 
@@ -77,6 +73,9 @@ type RateCounters interface {
 }
 
 // RateTable holds all rates. A nil RateTable has none.
+//
+// Time windows are counted cluster-wide, and open connections per node. The table is read-only after construction and
+// safe for concurrent use.
 type RateTable struct {
 	Rates    []Rate
 	Counters RateCounters

@@ -6,9 +6,6 @@ import (
 	"strings"
 )
 
-// MERGED(outage) generates failures of a next hop, and provides an SMTP server that shows them. The replies
-// consist of random words, so a test that uses them cannot pass by recognizing a wording.
-
 // FailureScope is the mail that a failure affects.
 type FailureScope string
 

@@ -11,8 +11,6 @@ import (
 	"testing"
 )
 
-// MERGED(nodetest) provides a fake SMTP node with predictable replies for tests.
-
 // FakeNode is a fake SMTP server. It rejects the local part "no", defers recipients that start with
 // "later", and accepts the rest. Like a real node, and unlike go-smtp's server, it accepts addresses without a
 // domain.

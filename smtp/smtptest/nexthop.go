@@ -13,13 +13,11 @@ import (
 	"github.com/emersion/go-smtp"
 )
 
-// MERGED(nexthop) provides the SMTP or LMTP server to which tests deliver mail. It records the messages that it
-// accepts, and lets a test choose the reply at each stage.
+// NextHop is the SMTP or LMTP server to which tests deliver mail. It records the messages that it accepts. It is built
+// on go-smtp's server and shares no code with the relay, so it is an independent check of what the relay sends. With
+// an in-memory listener, it also works in a synctest bubble.
 //
-// It is built on go-smtp's server and shares no code with the relay, so it is an independent check of what the
-// relay sends. With an in-memory listener, it also works in a synctest bubble.
-
-// NextHop is a next hop. The zero value accepts all mail. Set its fields before calling Start or Serve.
+// The zero value accepts all mail. Set its fields before calling Start or Serve.
 //
 // The On functions are optional. Each returns nil to accept, or an error from ReplyError to reject. Sessions call
 // them concurrently and without a lock, so they may block or call the server's methods.

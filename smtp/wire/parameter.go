@@ -9,9 +9,6 @@ import (
 	gosmtp "github.com/emersion/go-smtp"
 )
 
-// MERGED(parameter) parses the ESMTP parameters of MAIL and RCPT (RFC 5321, section 4.1.2) into go-smtp's
-// types. Its functions are pure.
-
 const (
 	// maxEnvID and maxORCPT are the length limits of RFC 3461, sections 4.4 and 4.2.
 	maxEnvID = 100
