@@ -26,7 +26,7 @@ PGO := cmd/quorumta/release.pgo
 KUBERNETES_BIN ?=
 # A directory with quorumta and quorumta-client, which "make container" uses instead of building them.
 BINARIES ?=
-# The commits whose packages "make systemd" upgrades, and to whose packages it downgrades.
+# The commits whose packages "make systemd" upgrades with all nodes stopped, and to whose packages it downgrades.
 OLDER := 70ec1b09
 PREVIOUS := 721ca739
 
@@ -115,7 +115,7 @@ complexity:
 
 upgrades:
 	$(call binary)
-	$(TEST) -v -run '^TestRollingUpgradeUnderLoad$$' ./test/e2e -all-releases $(TESTFLAGS)
+	$(TEST) -v -run '^Test(RollingUpgradeUnderLoad|UpgradeWithAllNodesStopped)$$' ./test/e2e -all-releases $(TESTFLAGS)
 
 soak:
 	$(call binary)

@@ -74,7 +74,7 @@ func (c captureCluster) List(ctx context.Context) *api.Captures {
 	byID := map[string]api.CaptureStatus{}
 	for _, r := range callCaptureNodes(ctx, c, callCaptureList, struct{}{}) {
 		if r.Err != nil {
-			out.Missing = append(out.Missing, describeCaptureError(r.Node, r.Err))
+			out.Missing = append(out.Missing, r.Node+": "+r.Err.Error())
 		}
 		for _, s := range r.Response {
 			byID[s.ID] = api.CaptureStatus{Capture: s.Capture, Running: byID[s.ID].Running || s.State == transcript.Running}
@@ -104,7 +104,7 @@ func mergeTranscripts(results []rpc.Result[transcript.Snapshot], cursor map[stri
 		t.Cursor[r.Node] = cursor[r.Node] + len(part.Lines)
 		switch {
 		case r.Err != nil:
-			t.Missing = append(t.Missing, describeCaptureError(r.Node, r.Err))
+			t.Missing = append(t.Missing, r.Node+": "+r.Err.Error())
 			continue
 		case part.ID == "":
 			t.Missing = append(t.Missing, r.Node+": the node does not have this capture")
@@ -130,12 +130,4 @@ func requireTranscriptFound(t *api.Transcript) (*api.Transcript, error) {
 			transcript.Retention.Minutes(), strings.Join(t.Missing, "; "))
 	}
 	return t, nil
-}
-
-// describeCaptureError says why a node has not responded.
-func describeCaptureError(node string, err error) string {
-	if errors.Is(err, rpc.ErrNoMethod) {
-		return node + ": the node runs an older version, which has no transcripts"
-	}
-	return node + ": " + err.Error()
 }

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 
@@ -13,10 +14,10 @@ import (
 // Each line arrives once although a node is unreachable for a while, and every node without a part is named.
 func TestCaptureAcrossUnequalNodes(t *testing.T) {
 	recorders := map[string]*transcript.Recorder{"n1": {}, "n2": {}}
-	c := captureCluster{Alive: map[string]bool{"n1": true, "n2": true, "old": true}}
+	c := captureCluster{Alive: map[string]bool{"n1": true, "n2": true, "slow": true}}
 	c.Call = func(ctx context.Context, node, method string, request []byte) ([]byte, error) {
 		if recorders[node] == nil {
-			return nil, rpc.ErrNoMethod
+			return nil, errors.New("timeout")
 		}
 		handlers := rpc.Handlers{}
 		registerCaptureRPCs(handlers, node, recorders[node])
@@ -36,11 +37,11 @@ func TestCaptureAcrossUnequalNodes(t *testing.T) {
 			t.Fatalf("Read() = %+v, %v, want %d lines and the warning %q", part, err, lines, missing)
 		}
 	}
-	expect(4, "old: the node runs an older version")
+	expect(4, "slow: timeout")
 	c.Alive["n2"] = false
 	expect(2, "n2: the node is down")
 	c.Alive["n2"] = true
-	expect(6, "old:")
+	expect(6, "slow:")
 	recorders["n1"] = &transcript.Recorder{}
 	expect(2, "n1: the node does not have")
 	if stopped, err := c.Stop(t.Context(), api.TranscriptRequest{Capture: "a"}); err != nil || stopped.Running || len(stopped.Lines) != 8 {

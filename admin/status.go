@@ -26,7 +26,7 @@ func (s *Server) Replication() *api.Status {
 			Name: n.Name, Address: n.Address, Alive: n.Alive, LeaderOf: leaderOf,
 			Version: n.Version, FreeBytes: n.FreeBytes, LowDisk: n.LowOnDisk, SlowDisk: n.SlowDisk, Draining: n.Draining,
 			Incarnation: x.Incarnation, FormatVersion: x.MaxFormatVersion, Leaving: x.Leaving, Cordoned: x.Cordoned, Zone: x.Zone,
-			Witness: n.Witness, LaggingMembers: n.StrandedMembers, StoppedShards: n.Stopped,
+			Witness: n.Witness, LaggingMembers: n.StrandedMembers, StoppedShards: n.Stopped, Refusal: n.Refusal,
 		})
 	}
 	for _, sh := range s.node.Status() {

@@ -39,6 +39,8 @@ type bootstrapOptions struct {
 	// Map returns the newest map that this node has.
 	Map  func() control.Map
 	Call rpc.Transport
+	// CheckPeerVersion, if set, returns an error if a member that supports this format version is too old.
+	CheckPeerVersion func(name string, level int) error
 }
 
 // bootstrapStatus is one member's response to a poll.
@@ -120,6 +122,11 @@ func (a *bootstrapAgreement) RunRound(ctx context.Context) (bootstrapResult, err
 	defer a.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(statuses)) {
 		s := statuses[name]
+		if a.o.CheckPeerVersion != nil {
+			if err := a.o.CheckPeerVersion(name, s.Member.MaxFormatVersion); err != nil {
+				return bootstrapResult{}, err
+			}
+		}
 		if s.Map != nil {
 			return bootstrapResult{*s.Map, s.List}, nil
 		}
@@ -192,8 +199,6 @@ func explainPollFailures(failures map[string]error) error {
 		switch err := failures[name]; {
 		case errors.Is(err, wire.ErrNotMember):
 			reasons = append(reasons, bootstrapRejectedError(name))
-		case errors.Is(err, rpc.ErrNoMethod):
-			reasons = append(reasons, fmt.Errorf("%s runs an older version: start a new cluster with the same version on all nodes", name))
 		default:
 			unresponsive = append(unresponsive, name)
 		}

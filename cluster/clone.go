@@ -23,13 +23,15 @@ var ErrClone = errors.New("duplicate node")
 // cloneCheckTimeout limits the RPC that confirms that the original process is still running.
 const cloneCheckTimeout = time.Second
 
-// pingRequest identifies the calling process. Older versions send an empty request.
+// pingRequest identifies the calling process. It is empty in a check for clones.
 type pingRequest struct {
 	Boot uint64 `json:"boot,omitempty"`
 	// IsJoining is set while the caller is not a member yet.
 	IsJoining bool `json:"new,omitempty"`
 	// Address is the caller's cluster address (PROTOCOL 64).
 	Address string `json:"address,omitempty"`
+	// MaxFormatVersion is the newest format version that the caller supports. Older versions omit it.
+	MaxFormatVersion int `json:"level,omitempty"`
 }
 
 // pingResponse is a member's report, and its verdict on the caller.
@@ -43,14 +45,21 @@ type pingResponse struct {
 
 // ping requests another member's report. It stops this node if that member considers it a clone.
 func (n *Node) ping(ctx context.Context, name string) (health.Report, error) {
-	r, err := methodPing.Call(ctx, n.Call, name, pingRequest{Boot: n.boot, IsJoining: n.isNew(), Address: n.o.Members[n.o.Name]})
+	r, err := methodPing.Call(ctx, n.Call, name, pingRequest{Boot: n.boot, IsJoining: n.isNew(), Address: n.o.Members[n.o.Name], MaxFormatVersion: n.o.MaxFormatVersion})
 	if errors.Is(err, wire.ErrNotMember) {
 		n.pushMap(ctx, name)
 	}
 	if errors.Is(err, syscall.ECONNREFUSED) && n.port.ClosedByPeer(name) {
 		err = errutil.Mark(err, health.ErrExited)
 	}
+	if errors.Is(err, syscall.ECONNREFUSED) && n.checkPeer(name) == nil {
+		n.peerVersions.forget(name) // it may return with another binary
+	}
 	if err != nil {
+		return r.Report, err
+	}
+	n.recordPeerVersion(name, r.MaxFormatVersion)
+	if err := n.checkPeer(name); err != nil {
 		return r.Report, err
 	}
 	if r.IsClone {
@@ -75,6 +84,12 @@ func cloneErrorText(member, name string) string {
 // servePing responds to another member's ping.
 func (n *Node) servePing(ctx context.Context, r pingRequest) (pingResponse, error) {
 	caller := wire.CallerID(ctx)
+	if r.MaxFormatVersion != 0 {
+		n.recordPeerVersion(control.NameOf(caller), r.MaxFormatVersion)
+	}
+	if err := n.checkPeer(control.NameOf(caller)); err != nil {
+		return pingResponse{}, err
+	}
 	clone := n.isClone(ctx, caller, r)
 	if clone {
 		n.failures.rejectedClones.Add(ctx, 1, metric.WithAttributes(attribute.String("member", control.NameOf(caller))))

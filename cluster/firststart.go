@@ -84,7 +84,7 @@ func (n *Node) confirmRestore(ctx context.Context) error {
 func (n *Node) prepareFirstStart() {
 	o := bootstrapOptions{
 		Self: n.selfMember, Addresses: n.o.Members, Replication: n.o.Replication, Shards: n.o.Shards,
-		Restore: n.identity.RestoreState, Map: n.Map, Call: n.Call,
+		Restore: n.identity.RestoreState, Map: n.Map, Call: n.Call, CheckPeerVersion: n.checkPeerVersion,
 	}
 	n.firstStart.isJoining = n.isNew()
 	n.firstStart.neverRan = !n.identity.Admitted()

@@ -16,6 +16,9 @@ import (
 // Join adds a member, or replaces a member's incarnation if the old one is not alive. It is idempotent. The
 // node can be started afterward.
 func (n *Node) Join(ctx context.Context, m control.Member) error {
+	if err := n.checkPeerVersion(m.Name, m.MaxFormatVersion); err != nil {
+		return err
+	}
 	return n.controller.Submit(ctx, controller.Command{Action: controller.ActionJoin, Member: m})
 }
 
@@ -35,6 +38,9 @@ func (n *Node) NewToken(ctx context.Context, lifetime time.Duration) (secret []b
 // RedeemToken atomically consumes a join token and adds a member as Join does. It returns ErrToken if the
 // token is not valid.
 func (n *Node) RedeemToken(ctx context.Context, secret []byte, m control.Member) error {
+	if err := n.checkPeerVersion(m.Name, m.MaxFormatVersion); err != nil {
+		return err
+	}
 	return n.controller.Submit(ctx, controller.Command{Action: controller.ActionRedeemToken, Secret: secret, Member: m})
 }
 

@@ -36,6 +36,7 @@ type Node struct {
 	clusterMap         *mapCache
 	addresses          *addressBook
 	peers              *health.PeerMonitor
+	peerVersions       peerVersions
 	controller         *controller.Controller
 	comparer           *health.Comparer
 	leadershipBalancer *controller.Balancer
@@ -153,6 +154,7 @@ func (n *Node) newPort() (*wire.Port, error) {
 
 		Authorities:     n.Authorities,
 		Admits:          n.Admits,
+		Replicates:      n.replicatesWith,
 		Authorize:       n.checkCall,
 		RejectionDetail: n.rejectionDetail,
 		OnRejected:      n.handleRejection,
@@ -371,6 +373,10 @@ func (n *Node) Call(ctx context.Context, node, method string, request []byte) ([
 	if node != n.o.Name {
 		if err := n.checkCall(n.o.Name, method); err != nil { // the other node would refuse it
 			return nil, err
+		}
+		reportsLevel := method == string(methodPing) || method == string(methodBootstrap)
+		if err := n.checkPeer(node); err != nil && !reportsLevel {
+			return nil, errutil.Mark(err, wire.ErrUnreachable)
 		}
 	}
 	return n.port.Call(ctx, node, method, request)

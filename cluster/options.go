@@ -61,8 +61,11 @@ type Options struct {
 	// means 3. An existing cluster keeps its own setting.
 	Replication int
 	// MaxFormatVersion is the newest format version that this binary supports. It covers events, for which the proposer
-	// is responsible, the on-disk format (from version 4) and the replication protocol (from version 5).
+	// is responsible, the on-disk format and the replication protocol.
 	MaxFormatVersion int
+	// MinPeerVersion is the format version that the binaries of other nodes must support. The cluster itself may use an
+	// older one.
+	MinPeerVersion int
 	// Dir is the data directory. It holds the identity, log, state, bulk files, snapshots and high-water
 	// marks.
 	Dir string

@@ -168,7 +168,6 @@ func (n *local) openStores(shard ShardID) (spec group.Options, err error) {
 		OnDisqualified:       func(reason error) { n.recordDisqualified(shard, reason) },
 		IsAssigned:           func(id raft.ServerID) bool { return n.isAssigned(shard, id) },
 		Connect:              func(lost func(string)) *wire.Layer { return n.port.Open(shard, lost) },
-		Framed:               func() bool { return n.clusterMap.Current().FormatVersion >= formatversion.FramedAppends },
 		Peers:                groupPeers{n.Node},
 		Promises:             groupPeers{n.Node}.promises(shard),
 		EarlyElections:       func() bool { return n.clusterMap.Current().FormatVersion >= formatversion.EarlyElection },

@@ -28,7 +28,11 @@ func (n *Node) Nodes() (nodes []health.NodeStatus) {
 		} else if x.Incarnation != "" && o.Report.Incarnation != x.Incarnation {
 			alive = false // the process that responds has not been admitted
 		}
-		nodes = append(nodes, health.NewNodeStatus(x, o.Report, alive))
+		node := health.NewNodeStatus(x, o.Report, alive)
+		if err := n.checkPeer(x.Name); err != nil {
+			node.Refusal = err.Error()
+		}
+		nodes = append(nodes, node)
 	}
 	return nodes
 }

@@ -44,12 +44,15 @@ var witnessMethods = []string{
 // Restricted reports whether this node is a witness in a cluster with encryption.
 func (n *Node) Restricted() bool { return n.o.Witness && n.clusterMap.Current().Encrypted() }
 
-// checkCall returns ErrRestricted if the named member may not call an RPC method on another node.
+// checkCall returns ErrRestricted or ErrTooOld if the named member may not call an RPC method on another node.
 func (n *Node) checkCall(member, method string) error {
 	if n.clusterMap.Current().Restricted(member) && !slices.Contains(witnessMethods, method) {
 		return fmt.Errorf("%s: %w", member, ErrRestricted)
 	}
-	return nil
+	if method == string(methodPing) {
+		return nil // it may report that the member has been upgraded
+	}
+	return n.checkPeer(member)
 }
 
 // checkCommand returns ErrRestricted if the named member may not send the command. A restricted witness may only

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,11 +16,8 @@ import (
 	"quorumta/internal/rpc"
 )
 
-// callProblems returns a member's report. Older versions have only callAlerts, which returns its own alerts.
-const (
-	callProblems rpc.Method[alert.ReportRequest, alert.Report] = "problems.report"
-	callAlerts   rpc.Method[struct{}, []api.Alert]             = "alarms"
-)
+// callProblems returns a member's report.
+const callProblems rpc.Method[alert.ReportRequest, alert.Report] = "problems.report"
 
 // newAlertWatcher returns the node's alert watcher, and makes its list available in the admin API and the metrics.
 func newAlertWatcher(o webOptions) *alert.Watcher {
@@ -42,7 +38,6 @@ func newAlertWatcher(o webOptions) *alert.Watcher {
 		},
 	})
 	callProblems.Handle(c, func(_ context.Context, q alert.ReportRequest) (alert.Report, error) { return w.Report(q), nil })
-	callAlerts.Handle(c, func(context.Context, struct{}) ([]api.Alert, error) { return w.LocalAlerts(), nil })
 	o.Admin.SetProblems(w.FillStatus)
 	if o.Meter != nil {
 		if err := registerProblemMetrics(o.Meter, c, w); err != nil {
@@ -92,15 +87,7 @@ func fetchProblemReport(ctx context.Context, c *cluster.Node, node string, q ale
 	if member.Witness {
 		report = alert.Report{Observed: report.Observed, Cursor: report.Cursor}
 	}
-	if !errors.Is(err, rpc.ErrNoMethod) {
-		return report, err
-	}
-	alerts, err := callAlerts.Call(ctx, c.Call, node, struct{}{})
-	if err != nil {
-		return alert.Report{}, err
-	}
-	sites, err := callSites.Call(ctx, c.Call, node, "")
-	return alert.ReportFromOlderVersion(alerts, cmp.Or(sites, &api.Sites{}).Sites, q), err
+	return report, err
 }
 
 // restartGrace is how long a node that drained, or has not yet been seen, may be down without an alert. It is

@@ -51,6 +51,7 @@ func (n *node) wireCluster() error {
 		Shards:           f.Cluster.Shards,
 		Replication:      f.Cluster.Replicas,
 		MaxFormatVersion: formatversion.Newest,
+		MinPeerVersion:   formatversion.MinPeer,
 		Dir:              f.DataDir,
 		FS:               n.machine.disk,
 		Network:          n.machine.network,

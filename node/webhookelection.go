@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -70,5 +69,5 @@ func (e *webhookElection) hasPort(member string) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), portQueryTimeout)
 	defer cancel()
 	has, err := callHasAPIPort.Call(ctx, e.node.Call, member, struct{}{})
-	return has || (err != nil && !errors.Is(err, rpc.ErrNoMethod))
+	return has || err != nil
 }

@@ -2,7 +2,6 @@ package queue
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -97,12 +96,12 @@ type shardTerm struct {
 }
 
 // isNotifiedBy reports whether a node reports a term's entries itself, because the process that led the term is
-// still running. A node of an older version is assumed to do so.
+// still running.
 func (s *shard) isNotifiedBy(ctx context.Context, node string, term uint64) bool {
 	ctx, cancel := context.WithTimeout(ctx, formerLeaderTimeout)
 	defer cancel()
 	wasLeader, err := callLedTerm.Call(ctx, s.q.members.Call, node, shardTerm{s.id, term})
-	return wasLeader || errors.Is(err, rpc.ErrNoMethod)
+	return err == nil && wasLeader
 }
 
 // serveLedTerm reports whether the given term is the latest in which this process led the shard. isNotifiedBy

@@ -343,10 +343,6 @@ func TestIdentityIgnoresRepliesButNotNodes(t *testing.T) {
 	if n := strings.Count(w.log.String(), nodeCannotDeliver); n != 1 || w.Alerts()[0].Reply != "refused" {
 		t.Errorf("%+v was logged %d times, want once", w.Alerts(), n)
 	}
-	older := ReportFromOlderVersion([]api.Alert{{Name: "QuorumtaDiskFills", Node: "n3"}, {Name: "QuorumtaDiskFills", Node: "n2"}, {Name: nodeDown}}, nil, ReportRequest{}).Observed
-	if grouped := Group(older); len(Merge(older)) != 2 || len(grouped) != 1 || grouped[0].Node != "n2 n3" {
-		t.Errorf("%+v is grouped as %+v", older, grouped)
-	}
 }
 
 func TestOutageQuotesTheNodeThatFailedLast(t *testing.T) {

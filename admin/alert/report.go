@@ -38,9 +38,6 @@ type Report struct {
 	FlowCursor int64             `json:"flow_cursor,omitempty"`
 	// FloatingAddresses is nil if the node's version does not report them.
 	FloatingAddresses []api.NodeAddress `json:"floating_addresses,omitzero"`
-
-	// fromOlderVersion is set if the node's version reports only alerts.
-	fromOlderVersion bool
 }
 
 // QueueCounts counts the messages that are waiting for delivery or for an operator.
@@ -48,19 +45,6 @@ type QueueCounts struct {
 	Due         uint64 `json:"due,omitempty"`
 	Deferred    uint64 `json:"deferred,omitempty"`
 	DeadLetters uint64 `json:"dead_letters,omitempty"`
-}
-
-// ReportFromOlderVersion returns the report of a node whose version has only alerts without IDs, and destinations.
-func ReportFromOlderVersion(alerts []api.Alert, sites []api.Site, q ReportRequest) Report {
-	report := Report{Sites: selectSites(sites, q.Sites), fromOlderVersion: true}
-	for _, a := range alerts {
-		if a.Name == nodeDown || a.Name == shardWithoutLeader || isSiteAlert(a) {
-			continue // this node finds these itself
-		}
-		a.ID = a.Name + "/" + a.Node + "/" + a.Summary
-		report.Observed = append(report.Observed, a)
-	}
-	return report
 }
 
 // Report answers another node's request.
@@ -156,7 +140,7 @@ func (w *Watcher) fetchReports(ctx context.Context, sites []string) (reports map
 			report, err := w.o.Fetch(ctx, node, ReportRequest{Sites: sites, Cursor: last.activity, FlowCursor: &last.flow})
 			mu.Lock()
 			defer mu.Unlock()
-			complete = complete && err == nil && !report.fromOlderVersion
+			complete = complete && err == nil
 			if err == nil {
 				reports[node] = report
 			}

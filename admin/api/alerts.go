@@ -5,7 +5,7 @@ import "strings"
 // Alert is a problem that a node has found. It contains no secret, and neither the subject nor the content of a
 // message.
 type Alert struct {
-	// ID identifies the problem for as long as it lasts, and on every node that reports it. Older versions omit it.
+	// ID identifies the problem for as long as it lasts, and on every node that reports it.
 	ID string `json:"id,omitempty"`
 	// Name is the Prometheus alert name, and Node the node that raised it.
 	Name string `json:"name"`

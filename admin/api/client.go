@@ -96,11 +96,7 @@ func (c *Client) CreateJoinToken(ctx context.Context, lifetime time.Duration) (*
 
 // RemoveMember starts the removal of a member, which continues after the call returns.
 func (c *Client) RemoveMember(ctx context.Context, q RemoveRequest) (Result, error) {
-	done, err := callChangeOne(ctx, c, ProcClusterRemove, &q)
-	if err == nil && done.Matched == 0 { // an older version sends no counts
-		done = *ChangedResult(1)
-	}
-	return done, err
+	return callChangeOne(ctx, c, ProcClusterRemove, &q)
 }
 
 // SetShards sets how many shards accept new mail; 0 means one per member.
@@ -119,7 +115,7 @@ func (c *Client) FinishUpgrade(ctx context.Context) (*FinishUpgradeResponse, err
 	if err != nil {
 		return nil, err
 	}
-	out := &FinishUpgradeResponse{Changed: 1} // an older version does not say
+	out := &FinishUpgradeResponse{}
 	if err := json.Unmarshal(text, out); err != nil {
 		return nil, fmt.Errorf("cannot parse the node's response: %w", err)
 	}

@@ -97,7 +97,7 @@ type Site struct {
 	Hang *SiteHang `json:"hang,omitempty"`
 	// MailSuspended means that its mail is suspended by an operator or by adaptive throttling.
 	MailSuspended bool `json:"ordered,omitempty"`
-	// Recent is what it has recently done with recipients. Older versions omit it.
+	// Recent is what it has recently done with recipients.
 	Recent *SiteOutcomes `json:"recent,omitempty"`
 }
 

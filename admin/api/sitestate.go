@@ -20,7 +20,7 @@ type SiteOutcomes struct {
 	Undelivered int      `json:"undelivered,omitempty"`
 	Since       *Time    `json:"since,omitempty"`
 	Domains     []string `json:"domains,omitempty"`
-	// Times holds the times of the last few of those recipients on one node, oldest first. Older versions omit it.
+	// Times holds the times of the last few of those recipients on one node, oldest first.
 	Times []Time `json:"times,omitempty"`
 	// Replies holds the latest failures of each kind, newest first.
 	Replies []SiteReply `json:"replies,omitempty"`
@@ -49,7 +49,7 @@ type SiteReply struct {
 	At        Time   `json:"at"`
 	Count     int    `json:"count"`
 	// Summary is Reply without addresses and words from the message's subject. Ordinary means that working hosts
-	// cause such failures too. Older versions omit both.
+	// cause such failures too.
 	Summary  string `json:"summary,omitempty"`
 	Ordinary bool   `json:"ordinary,omitempty"`
 	// IsRateLimit means that it reports a limit on our rate or connections.

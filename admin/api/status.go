@@ -8,11 +8,11 @@ type Status struct {
 	Shards     []Shard `json:"shards"`
 	// Control is the Raft group, with ID 0, that stores the cluster map. Mail does not depend on it.
 	Control Shard `json:"control"`
-	// ReplicaCount is the number of replicas per shard, given enough members. Older versions omit it.
+	// ReplicaCount is the number of replicas per shard, given enough members.
 	ReplicaCount int `json:"replica_count,omitempty"`
 	// Alerts lists the alerts of all nodes, critical ones first.
 	Alerts []Alert `json:"alarms"`
-	// Problems has one entry for each problem behind those alerts, followed by the notices. Older versions omit it.
+	// Problems has one entry for each problem behind those alerts, followed by the notices.
 	Problems []Alert `json:"problems,omitempty"`
 	// ProblemsUnknown means that the responding node lacks the problems of a running node.
 	ProblemsUnknown bool `json:"problems_unknown,omitempty"`
@@ -37,7 +37,7 @@ type Status struct {
 	Differences []SettingDifference `json:"differences,omitempty"`
 	// Outdated means that the nodes' files have replaced the latest pushed configuration.
 	Outdated bool `json:"outdated,omitempty"`
-	// Drift is the result of comparing the nodes' local files. Older versions omit it.
+	// Drift is the result of comparing the nodes' local files.
 	Drift *Drift `json:"drift,omitempty"`
 	// Encryption is nil if encryption is off and no node has a key.
 	Encryption *Encryption `json:"encryption,omitempty"`
@@ -72,6 +72,8 @@ type Node struct {
 	// Incarnation is part of its Raft ID, and FormatVersion the newest format version that it supports.
 	Incarnation   string `json:"incarnation,omitempty"`
 	FormatVersion int    `json:"level,omitempty"`
+	// Refusal explains that the responding node refuses it, because its binary is too old.
+	Refusal string `json:"refusal,omitempty"`
 	// Leaving means that it has been removed and its replicas are being moved.
 	Leaving bool `json:"leaving,omitempty"`
 	// Cordoned means that it leads and delivers only for shards that have no other candidate.

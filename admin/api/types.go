@@ -219,7 +219,7 @@ type ShowRequest struct {
 type ShowResponse struct {
 	Message *Message `json:"message,omitempty"`
 	History []Event  `json:"history"`
-	// Recipients holds the state of each recipient, also of a completed message. Older versions omit it.
+	// Recipients holds the state of each recipient, also of a completed message.
 	Recipients []RecipientState `json:"recipients,omitempty"`
 	// Notification is set if a recipient has failed. Older versions, backups and past states omit it.
 	Notification *Notification `json:"notification,omitempty"`

@@ -3,9 +3,6 @@ package api
 import (
 	"context"
 	"encoding/json"
-	"errors"
-
-	"connectrpc.com/connect"
 )
 
 // StageRequest announces the files of a directory to the node that will compare or push it. Without a manifest,
@@ -35,10 +32,7 @@ type UploadRequest struct {
 // StageFiles begins an upload of files.
 func (c *Client) StageFiles(ctx context.Context, q StageRequest) (*StageResponse, error) {
 	a, err := send(ctx, c, ProcConfigurationStage, &q)
-	switch {
-	case connect.CodeOf(err) == connect.CodeUnimplemented:
-		return nil, errors.New("this node runs an older version that does not accept a directory; upgrade all nodes and run quorumta cluster upgrade finish, or name a single file")
-	case err != nil:
+	if err != nil {
 		return nil, explainError(err)
 	}
 	return decodeResponse[StageResponse](*a.Msg)

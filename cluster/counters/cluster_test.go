@@ -88,26 +88,6 @@ func TestUnresponsiveOwnerIsSkipped(t *testing.T) {
 	})
 }
 
-// Members that run an older version are left out of counting.
-func TestMembersWithOlderVersionsAreSkipped(t *testing.T) {
-	inCluster(t, 3, func(t *testing.T, w *testCluster) {
-		w.set(w.old, "n1", true)
-		w.set(w.old, "n2", true)
-		w.node("n3").refreshMembership()
-		ctx := t.Context()
-		for i := range 50 {
-			for range 3 {
-				if x, err := w.node("n3").Add(ctx, Key{"accounts", fmt.Sprint(i)}, 1, time.Hour, 2); err != nil || x.Used > 2 {
-					t.Fatalf("Add() = %+v, %v, want Used at most 2", x, err)
-				}
-			}
-			if x, _ := w.node("n3").Add(ctx, Key{"accounts", fmt.Sprint(i)}, 0, time.Hour, 2); !x.Exceeded || x.Used != 2 {
-				t.Fatalf("Add(0) = %+v, want Over with Used 2", x)
-			}
-		}
-	})
-}
-
 // Limits hold when clocks are off by a minute.
 func TestLimitHoldsWithClockSkew(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, w *testCluster) {

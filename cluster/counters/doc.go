@@ -25,8 +25,7 @@
 //
 // An owner that does not respond in time is skipped for some seconds in favor of the next member, and as a
 // last resort a node counts by itself and syncs with the owner later. An RPC without a response may have been
-// executed and then counts twice, so a limit may be reached slightly early, but not late. A member that runs
-// an older version is skipped in the same way.
+// executed and then counts twice, so a limit may be reached slightly early, but not late.
 //
 // # Local credit
 //

@@ -2,13 +2,11 @@ package counters
 
 import (
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	"quorumta/internal/rpc"
 	"quorumta/internal/timeutil"
 )
 
@@ -23,7 +21,7 @@ type Member struct {
 
 const (
 	// An unresponsive member is skipped for minBackoff, which doubles with each further failure up to
-	// maxBackoff. A member that runs an older version always gets maxBackoff.
+	// maxBackoff.
 	minBackoff, maxBackoff = 2 * time.Second, 30 * time.Second
 	// logInterval is the minimum time between two log messages about the same member.
 	logInterval = time.Minute
@@ -107,7 +105,6 @@ func (c *Counters) refreshMembership() {
 
 // backOffMember excludes a member from the view for a while after a failed RPC.
 func (c *Counters) backOffMember(node string, err error) {
-	old := errors.Is(err, rpc.ErrNoMethod)
 	c.mu.Lock()
 	x := c.backoffs[node]
 	now := time.Now()
@@ -115,8 +112,6 @@ func (c *Counters) backOffMember(node string, err error) {
 		x.boot = c.membership.Load().usable[i].Boot
 	}
 	switch {
-	case old:
-		x.duration = maxBackoff
 	case now.Before(x.until): // a concurrent RPC has already failed
 	case now.Sub(x.until) < x.duration:
 		x.duration = timeutil.Backoff{Min: minBackoff, Max: maxBackoff}.Next(x.duration)
@@ -131,12 +126,7 @@ func (c *Counters) backOffMember(node string, err error) {
 	c.backoffs[node] = x
 	c.mu.Unlock()
 	c.refreshMembership()
-	if !shouldLog {
-		return
-	}
-	if old {
-		c.o.Log.Info("a member runs an older version; inbound rate limits are counted without it", "member", node)
-	} else {
+	if shouldLog {
 		c.o.Log.Warn("a member is not responding; inbound rate limits are counted without it", "member", node, "error", err)
 	}
 }

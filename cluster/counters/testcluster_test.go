@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"quorumta/cluster/wire"
-	"quorumta/internal/rpc"
 )
 
 // testCluster simulates nodes in virtual time. They can die, restart and be partitioned.
@@ -25,7 +24,6 @@ type testCluster struct {
 	nodes map[string]*testNode
 	cut   map[string]bool // partitioned from all others
 	slow  map[string]bool // respond too late
-	old   map[string]bool // lack the RPC methods
 	off   map[string]time.Duration
 	calls int
 	runs  uint64
@@ -40,7 +38,7 @@ type testNode struct {
 
 func inCluster(t *testing.T, n int, f func(*testing.T, *testCluster)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &testCluster{t: t, nodes: map[string]*testNode{}, cut: map[string]bool{}, slow: map[string]bool{}, old: map[string]bool{}, off: map[string]time.Duration{}}
+		w := &testCluster{t: t, nodes: map[string]*testNode{}, cut: map[string]bool{}, slow: map[string]bool{}, off: map[string]time.Duration{}}
 		for i := range n {
 			w.names = append(w.names, fmt.Sprintf("n%d", i+1))
 		}
@@ -115,13 +113,10 @@ func (w *testCluster) call(ctx context.Context, from, node, method string, reque
 	time.Sleep(time.Duration(rand.IntN(3000)) * time.Microsecond)
 	w.mu.Lock()
 	w.calls++
-	r, unreachable, slow, old := w.nodes[node], w.cut[from] || w.cut[node] || w.nodes[from] == nil, w.slow[node], w.old[node]
+	r, unreachable, slow := w.nodes[node], w.cut[from] || w.cut[node] || w.nodes[from] == nil, w.slow[node]
 	w.mu.Unlock()
-	switch {
-	case r == nil || unreachable:
+	if r == nil || unreachable {
 		return nil, wire.ErrUnreachable
-	case old:
-		return nil, rpc.ErrNoMethod
 	}
 	b, err := r.Handlers()[method](ctx, from, request)
 	if slow {

@@ -12,7 +12,6 @@ import (
 
 	"quorumta/cluster/transport"
 	"quorumta/cluster/wire"
-	"quorumta/internal/rpc"
 	"quorumta/internal/timeutil"
 )
 
@@ -61,7 +60,7 @@ func (r *replica) compareLoop(ctx context.Context) {
 }
 
 // compareBeforeSend compares complete histories with a follower. It succeeds if the follower's node responds
-// that it cannot compare: it is an older version, or its replica is closed and receives nothing anyway.
+// that it cannot compare: its replica is closed and receives nothing anyway.
 func (r *replica) compareBeforeSend(peer raft.ServerID) error {
 	select {
 	case <-r.opened:
@@ -69,7 +68,7 @@ func (r *replica) compareBeforeSend(peer raft.ServerID) error {
 		return raft.ErrTransportShutdown
 	}
 	err := r.compareWith(r.closing, peer, true)
-	if refused := (*wire.CallError)(nil); errors.As(err, &refused) || errors.Is(err, rpc.ErrNoMethod) {
+	if refused := (*wire.CallError)(nil); errors.As(err, &refused) {
 		r.g.peerHistories.Extend(peer)
 		return nil
 	}

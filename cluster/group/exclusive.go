@@ -2,7 +2,6 @@ package group
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -11,7 +10,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/transport"
-	"quorumta/internal/rpc"
 	"quorumta/internal/timeutil"
 )
 
@@ -216,11 +214,7 @@ func (r *replica) requestPromises(ctx context.Context, voter raft.ServerID, term
 	}
 	ctx, cancel := context.WithTimeout(ctx, transport.ExchangeTimeout)
 	defer cancel()
-	p, err := r.g.o.Promises(ctx, voter, term)
-	if errors.Is(err, rpc.ErrNoMethod) {
-		return Promises{Final: true}, nil // while an older version is a member, no election is early
-	}
-	return p, err
+	return r.g.o.Promises(ctx, voter, term)
 }
 
 // leasesEnd returns the time by which every earlier lease has ended; known is false until a majority of the

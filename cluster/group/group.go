@@ -70,9 +70,7 @@ type Options struct {
 	// Connect opens the stream layer each time the replica is opened. lost is called when an inbound
 	// connection from a peer breaks, and does not block.
 	Connect func(lost func(peer string)) *wire.Layer
-	// Framed reports whether every member supports our own AppendEntries framing (see transport.Options).
-	Framed func() bool
-	Peers  Peers
+	Peers   Peers
 	// Promises calls Group.Promises on another voter. EarlyElections reports whether every member supports that, so that
 	// a failed leader may be replaced before its lease has ended (PROTOCOL 26). Both may be nil.
 	Promises       func(ctx context.Context, voter raft.ServerID, term uint64) (Promises, error)

@@ -164,7 +164,7 @@ func newMember(t *testing.T, net *sim.Network, name string, names, founders []st
 	b.o = Options{
 		Shard: 1, Self: raft.ServerID(name + "/i"), Flush: b.store.FlushState, StoreErr: func() error { return nil },
 		Machine: b.machine, Peers: noPeers{}, HeartbeatTimeout: time.Second, MaxHeartbeatTimeout: MaxTimeout, AdaptiveTimeout: func() bool { return true }, TrailingBytes: 1 << 20, SnapshotBytes: 1 << 30,
-		Connect: func(lost func(string)) *wire.Layer { return b.port.Open(1, lost) }, Framed: func() bool { return true },
+		Connect:              func(lost func(string)) *wire.Layer { return b.port.Open(1, lost) },
 		MajorityHasSlowDisks: func() bool { return false }, Passive: func() bool { return b.passive }, Log: log, Meter: meter,
 	}
 	b.connectPromises()

@@ -28,7 +28,6 @@ type manifestSnapshotStore struct {
 // manifestReader is what Raft reads in place of a snapshot that the follower will fetch.
 type manifestReader struct {
 	*bytes.Reader
-	id       string // the snapshot's ID
 	manifest []byte
 	size     int64  // the size of the snapshot's data
 	release  func() // ends the retention of the log after the snapshot
@@ -80,7 +79,7 @@ func (s manifestSnapshotStore) open(id string) (*raft.SnapshotMeta, io.ReadClose
 		return s.openStream(id)
 	}
 	meta.Size = int64(len(manifest))
-	return meta, &manifestReader{bytes.NewReader(manifest), id, manifest, size, release}, nil
+	return meta, &manifestReader{bytes.NewReader(manifest), manifest, size, release}, nil
 }
 
 // newest returns the metadata of the newest snapshot. It fails unless that snapshot has the given ID.

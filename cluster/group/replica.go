@@ -139,7 +139,6 @@ func (r *replica) newTransport(stream *wire.Layer, started *atomic.Pointer[raft.
 	storedTerm, _ := g.o.Entries.GetUint64([]byte(termKey)) // 0 if it is missing; a read error fails the store
 	return transport.New(transport.Options{
 		Stream:           stream,
-		Framed:           g.o.Framed,
 		Lease:            r.lease,
 		Term:             func() uint64 { return raftTerm(started.Load()) },
 		MustStopSending:  g.mustStepDown,

@@ -15,7 +15,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/transport"
-	"quorumta/internal/rpc"
 	"quorumta/internal/timeutil"
 )
 
@@ -142,26 +141,16 @@ func (a *snapshotAgent) startDownload(f func(context.Context)) bool {
 }
 
 // PrepareSend makes the follower fetch a snapshot before Raft's InstallSnapshot request is sent, and returns the body
-// for that request. If the follower does not support fetching, the body is the complete snapshot, and
-// args.Size is updated to match.
+// for that request.
 func (a *snapshotAgent) PrepareSend(peer raft.ServerID, args *raft.InstallSnapshotRequest, data io.Reader) (io.Reader, error) {
 	p, ok := data.(*manifestReader)
 	if !ok {
 		return data, nil
 	}
-	err := a.awaitFetch(peer, args, p.manifest)
-	if err == nil {
-		return manifestBody{bytes.NewReader(p.manifest), p.size}, nil
-	}
-	if !errors.Is(err, rpc.ErrNoMethod) {
+	if err := a.awaitFetch(peer, args, p.manifest); err != nil {
 		return nil, fmt.Errorf("%s could not fetch the snapshot: %w", peer, err)
 	}
-	meta, whole, err := manifestSnapshotStore{a.o.Snapshots, a}.openStream(p.id)
-	if err != nil {
-		return nil, err
-	}
-	args.Size = meta.Size
-	return whole, nil
+	return manifestBody{bytes.NewReader(p.manifest), p.size}, nil
 }
 
 // manifestBody is the request body that is sent in place of a snapshot that the follower has fetched.

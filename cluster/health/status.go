@@ -36,6 +36,8 @@ type NodeStatus struct {
 	Leaving bool
 	// MaxFormatVersion is the newest format version that its binary supports.
 	MaxFormatVersion int
+	// Refusal explains that its binary is too old to be a peer, or is empty.
+	Refusal string
 	// Witness is set if it votes and stores recent log entries, but holds no queue. StrandedMembers names the members
 	// that need entries that this witness has discarded.
 	Witness         bool

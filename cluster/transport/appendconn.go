@@ -120,12 +120,8 @@ func (t *Transport) CloseStreams() {
 	t.NetworkTransport.CloseStreams()
 }
 
-// exchange sends an append over a pooled connection and waits for the response. While older versions may be
-// members, it uses Raft's own transport instead.
-func (t *Transport) exchange(pool *connPool, id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if !t.o.Framed() {
-		return t.NetworkTransport.AppendEntries(id, target, args, resp)
-	}
+// exchange sends an append over a pooled connection and waits for the response.
+func (t *Transport) exchange(pool *connPool, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	return retryIfStale(func() error {
 		l, err := t.connect(pool, target, ExchangeTimeout)
 		if err != nil {

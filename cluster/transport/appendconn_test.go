@@ -30,23 +30,19 @@ func accept(to *Transport) <-chan *raft.AppendEntriesRequest {
 	return got
 }
 
-// Older versions support only Raft's own transport. It is accepted at any time, and used until all members
-// support frames.
-func TestFramedAndUnframedAppendsInteroperate(t *testing.T) {
+func TestAppendsReuseTheirConnection(t *testing.T) {
 	withPair(t, func(from, to *Transport) {
-		for i, framed := range []bool{false, true, false} {
-			from.o.Framed = func() bool { return framed }
-			to.o.Framed = func() bool { return !framed }
+		for range 2 {
 			got := accept(to)
 			var resp raft.AppendEntriesResponse
 			if err := from.AppendEntries("n2/i", "n2/i", sampleAppend(), &resp); err != nil || !resp.Success {
-				t.Fatalf("framed=%t: AppendEntries() = %+v, %v, want success", framed, resp, err)
+				t.Fatalf("AppendEntries() = %+v, %v, want success", resp, err)
 			}
 			if r := <-got; len(r.Entries) != 3 || string(r.Entries[2].Data) != "third" || string(r.Addr) != "n1/i" {
-				t.Errorf("framed=%t: received %+v, want the sample append", framed, r)
+				t.Errorf("received %+v, want the sample append", r)
 			}
-			if n := len(from.links.idle["n2/i"]); n != min(i, 1) {
-				t.Errorf("framed=%t: %d idle append connections, want %d", framed, n, min(i, 1))
+			if n := len(from.links.idle["n2/i"]); n != 1 {
+				t.Errorf("%d idle append connections, want 1", n)
 			}
 		}
 	})
@@ -179,20 +175,17 @@ func BenchmarkAppend(b *testing.B) {
 		}
 	})
 	for _, size := range []int{0, 10_000, 1_000_000} {
-		for _, framed := range []bool{false, true} {
-			b.Run(fmt.Sprintf("size=%d/framed=%t", size, framed), func(b *testing.B) {
-				from.o.Framed = func() bool { return framed }
-				args := heartbeat(5)
-				if size > 0 {
-					args.Entries = []*raft.Log{{Index: 1, Term: 5, Data: make([]byte, size), AppendedAt: time.Now()}}
+		b.Run(fmt.Sprintf("size=%d", size), func(b *testing.B) {
+			args := heartbeat(5)
+			if size > 0 {
+				args.Entries = []*raft.Log{{Index: 1, Term: 5, Data: make([]byte, size), AppendedAt: time.Now()}}
+			}
+			b.ReportAllocs()
+			for b.Loop() {
+				if err := from.AppendEntries("n2/i", "n2/i", args, &raft.AppendEntriesResponse{}); err != nil {
+					b.Fatal(err)
 				}
-				b.ReportAllocs()
-				for b.Loop() {
-					if err := from.AppendEntries("n2/i", "n2/i", args, &raft.AppendEntriesResponse{}); err != nil {
-						b.Fatal(err)
-					}
-				}
-			})
-		}
+			}
+		})
 	}
 }

@@ -24,8 +24,7 @@ import (
 //
 // length counts the bytes that follow it, and its highest bit marks an extended frame (extended.go). A header is
 // the protocol version, ID and address. Numbers are uvarints, and strings are prefixed with their length. The
-// append time is in Unix nanoseconds, or 0 if unset. Any change requires a new format version (see
-// Options.Framed).
+// append time is in Unix nanoseconds, or 0 if unset. Any change requires a new format version.
 const (
 	// frameLimit limits a frame. An append has at most appendLimit bytes, or a single entry of at most 1 MiB
 	// (group.MaxEntry).

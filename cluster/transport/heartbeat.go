@@ -172,7 +172,7 @@ func (t *Transport) exchangeHeartbeat(id raft.ServerID, target raft.ServerAddres
 	goroutine.GrowStack()
 	var a heartbeatResult
 	sent := time.Now()
-	a.err = t.exchange(&t.heartbeats.links, id, target, &args, &a.resp)
+	a.err = t.exchange(&t.heartbeats.links, target, &args, &a.resp)
 	if a.err == nil {
 		t.recordReply(id, &args, &a.resp, sent)
 	}

@@ -76,7 +76,7 @@ func (p *pendingAppend) Response() *raft.AppendEntriesResponse { return p.resp }
 func (t *Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
 	// A new leader's first responses include the follower's disk latency, and a pipeline lasts until something
 	// fails. So wait for a few heartbeats, which involve no sync.
-	if d, known := t.HeartbeatLatency(id, t.o.HeartbeatTimeout()); !known || min(d, t.rtts.minRTT(id)) < minPipelineRTT || !t.o.Framed() {
+	if d, known := t.HeartbeatLatency(id, t.o.HeartbeatTimeout()); !known || min(d, t.rtts.minRTT(id)) < minPipelineRTT {
 		return nil, raft.ErrPipelineReplicationNotSupported
 	}
 	conn, err := t.o.Stream.DialAppends(target, ExchangeTimeout)

@@ -39,15 +39,11 @@ func entries(prev uint64, count, size int) *raft.AppendEntriesRequest {
 	return args
 }
 
-// No pipeline is used without a measured high latency, or while older versions may be members.
-func TestNoPipelineForNearbyOrOlderFollowers(t *testing.T) {
+// No pipeline is used without a measured high latency.
+func TestNoPipelineForNearbyFollowers(t *testing.T) {
 	withPair(t, func(from, _ *Transport) {
-		for _, framed := range []bool{true, false} {
-			if _, err := from.AppendEntriesPipeline("n2/i", "n2/i"); !errors.Is(err, raft.ErrPipelineReplicationNotSupported) {
-				t.Errorf("AppendEntriesPipeline() = %v, want ErrPipelineReplicationNotSupported", err)
-			}
-			setLatency(from, time.Second)
-			from.o.Framed = func() bool { return !framed }
+		if _, err := from.AppendEntriesPipeline("n2/i", "n2/i"); !errors.Is(err, raft.ErrPipelineReplicationNotSupported) {
+			t.Errorf("AppendEntriesPipeline() = %v, want ErrPipelineReplicationNotSupported", err)
 		}
 	})
 }

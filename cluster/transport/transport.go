@@ -39,8 +39,6 @@ type Stream interface {
 // Options configures a Transport. Every field is required unless documented otherwise.
 type Options struct {
 	Stream Stream
-	// Framed reports whether every member supports our own framing of appends.
-	Framed func() bool
 	Lease  *Lease
 	// Term returns the replica's current term.
 	Term func() uint64
@@ -184,7 +182,7 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 		return err
 	}
 	sent := time.Now()
-	err := t.exchange(&t.links, id, target, args, resp)
+	err := t.exchange(&t.links, target, args, resp)
 	t.idle.recordAppend(id, args, sent, err == nil && resp.Success)
 	if err != nil {
 		t.o.Guard.AfterAppend(id, args, nil)

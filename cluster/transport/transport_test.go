@@ -57,7 +57,6 @@ func open(t testing.TB, net *sim.Network, name string) (*wire.Port, *Transport) 
 	}
 	return port, New(Options{
 		Stream:           port.Open(1, func(string) {}),
-		Framed:           func() bool { return true },
 		Lease:            leaseOf("n1/i", "n2/i"),
 		Term:             func() uint64 { return 5 },
 		MustStopSending:  func() bool { return false },
@@ -104,14 +103,11 @@ func TestHeartbeatsGoThroughTheMainLoop(t *testing.T) {
 		to.SetHeartbeatHandler(func(rpc raft.RPC) {
 			rpc.Respond(nil, errors.New("answered beside the main loop"))
 		})
-		for _, framed := range []bool{false, true} {
-			from.o.Framed = func() bool { return framed }
-			got := accept(to)
-			if err := from.AppendEntries("n2/i", "n2/i", heartbeat(5), &raft.AppendEntriesResponse{}); err != nil {
-				t.Fatalf("framed=%t: AppendEntries() = %v, want nil", framed, err)
-			}
-			<-got
+		got := accept(to)
+		if err := from.AppendEntries("n2/i", "n2/i", heartbeat(5), &raft.AppendEntriesResponse{}); err != nil {
+			t.Fatalf("AppendEntries() = %v, want nil", err)
 		}
+		<-got
 	})
 }
 

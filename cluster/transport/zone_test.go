@@ -93,7 +93,6 @@ func (w *twoZones) open(name string, zone func(string) string) *Transport {
 	layer := port.Open(1, func(string) {})
 	tr := New(Options{
 		Stream: layer, Zones: layer,
-		Framed:           func() bool { return true },
 		Lease:            leaseOf("n1/i", "n2/i", "n3/i"),
 		Term:             func() uint64 { return 5 },
 		MustStopSending:  func() bool { return false },

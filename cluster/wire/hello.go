@@ -137,6 +137,8 @@ func (p *Port) checkHello(h hello, name string) (verdict, *Layer) {
 		return verdictWrongCluster, nil
 	case h.To != p.o.Self || !member || (name != "" && name != from):
 		return verdictWrongNode, nil
+	case !p.o.Replicates(from):
+		return verdictShardClosed, nil // every version knows this verdict, and tries again
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

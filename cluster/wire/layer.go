@@ -104,8 +104,7 @@ func (l *Layer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Con
 	return l.dial(address, timeout, false)
 }
 
-// DialAppends is like Dial, for a connection that carries only appends. An older version treats it as an
-// ordinary connection.
+// DialAppends is like Dial, for a connection that carries only appends.
 func (l *Layer) DialAppends(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	return l.dial(address, timeout, true)
 }
@@ -115,6 +114,9 @@ func (l *Layer) dial(address raft.ServerAddress, timeout time.Duration, appends 
 	ctx, cancel := context.WithTimeout(l.ctx, timeout)
 	defer cancel()
 	peer := string(address)
+	if !l.port.o.Replicates(nameOf(peer)) {
+		return nil, fmt.Errorf("cannot connect to %s for shard %d: it has not reported a supported version", peer, l.shard)
+	}
 	underlying := &batchingConn{pool: &l.port.bursts}
 	var counted *memberConn
 	conn, err := l.port.dial(ctx, control.NameOf(peer), raftProtocol, func(c net.Conn) net.Conn {

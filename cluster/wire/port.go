@@ -65,6 +65,8 @@ type Options struct {
 	// Authorize returns an error if the named member may not call an RPC method. The caller gets it in place of the
 	// handler's result. Nil permits all methods.
 	Authorize func(member, method string) error
+	// Replicates reports whether Raft connections to and from a member are allowed. Nil allows all.
+	Replicates func(member string) bool
 	// RejectionDetail returns the detail that is sent to a rejected non-member, and OnRejected is called with it on that
 	// node. Both may be nil.
 	RejectionDetail func(name string) string
@@ -106,6 +108,9 @@ func New(o Options) (*Port, error) {
 	}
 	if o.Authorize == nil {
 		o.Authorize = func(string, string) error { return nil }
+	}
+	if o.Replicates == nil {
+		o.Replicates = func(string) bool { return true }
 	}
 	if o.OnUnrecognized == nil {
 		o.OnUnrecognized = func(UnrecognizedCall) {}

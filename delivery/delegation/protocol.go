@@ -51,7 +51,7 @@ type Task struct {
 	// Reroutes is state.Message.Reroutes, which stands for the overrides of single recipients.
 	Reroutes uint32 `json:"reroutes,omitempty"`
 	// Router, NextHops and TLS describe the leader's route. The helper must use the same router and next hops, and
-	// require at least the same of each host. Older leaders omit NextHops.
+	// require at least the same of each host.
 	Router   string              `json:"router,omitempty"`
 	NextHops string              `json:"next_hops,omitempty"`
 	TLS      tlspolicy.MinLevels `json:"tls,omitempty"`

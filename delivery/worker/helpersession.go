@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -15,7 +14,6 @@ import (
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/recipient"
 	"quorumta/delivery/route"
-	"quorumta/internal/rpc"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
@@ -112,8 +110,6 @@ func (c *helperSession) exchange(client *delegation.Client) sessionResult {
 	for {
 		step, err := client.Next(c.workCtx, response)
 		switch {
-		case errors.Is(err, rpc.ErrNoMethod):
-			return helperUnsuitable
 		case err != nil && c.workCtx.Err() != nil:
 			return jobInterrupted
 		case err != nil:

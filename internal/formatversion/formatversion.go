@@ -9,7 +9,7 @@ package formatversion
 // version, so such events are proposed only after every member supports them and the upgrade is finished.
 //   - 1 is the first release.
 //   - 4 and 5 add no events. From 4, nodes store large values in separate files; from 5, Raft appends use our
-//     own framing (cluster.Options).
+//     own framing.
 //   - 7 adds certificates in the cluster map (cluster/control), taint markers in router data (mail.TaintBase),
 //     header edits, per-recipient policy actions and deduplication keys.
 //   - 8 adds journal reports, and bounces and complaints in the history.
@@ -23,6 +23,10 @@ package formatversion
 //     the reason for a release and the outcome of an attempt whose recipients were removed.
 const Newest = 14
 
+// MinPeer is the format version that the binary of every other node must support. Data of any earlier version still
+// opens.
+const MinPeer = 13
+
 // The first format version of each feature, oldest first.
 const (
 	// DetailedErrors adds the error kinds after event.ErrorInternal.
@@ -30,9 +34,6 @@ const (
 
 	// ValueSeparation stores large values in separate files.
 	ValueSeparation = 4
-
-	// FramedAppends sends AppendEntries in our own framing.
-	FramedAppends = 5
 
 	// BLAKE3Digests allows BLAKE3 digests.
 	BLAKE3Digests = 6

@@ -294,14 +294,13 @@ func (e *Rotator) Sign(ctx context.Context, name string, key []byte, expires tim
 	return out.Certificate, out.CA, err
 }
 
-// Signers returns the responsive members that hold the CA key. Members of an older version cannot
-// be asked, and are included.
+// Signers returns the responsive members that hold the CA key.
 func (e *Rotator) Signers(ctx context.Context) (names []string) {
 	for _, x := range e.Node.Nodes() {
 		if !x.Alive {
 			continue
 		}
-		if hasKey, err := methodHasKey.Call(ctx, e.Node.Call, x.Name, struct{}{}); hasKey || errors.Is(err, rpc.ErrNoMethod) {
+		if hasKey, err := methodHasKey.Call(ctx, e.Node.Call, x.Name, struct{}{}); err == nil && hasKey {
 			names = append(names, x.Name)
 		}
 	}

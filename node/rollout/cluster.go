@@ -2,7 +2,6 @@ package rollout
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"quorumta/cluster"
@@ -30,12 +29,11 @@ type Cluster interface {
 	Term(shard cluster.ShardID) (term uint64, ok bool)
 }
 
-// RPC methods. Their names and JSON must stay compatible with older versions, which may lack the last three.
+// RPC methods. Their names and JSON must stay compatible with older versions, which may lack the last one.
 const (
 	methodCheck    rpc.Method[checkRequest, checkResponse]       = "configuration.check"
 	methodState    rpc.Method[struct{}, stateResponse]           = "configuration.state"
 	methodCounts   rpc.Method[uint64, outcomeCounts]             = "configuration.counts"
-	methodMap      rpc.Method[struct{}, mapVersion]              = "cluster.map" // served by package cluster
 	methodVersion  rpc.Method[struct{}, mapVersion]              = "configuration.version"
 	methodReapply  rpc.Method[struct{}, struct{}]                = "configuration.reapply"
 	methodSnapshot rpc.Method[snapshotRequest, snapshotResponse] = "configuration.snapshot"
@@ -50,7 +48,7 @@ const (
 	syncPause          = 20 * time.Millisecond
 )
 
-// mapVersion is the response to methodVersion, and the part of the response to methodMap that matters here.
+// mapVersion is the response to methodVersion.
 type mapVersion struct {
 	Version uint64 `json:"version"`
 }
@@ -105,9 +103,6 @@ func (r *Manager) leaderVersion(ctx context.Context) uint64 {
 	ctx, cancel := context.WithTimeout(ctx, syncAttemptTimeout)
 	defer cancel()
 	v, err := methodVersion.Call(ctx, r.o.Node.Call, leader, struct{}{})
-	if errors.Is(err, rpc.ErrNoMethod) {
-		v, err = methodMap.Call(ctx, r.o.Node.Call, leader, struct{}{})
-	}
 	if err != nil {
 		return 0
 	}

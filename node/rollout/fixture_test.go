@@ -220,7 +220,6 @@ func (n *fakeNode) start() {
 	if err != nil {
 		n.c.t.Fatal(err)
 	}
-	n.Handle(string(methodMap), rpc.NewHandler(func(context.Context, struct{}) (control.Map, error) { return n.Map(), nil }))
 	n.directory.AfterStep = n.step
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup

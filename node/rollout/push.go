@@ -13,7 +13,6 @@ import (
 	"quorumta/cluster/health"
 	"quorumta/cluster/wire"
 	"quorumta/config"
-	"quorumta/internal/rpc"
 )
 
 const (
@@ -204,7 +203,10 @@ func (r *Manager) commit(ctx context.Context, previousNumber uint64, q *api.Push
 			return err
 		}
 	}
-	if x.Label == h.newest.Label && (q.Partial || (!h.outdated && (r.reapplyOnMembers(ctx, x.Label, out.Nodes) || h.isOnTrial()))) {
+	if x.Label == h.newest.Label && (q.Partial || !h.outdated) {
+		if !q.Partial {
+			r.reapplyOnMembers(ctx, out.Nodes)
+		}
 		out.Pushed = toAPIPushed(h.newest)
 		out.Unchanged = h.newest.Number == previousNumber
 		return nil
@@ -249,24 +251,15 @@ func (r *Manager) pushWithoutTrial(ctx context.Context, h *history, x control.It
 	return r.storeConfig(ctx, x, shared.Text, h.last.Number)
 }
 
-// reapplyOnMembers asks the responsive members to apply the newest configuration again, which has this digest.
-// It returns false if a member runs another one and is too old for the request, so that only a new push helps.
-func (r *Manager) reapplyOnMembers(ctx context.Context, digest string, nodes []api.NodePushResult) (sufficient bool) {
+// reapplyOnMembers asks the responsive members to apply the newest configuration again.
+func (r *Manager) reapplyOnMembers(ctx context.Context, nodes []api.NodePushResult) {
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
-	sufficient = true
 	for _, n := range nodes {
-		if n.Down {
-			continue
-		}
-		if _, err := methodReapply.Call(ctx, r.failWhenDown(r.o.Node.Call), n.Name, struct{}{}); !errors.Is(err, rpc.ErrNoMethod) {
-			continue // awaitApplied reports other failures
-		}
-		if s, err := methodState.Call(ctx, r.o.Node.Call, n.Name, struct{}{}); err == nil && s.Digest != digest {
-			sufficient = false
+		if !n.Down {
+			_, _ = methodReapply.Call(ctx, r.failWhenDown(r.o.Node.Call), n.Name, struct{}{}) // awaitApplied reports failures
 		}
 	}
-	return sufficient
 }
 
 // checkOnMembers validates a configuration on all live members concurrently. force accepts missing files and hazards.
@@ -288,9 +281,6 @@ func (r *Manager) checkOnMembers(ctx context.Context, q checkRequest, force bool
 		n := &nodes[i]
 		c := result.Response
 		switch err := result.Err; {
-		case errors.Is(err, rpc.ErrNoMethod):
-			n.Invalid = true
-			n.Error = "this node runs an older version that does not support configuration pushes; upgrade it first"
 		case errors.Is(err, wire.ErrUnreachable):
 			n.Down = true
 		case err != nil:

@@ -70,27 +70,21 @@ func TestPushOfOwnFile(t *testing.T) {
 	})
 }
 
-// Pushing the same file again still overwrites manual edits, also on a member that runs an older version.
+// Pushing the same file again still overwrites manual edits.
 func TestRepeatedPushOverwritesEdits(t *testing.T) {
-	for _, old := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			c := newFakeCluster(t, 3)
-			leader, other := c.nodes[0], c.nodes[1]
-			if old {
-				delete(leader.handlers, string(methodVersion))
-				delete(leader.handlers, string(methodReapply))
-			}
-			other.mustPush(sharedText(1), 0)
-			leader.writeFile(nodeText("n1") + sharedText(2))
-			if err := leader.reload(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-			if out := other.mustPush(sharedText(1), 0); out.Unchanged == old {
-				t.Errorf("with an older member = %v, Unchanged = %v", old, out.Unchanged)
-			}
-			expectRuns(t, 1, c.nodes...)
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t, 3)
+		leader, other := c.nodes[0], c.nodes[1]
+		other.mustPush(sharedText(1), 0)
+		leader.writeFile(nodeText("n1") + sharedText(2))
+		if err := leader.reload(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if out := other.mustPush(sharedText(1), 0); !out.Unchanged {
+			t.Error("Unchanged = false, want true")
+		}
+		expectRuns(t, 1, c.nodes...)
+	})
 }
 
 // A member that already runs a later configuration will never run this one, so the result names the later one.

@@ -31,7 +31,7 @@ type joinClient struct {
 	// WantsCAKey requests the CA key, with which the node can admit others.
 	WantsCAKey bool
 	// CheckFiles, if not nil, is called before the node is admitted, with its name and joinResponse.Files. An error
-	// cancels the application. A member of an older version admits the node without it.
+	// cancels the application.
 	CheckFiles func(name string, files []string) error
 	// CheckMembers is like CheckFiles for joinResponse.Members, which a member of an older version leaves empty.
 	CheckMembers func(ctx context.Context, members map[string]string) error

@@ -41,16 +41,16 @@ type joinRequest struct {
 	Secret []byte `json:"secret,omitempty"`
 	// Certificate is the node's certificate from an earlier incarnation, in DER.
 	Certificate []byte `json:"certificate,omitempty"`
-	// Renew requests a certificate for the new incarnation. Older versions ignore it.
+	// Renew requests a certificate for the new incarnation.
 	Renew bool `json:"renew,omitempty"`
-	// Preflight asks only for joinResponse.Files. A member that cannot provide them admits the node instead.
+	// Preflight asks only for joinResponse.Files. A member that does not know the token yet tries to redeem it instead.
 	Preflight bool `json:"preflight,omitempty"`
 	// ClientCAOffset makes a preflight request ask for the part of joinResponse.ClientCAs at that offset instead. Older versions
 	// ignore it.
 	ClientCAOffset *int `json:"client_ca_offset,omitempty"`
 	// Polls means that the node understands joinResponse.Pending.
 	Polls bool `json:"polls,omitempty"`
-	// WantsCAKey requests joinResponse.CAKey. Older versions ignore it.
+	// WantsCAKey requests joinResponse.CAKey.
 	WantsCAKey bool `json:"wants_ca_key,omitempty"`
 	// Proof is a certificate request in DER, signed with the node's key, with the incarnation as its subject's
 	// serial number.
@@ -112,7 +112,7 @@ type ConfigTemplate struct {
 	Encryption string `json:"encryption,omitempty"`
 	// Shared is the cluster-wide configuration in YAML, or "" if it is too large to send.
 	Shared string `json:"shared"`
-	// SharedGzip replaces a large Shared in transit. Older versions ignore it.
+	// SharedGzip replaces a large Shared in transit.
 	SharedGzip []byte `json:"shared_gzip,omitempty"`
 	// Mode holds the permissions for the new file, from the member's. Older versions send 0, which means owner
 	// only.

@@ -47,7 +47,7 @@ func (a *joinClient) joinWithClientCAs(ctx context.Context, address string) (*jo
 	var content []byte
 	for more := true; more; {
 		resp, err := a.send(ctx, address, joinRequest{Preflight: true, ClientCAOffset: new(len(content))})
-		if err != nil || !resp.Preflight { // a member that knows no preflight requests has admitted the node
+		if err != nil || !resp.Preflight { // see joinRequest.Preflight
 			return resp, err
 		}
 		content = append(content, resp.ClientCAs...)

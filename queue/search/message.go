@@ -28,7 +28,7 @@ type Result struct {
 	Reply       string    `json:"reply,omitempty"`
 	RepliedAt   time.Time `json:"replied,omitzero"`
 	NextAttempt time.Time `json:"next,omitzero"`
-	// Owner is the application that the message belongs to. Older versions omit it.
+	// Owner is the application that the message belongs to.
 	Owner string `json:"owner,omitempty"`
 	// Queued is set if a recipient that the query names is still queued, even if State describes another one.
 	Queued bool `json:"queued,omitempty"`

@@ -12,7 +12,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/internal/rpc"
 	"quorumta/mail"
 	"quorumta/queue/batch"
 	"quorumta/queue/event"
@@ -60,25 +59,20 @@ func TestRecall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		var removed []mail.MessageID
-		own, other, old := []mail.MessageID{testID(1, 1), testID(1, 2)}, testID(2, 3), testID(1, 4)
+		own, other := []mail.MessageID{testID(1, 1), testID(1, 2)}, testID(2, 3)
 		far := New(Options{Spawn: func(func(context.Context)) bool { return true }})
 		for _, id := range append(own, other) {
 			far.WithholdUnconfirmed(&event.Accepted{ID: id})
 		}
 		near := New(Options{
 			OnReleased: func(uint16, []mail.MessageID) {},
-			Members: members{names: []string{"silent", "dead", "far", "old"}, call: func(ctx context.Context, node, method string) ([]byte, error) {
+			Members: members{names: []string{"silent", "dead", "far"}, call: func(ctx context.Context, node, method string) ([]byte, error) {
 				switch node {
 				case "silent":
 					<-ctx.Done()
 					return nil, ctx.Err()
 				case "dead":
 					return nil, errors.New("refused")
-				case "old":
-					if method != Method {
-						return nil, rpc.ErrNoMethod
-					}
-					return json.Marshal([]mail.MessageID{old})
 				}
 				ids, _ := far.Serve(ctx, 1)
 				if method == MethodAwaited {
@@ -106,7 +100,7 @@ func TestRecall(t *testing.T) {
 			t.Errorf("CollectUnconfirmed() took %v, want at most recallTime", elapsed)
 		}
 		slices.Sort(removed)
-		if want := append(own, old); !slices.Equal(removed, want) {
+		if want := own; !slices.Equal(removed, want) {
 			t.Errorf("removed %v, want %v", removed, want)
 		}
 	})

@@ -14,8 +14,7 @@ import (
 )
 
 const (
-	// MethodAwaited is the RPC that lists a shard's messages whose clients await a reply. Older versions count
-	// as having none.
+	// MethodAwaited is the RPC that lists a shard's messages whose clients await a reply.
 	MethodAwaited = "queue.awaited"
 	// RPC is Method with its request and response types.
 	RPC rpc.Method[uint16, []mail.MessageID] = Method
@@ -101,7 +100,7 @@ func (l *List) queryNode(ctx context.Context, node string, shard uint16) (unconf
 	}
 	// The order matters, because a message moves from awaited to unconfirmed.
 	awaited, err = AwaitedRPC.Call(ctx, l.o.Members.Call, node, shard)
-	if err != nil && !errors.Is(err, rpc.ErrNoMethod) {
+	if err != nil {
 		return nil, nil, err
 	}
 	unconfirmedIDs, err = RPC.Call(ctx, l.o.Members.Call, node, shard)

@@ -30,7 +30,9 @@ import (
 // release itself is tested, and must pass. For a release that lacks the key next_hop_check, set CheckNextHops
 // in the cluster options.
 type release struct {
-	name, files, output string
+	name          string
+	level         int // the format version
+	files, output string
 	// withKeys is set if the files include the certificates, which the cluster map pins. A node renews an
 	// expired certificate at startup.
 	withKeys bool
@@ -42,14 +44,14 @@ func keyFiles(n *harness.Node) []string {
 }
 
 var releases = []release{
-	{"level 6", compatData + "stored.zip", compatData + "stored.txt", false},
-	{"level 7", compatData + "stored-7.zip", compatData + "stored-7.txt", true},
-	{"level 8", compatData + "stored-8.zip", compatData + "stored-8.txt", true},
-	{"level 9", compatData + "stored-9.zip", compatData + "stored-9.txt", true},
-	{"level 10", compatData + "stored-10.zip", compatData + "stored-10.txt", true},
-	{"level 11", compatData + "stored-11.zip", compatData + "stored-11.txt", true},
-	{"level 12", compatData + "stored-12.zip", compatData + "stored-12.txt", true},
-	{"level 13", compatData + "stored-13.zip", compatData + "stored-13.txt", true},
+	{"level 6", 6, compatData + "stored.zip", compatData + "stored.txt", false},
+	{"level 7", 7, compatData + "stored-7.zip", compatData + "stored-7.txt", true},
+	{"level 8", 8, compatData + "stored-8.zip", compatData + "stored-8.txt", true},
+	{"level 9", 9, compatData + "stored-9.zip", compatData + "stored-9.txt", true},
+	{"level 10", 10, compatData + "stored-10.zip", compatData + "stored-10.txt", true},
+	{"level 11", 11, compatData + "stored-11.zip", compatData + "stored-11.txt", true},
+	{"level 12", 12, compatData + "stored-12.zip", compatData + "stored-12.txt", true},
+	{"level 13", 13, compatData + "stored-13.zip", compatData + "stored-13.txt", true},
 }
 
 // eachRelease runs a test on the stored data of each release.
@@ -336,6 +338,13 @@ func openStores(t *testing.T, r release) {
 		metrics = append(metrics, metricsIn(metricsOf(t, n))...)
 	}
 	compat.Check(t, compatData+"metrics.txt", metrics)
+	if program == binary {
+		finishUpgrade(t, n, r.level)
+		waitFor(t, "mail to be accepted in the new format", func(context.Context) bool {
+			return testSubmit(n.SMTP, "me@us.example", "ok@x.example", "Subject: new\r\n\r\nx\r\n") == nil
+		})
+		eventually(t, n, "cluster", "digest", "--deep")
+	}
 }
 
 var (

@@ -239,9 +239,15 @@ func TestSystemdUpgrade(t *testing.T) {
 	}
 	l.expectMail("old packages", 587, bob, bob)
 	for _, name := range labMachines {
-		l.runOn(name, "apt-get -qq install /packages/new/*.deb")
-		l.expectMail("upgrade of "+name, 587, bob, bob)
+		l.runOn(name, "systemctl stop quorumta")
 	}
+	for _, name := range labMachines {
+		l.runOn(name, "apt-get -qq install /packages/new/*.deb; systemctl start --no-block quorumta")
+	}
+	for _, name := range labMachines {
+		l.runOn(name, "quorumta cluster wait --local")
+	}
+	l.expectMail("new packages", 587, bob, bob)
 	l.runOn("mx1", "quorumta cluster upgrade finish")
 	for _, name := range labMachines {
 		l.runOn(name, "cd /etc/quorumta; timeout 60 sh -c 'until grep sesame smarthost.password; do sleep 1; done'; grep -r stale saved-edits")

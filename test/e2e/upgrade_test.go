@@ -16,23 +16,16 @@ import (
 	"quorumta/internal/testenv"
 )
 
-var allReleases = flag.Bool("all-releases", false, "make TestRollingUpgradeUnderLoad upgrade from every release")
+var allReleases = flag.Bool("all-releases", false, "make the upgrade tests start from every release")
 
-// upgradeSources returns the releases to upgrade from. Each takes minutes to build, so by default they are the
-// newest one and one with an older format version, which covers finishing an upgrade.
+// upgradeSources returns the releases from which to upgrade one node at a time. Each takes minutes to build, so by
+// default it is only the newest one.
 func upgradeSources() []testenv.Release {
-	if *allReleases {
-		return testenv.Releases
+	if !*allReleases {
+		return testenv.Releases[:1]
 	}
-	newest := testenv.Releases[0]
-	older := slices.IndexFunc(testenv.Releases, func(r testenv.Release) bool { return r.FormatVersion < newest.FormatVersion })
-	return []testenv.Release{newest, testenv.Releases[older]}
+	return slices.DeleteFunc(slices.Clone(testenv.Releases), func(r testenv.Release) bool { return r.FormatVersion < formatversion.MinPeer })
 }
-
-// electionWaitVersion is the format version of a2020328, the first release that holds mail while no shard has a
-// leader. Earlier releases reply 451 at once, so docs/upgrading-older.md has their leaders spread before each
-// restart.
-const electionWaitVersion = 9
 
 // buildRelease returns the binary of a commit, which it builds once for all tests. Call it before t.Parallel, so that
 // the calls do not overlap and the compiler does not starve other tests.
@@ -108,13 +101,7 @@ func TestRollingUpgradeUnderLoad(t *testing.T) {
 func upgradeUnderLoad(t *testing.T, old string) {
 	tr := startTrialWith(t, old, harness.TrialOptions{Nodes: 3, Edit: shortDrain})
 	first := tr.Cluster.Nodes[0]
-	state := func() (u upgrade) {
-		out, _, status := command(t, "cluster", "upgrade", "status", "--config", first.Config, "--json")
-		if status == 0 {
-			decode(t, out, &u)
-		}
-		return u
-	}
+	state := func() upgrade { return upgradeStatus(t, first) }
 	oldVersion := ""
 	level := 0 // the previous release's format version, which may be the current one
 	waitFor(t, "the old nodes to report their format version", func(context.Context) bool {
@@ -127,12 +114,8 @@ func upgradeUnderLoad(t *testing.T, old string) {
 	})
 	version := strings.TrimSpace(strings.TrimPrefix(must(t, "version"), "quorumta"))
 	traffic := startSteadyLoad(t, tr, load.Options{Sessions: 10, Rate: 80})
-	spreadLeaders := level < electionWaitVersion
 	// switchTo restarts a node with another binary, and lets it store mail with that binary.
 	switchTo := func(n *harness.Node, program, version string, level int) {
-		if spreadLeaders {
-			assignLeaders(t, tr.Cluster.Nodes...)
-		}
 		restartWith(t, n, program)
 		waitFor(t, n.Name+" to report version "+version, func(context.Context) bool { return state().reports(n.Name, version, level) })
 		traffic.awaitMail(t)
@@ -155,14 +138,11 @@ func upgradeUnderLoad(t *testing.T, old string) {
 		}
 	}
 	before := state()
-	if counted, missing := reportedTotals(t, first); level < formatversion.Totals && (len(counted) > 0 || !strings.Contains(missing, "upgrade finish")) {
-		t.Errorf("the report before finishing has %v and the caveat %q, want only the advice to finish", counted, missing)
-	}
 	must(t, "cluster", "upgrade", "finish", "--config", tr.Cluster.Nodes[2].Config)
 	waitFor(t, "the new format version to be enabled", func(context.Context) bool { return state().Level == formatversion.Newest })
-	waitFor(t, "the report to count new mail and mention the earlier mail", func(context.Context) bool {
+	waitFor(t, "the report to count the mail", func(context.Context) bool {
 		counted, missing := reportedTotals(t, first)
-		return len(counted) > 0 && strings.Contains(missing, "is not counted") == (level < formatversion.Totals)
+		return len(counted) > 0 && !strings.Contains(missing, "is not counted")
 	})
 	if before.Level > level {
 		t.Errorf("status before finishing = %+v, want the old format version", before)

@@ -23,7 +23,7 @@ var (
 )
 
 // releasedCommit is the release whose chart and image the upgrade starts from.
-const releasedCommit = "02484cf6"
+const releasedCommit = "721ca739"
 
 // The test binary runs itself in three more roles, which these environment variables select.
 const (

@@ -77,7 +77,7 @@ var installations = []struct {
 		r.createSecrets(os.Getenv("COMPAT_PROGRAM"))
 		current := r.chart
 		r.chart = filepath.Join(os.Getenv(releasedVariable), "deploy/kubernetes/chart")
-		r.deploy("install", "image: {tag: "+releasedTag+"}")
+		r.deploy("install", trustClient, "image: {tag: "+releasedTag+"}")
 		r.chart = current
 		r.scenario("Upgrade", upgradeFromRelease)
 	}},
@@ -345,12 +345,9 @@ func reinstall(r *release) {
 	})
 }
 
-// upgradeFromRelease relies on the network that the released chart trusts by default.
 func upgradeFromRelease(r *release) {
 	keys := r.keys()
-	if notes := r.deploy("upgrade", "image: {tag: "+currentTag+"}"); !strings.Contains(notes, "10.0.0.0/8") {
-		r.t.Errorf("the notes do not warn about the trusted network:\n%s", notes)
-	}
+	r.deploy("upgrade", "image: {tag: "+currentTag+"}")
 	if !maps.Equal(keys, r.keys()) {
 		r.t.Error("the Secrets were changed")
 	}

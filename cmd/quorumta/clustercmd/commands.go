@@ -162,6 +162,8 @@ func printNodes(w io.Writer, status *api.Status, now time.Time) {
 	for _, n := range status.Nodes {
 		alive := "yes"
 		switch {
+		case n.Refusal != "":
+			alive = "too old"
 		case !n.Alive:
 			alive = "no"
 		case n.Leaving:
@@ -183,6 +185,9 @@ func printNodes(w io.Writer, status *api.Status, now time.Time) {
 	}
 	var all []string
 	for _, n := range status.Nodes {
+		if n.Refusal != "" {
+			all = append(all, mail.Printable(n.Refusal))
+		}
 		if n.NotReady.RejectsMail() {
 			all = append(all, n.Name+": not ready: "+mail.Printable(n.NotReady.Detail))
 		}
