@@ -26,7 +26,7 @@ type queueStore struct{ *queue.Queue }
 
 // Begin implements Store.
 func (s queueStore) Begin(ctx context.Context, f *intake.Fingerprint, w intake.OutageWaiter, received func(mail.MessageID) []byte) (Upload, error) {
-	u, err := s.Begin(ctx, f, w, received)
+	u, err := s.Queue.Begin(ctx, f, w, received)
 	if err != nil {
 		return nil, err
 	}
