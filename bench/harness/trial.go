@@ -36,6 +36,8 @@ type TrialOptions struct {
 	Sink sink.Mode
 	// SinkTLS, if not nil, makes the sink offer STARTTLS.
 	SinkTLS *tls.Config
+	// CheckNextHops is ClusterOptions.CheckNextHops.
+	CheckNextHops bool
 	// Edit, if not nil, changes a node's generated configuration.
 	Edit func(node string, config []byte) []byte
 	// Env is added to the nodes' environment.
@@ -74,7 +76,7 @@ func StartTrial(ctx context.Context, o TrialOptions) (*Trial, error) {
 	}
 	t.Cluster, err = NewCluster(ctx, ClusterOptions{
 		Binary: o.Binary, Dir: o.Dir, Nodes: o.Nodes, Hosts: o.Hosts, Trust: o.Trust, Launch: o.Launch,
-		Smarthost: smarthost, Edit: o.Edit, Env: o.Env,
+		Smarthost: smarthost, Edit: o.Edit, Env: o.Env, CheckNextHops: o.CheckNextHops,
 	})
 	if err == nil && o.Backup != "" {
 		err = t.Cluster.Restore(ctx, o.Backup)

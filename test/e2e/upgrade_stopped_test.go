@@ -32,7 +32,7 @@ func TestUpgradeWithAllNodesStopped(t *testing.T) {
 }
 
 func upgradeStopped(t *testing.T, old string) {
-	tr := startTrialWith(t, old, harness.TrialOptions{Nodes: 3, Edit: shortDrain})
+	tr := startTrialWith(t, old, harness.TrialOptions{Nodes: 3, Edit: shortDrain, CheckNextHops: true}) // old releases lack the key that disables them
 	c := tr.Cluster
 	last := c.Nodes[2]
 	var before upgrade
