@@ -114,7 +114,7 @@ func (l *Layer) dial(address raft.ServerAddress, timeout time.Duration, appends 
 	ctx, cancel := context.WithTimeout(l.ctx, timeout)
 	defer cancel()
 	peer := string(address)
-	if !l.port.o.Replicates(nameOf(peer)) {
+	if !l.port.o.Replicates(control.NameOf(peer)) {
 		return nil, fmt.Errorf("cannot connect to %s for shard %d: it has not reported a supported version", peer, l.shard)
 	}
 	underlying := &batchingConn{pool: &l.port.bursts}
