@@ -239,7 +239,7 @@ func TestOpenAPIMatchesTypes(t *testing.T) {
 		t.Fatal(err)
 	}
 	var offered, described []string
-	for _, m := range regexp.MustCompile(`unary\(s, mux, \w+, "(\w+)", s\.`).FindAllSubmatch(source, -1) {
+	for _, m := range regexp.MustCompile(`registerUnary\(s, mux, \w+, "(\w+)", s\.`).FindAllSubmatch(source, -1) {
 		offered = append(offered, string(m[1]))
 	}
 	for _, m := range methods() {

@@ -49,7 +49,7 @@ func fill(v reflect.Value, n *uint64) {
 	case reflect.Struct:
 		for i := range v.NumField() {
 			// Counting these would change the values in older golden files.
-			if name := v.Type().Field(i).Name; name == "Budgeted" || name == "Named" || name == "Copy" {
+			if name := v.Type().Field(i).Name; name == "Budgeted" || name == "HasAssignedName" || name == "Copy" {
 				v.Field(i).SetBool(true)
 				continue
 			}
