@@ -157,8 +157,9 @@ func TestOfferedNames(t *testing.T) {
 			return true
 		})
 	}
-	// This was never logged: the imports wrote the configuration key with a method that is also called With.
-	Check(t, "testdata/names.txt", names, Change{Old: "log key outage_wait"})
+	// Neither was ever logged. The imports wrote outage_wait with a method that is also called With, and Patience is a key
+	// of Raft's stable store, whose constant had the same name as a variable that is logged.
+	Check(t, "testdata/names.txt", names, Change{Old: "log key outage_wait"}, Change{Old: "log key Patience"})
 }
 
 // printedKeys returns the JSON keys of a map literal, or of a literal of an anonymous struct.
