@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"quorumta/config"
+	"quorumta/node/compile"
 	"quorumta/smtp/rules"
 )
 
@@ -15,7 +16,6 @@ func TestOpenRelayCheckIsRepeatedOnlyAfterAChange(t *testing.T) {
 	f := &config.File{Lookups: []config.Lookup{
 		{Dir: filepath.Join(dir, "folder")},
 		{File: filepath.Join(dir, "${domain}.txt")},
-		{File: filepath.Join(dir, "optional"), Optional: true},
 	}}
 	if err := os.MkdirAll(filepath.Join(dir, "folder", "sub"), 0o700); err != nil {
 		t.Fatal(err)
@@ -26,11 +26,12 @@ func TestOpenRelayCheckIsRepeatedOnlyAfterAChange(t *testing.T) {
 		return nil
 	}}
 	clients, now := &rules.Clients{}, time.Now()
+	var tables []compile.TableVersion
 	expectOneCheck := func(change string) {
 		checks = 0
 		for range 5 {
 			now = now.Add(time.Hour)
-			cache.get(f, clients, nil, now)
+			cache.get(f, clients, tables, now)
 		}
 		if checks != 1 {
 			t.Errorf("%d checks after %s, want 1", checks, change)
@@ -39,7 +40,9 @@ func TestOpenRelayCheckIsRepeatedOnlyAfterAChange(t *testing.T) {
 	expectOneCheck("the start")
 	clients = &rules.Clients{}
 	expectOneCheck("a reload")
-	for i, name := range []string{"folder/sub/key", "folder/sub/key", "a.example.txt", "optional"} {
+	tables = []compile.TableVersion{{}}
+	expectOneCheck("a change of the table versions")
+	for i, name := range []string{"folder/sub/key", "folder/sub/key", "a.example.txt"} {
 		if err := os.WriteFile(filepath.Join(dir, name), make([]byte, i), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -27,7 +27,7 @@ func (d *TableCache) Versions() (all []TableVersion) {
 		return nil
 	}
 	for _, w := range *watched {
-		file, ok := w.table.(*table.File)
+		file, ok := w.table.(interface{ Path() string })
 		if !ok {
 			continue
 		}
@@ -35,14 +35,14 @@ func (d *TableCache) Versions() (all []TableVersion) {
 		if info, err := os.Stat(file.Path()); err == nil {
 			v.stamp = fileutil.StampOf(info)
 		}
-		v.loaded = file.IsCurrent()
+		v.loaded = w.table.IsCurrent()
 		all = append(all, v)
 	}
 	return all
 }
 
-// OtherTablesVersion returns a number that changes with the files of the tables that Versions leaves out: directories,
-// files for each domain, and optional files. It examines every one of these files.
+// OtherTablesVersion returns a number that changes with the files of the tables that Versions leaves out: directories
+// and files for each domain. It examines every one of these files.
 func OtherTablesVersion(f *config.File) uint64 {
 	sum := fnv.New64a()
 	add := func(path string) {
@@ -63,8 +63,6 @@ func OtherTablesVersion(f *config.File) uint64 {
 			for _, name := range names {
 				add(filepath.Join(dir, name))
 			}
-		case l.Optional:
-			add(l.File)
 		}
 	}
 	return sum.Sum64()

@@ -18,6 +18,9 @@ func OpenLazy(path string, o Options) (*Lazy, error) {
 	return l, l.open(nil)
 }
 
+// Path returns the path of the file.
+func (l *Lazy) Path() string { return l.path }
+
 // Lookup implements Table.
 func (l *Lazy) Lookup(q Query) (Result, bool, error) {
 	if f := l.file.Load(); f != nil {
