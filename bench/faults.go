@@ -20,6 +20,7 @@ import (
 type faultsCmd struct {
 	Binary          string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." type:"existingfile"`
 	OldBinary       string        `help:"Older quorumta binary from which to upgrade the nodes." type:"existingfile" name:"old"`
+	Mixed           bool          `help:"Run every second node with the --old binary, and check that added headers, DSN parameters and aliases reach the next hop, also through the fallback queue."`
 	All             bool          `help:"Inject every fault, in random order."`
 	Month           bool          `help:"Simulate a month of administrative tasks and incidents on one cluster, and also check alerts and rejections. --fault selects among its rounds."`
 	SmarthostOutage time.Duration `help:"With --month: duration of the smarthost outage." default:"10m" name:"away"`
@@ -67,7 +68,7 @@ func (c *faultsCmd) Run(ctx context.Context) error {
 		return err
 	}
 	run.Report, err = faults.Run(ctx, faults.Options{
-		Binary: c.Binary, OldBinary: c.OldBinary, Dir: c.Dir, Nodes: c.Nodes, Faults: c.Fault, Repeat: c.Repeat, Seed: c.Seed,
+		Binary: c.Binary, OldBinary: c.OldBinary, Mixed: c.Mixed, Dir: c.Dir, Nodes: c.Nodes, Faults: c.Fault, Repeat: c.Repeat, Seed: c.Seed,
 		Duration: c.Duration, Rate: c.Rate, LoopbackOnly: c.LoopbackOnly, LedShards: c.LedShards, Login: c.Login, Month: c.Month, SmarthostOutage: c.SmarthostOutage,
 	}, func(line string) { fmt.Fprintln(os.Stderr, line) })
 	run.Provenance.Finish()

@@ -142,6 +142,9 @@ func restore(ctx context.Context, r *round) error {
 	if err := c.Start(ctx); err != nil {
 		return err
 	}
+	if err := r.mixVersions(ctx); err != nil {
+		return err
+	}
 	if err := r.trial.WaitBalanced(ctx); err != nil {
 		return err
 	}

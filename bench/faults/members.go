@@ -72,6 +72,7 @@ func (tb *testbed) startNewMember(ctx context.Context, name string, flags ...str
 	if err != nil {
 		return nil, err
 	}
+	tb.assignBinary(m)
 	return m, m.Start()
 }
 
@@ -185,7 +186,7 @@ func (r *round) forceLogCompaction(ctx context.Context) error {
 	}
 	l, err := r.trial.NewLoad(load.Options{
 		Targets: []string{author.SMTP}, Sessions: 4, Count: missedCount * int64(shards), Size: missedSize, Duration: missedTimeout, OnRecord: r.record,
-		From: missedSender,
+		From: missedSender, DSN: r.o.Mixed,
 	})
 	if err != nil {
 		return err

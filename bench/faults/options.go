@@ -15,6 +15,8 @@ type Options struct {
 	Binary string
 	// OldBinary is an older binary to upgrade from. If it is empty, that fault is skipped.
 	OldBinary string
+	// Mixed runs the faults on nodes of both binaries, as described in mixed.go.
+	Mixed bool
 	// Dir receives configurations and logs, and is kept. The default is a temporary directory, which is kept
 	// until the next run only if a round fails.
 	Dir string
@@ -49,6 +51,8 @@ type Options struct {
 	smarthost, forwardFile bool
 	// hop says how the nodes reach the next hop.
 	hop hopKind
+	// upgrades is set if the fault chooses the binaries of the nodes itself.
+	upgrades bool
 	// initialBinary is the binary that the nodes start with. The default is Binary.
 	initialBinary string
 }

@@ -37,14 +37,14 @@ type Result struct {
 	Refusals map[string]int `json:"refusals,omitempty"`
 	// Alerts names the alerts that fired during the round.
 	Alerts []string `json:"alarms,omitempty"`
-	// Unmet lists the violated expectations of the month scenario.
+	// Unmet lists the violated expectations of the month scenario or of a mixed cluster.
 	Unmet []string `json:"unmet,omitempty"`
 	// Examples names some of the affected messages.
 	Examples        []string `json:"examples,omitempty"`
 	DurationSeconds float64  `json:"took_s"`
 }
 
-// Outcome counts messages, duplicates and in-doubt recipients. Each message has one recipient.
+// Outcome counts messages, duplicates and in-doubt recipients. Each message has one recipient, which may be an alias.
 type Outcome struct {
 	Acknowledged int64 `json:"acknowledged"`
 	Lost         int64 `json:"lost"`
@@ -133,6 +133,7 @@ func (r Result) progressLine() string {
 type Report struct {
 	Seed         uint64   `json:"seed"`
 	Nodes        int      `json:"nodes"`
+	Mixed        bool     `json:"mixed,omitempty"`
 	Rate         float64  `json:"rate"`
 	RoundSeconds float64  `json:"for_s"`
 	Results      []Result `json:"results"`

@@ -90,11 +90,11 @@ func (r *round) submitRepeatedly(ctx context.Context, random *rand.Rand, id stri
 		id, id, strings.Repeat("hello\r\n", random.IntN(2000)))
 	nodes := r.trial.Cluster.SMTPAddresses()
 	at := random.IntN(len(nodes))
-	_, _ = submit(ctx, nodes[at], text, time.Duration(random.IntN(20))*time.Millisecond)
+	_, _ = r.submit(ctx, nodes[at], id, text, time.Duration(random.IntN(20))*time.Millisecond)
 	first := ""
 	for {
 		at = (at + 1) % len(nodes)
-		reply, err := submit(ctx, nodes[at], text, shortTimeout)
+		reply, err := r.submit(ctx, nodes[at], id, text, shortTimeout)
 		switch {
 		case err != nil:
 			if !timeutil.Sleep(ctx, 20*time.Millisecond) {
@@ -115,7 +115,13 @@ func (r *round) submitRepeatedly(ctx context.Context, random *rand.Rand, id stri
 const resubmitRecipient = "again@sink.example"
 
 // submit sends a message, waits up to wait for the final reply, and returns the queue ID in it.
-func submit(ctx context.Context, node, text string, wait time.Duration) (id string, err error) {
+func (r *round) submit(ctx context.Context, node, id, text string, wait time.Duration) (queueID string, err error) {
+	mail, rcpt := "MAIL FROM:<again@bench.example>", "RCPT TO:<"+resubmitRecipient+">"
+	if r.o.Mixed {
+		mailParameters, rcptParameters := load.DSNParameters(id)
+		mail += " " + mailParameters
+		rcpt += " " + rcptParameters
+	}
 	dialer := net.Dialer{Timeout: shortTimeout}
 	nc, err := dialer.DialContext(ctx, "tcp", node)
 	if err != nil {
@@ -133,7 +139,7 @@ func submit(ctx context.Context, node, text string, wait time.Duration) (id stri
 		command string
 		code    int
 	}{
-		{"EHLO again.bench.example", 250}, {"MAIL FROM:<again@bench.example>", 250}, {"RCPT TO:<" + resubmitRecipient + ">", 250}, {"DATA", 354},
+		{"EHLO again.bench.example", 250}, {mail, 250}, {rcpt, 250}, {"DATA", 354},
 	} {
 		if err := c.PrintfLine("%s", check.command); err != nil {
 			return "", err

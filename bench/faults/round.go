@@ -51,7 +51,8 @@ type round struct {
 	fault       nodeFailure
 	revertedAt  time.Time // when the fault was reverted
 	victimNames []string
-	note        string // becomes Result.Note
+	entrances   []string // the SMTP addresses that the load uses
+	note        string   // becomes Result.Note
 	// delegatedAfter is how long another node took to deliver new mail for a victim that kept running, or 0.
 	delegatedAfter time.Duration
 	// endLoad stops the clients and waits for them. It is idempotent.
@@ -79,6 +80,9 @@ func (tb *testbed) runRound(ctx context.Context, f fault, random *rand.Rand) Res
 		defer done()
 		err = r.judge(queryCtx, &result)
 	}
+	if err == nil && tb.o.Mixed {
+		err = r.judgeMixed(f, &result)
+	}
 	if err != nil {
 		result.Problem = err.Error()
 	}
@@ -90,6 +94,10 @@ func (tb *testbed) runRound(ctx context.Context, f fault, random *rand.Rand) Res
 
 // run starts the load, injects the fault, and waits until all nodes are running and all mail is delivered.
 func (r *round) run(ctx context.Context, f fault, result *Result) error {
+	if err := r.spreadLeadership(ctx); err != nil {
+		return err
+	}
+	r.entrances = r.trial.Cluster.SMTPAddresses()
 	loading, stop := context.WithCancel(ctx)
 	defer stop()
 	ended, err := r.startLoad(loading)
@@ -115,6 +123,9 @@ func (r *round) run(ctx context.Context, f fault, result *Result) error {
 	if err != nil {
 		return err
 	}
+	if err := r.waitHandedOver(ctx); err != nil {
+		return err
+	}
 	return r.trial.WaitEmpty(ctx)
 }
 
@@ -122,14 +133,14 @@ func (r *round) run(ctx context.Context, f fault, result *Result) error {
 func (r *round) startLoad(ctx context.Context) (ended func() (impatient, patient load.Report), err error) {
 	impatient, err := r.trial.NewLoad(load.Options{
 		Sessions: clientCount, Rate: r.o.Rate * (1 - patientShare), ConnectTimeout: shortTimeout, CommandTimeout: shortTimeout, DotTimeout: shortTimeout,
-		Size: r.o.messageSize(), OnRecord: r.record, Dial: r.dial,
+		Size: r.o.messageSize(), OnRecord: r.record, Dial: r.dial, DSN: r.o.Mixed, Domains: r.o.domains(),
 	})
 	if err != nil {
 		return nil, err
 	}
 	patient, err := r.trial.NewLoad(load.Options{
 		Sessions: patientClients, Rate: r.o.Rate * patientShare, ConnectTimeout: shortTimeout, CommandTimeout: shortTimeout, DotTimeout: longTimeout,
-		Size: r.o.messageSize(), OnRecord: r.record, Dial: r.dial,
+		Size: r.o.messageSize(), OnRecord: r.record, Dial: r.dial, DSN: r.o.Mixed, Domains: r.o.domains(),
 	})
 	if err != nil {
 		return nil, err
@@ -147,6 +158,8 @@ func (r *round) startLoad(ctx context.Context) (ended func() (impatient, patient
 
 // record stores the outcome of one message. It is safe for concurrent use.
 func (r *round) record(rec load.Record) {
+	rec.To = r.o.expandAlias(rec.To)
+	rec.Refused = r.o.expandAlias(rec.Refused)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.records = append(r.records, rec)

@@ -13,7 +13,10 @@ import (
 // reports a failure of the test environment or of ctx. Failures of the cluster are in the report.
 func Run(ctx context.Context, o Options, logLine func(string)) (report Report, err error) {
 	o = o.withDefaults()
-	report = Report{Seed: o.Seed, Nodes: o.Nodes, Rate: o.Rate, RoundSeconds: o.Duration.Seconds()}
+	report = Report{Seed: o.Seed, Nodes: o.Nodes, Mixed: o.Mixed, Rate: o.Rate, RoundSeconds: o.Duration.Seconds()}
+	if o.Mixed && (o.OldBinary == "" || o.Month || o.Login || o.Nodes < 2) {
+		return report, errors.New("--mixed needs --old and at least two nodes, and excludes --month and --login")
+	}
 	sequence, err := o.sequence()
 	if err != nil {
 		return report, err
@@ -85,7 +88,8 @@ func (s *series) runRound(ctx context.Context, f fault, random *rand.Rand) (Resu
 		if f.prepare != nil {
 			f.prepare(&o)
 		}
-		if f.oldBinary {
+		o.upgrades = f.oldBinary
+		if f.oldBinary || o.Mixed {
 			o.initialBinary = s.o.OldBinary
 		}
 		b, err := newTestbed(ctx, o, filepath.Join(s.dir, fmt.Sprint("bed", s.testbeds)))

@@ -26,6 +26,8 @@ type fault struct {
 	replacesCluster bool
 	// lingers marks a fault after which its victim leads no shard for a minute. It needs its own testbed.
 	lingers bool
+	// losesQuorum marks a fault during which a node keeps running without a quorum.
+	losesQuorum bool
 	// prepare, unless nil, changes the options of the fault's own testbed.
 	prepare func(*Options)
 	// expect holds the expectations of the month scenario.
@@ -72,7 +74,7 @@ func allFaults() []fault {
 	return append([]fault{
 		{name: "kill-leader", description: "SIGKILL to a node that leads a shard", inject: killLeader},
 		{name: "kill-follower", description: "SIGKILL to a node that leads no shard", inject: killFollower},
-		{name: "kill-majority", description: "SIGKILL to a majority of the nodes", inject: killMajority},
+		{name: "kill-majority", description: "SIGKILL to a majority of the nodes", inject: killMajority, losesQuorum: true},
 		{name: "kill-all", description: "SIGKILL to all nodes at once, followed by a restart", inject: killAll},
 		{name: "pause-leader", description: "SIGSTOP to a leader until its lease has expired, then SIGCONT", inject: pauseLeader},
 		{name: "pause-often", description: "repeated SIGSTOP to a leader, each for about the length of its lease", inject: pauseOften},
@@ -80,7 +82,7 @@ func allFaults() []fault {
 		{name: "cut-deaf", description: "a leader can send to the other nodes but cannot receive from them", needs: needsNamespaces, inject: blockInbound},
 		{name: "cut-mute", description: "a leader can receive from the other nodes but cannot send to them", needs: needsNamespaces, inject: blockOutbound},
 		{name: "cut-one", description: "a leader is partitioned from one other node", needs: needsNamespaces, inject: partitionOne},
-		{name: "cut-all", description: "every node is partitioned from every other", needs: needsNamespaces, inject: partitionAll},
+		{name: "cut-all", description: "every node is partitioned from every other", needs: needsNamespaces, inject: partitionAll, losesQuorum: true},
 		{name: "cut-flapping", description: "a leader is partitioned and reconnected about once per second", needs: needsNamespaces, inject: partitionFlapping},
 		{name: "delay", description: "every packet between nodes is delayed by 50 to 60 ms", needs: needsNamespaces, inject: delayPackets},
 		{name: "reorder", description: "packets between nodes are delayed by 1 to 30 ms and reordered", needs: needsNamespaces, inject: reorderPackets},
@@ -91,7 +93,7 @@ func allFaults() []fault {
 		{name: "disk-hangs", description: "a leader's writes and syncs hang", needs: needsDisks, inject: diskHangs},
 		{name: "disk-slow", description: "a leader's disk is limited to 20 writes per second", needs: needsThrottle, inject: diskSlow, lingers: true},
 		{name: "power-one", description: "a leader loses power, and its unsynced data is lost", needs: needsDisks, inject: powerOne},
-		{name: "power-majority", description: "a majority of the nodes lose power", needs: needsDisks, inject: powerMajority},
+		{name: "power-majority", description: "a majority of the nodes lose power", needs: needsDisks, inject: powerMajority, losesQuorum: true},
 		{name: "power-all", description: "all nodes lose power", needs: needsDisks, inject: powerAll},
 		{name: "clock-ahead", description: "a leader's clock jumps six days forward, then back", needs: needsClocks, inject: clockAhead},
 		{name: "clock-back", description: "a leader's clock jumps one day back, then forward", needs: needsClocks, inject: clockBack},

@@ -36,6 +36,10 @@ type testbed struct {
 	// accounts and dial are nil unless the clients log in.
 	accounts *throughput.SubmissionSetup
 	dial     func(ctx context.Context, address string) (net.Conn, error)
+	// inspector checks the mail at the next hop if Options.Mixed is set.
+	inspector inspector
+	// fallbackCounts is how many messages each node, by its log file, stored in its fallback queue in earlier rounds.
+	fallbackCounts map[string]int
 	// inDoubt is the number of recipients in doubt before this round.
 	inDoubt int64
 	// logBytesRead is how many bytes of each node's log earlier rounds have read.
@@ -65,7 +69,7 @@ const (
 
 // newTestbed starts a cluster in dir. It cleans up if that fails.
 func newTestbed(ctx context.Context, o Options, dir string) (*testbed, error) {
-	b := &testbed{o: o, dir: dir, logBytesRead: map[string]int64{}}
+	b := &testbed{o: o, dir: dir, logBytesRead: map[string]int64{}, fallbackCounts: map[string]int{}}
 	starting, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	if err := b.start(starting); err != nil {
@@ -107,6 +111,9 @@ func (tb *testbed) start(ctx context.Context) error {
 		return err
 	}
 	to.SinkTLS = hopTLS
+	if tb.o.Mixed {
+		to.OnTransaction = tb.inspector.inspect
+	}
 	t, err := harness.StartTrial(ctx, to)
 	if err != nil {
 		return err
@@ -118,7 +125,7 @@ func (tb *testbed) start(ctx context.Context) error {
 			return err
 		}
 	}
-	return nil
+	return tb.mixVersions(ctx)
 }
 
 // createDisk gives a member its own disk image, if disk images are available.
@@ -193,6 +200,9 @@ func (tb *testbed) configure(node string, config []byte) []byte {
 		config = regexp.MustCompile(`\nrouters:.*\n`).ReplaceAllLiteral(config, router)
 	}
 	config = tb.routeToHop(node, config)
+	if tb.o.Mixed {
+		config = tb.addMixedFeatures(config)
+	}
 	if tb.o.deduplicate || tb.o.Login {
 		config = enableDeduplication(config)
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"quorumta/bench/load"
@@ -15,8 +16,9 @@ import (
 // InDoubtCounts counts how often the relay reported each recipient as in doubt.
 type InDoubtCounts struct {
 	times map[inDoubtKey]int
-	// queueIDs maps load IDs to queue IDs, which the client never learns if the outcome is unknown.
-	queueIDs map[string]string
+	// queueIDs maps load IDs to queue IDs, which the client never learns if the outcome is unknown. A message has
+	// two if a node stored it in its fallback queue after a commit with unknown outcome.
+	queueIDs map[string][]string
 }
 
 type inDoubtKey struct{ queueID, recipient string }
@@ -24,7 +26,7 @@ type inDoubtKey struct{ queueID, recipient string }
 // ReadInDoubtCounts parses the output of "quorumta events". It counts the "in_doubt" events, and uses the "accepted"
 // events to map Message-IDs to queue IDs.
 func ReadInDoubtCounts(r io.Reader) (InDoubtCounts, error) {
-	d := InDoubtCounts{times: map[inDoubtKey]int{}, queueIDs: map[string]string{}}
+	d := InDoubtCounts{times: map[inDoubtKey]int{}, queueIDs: map[string][]string{}}
 	decoder := json.NewDecoder(bufio.NewReaderSize(r, 64<<10))
 	for n := 1; ; n++ {
 		var e struct {
@@ -45,17 +47,24 @@ func ReadInDoubtCounts(r io.Reader) (InDoubtCounts, error) {
 			d.times[inDoubtKey{e.ID, strings.ToLower(e.Recipient)}]++
 		case "accepted":
 			id, _, _ := strings.Cut(strings.Trim(e.HeaderID, "<>"), "@")
-			d.queueIDs[id] = e.ID
+			if !slices.Contains(d.queueIDs[id], e.ID) {
+				d.queueIDs[id] = append(d.queueIDs[id], e.ID)
+			}
 		}
 	}
 }
 
-// timesInDoubt returns how often a recipient was in doubt. If queueID is "", it is looked up by the load ID.
+// timesInDoubt returns how often a recipient was in doubt, under queueID or another queue ID of the same message.
 func (d InDoubtCounts) timesInDoubt(id, queueID, recipient string) int {
-	if queueID == "" {
-		queueID = d.queueIDs[id]
+	queueIDs := d.queueIDs[id]
+	if queueID != "" && !slices.Contains(queueIDs, queueID) {
+		queueIDs = []string{queueID}
 	}
-	return d.times[inDoubtKey{queueID, strings.ToLower(recipient)}]
+	times := 0
+	for _, q := range queueIDs {
+		times += d.times[inDoubtKey{q, strings.ToLower(recipient)}]
+	}
+	return times
 }
 
 // count returns the total number of in-doubt events.

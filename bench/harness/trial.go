@@ -36,6 +36,8 @@ type TrialOptions struct {
 	Sink sink.Mode
 	// SinkTLS, if not nil, makes the sink offer STARTTLS.
 	SinkTLS *tls.Config
+	// OnTransaction is sink.Options.OnTransaction.
+	OnTransaction func(sink.Transaction)
 	// CheckNextHops is ClusterOptions.CheckNextHops.
 	CheckNextHops bool
 	// Edit, if not nil, changes a node's generated configuration.
@@ -63,7 +65,7 @@ type Trial struct {
 // StartTrial starts the sink and the cluster, and waits until every node is ready and shard leadership is balanced.
 func StartTrial(ctx context.Context, o TrialOptions) (*Trial, error) {
 	listen := cmp.Or(o.SinkListen, "127.0.0.1:0")
-	s, err := sink.Listen(sink.Options{Listen: listen, Mode: o.Sink, TLS: o.SinkTLS})
+	s, err := sink.Listen(sink.Options{Listen: listen, Mode: o.Sink, TLS: o.SinkTLS, OnTransaction: o.OnTransaction})
 	if err != nil {
 		return nil, err
 	}

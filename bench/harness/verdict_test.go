@@ -144,3 +144,21 @@ func TestDeferredMailMayArriveIfInDoubt(t *testing.T) {
 		}
 	}
 }
+
+// A message in the fallback queue is acknowledged under a new ID, while the doubt belongs to the first one.
+func TestDoubtUnderAnotherQueueIDExplainsACopy(t *testing.T) {
+	for copies, unexplained := range map[int]int64{2: 0, 3: 1} {
+		d, err := harness.ReadInDoubtCounts(strings.NewReader(`{"event":"accepted","id":"q1","header_id":"<x-2@bench.example>"}
+{"event":"in_doubt","id":"q1","recipient":"a@b"}
+{"event":"accepted","id":"q2","header_id":"<x-2@bench.example>"}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		j := harness.NewJudge(d)
+		j.AddArrival(sink.Arrival{ID: "x-2", Recipient: "a@b", Copies: copies})
+		j.AddRecord(load.Record{ID: "x-2", QueueID: "q2", Class: load.Acknowledged, To: []string{"a@b"}})
+		if v := j.Verdict(); v.UnexplainedDuplicates != unexplained {
+			t.Errorf("verdict for %d copies = %+v, want %d unexplained", copies, v, unexplained)
+		}
+	}
+}

@@ -79,7 +79,7 @@ func dial(ctx context.Context, o *Options, address string) (*conn, result) {
 func (c *conn) transact(o *Options, m message) result {
 	c.transactions++
 	c.nc.SetDeadline(time.Now().Add(o.CommandTimeout))
-	r := c.sendEnvelope(o.From, m.to)
+	r := c.sendEnvelope(o, m)
 	if r.err != nil || r.code != 354 {
 		if r.err == nil {
 			r = c.reset(r)
@@ -99,26 +99,39 @@ func (c *conn) transact(o *Options, m message) result {
 	return r
 }
 
+// DSNParameters returns the parameters of MAIL and RCPT (RFC 3461) for the message with the given ID. A relay that
+// has dropped one cannot derive it from the rest of the envelope.
+func DSNParameters(id string) (mail, rcpt string) {
+	return "RET=FULL ENVID=" + id, "NOTIFY=FAILURE ORCPT=rfc822;" + id + "@original.example"
+}
+
 // sendEnvelope sends MAIL, RCPT and DATA, pipelined if possible (RFC 2920). It returns the reply to DATA, or
 // the earlier refusal that caused DATA to fail.
-func (c *conn) sendEnvelope(from string, to []string) result {
+func (c *conn) sendEnvelope(o *Options, m message) result {
+	from, to := o.From, m.to
+	mailEnd, rcptEnd := ">", ">"
+	if o.DSN {
+		mail, rcpt := DSNParameters(m.id)
+		mailEnd += " " + mail
+		rcptEnd += " " + rcpt
+	}
 	if c.pipelining {
-		c.w = append(append(append(c.w[:0], "MAIL FROM:<"...), from...), ">\r\n"...)
+		c.w = append(append(append(append(c.w[:0], "MAIL FROM:<"...), from...), mailEnd...), "\r\n"...)
 		for _, a := range to {
-			c.w = append(append(append(c.w, "RCPT TO:<"...), a...), ">\r\n"...)
+			c.w = append(append(append(append(c.w, "RCPT TO:<"...), a...), rcptEnd...), "\r\n"...)
 		}
 		c.w = append(c.w, "DATA\r\n"...)
 		if _, err := c.nc.Write(c.w); err != nil {
 			return result{stage: stageMail, err: err}
 		}
 	}
-	first := c.command(stageMail, "MAIL FROM:<", from, ">")
+	first := c.command(stageMail, "MAIL FROM:<", from, mailEnd)
 	if first.err != nil || (first.code/100 != 2 && !c.pipelining) {
 		return first
 	}
 	var refused []string
 	for _, a := range to {
-		r := c.command(stageRcpt, "RCPT TO:<", a, ">")
+		r := c.command(stageRcpt, "RCPT TO:<", a, rcptEnd)
 		if r.err != nil {
 			return r
 		}

@@ -28,6 +28,8 @@ type Options struct {
 	Domains []string
 	// From is the reverse-path; "" means load@bench.example.
 	From string
+	// DSN adds the result of DSNParameters to MAIL and RCPT.
+	DSN bool
 	// PerConnection is the number of messages per connection; 0 means 100.
 	PerConnection int
 	// ConnectTimeout covers connect, greeting and EHLO together; 0 means 1 s.

@@ -30,6 +30,8 @@ type session struct {
 	to            []string
 	// from is the argument of MAIL.
 	from []byte
+	// rcpts has the arguments of the accepted RCPT commands. It is nil without Options.OnTransaction.
+	rcpts []string
 	// began is when MAIL was accepted.
 	began time.Time
 	// head is the header of the current message, up to about maxHead bytes.
@@ -131,7 +133,7 @@ func (s *session) handleCommand(line []byte) error {
 	case "EHLO", "LHLO":
 		s.greet(rest)
 		s.reply("250-sink.bench.example\r\n250-PIPELINING\r\n250-8BITMIME\r\n250-SMTPUTF8\r\n" +
-			"250-ENHANCEDSTATUSCODES\r\n250-CHUNKING\r\n" + s.startTLSOffer() + "250 SIZE 0")
+			"250-ENHANCEDSTATUSCODES\r\n250-CHUNKING\r\n" + s.dsnOffer() + s.startTLSOffer() + "250 SIZE 0")
 	case "STARTTLS":
 		return s.startTLS()
 	case "HELO":
@@ -163,6 +165,14 @@ func (s *session) handleCommand(line []byte) error {
 		s.reply("502 5.5.1 Not known here")
 	}
 	return nil
+}
+
+// dsnOffer returns the DSN line of the EHLO reply, or "" if nobody looks at the parameters.
+func (s *session) dsnOffer() string {
+	if s.sink.o.OnTransaction == nil {
+		return ""
+	}
+	return "250-DSN\r\n"
 }
 
 // startTLSOffer returns the STARTTLS line of the EHLO reply, or "" if TLS is unavailable or already active.
@@ -202,6 +212,7 @@ func (s *session) reset() {
 	s.headComplete = false
 	s.size = 0
 	s.to = s.to[:0]
+	s.rcpts = nil
 	s.head = s.head[:0]
 }
 
@@ -236,6 +247,9 @@ func (s *session) rcpt(rest []byte) {
 		s.reply("550 5.1.1 Rejected as asked")
 	default:
 		s.to = append(s.to, string(after[:end]))
+		if s.sink.o.OnTransaction != nil {
+			s.rcpts = append(s.rcpts, string(rest))
+		}
 		s.reply("250 2.1.5 Ok")
 	}
 }
@@ -325,6 +339,9 @@ func (s *session) finishMessage() error {
 	tally := s.sink.tally
 	if s.sink.o.OnHeader != nil {
 		s.sink.o.OnHeader(s.head)
+	}
+	if s.sink.o.OnTransaction != nil {
+		s.sink.o.OnTransaction(Transaction{ID: benchID(s.head), Helo: s.helo, Mail: string(s.from), Rcpts: s.rcpts, Header: string(s.head)})
 	}
 	switch {
 	case m.hasError():

@@ -25,8 +25,20 @@ type Options struct {
 	// OnHeader, if not nil, is called concurrently with the header of each complete message. It must not retain
 	// the slice.
 	OnHeader func([]byte)
+	// OnTransaction, if not nil, makes the sink offer DSN, and is called concurrently with each complete message.
+	OnTransaction func(Transaction)
 	// IdleTimeout is the timeout for inactive connections; 0 means 5 min.
 	IdleTimeout time.Duration
+}
+
+// Transaction is the envelope and header of a message as the sink received them.
+type Transaction struct {
+	// ID is the value of X-Bench-ID, or "". Helo is the client's name.
+	ID, Helo string
+	// Mail is the argument of MAIL, and Rcpts has those of the accepted RCPT commands. They include the parameters.
+	Mail   string
+	Rcpts  []string
+	Header string
 }
 
 // Sink is an SMTP server that records and discards mail. It is safe for concurrent use.
