@@ -69,18 +69,19 @@ func (n *Node) newAddressBook() *addressBook {
 	}
 }
 
-// learnAddress acts on the address in a member's ping. An address that the cluster map lacks is on disk when it
-// returns, so that the two nodes find each other even if this one moves next.
+// learnAddress records the address in a member's ping. If it differs from the one in the cluster map, it is stored on
+// disk before learnAddress returns, so that the two nodes find each other even if this one moves next. A failed write
+// is fatal for the node.
 func (n *Node) learnAddress(caller string, r pingRequest) error {
 	m := n.Map()
 	if r.Address == "" || !m.IsCurrentIncarnation(caller) {
 		return nil
 	}
-	x, _ := m.Member(control.NameOf(caller))
-	peer, alive := n.peers.Get(x.Name)
+	member, _ := m.Member(control.NameOf(caller))
+	peer, alive := n.peers.Get(member.Name)
 	n.addresses.RecordPing(caller, r, alive && peer.Report.Boot == r.Boot, time.Now())
 	movedAddress := r.Address
-	if movedAddress == x.Address {
+	if movedAddress == member.Address {
 		movedAddress = ""
 	}
 	if n.identity.Addresses()[caller] == movedAddress {
@@ -120,7 +121,7 @@ func (b *addressBook) RecordPing(id string, ping pingRequest, reachable bool, no
 }
 
 // RecordRelayed records the addresses, by Raft ID, that a member has passed on. A new one is tried at once if its
-// owner is unresponsive.
+// owner is unresponsive. It also records whether the sender knows this node's configured address.
 func (b *addressBook) RecordRelayed(sender string, addresses map[string]string, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

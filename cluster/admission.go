@@ -38,6 +38,7 @@ func (n *Node) rejectionDetail(name string) string {
 // down if a newer cluster map shows that it has been removed or replaced. The text can be trusted because the
 // peer has authenticated as a member.
 func (n *Node) handleRejection(reason string) {
+	// reason is the peer's map version and the incarnation that its map has for this node.
 	number, incarnation, _ := strings.Cut(reason, " ")
 	version, err := strconv.ParseUint(number, 10, 64)
 	if err != nil || version <= n.clusterMap.Current().Version || !n.identity.Admitted() || incarnation == n.identity.Incarnation() {

@@ -126,12 +126,12 @@ func (n *Node) comparableVoters(shard uint16) (all []health.ComparedVoter) {
 		if n.isWitness(shard, name) {
 			continue // a witness has no state to compare
 		}
-		o, alive := n.peers.Get(name)
-		other := name != n.o.Name
+		peer, alive := n.peers.Get(name)
+		isPeer := name != n.o.Name
 		all = append(all, health.ComparedVoter{
 			Node:         name,
-			Replaced:     other && o.Report.Incarnation != "" && string(id) != name+"/"+o.Report.Incarnation,
-			Unresponsive: other && !alive,
+			Replaced:     isPeer && peer.Report.Incarnation != "" && string(id) != name+"/"+peer.Report.Incarnation,
+			Unresponsive: isPeer && !alive,
 		})
 	}
 	slices.SortFunc(all, func(a, b health.ComparedVoter) int { return strings.Compare(a.Node, b.Node) })

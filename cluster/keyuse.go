@@ -143,13 +143,14 @@ func (w *keyUseMonitor) countKeys(r *replica, tracked *replicaKeys, active encry
 }
 
 // keysPossiblyInLog returns the keys that a replica may still use, given those in its state and the bounds of its log.
-func (k *replicaKeys) keysPossiblyInLog(keys []control.Key, stored []encryption.KeyID, first, applied uint64) (ids []encryption.KeyID) {
+// It also updates k.lastUsedIndex.
+func (k *replicaKeys) keysPossiblyInLog(keys []control.Key, stored []encryption.KeyID, firstLogIndex, applied uint64) (ids []encryption.KeyID) {
 	for _, key := range keys {
 		inUse := key.State == control.KeyNeeded || slices.Contains(stored, key.ID)
 		if _, marked := k.lastUsedIndex[key.ID]; inUse || !marked {
 			k.lastUsedIndex[key.ID] = applied
 		}
-		if inUse || (first != 0 && first < k.lastUsedIndex[key.ID]) {
+		if inUse || (firstLogIndex != 0 && firstLogIndex < k.lastUsedIndex[key.ID]) {
 			ids = append(ids, key.ID)
 		}
 	}

@@ -231,19 +231,19 @@ func (f *mapFollower) applyMap(c *mapSnapshot) bool {
 	old := f.current
 	f.current = c
 	var err error
-	current := c.IsCurrentIncarnation(f.identity.RaftID())
-	if current || (c.Version > 0 && f.identity.Admitted()) {
+	isMember := c.IsCurrentIncarnation(f.identity.RaftID())
+	if isMember || (c.Version > 0 && f.identity.Admitted()) {
 		err = errors.Join(f.identity.RecordDepartures(f.stored.Departed(c.Map)), f.identity.SaveMap(c.Encode()))
 		f.stored = c.Map
 	}
-	if current {
+	if isMember {
 		err = errors.Join(err, f.identity.Admit())
 	}
 	if err != nil {
 		f.fatal(err)
 		return false
 	}
-	if !current && c.Version > 0 && f.identity.Admitted() {
+	if !isMember && c.Version > 0 && f.identity.Admitted() {
 		x, _ := c.Member(f.o.Name)
 		f.shutDownAsRemoved(x.Incarnation)
 		return false
@@ -436,9 +436,10 @@ func (n *Node) trustsMapOf(name string) bool {
 	if leader := n.Leader(0); leader != "" {
 		return leader == name
 	}
-	o, _ := n.peers.Get(name)
-	at := o.Report.Shards[0]
-	return !at.Stopped || at.Lost || at.PoisonIndex != 0
+	peer, _ := n.peers.Get(name)
+	controlReplica := peer.Report.Shards[0]
+	// A replica that has stopped without being damaged or poisoned counts as diverged.
+	return !controlReplica.Stopped || controlReplica.Lost || controlReplica.PoisonIndex != 0
 }
 
 // adoptMap makes another node's map this node's, unless it is older or belongs to a cluster that was

@@ -61,7 +61,7 @@ func (n *Node) obsoleteError(o identity.Obsolescence) error {
 }
 
 // checkMap compares a map from another node with this node's history, and stops this node if the map shows that
-// it is obsolete. It reports whether the map may be passed to adopt.
+// it is obsolete. It reports whether the map may be passed to adoptMap.
 func (n *Node) checkMap(ctx context.Context, from string, m control.Map) (adoptable bool) {
 	switch own := n.Map(); {
 	case !own.IsCurrentIncarnation(n.identity.RaftID()):

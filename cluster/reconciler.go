@@ -32,7 +32,7 @@ func (n *Node) reconcile(ctx context.Context) {
 	})
 }
 
-// nextStep returns the next configuration change for a shard. It returns the zero Step if there is nothing to
+// nextStep returns the next configuration change for a shard. It returns the zero ConfigStep if there is nothing to
 // do, or if this node is not the active leader.
 func (n *Node) nextStep(shard ShardID) controller.ConfigStep {
 	c := n.clusterMap.Current()
@@ -48,34 +48,34 @@ func (n *Node) nextStep(shard ShardID) controller.ConfigStep {
 	if !settled {
 		return controller.ConfigStep{}
 	}
-	var now []controller.ConfigServer
+	var current []controller.ConfigServer
 	for _, server := range servers {
-		now = append(now, controller.ConfigServer{ID: string(server.ID), Voter: server.Suffrage == raft.Voter})
+		current = append(current, controller.ConfigServer{ID: string(server.ID), Voter: server.Suffrage == raft.Voter})
 	}
 	commit := r.Status().Commit
-	// told returns the status that the replica's node last reported, and whether that incarnation is alive.
+	// reportOf returns the status that the replica's node last reported, and whether that incarnation is alive.
 	reportOf := func(id string) (health.ReplicaReport, bool) {
 		name := control.NameOf(id)
 		o, alive := n.peers.Get(name)
-		at := o.Report.Shards[r.shard]
-		return at, alive && id == name+"/"+o.Report.Incarnation
+		report := o.Report.Shards[r.shard]
+		return report, alive && id == name+"/"+o.Report.Incarnation
 	}
-	return controller.NextConfigStep(now, s.Replicas, controller.ReplicaObservation{
+	return controller.NextConfigStep(current, s.Replicas, controller.ReplicaObservation{
 		Self: n.identity.RaftID(),
 		Live: func(id string) bool {
-			at, ok := reportOf(id)
-			return ok && !at.Stopped
+			report, ok := reportOf(id)
+			return ok && !report.Stopped
 		},
 		Lost: func(id string) bool {
-			at, ok := reportOf(id)
-			return ok && at.Lost
+			report, ok := reportOf(id)
+			return ok && report.Lost
 		},
 		Witness: func(id string) bool { return n.neverLeads(shard, control.NameOf(id)) },
 		CaughtUp: func(id string) bool {
-			at, ok := reportOf(id)
+			report, ok := reportOf(id)
 			// A report from before the replica received this configuration may describe a replica that has
 			// since been deleted.
-			return ok && !at.Stopped && !at.Blank && at.Applied >= index && at.Applied+maxPromotionLag >= commit
+			return ok && !report.Stopped && !report.Blank && report.Applied >= index && report.Applied+maxPromotionLag >= commit
 		},
 	})
 }
@@ -103,7 +103,7 @@ func (n *Node) executeStep(ctx context.Context, shard ShardID, step controller.C
 // replicaReport returns the status of a replica that this node reports to the other members.
 func (n *local) replicaReport(r *replica, c *mapSnapshot) health.ReplicaReport {
 	s := r.Status()
-	at := health.ReplicaReport{
+	report := health.ReplicaReport{
 		Term:     s.Term,
 		Commit:   s.Commit,
 		Applied:  s.Applied,
@@ -118,33 +118,33 @@ func (n *local) replicaReport(r *replica, c *mapSnapshot) health.ReplicaReport {
 	}
 	shard, _ := c.Shard(r.shard)
 	if shard.SealedVersion == r.sealedVersion {
-		at.SealedVersion = r.sealedVersion
+		report.SealedVersion = r.sealedVersion
 	}
 	if r.machine != nil && s.IsLeader {
-		at.Checksum = r.machine.Checksum()
+		report.Checksum = r.machine.Checksum()
 	}
 	if _, leading := r.Term(); !leading {
-		return at
+		return report
 	}
 	servers, _, settled := r.Configuration()
-	at.Leadership = &health.LeaderStatus{Settled: settled, OneZone: n.OneZone(r.shard)}
+	report.Leadership = &health.LeaderStatus{Settled: settled, OneZone: n.OneZone(r.shard)}
 	for _, server := range servers {
 		if server.Suffrage == raft.Voter {
-			at.Leadership.Voters = append(at.Leadership.Voters, string(server.ID))
+			report.Leadership.Voters = append(report.Leadership.Voters, string(server.ID))
 		} else {
-			at.Leadership.Nonvoters = append(at.Leadership.Nonvoters, string(server.ID))
+			report.Leadership.Nonvoters = append(report.Leadership.Nonvoters, string(server.ID))
 		}
 	}
 	if r.machine != nil && shard.Retiring {
-		ended := at.SealedVersion != 0 && n.allSealed(at.Leadership, shard)
+		sealedEverywhere := report.SealedVersion != 0 && n.allSealed(report.Leadership, shard)
 		v := r.View()
-		at.Leadership.Empty = r.machine.Empty(v)
+		report.Leadership.Empty = r.machine.Empty(v)
 		v.Close()
-		if _, stillLeading := r.Term(); ended && stillLeading && at.Leadership.Empty {
-			at.Leadership.SealedVersion = shard.SealedVersion
+		if _, stillLeading := r.Term(); sealedEverywhere && stillLeading && report.Leadership.Empty {
+			report.Leadership.SealedVersion = shard.SealedVersion
 		}
 	}
-	return at
+	return report
 }
 
 // allSealed reports whether every other current or planned replica of the shard has reported that it is

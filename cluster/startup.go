@@ -80,7 +80,8 @@ func (n *Node) checkStartup(ctx context.Context) {
 	}
 }
 
-// startupObstacle returns why a member that started waited ago must not accept mail yet, or nil.
+// startupObstacle returns why this member must not accept mail yet, or nil. waited is the time since it started, and
+// moved means that its address has changed.
 func (n *Node) startupObstacle(waited time.Duration, moved bool) error {
 	if err := n.failure(); err != nil {
 		return err

@@ -109,12 +109,12 @@ func (n *Node) ControlStatus() health.ShardStatus { return n.shardStatus(0) }
 // shardStatus returns the state of one shard, from the local replica if there is one and otherwise from the
 // leader's last report.
 func (n *Node) shardStatus(shard ShardID) health.ShardStatus {
-	_, at := n.peers.Leader(shard)
-	observation := health.ObservationFromReport(n.Leader(shard), at)
+	_, leaderReport := n.peers.Leader(shard)
+	observation := health.ObservationFromReport(n.Leader(shard), leaderReport)
 	if n.identity.Stage(shard) == identity.StageDamaged {
 		observation.Stopped = cmp.Or(localOf(n).store.Damaged(shard), store.ErrDamaged).Error()
 	}
-	var ownApplied uint64 // without a local replica, seen.Applied is the leader's index
+	var ownApplied uint64 // without a local replica, observation.Applied is the leader's index
 	if r, open := localOf(n).replicas.Get(shard); open {
 		s := r.Status()
 		ownApplied = s.Applied

@@ -118,23 +118,23 @@ func (n *Node) watchZones(ctx context.Context) {
 	if err != nil {
 		n.o.Log.Warn("failed to register a metric", "err", err)
 	}
-	oneZone := map[ShardID]bool{}
+	wasOneZone := map[ShardID]bool{}
 	tick := timeutil.NewAlignedTicker(followInterval)
 	defer tick.Stop()
 	for {
 		count := 0
 		for _, r := range localOf(n).replicas.All() {
-			is := n.OneZone(r.shard)
-			if is {
+			isOneZone := n.OneZone(r.shard)
+			if isOneZone {
 				count++
 			}
 			switch {
-			case is && !oneZone[r.shard]:
+			case isOneZone && !wasOneZone[r.shard]:
 				n.o.Log.Warn("the shard is not accepting mail: no replica in another zone is up to date", "shard", r.shard, "zone", n.o.Zone)
-			case !is && oneZone[r.shard] && r.Status().IsLeader:
+			case !isOneZone && wasOneZone[r.shard] && r.Status().IsLeader:
 				n.o.Log.Info("the shard is accepting mail again: a second zone is available", "shard", r.shard)
 			}
-			oneZone[r.shard] = is
+			wasOneZone[r.shard] = isOneZone
 		}
 		if gauge != nil {
 			gauge.Record(ctx, int64(count))

@@ -129,7 +129,7 @@ func (l *DNSBLs) Lookup(ctx context.Context, zone, key string) (string, error) {
 	return code, nil
 }
 
-// findListingCode returns the first A record that indicates a listing. If only is non-nil, it selects the
+// findListingCode returns the first A record that indicates a listing. If filter is non-nil, it selects the
 // addresses that do. Without a filter or a listing, other is an unexpected address from the response, if any.
 func findListingCode(records []dns.RR, filter listingCodes) (code, other string) {
 	for _, record := range records {
@@ -164,24 +164,24 @@ func (l *DNSBLs) inBackoff(zone string) bool {
 // recordResult updates the list's failure count and logs the start and end of an outage.
 func (l *DNSBLs) recordResult(zone string, err error) {
 	l.mu.Lock()
-	times := l.failing[zone].count
+	failures := l.failing[zone].count
 	if err == nil || isNegative(err) {
 		delete(l.failing, zone)
 	} else {
-		times++
+		failures++
 		if l.failing == nil {
 			l.failing = map[string]listFailures{}
 		}
-		l.failing[zone] = listFailures{count: times, until: l.now().Add(listBackoff)}
+		l.failing[zone] = listFailures{count: failures, until: l.now().Add(listBackoff)}
 	}
 	l.mu.Unlock()
-	if l.Log == nil || times < maxListFailures {
+	if l.Log == nil || failures < maxListFailures {
 		return
 	}
 	switch {
 	case err == nil || isNegative(err):
 		l.Log.Info("DNSBL is responding again", "list", zone)
-	case times == maxListFailures:
+	case failures == maxListFailures:
 		l.Log.Warn("DNSBL is not responding and is ignored until it recovers; check that your resolvers can reach it and are allowed to query it", "list", zone, "error", err)
 	}
 }

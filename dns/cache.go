@@ -141,8 +141,9 @@ func (c *cache) get(ctx context.Context, q question) (a answer, hit bool) {
 	return f.wait(ctx), false
 }
 
-// findOrStart returns the cached answer to q or the query in progress for it. If there is neither and the
-// caller holds a slot (place), it starts a query. An unneeded slot is released.
+// findOrStart returns the cached answer to q or the query in progress for it. If there is neither and hasSlot is set,
+// it starts a query. hasSlot means that the caller has acquired c.slots, the semaphore that limits concurrent queries;
+// it is released if no query is needed. A cache hit can start a prefetch.
 func (c *cache) findOrStart(q question, hasSlot bool) (*answer, *flight) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

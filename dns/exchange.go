@@ -183,12 +183,12 @@ func checkReply(reply, m *dns.Msg, network string) error {
 	if len(reply.Question) != 1 {
 		return errors.New("the DNS response is malformed: its question section must have exactly one entry")
 	}
-	is := reply.Question[0]
+	got := reply.Question[0]
 	want := m.Question[0]
 	switch {
-	case is.Qtype != want.Qtype || is.Qclass != want.Qclass || !strings.EqualFold(is.Name, want.Name):
+	case got.Qtype != want.Qtype || got.Qclass != want.Qclass || !strings.EqualFold(got.Name, want.Name):
 		return errors.New("the DNS response does not match the query")
-	case is.Name != want.Name && network == "udp":
+	case got.Name != want.Name && network == "udp":
 		return errCaseMismatch
 	}
 	return nil

@@ -116,7 +116,7 @@ func (r *Resolver) resolveStep(ctx context.Context, s *Settings, q question) (st
 }
 
 // followCNAMEs follows the CNAME chain in an answer section and returns the records at its end, the last name
-// and the lowest TTL. It stops at a name for which foreign is false, that is, one in a local zone. end is ""
+// and the lowest TTL. It stops at a name for which external is false, that is, one in a local zone. end is ""
 // if the chain is too long.
 func followCNAMEs(answers []dns.RR, q question, external func(string) bool) (records []dns.RR, end string, ttl time.Duration) {
 	ttl = maxTTL

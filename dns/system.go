@@ -197,14 +197,14 @@ func (f *systemFile[T]) load(now time.Time) *systemText[T] {
 
 // current returns the parsed file, first reloading it if a check is due and it has changed.
 func (f *systemFile[T]) current(now time.Time) T {
-	known := f.cached.Load()
-	if now.Sub(known.checkedAt) < systemFilePoll || !f.reading.TryLock() {
-		return known.value
+	cached := f.cached.Load()
+	if now.Sub(cached.checkedAt) < systemFilePoll || !f.reading.TryLock() {
+		return cached.value
 	}
 	defer f.reading.Unlock()
 	stamp, _ := fileutil.ReadStamp(f.path)
-	fresh := &systemText[T]{known.value, known.stamp, now}
-	if stamp != known.stamp && !stamp.ModifiedWithin(systemFileSettle, now) {
+	fresh := &systemText[T]{cached.value, cached.stamp, now}
+	if stamp != cached.stamp && !stamp.ModifiedWithin(systemFileSettle, now) {
 		fresh = f.load(now)
 	}
 	f.cached.Store(fresh)

@@ -52,6 +52,7 @@ func followMergedBounce(id mail.MessageID, history func(mail.MessageID) []state.
 			last--
 		}
 		removed, ok := records[last].Event.(*event.Removed)
+		// Before format version 12, a merge did not record the bounce that took this one's place.
 		if ok && removed.MergedInto == "" && strings.HasPrefix(removed.Reason, bounceMergeReason) {
 			break
 		}
@@ -101,7 +102,7 @@ func summarizeBounce(history []state.Record) bounceResult {
 	replaced := make([]bool, len(recipients))
 	isAddressee[0] = true
 	for n := range recipients {
-		if parent := recipients[n].Parent; parent > 0 {
+		if parent := recipients[n].Parent; parent > 0 { // Parent is 1 + the index of the replaced recipient
 			isAddressee[n] = isAddressee[parent-1]
 			replaced[parent-1] = true
 		}

@@ -29,19 +29,19 @@ type BounceStatus struct {
 // others.
 func (q *Queue) Bounces(ctx context.Context, history []state.Record) (list []BounceStatus, complete bool) {
 	var ids []mail.MessageID
-	var unlinked []time.Time
+	var unlinked []time.Time // the times of the failures that do not name their DSNs
 	for _, r := range history {
-		notice, failure := event.BounceLinkOf(r.Event)
-		ids = append(ids, notice.Bounces.IDs()...)
-		if failure && notice.Bounces == "" {
+		link, isFailure := event.BounceLinkOf(r.Event)
+		ids = append(ids, link.Bounces.IDs()...)
+		if isFailure && link.Bounces == "" {
 			unlinked = append(unlinked, r.At)
 		}
 	}
 	unlinked = slices.CompactFunc(unlinked, time.Time.Equal)
 	complete = len(unlinked) <= maxBounceSearches
 	for _, at := range unlinked[:min(len(unlinked), maxBounceSearches)] {
-		id, certain := q.searchBounce(ctx, history[0].Event.(*event.Accepted), at)
-		complete = complete && certain
+		id, conclusive := q.searchBounce(ctx, history[0].Event.(*event.Accepted), at)
+		complete = complete && conclusive
 		if id != "" {
 			ids = append(ids, id)
 		}
@@ -81,15 +81,17 @@ func (q *Queue) DelayWarningFailed(ctx context.Context, id mail.MessageID) bool 
 	return result.State == bounceFailed
 }
 
-// searchBounce returns the DSN that was committed with an event, or "". Delay warnings, and failures before format
-// version 12, do not name their DSNs. certain is false if there may be one nevertheless.
-func (q *Queue) searchBounce(ctx context.Context, a *event.Accepted, at time.Time) (id mail.MessageID, certain bool) {
-	if a.Envelope.From.IsNull() {
+// searchBounce returns the ID of the DSN that was committed together with the event recorded for message a at the given
+// time, or "". It has to search because delay warnings, and failures before format version 12, do not store the ID of
+// their DSN. conclusive is false if a DSN may have been missed, because the search failed or was incomplete.
+func (q *Queue) searchBounce(ctx context.Context, a *event.Accepted, eventTime time.Time) (id mail.MessageID, conclusive bool) {
+	if a.Envelope.From.IsNull() { // the null sender gets no DSNs
 		return "", true
 	}
+	// The DSN is addressed to the sender, and was accepted in the same millisecond as the event.
 	found, err := q.queries.Search(ctx, syntax.Query{Terms: []syntax.Term{
 		{Kind: syntax.To, Text: mail.Fold(a.Envelope.From.String())},
-		{Kind: syntax.Accepted, From: at, Until: at.Add(time.Millisecond)},
+		{Kind: syntax.Accepted, From: eventTime, Until: eventTime.Add(time.Millisecond)},
 	}}, "", maxBounceCandidates)
 	if err != nil {
 		return "", false
@@ -99,9 +101,10 @@ func (q *Queue) searchBounce(ctx context.Context, a *event.Accepted, at time.Tim
 		if err != nil || len(records) == 0 {
 			return "", false
 		}
+		// A journal report also names the message as its cause, but is not a DSN.
 		if dsn, ok := records[0].Event.(*event.Accepted); ok && dsn.Cause == a.ID && !dsn.Journal {
 			return dsn.ID, true
 		}
 	}
-	return "", found.Cursor == "" && len(found.Missing) == 0
+	return "", found.Cursor == "" && len(found.Missing) == 0 // no further page, and every shard responded
 }

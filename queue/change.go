@@ -169,6 +169,7 @@ func queuedSuccessors(m *state.Message, recipients []uint32) (queued []uint32) {
 	}
 	for n := range m.Recipients {
 		r := &m.Recipients[n]
+		// Parent is 1 + the index of the replaced recipient, or 0 for none.
 		if r.Parent > 0 && selected[r.Parent-1] && r.Copy == m.Recipients[r.Parent-1].Copy {
 			selected[n] = true
 		}

@@ -116,7 +116,7 @@ func (q *Queue) eachRetainedIn(ctx context.Context, shard uint16, s query.Retain
 	return nil
 }
 
-// Dismiss ends the retention of a dead letter at an operator's request, for all recipients if only is empty. It
+// Dismiss ends the retention of a dead letter at an operator's request, for all recipients if recipients is empty. It
 // returns ErrNotFound if the message is not retained as one; the other errors are those of ApplyAction.
 func (q *Queue) Dismiss(ctx context.Context, id mail.MessageID, recipients []uint32, by, reason string) error {
 	g := event.Group{ID: id, Events: []event.Event{&event.Dismissed{By: by, Recorded: true, Reason: reason, Recipients: recipients}}}
@@ -127,6 +127,7 @@ func (q *Queue) Dismiss(ctx context.Context, id mail.MessageID, recipients []uin
 	if err != nil {
 		return markOutcomeUnknown(err, outcomeUnknown)
 	}
+	// After an unknown outcome, an earlier try may already have dismissed the message.
 	if !result.OK() && !outcomeUnknown {
 		return fmt.Errorf("%w among the dead letters: %s", leader.ErrNotFound, id)
 	}

@@ -141,7 +141,8 @@ type sweepDecision struct {
 	onApplied func()
 }
 
-// commit proposes the decisions, and reports whether all of them got a result.
+// commit proposes the decisions, and reports whether all of them got a result. It calls onApplied for each decision
+// that was or may have been applied.
 func (s *deadLetterSweeper) commit(ctx context.Context, l sweptLeader, all []sweepDecision) bool {
 	for decisions := range slices.Chunk(all, maxSweepBatch) {
 		groups := make([]event.Group, len(decisions))
@@ -184,9 +185,9 @@ func (s *deadLetterSweeper) findEndedBounces(l sweptLeader) (decisions []sweepDe
 	return decisions
 }
 
-// endBounce returns the decision that records the result of an owed bounce.
-func (s *deadLetterSweeper) endBounce(u state.Undelivered, owed mail.MessageID, result bounceResult) sweepDecision {
-	d := sweepDecision{id: u.ID, event: &event.BounceCompleted{Bounce: owed, Delivered: result.State == bounceDelivered}}
+// endBounce returns the decision that records the result of a pending bounce.
+func (s *deadLetterSweeper) endBounce(u state.Undelivered, bounceID mail.MessageID, result bounceResult) sweepDecision {
+	d := sweepDecision{id: u.ID, event: &event.BounceCompleted{Bounce: bounceID, Delivered: result.State == bounceDelivered}}
 	if result.State != bounceDelivered {
 		d.onApplied = func() {
 			s.o.Log.Warn("the bounce did not reach the sender, so the message is retained as a dead letter",
@@ -198,7 +199,7 @@ func (s *deadLetterSweeper) endBounce(u state.Undelivered, owed mail.MessageID, 
 
 // findDismissals returns a Dismissed for each message that has expired or must be evicted.
 func (s *deadLetterSweeper) findDismissals(l sweptLeader) (decisions []sweepDecision) {
-	// Read the time first, so that IsTrustedClient detects any jump that affected it.
+	// Read the time first, so that Clock.IsTrusted detects any jump that affected it.
 	now := l.Now()
 	trustedClock := s.o.Clock.IsTrusted()
 	retention := s.o.Retention()

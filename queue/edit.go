@@ -64,7 +64,7 @@ func (q *Queue) Edit(ctx context.Context, id mail.MessageID, request RecipientEd
 			countBefore = len(m.Recipients)
 			lastProposed = edited
 		}
-		// The recipients changed (Stale), the message left the queue (OutcomeUnknown), or there was no definite
+		// The recipients changed (Stale), the message left the queue (UnknownMessage), or there was no definite
 		// verdict: read the message again.
 		if !timeutil.Sleep(ctx, wait) {
 			return markOutcomeUnknown(fmt.Errorf("%w: shard %d is not responding: %w", intake.ErrUnavailable, id.Shard(), v.Error()), countBefore > 0)

@@ -154,7 +154,8 @@ type importHints struct {
 	scanned, hasImported atomic.Bool
 }
 
-// countImported implements query.Options.CountImported.
+// countImported implements query.Options.CountImported. It skips the scan if an earlier one has shown that the shard
+// has no imported messages.
 func (ss *shards) countImported(id uint16, r state.Reader) uint64 {
 	ss.mu.Lock()
 	s := ss.byID[id]

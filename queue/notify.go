@@ -21,7 +21,7 @@ const (
 	formerLeaderTimeout = 2 * time.Second
 )
 
-// notifier decides which node passes a shard's entries to Options.Tell. The leader of a term reports that
+// notifier decides which node passes a shard's entries to Options.OnLeaderRecords. The leader of a term reports that
 // term's entries, even after the term has ended. If it crashes before applying the last ones, the next leader
 // reports those that it commits. The crashed leader may have reported them too, so duplicates are possible.
 type notifier struct {
@@ -42,8 +42,9 @@ type orphanedNotification struct {
 	completed []mail.MessageID
 }
 
-// notify passes an entry's records to Options.Tell if this node led its term, or saves them as an orphan if
-// this node is taking over. The goroutine that applies the log calls it.
+// notify passes a log entry's records to Options.OnLeaderRecords if this node led the entry's term. If this node is
+// taking over from another leader, it saves recent records in orphans, because that leader may have crashed before
+// reporting them. The goroutine that applies the log calls it.
 func (s *shard) notify(term uint64, records []state.Record) {
 	t := &s.notifier
 	if t.lastLedTerm.Load() == term {

@@ -17,14 +17,15 @@ func (q *Queue) chooseShard(avoid map[uint16]bool) (uint16, error) {
 		return 0, err
 	}
 	shards := q.members.Shards()
-	first := int(q.rotation.Add(1))
+	first := int(q.rotation.Add(1)) // round robin among shards of equal rank
 	var lastResort uint16
-	fullCount := 0
+	diskFullCount := 0
 	acceptingCount := len(shards)
 	ranks := make([]int, len(shards))
 	for i, id := range shards {
 		ranks[i] = q.shardRank(id, avoid)
 	}
+	// Ranks 0 to 2 mean led by this node, in this zone and elsewhere. Ranks 3 to 5 are the same for shards in avoid.
 	for rank := range 6 {
 		for i := range shards {
 			k := (first + i) % len(shards)
@@ -45,7 +46,7 @@ func (q *Queue) chooseShard(avoid map[uint16]bool) (uint16, error) {
 			case err == nil:
 				lastResort = cmp.Or(lastResort, id)
 			case errors.Is(err, cluster.ErrDiskFull):
-				fullCount++
+				diskFullCount++
 			case errors.Is(err, cluster.ErrShardRetiring):
 				acceptingCount-- // regardless of its disk space
 			}
@@ -54,7 +55,7 @@ func (q *Queue) chooseShard(avoid map[uint16]bool) (uint16, error) {
 	if lastResort != 0 {
 		return lastResort, nil
 	}
-	if fullCount > 0 && fullCount == acceptingCount {
+	if diskFullCount > 0 && diskFullCount == acceptingCount {
 		return 0, intake.ErrDiskFull
 	}
 	return 0, fmt.Errorf("%w: no shard is accepting mail", intake.ErrUnavailable)
@@ -71,7 +72,7 @@ func (q *Queue) shardRank(id uint16, avoid map[uint16]bool) int {
 		rank = remoteLeaderRank
 	}
 	if avoid[id] {
-		rank += 3
+		rank += 3 // after all three ranks (local, same zone, other zone) of the shards that are not avoided
 	}
 	return rank
 }

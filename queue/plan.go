@@ -133,7 +133,8 @@ func isQueuedWithoutHold(r *state.Recipient) bool {
 	return r.Phase.IsQueued() && r.Phase != state.Held && r.Hold == nil
 }
 
-// planHold plans a hold. That of a whole message adds to the holds of policy rules.
+// planHold plans a hold of the selected recipients. A hold of a whole message also covers the recipients that policy
+// rules have already quarantined.
 func (p *changePlanner) planHold() plannedChange {
 	if p.Message.IsHeldAsWhole() {
 		return plannedChange{skipReason: noEffectReasons[p.Action]}
@@ -150,12 +151,12 @@ func (p *changePlanner) planRelease() plannedChange {
 	keepsQuarantine := p.KeepQuarantine != nil && p.KeepQuarantine(p.Message)
 	staysHeld := func(r *state.Recipient) bool { return state.IsPaused(r) || (keepsQuarantine && r.IsQuarantined()) }
 	stillHeld := p.selectedRecipients(staysHeld)
-	list := p.selectedRecipients(func(r *state.Recipient) bool { return !staysHeld(r) && (heldAsWhole || !isQueuedWithoutHold(r)) })
+	released := p.selectedRecipients(func(r *state.Recipient) bool { return !staysHeld(r) && (heldAsWhole || !isQueuedWithoutHold(r)) })
 	switch {
-	case p.isWholeMessage && heldAsWhole && len(stillHeld) > 0 && len(list) == len(p.selectedRecipients(isQueuedWithoutHold)):
-		return plannedChange{events: []event.Event{&event.Released{By: p.By, Reason: p.Reason, KeepRecipientHolds: true}}, changed: list}
-	case len(list) > 0:
-		return p.changeFor(list, p.isWholeMessage && len(stillHeld) == 0, &event.Released{By: p.By, Reason: p.Reason, Recipients: list, Exempt: heldAsWhole})
+	case p.isWholeMessage && heldAsWhole && len(stillHeld) > 0 && len(released) == len(p.selectedRecipients(isQueuedWithoutHold)):
+		return plannedChange{events: []event.Event{&event.Released{By: p.By, Reason: p.Reason, KeepRecipientHolds: true}}, changed: released}
+	case len(released) > 0:
+		return p.changeFor(released, p.isWholeMessage && len(stillHeld) == 0, &event.Released{By: p.By, Reason: p.Reason, Recipients: released, Exempt: heldAsWhole})
 	case len(p.selectedRecipients((*state.Recipient).IsQuarantined)) > 0:
 		return plannedChange{skipReason: SkippedQuarantined}
 	case p.Message.Suspended || len(stillHeld) > 0:
@@ -164,7 +165,7 @@ func (p *changePlanner) planRelease() plannedChange {
 	return plannedChange{skipReason: noEffectReasons[p.Action]}
 }
 
-// planRetry plans a retry.
+// planRetry plans an immediate retry of the selected pending recipients. It skips held and scheduled messages.
 func (p *changePlanner) planRetry() plannedChange {
 	switch m := p.Message; {
 	case m.Held || m.Suspended || len(p.selectedRecipients(isQueuedWithoutHold)) == 0:
@@ -173,6 +174,7 @@ func (p *changePlanner) planRetry() plannedChange {
 		return plannedChange{skipReason: "scheduled for later by its sender"}
 	}
 	list := p.selectedRecipients(isPending)
+	// Until the format version allows actions on recipients, selecting all pending ones counts as the whole message.
 	whole := p.isWholeMessage || (!p.canRestrict && len(p.unselectedRecipients(isPending)) == 0)
 	return p.changeFor(list, whole, &event.Retried{By: p.By, Recipients: list})
 }

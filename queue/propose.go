@@ -100,7 +100,7 @@ func (ss *shards) watchLeader(shard uint16, leaderName string, onReplaced func()
 	check := func() {
 		mu.Lock()
 		defer mu.Unlock()
-		if now := ss.node.Leader(shard); now != "" && now != leaderName {
+		if current := ss.node.Leader(shard); current != "" && current != leaderName {
 			onReplaced()
 			return
 		}

@@ -42,7 +42,7 @@ func (q *Queue) ReleaseRecipients(ctx context.Context, id mail.MessageID, to []m
 }
 
 // HeldRecipients returns the indexes of the recipients that have the addresses and are held individually. It
-// returns ErrRefused if an address matches none.
+// returns ErrRefused if an address matches none. withoutCopies excludes blind copies.
 func HeldRecipients(m *state.Message, to []mail.Address, withoutCopies bool) (held []uint32, err error) {
 	for _, a := range to {
 		before := len(held)

@@ -51,7 +51,7 @@ func (q *Queue) RetainedUntil(history []state.Record) time.Time {
 		case *event.Delivered, *event.Failed, *event.Expired, *event.Bounced, *event.Expanded, *event.Edited:
 			completedAt = r.At
 		}
-		if notice, _ := event.BounceLinkOf(r.Event); notice.KeepFailed && ownClient {
+		if link, _ := event.BounceLinkOf(r.Event); link.KeepFailed && ownClient {
 			period = max(periods.Content, periods.Failed)
 		}
 	}

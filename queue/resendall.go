@@ -59,7 +59,7 @@ type ResendEffect struct {
 // ResendAll resends the selected messages, and calls report for each, one call at a time. It skips recipients that
 // have been resent before, so it can be repeated, even concurrently, and messages that have been resent to another
 // address. A message or shard that fails does not stop the others; the error is one of Resend's.
-// It also skips the recipients who have opted out, unless optOutMatcher is nil.
+// It also skips the recipients who have opted out, unless optOuts is nil.
 func (q *Queue) ResendAll(ctx context.Context, r BulkResend, optOuts OptOuts, report func(ResendEffect)) error {
 	if optOuts == nil {
 		optOuts = noOptOuts

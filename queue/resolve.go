@@ -23,8 +23,8 @@ const untrustedClockDelay = 10 * time.Minute
 // Outcome is the result of a delivery attempt, or a decision about recipients that were not tried.
 type Outcome struct {
 	ID mail.MessageID
-	// Events are committed atomically. They are Delivered, Deferred, Failed, Returned, Doubted, Expired and
-	// Warned events, or a single Expanded. A Returned or Doubted without a due time is due immediately.
+	// Events are committed atomically. They are Delivered, Deferred, Failed, Returned, InDoubt, Expired and
+	// Warned events, or a single Expanded. A Returned or InDoubt without a due time is due immediately.
 	Events []event.Event
 	// Report is the DSN that the events cause, or nil. The queue sets its ID, Submitter, Size, Digest and
 	// Cause. Content is limited to event.MaxPartBytes bytes.
@@ -128,7 +128,8 @@ func mayBeInterrupted(r state.Reader, id mail.MessageID, late *event.Returned) b
 	})
 }
 
-// outcomeGroup converts an outcome to the event group that records it.
+// outcomeGroup converts an outcome to the event group that records it. It omits events that depend on the time if the
+// clock is not trusted, applies Options.HoldInDoubt, and lets a delivery override an operator's removal.
 func (q *Queue) outcomeGroup(outcome Outcome) (event.Group, error) {
 	if !q.IsClockTrusted() {
 		outcome = q.withoutTimedEvents(outcome)

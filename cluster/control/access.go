@@ -88,7 +88,7 @@ func (m Map) requireCertifiedVersion() error {
 // Grant returns the events that give an administrator access and remove expired entries. It is idempotent.
 func (m Map) Grant(a Access, now time.Time) ([]Event, error) {
 	a.GrantedAt = now.Unix()
-	_, member := m.Member(a.Name)
+	_, isMemberName := m.Member(a.Name)
 	events := m.expiredAccessEvents(now)
 	if err := m.requireCertifiedVersion(); err != nil {
 		return nil, err
@@ -100,7 +100,7 @@ func (m Map) Grant(a Access, now time.Time) ([]Event, error) {
 	switch {
 	case a.Name == "" || len(a.Hash) == 0:
 		return nil, errors.New("an administrator needs a name, and a certificate or token")
-	case member:
+	case isMemberName:
 		return nil, fmt.Errorf("%s is the name of a node: choose another name for the administrator", a.Name)
 	case a.Expires <= a.GrantedAt:
 		return nil, errors.New("the expiry time is in the past")
@@ -179,6 +179,7 @@ func (m *Map) applyAccess(e Event) error {
 	if e.Access == nil {
 		return errInconsistent
 	}
+	// Without a hash, the event revokes the FirstAdministrator certificates issued before GrantedAt.
 	if e.Kind == Revoked && len(e.Access.Hash) == 0 {
 		m.InitialAdminCutoff = max(m.InitialAdminCutoff, e.Access.GrantedAt)
 		return nil
@@ -224,9 +225,9 @@ func (m Map) AccessByHash(hash []byte, token bool, now time.Time) Access {
 // maxAuthorities limits how many CAs are trusted at once.
 const maxAuthorities = 4
 
-// Trust returns the event that replaces the trusted CAs (DER certificates). It fails if the current ones
-// differ from before, and is idempotent.
-func (m Map) Trust(current, authorities [][]byte) ([]Event, error) {
+// Trust returns the event that replaces the trusted CAs (DER certificates) with authorities. It fails unless the map's
+// CAs equal expected, which detects a concurrent rotation. It is idempotent.
+func (m Map) Trust(expected, authorities [][]byte) ([]Event, error) {
 	switch {
 	case m.requireCertifiedVersion() != nil:
 		return nil, m.requireCertifiedVersion()
@@ -234,7 +235,7 @@ func (m Map) Trust(current, authorities [][]byte) ([]Event, error) {
 		return nil, fmt.Errorf("cannot trust %d CAs: the cluster must trust from 1 to %d CAs", len(authorities), maxAuthorities)
 	case slices.EqualFunc(authorities, m.Authorities, bytes.Equal):
 		return nil, nil
-	case !slices.EqualFunc(current, m.Authorities, bytes.Equal):
+	case !slices.EqualFunc(expected, m.Authorities, bytes.Equal):
 		return nil, errors.New("another CA rotation is in progress and has just changed the list of trusted CAs; wait for it to finish")
 	}
 	return []Event{{Kind: AuthoritiesSet, Authorities: authorities}}, nil

@@ -79,9 +79,9 @@ func (m Map) MayHaveJoinedLater(c Certificate) bool {
 // Departed returns the name/incarnation pairs whose certificates this map admits and next does not.
 func (m Map) Departed(next Map) (ids []string) {
 	for _, x := range m.Members {
-		now, _ := next.Member(x.Name)
+		inNext, _ := next.Member(x.Name)
 		for _, incarnation := range slices.Compact([]string{x.Incarnation, x.CertifiedIncarnation}) {
-			if incarnation != "" && incarnation != now.Incarnation && incarnation != now.CertifiedIncarnation {
+			if incarnation != "" && incarnation != inNext.Incarnation && incarnation != inNext.CertifiedIncarnation {
 				ids = append(ids, x.Name+"/"+incarnation)
 			}
 		}

@@ -110,7 +110,7 @@ func (m Map) Remove(name string, force bool, alive func(name string) bool) ([]Ev
 			continue
 		}
 		remaining++
-		fullMemberCount += len(fullMembers([]Member{other}))
+		fullMemberCount += len(fullMembers([]Member{other})) // 1 unless it is a witness
 		if alive(other.Name) {
 			live++
 		}
@@ -184,18 +184,18 @@ func (m Map) Skip(shard ShardID, index uint64, force bool, stopped map[string]ui
 	if m.Skipped(shard, index) {
 		return nil, nil
 	}
-	var at []string
-	seen := force
+	var descriptions []string
+	maySkip := force
 	for _, name := range slices.Sorted(maps.Keys(stopped)) {
-		at = append(at, fmt.Sprintf("%s at entry %d", name, stopped[name]))
-		seen = seen || stopped[name] == index
+		descriptions = append(descriptions, fmt.Sprintf("%s at entry %d", name, stopped[name]))
+		maySkip = maySkip || stopped[name] == index
 	}
 	switch {
-	case !seen && len(at) == 0:
+	case !maySkip && len(descriptions) == 0:
 		return nil, fmt.Errorf("there is nothing to skip: no reachable replica of shard %d is stuck at a Raft log entry; to skip entry %d anyway, use --force", shard, index)
-	case !seen:
+	case !maySkip:
 		return nil, fmt.Errorf("no replica of shard %d has stopped at entry %d (stopped: %s); to skip entry %d anyway, use --force",
-			shard, index, strings.Join(at, ", "), index)
+			shard, index, strings.Join(descriptions, ", "), index)
 	}
 	return []Event{{Kind: Skipped, Shard: shard, Index: index}}, nil
 }

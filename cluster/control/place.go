@@ -74,11 +74,11 @@ func (p *plan) dropMembers() {
 
 // mayHoldReplica reports whether any incarnation of the member is, or may be, a replica of any group.
 func (p *plan) mayHoldReplica(name string) bool {
-	isMemberID := func(id string) bool { return NameOf(id) == name }
+	belongsToMember := func(id string) bool { return NameOf(id) == name }
 	for _, s := range p.m.Groups() {
 		r, known := p.Groups[s.ID]
-		if !known || !r.Settled || slices.ContainsFunc(s.Replicas, isMemberID) ||
-			slices.ContainsFunc(r.Voters, isMemberID) || slices.ContainsFunc(r.Nonvoters, isMemberID) {
+		if !known || !r.Settled || slices.ContainsFunc(s.Replicas, belongsToMember) ||
+			slices.ContainsFunc(r.Voters, belongsToMember) || slices.ContainsFunc(r.Nonvoters, belongsToMember) {
 			return true
 		}
 	}
@@ -238,22 +238,24 @@ func (p *plan) nextReplicas(s Shard, r Report) []string {
 		}
 	}
 	slices.SortStableFunc(leaving, func(a, b string) int { return p.liveness(a) - p.liveness(b) })
-	n := replicaCount(maximum, p.countEligibleMembers(s.ID), len(staying))
+	targetCount := replicaCount(maximum, p.countEligibleMembers(s.ID), len(staying))
 	switch {
-	case len(r.Voters) > n && p.removalInProgress(s, r, leaving):
+	case len(r.Voters) > targetCount && p.removalInProgress(s, r, leaving):
 		return s.Replicas
-	case len(leaving) > 0 && len(r.Voters) > n:
+	case len(leaving) > 0 && len(r.Voters) > targetCount:
 		return withoutID(r.Voters, leaving[0])
 	case len(leaving) > 0:
 		if to := p.chooseNewReplica(s.ID, r.Voters, staying, NameOf(leaving[0])); to != "" {
 			return withID(withoutID(r.Voters, leaving[0]), to)
 		}
-	case len(r.Voters) < n:
+	case len(r.Voters) < targetCount:
 		if to := p.chooseNewReplica(s.ID, r.Voters, staying, ""); to != "" {
 			return withID(r.Voters, to)
 		}
-	case len(r.Voters) > n:
+	case len(r.Voters) > targetCount:
 		load := p.replicasPerMember()
+		// Remove a dead voter, or else the one whose removal leaves the best spread across zones, or else the most
+		// loaded.
 		return withoutID(r.Voters, slices.MaxFunc(r.Voters, func(a, b string) int {
 			return cmp.Or(p.liveness(b)-p.liveness(a), p.m.ZoneImbalance(withoutID(r.Voters, b))-p.m.ZoneImbalance(withoutID(r.Voters, a)), load[NameOf(a)]-load[NameOf(b)])
 		}))

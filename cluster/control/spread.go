@@ -83,15 +83,15 @@ func (p *plan) rebalanceOne() {
 				if slices.Contains(s.Replicas, x.RaftID()) || !p.mayReplace(s, id, x) {
 					continue
 				}
-				to := withID(withoutID(s.Replicas, id), x.RaftID())
-				spread := p.m.ZoneImbalance(s.Replicas) - p.m.ZoneImbalance(to)
+				exchanged := withID(withoutID(s.Replicas, id), x.RaftID())
+				spread := p.m.ZoneImbalance(s.Replicas) - p.m.ZoneImbalance(exchanged)
 				gain := load[NameOf(id)] - load[x.Name]
 				if spread < 0 || (spread == 0 && (gain < 2 || s.ID == 0)) {
 					continue
 				}
 				if best.replicas == nil || cmp.Or(spread-best.spread, gain-best.gain) > 0 {
 					best.shard = s.ID
-					best.replicas = to
+					best.replicas = exchanged
 					best.spread = spread
 					best.gain = gain
 				}

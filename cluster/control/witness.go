@@ -100,18 +100,18 @@ func (p *plan) isSurplusWitness(shard ShardID, voters []string, id string) bool 
 	if !p.m.Witness(NameOf(id)) {
 		return false
 	}
-	if shard == 0 {
+	if shard == 0 { // the control group
 		return slices.Index(p.witnessesAmong(voters), id) >= p.maxControlWitnesses()
 	}
-	first := slices.IndexFunc(voters, func(v string) bool { return p.isStaying(v) && p.m.Witness(NameOf(v)) })
-	return !p.wantsWitness(shard) || (first >= 0 && voters[first] != id)
+	firstWitness := slices.IndexFunc(voters, func(v string) bool { return p.isStaying(v) && p.m.Witness(NameOf(v)) })
+	return !p.wantsWitness(shard) || (firstWitness >= 0 && voters[firstWitness] != id)
 }
 
 // candidates returns the live members that could join the staying replicas. For a shard these are the
 // witnesses if it needs one and has all its other replicas, and otherwise the full members.
 func (p *plan) candidates(shard ShardID, staying []string) []Member {
 	_, alive := p.stayingMembers()
-	if shard == 0 {
+	if shard == 0 { // the control group
 		if has := len(p.witnessesAmong(staying)); p.m.Encrypted() && has >= min(p.maxControlWitnesses(), len(staying)-has) {
 			return fullMembers(alive)
 		}
@@ -128,11 +128,11 @@ func (p *plan) mayReplace(s Shard, id string, x Member) bool {
 	if x.Witness == p.m.Witness(NameOf(id)) {
 		return true
 	}
-	if s.ID == 0 {
+	if s.ID == 0 { // the control group limits its witnesses only if the cluster is encrypted
 		return !x.Witness || !p.m.Encrypted() || len(p.witnessesAmong(s.Replicas)) < min(p.maxControlWitnesses(), (len(s.Replicas)-1)/2)
 	}
-	has := slices.ContainsFunc(s.Replicas, func(id string) bool { return p.m.Witness(NameOf(id)) })
-	return x.Witness && !has && p.wantsWitness(s.ID)
+	hasWitness := slices.ContainsFunc(s.Replicas, func(id string) bool { return p.m.Witness(NameOf(id)) })
+	return x.Witness && !hasWitness && p.wantsWitness(s.ID)
 }
 
 // chooseInitialReplicas returns n Raft IDs for a new shard: live full members, plus a witness if it needs one.

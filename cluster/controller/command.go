@@ -136,7 +136,7 @@ func (c *Controller) execute(ctx context.Context, command Command) error {
 func (c *Controller) Submit(ctx context.Context, command Command) error {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	last := c.o.ErrNotLeader
+	lastErr := c.o.ErrNotLeader
 	var unknownOutcomeErr error
 	for {
 		if leader := c.o.Group.Leader(); leader != "" {
@@ -144,12 +144,12 @@ func (c *Controller) Submit(ctx context.Context, command Command) error {
 			if err == nil {
 				return nil
 			}
-			last = err
+			lastErr = err
 			if unknownOutcomeErr != nil {
-				last = errutil.Mark(err, unknownOutcomeErr)
+				lastErr = errutil.Mark(err, unknownOutcomeErr)
 			}
 			if !c.o.IsRetryable(err) {
-				return last
+				return lastErr
 			}
 			if unknownOutcomeErr == nil && !errors.Is(err, c.o.ErrNotLeader) {
 				unknownOutcomeErr = err
@@ -158,7 +158,7 @@ func (c *Controller) Submit(ctx context.Context, command Command) error {
 		select {
 		case <-time.After(commandRetryDelay):
 		case <-ctx.Done():
-			return errutil.Mark(fmt.Errorf("cannot change the cluster's membership or settings: the control group has no quorum; a majority of its members must be running (last error: %w)", last), c.o.ErrNotLeader)
+			return errutil.Mark(fmt.Errorf("cannot change the cluster's membership or settings: the control group has no quorum; a majority of its members must be running (last error: %w)", lastErr), c.o.ErrNotLeader)
 		}
 	}
 }

@@ -107,14 +107,14 @@ func (c *Controller) decideAndCommit(ctx context.Context, decision func(control.
 			return errutil.Mark(errors.New("cannot change the cluster's membership or settings: this node is not the leader of the control group"), c.o.ErrNotLeader)
 		}
 		m := c.o.Group.Map()
-		first := c.o.InitialMap()
+		initial := c.o.InitialMap()
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if m.Version == 0 && first.Version > 0 {
-			return fmt.Errorf("this node's data is inconsistent: it has version %d of the cluster's membership list, but the Raft log that stores the list is empty", first.Version)
+		if m.Version == 0 && initial.Version > 0 {
+			return fmt.Errorf("this node's data is inconsistent: it has version %d of the cluster's membership list, but the Raft log that stores the list is empty", initial.Version)
 		}
-		events := []control.Event{{Kind: control.Bootstrapped, Map: &first}}
+		events := []control.Event{{Kind: control.Bootstrapped, Map: &initial}}
 		err := error(nil)
 		if m.Version > 0 {
 			events, err = decision(m)

@@ -43,7 +43,7 @@ func (rc *Reconciler) deleteReleased(ctx context.Context, m control.Map) {
 			continue
 		case exists && !rc.closeIfReleased(ctx, s, req):
 			continue
-		case !exists && id >= m.NextShardID:
+		case !exists && id >= m.NextShardID: // the shard is newer than this map, so it has not been deleted
 			continue
 		}
 		if err := rc.drop(id); err != nil {

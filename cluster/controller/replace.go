@@ -23,9 +23,9 @@ func (s Observation) LiveReports(m control.Map) map[string]health.Report {
 // checkReplacement fails if x would replace a member without which a shard cannot regain a quorum. The old
 // incarnation can never return afterward, and the new one cannot vote until a quorum has added it. A member
 // that is down counts as working, since the shard only has to wait for it.
-func checkReplacement(m control.Map, x control.Member, live map[string]health.Report) error {
-	old, has := m.Member(x.Name)
-	if !has || old.Incarnation == x.Incarnation {
+func checkReplacement(m control.Map, joining control.Member, live map[string]health.Report) error {
+	old, exists := m.Member(joining.Name)
+	if !exists || old.Incarnation == joining.Incarnation {
 		return nil
 	}
 	for _, g := range m.Groups() {
@@ -42,7 +42,7 @@ func checkReplacement(m control.Map, x control.Member, live map[string]health.Re
 		if working := len(g.Replicas) - 1 - len(unusable); len(unusable) > 0 && 2*working <= len(g.Replicas) {
 			return fmt.Errorf("node %[1]s cannot join: shard %[2]d has no quorum without the old data of %[1]s, because its replica on %[3]s has stopped or is still empty. "+
 				"Put the old data directory back, start %[1]s, and repair %[3]s first. If that data is lost or the shard still has no leader, run quorumta recover",
-				x.Name, g.ID, strings.Join(unusable, " and "))
+				joining.Name, g.ID, strings.Join(unusable, " and "))
 		}
 	}
 	return nil

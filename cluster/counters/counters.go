@@ -121,6 +121,7 @@ func (c *Counters) Run(ctx context.Context) error {
 	runPeriodically(ctx, func(ctx context.Context) {
 		c.refreshMembership()
 		c.flushCredits(ctx, false)
+		// Each round expires the records of the next 8 buckets.
 		for _, b := range c.buckets[next : next+8] {
 			b.mu.Lock()
 			b.expireLocked(c.o.Now().UnixMilli())
@@ -129,9 +130,9 @@ func (c *Counters) Run(ctx context.Context) error {
 		next = (next + 8) % numBuckets
 	})
 	running.Wait()
-	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), opTimeout)
+	flushCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), opTimeout)
 	defer cancel()
-	c.flushCredits(last, true)
+	c.flushCredits(flushCtx, true)
 	return nil
 }
 

@@ -23,9 +23,9 @@ type credit struct {
 }
 
 // take counts o locally if the key has enough credit. Otherwise it ends the credit and moves the unreported
-// amount to o.Owed.
+// amount to o.Unreported.
 func (c *credits) take(o *op) (used int64, ok bool) {
-	if o.Amount <= 0 || o.Limit < 0 {
+	if o.Amount <= 0 || o.Limit < 0 { // a query, a refund, or no limit
 		return 0, false
 	}
 	c.mu.Lock()

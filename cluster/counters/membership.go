@@ -84,22 +84,22 @@ type backoff struct {
 	until, loggedAt time.Time
 }
 
-// refreshMembership rebuilds the view if the set of usable members has changed.
+// refreshMembership rebuilds c.membership if the set of usable members has changed.
 func (c *Counters) refreshMembership() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	members := c.o.Members()
 	now := time.Now()
-	all := slices.DeleteFunc(slices.Clone(members), func(m Member) bool {
+	usable := slices.DeleteFunc(slices.Clone(members), func(m Member) bool {
 		x := c.backoffs[m.Name]
 		return m.Name != c.o.Node && (!m.Alive || (x.boot == m.Boot && now.Before(x.until)))
 	})
-	if !slices.ContainsFunc(all, func(m Member) bool { return m.Name == c.o.Node }) {
-		all = append(all, Member{Name: c.o.Node, Boot: c.o.Boot, Alive: true})
+	if !slices.ContainsFunc(usable, func(m Member) bool { return m.Name == c.o.Node }) {
+		usable = append(usable, Member{Name: c.o.Node, Boot: c.o.Boot, Alive: true})
 	}
-	slices.SortFunc(all, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
-	if old := c.membership.Load(); old == nil || !slices.Equal(old.usable, all) || old.memberCount != len(members) {
-		c.membership.Store(newMembership(all, max(len(members), 1)))
+	slices.SortFunc(usable, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
+	if old := c.membership.Load(); old == nil || !slices.Equal(old.usable, usable) || old.memberCount != len(members) {
+		c.membership.Store(newMembership(usable, max(len(members), 1)))
 	}
 }
 

@@ -79,7 +79,7 @@ func (c *Counters) missingRecords(v *membership, ops []op) []recordUpdate {
 	return list
 }
 
-// executeOp executes one operation and fills in a. If the record has changed, it returns the change.
+// executeOp executes one operation and fills in result. If the record has changed, it returns the change.
 func (c *Counters) executeOp(v *membership, o *op, result *opResult) (change record, changed bool) {
 	b := c.buckets[bucketOf(o.Key)]
 	now := c.o.Now().UnixMilli()
@@ -95,6 +95,7 @@ func (c *Counters) executeOp(v *membership, o *op, result *opResult) (change rec
 		case opCount:
 			change, changed = r.count(o, result, c.o.Boot, now)
 			if len(v.usable) > 1 {
+				// Together, the members may count 1% of the remaining capacity locally.
 				result.Credit = max(o.Limit-result.Used, 0) / int64(100*v.memberCount)
 			}
 		case opSeen:
@@ -110,7 +111,9 @@ func (c *Counters) executeOp(v *membership, o *op, result *opResult) (change rec
 	return change, changed
 }
 
-// count executes a count operation in the row of the run by, as far as the limit allows.
+// count executes a count operation and fills in result. o.Unreported is always counted, and o.Amount only if it fits
+// within the limit; a negative limit means none. The amounts go to the row of the process with the given boot ID. If
+// anything was counted, it returns the change to replicate.
 func (r *record) count(o *op, result *opResult, boot uint64, now int64) (change record, changed bool) {
 	if o.Amount != 0 || o.Unreported != 0 {
 		r.WindowMillis = o.WindowMillis
@@ -119,22 +122,23 @@ func (r *record) count(o *op, result *opResult, boot uint64, now int64) (change 
 		r.Limit = o.Limit
 	}
 	r.prune(now)
-	n := o.Unreported
-	result.Used = r.used(o.WindowMillis, now) + n
+	counted := o.Unreported
+	result.Used = r.used(o.WindowMillis, now) + counted
+	// An amount of 0 asks whether one more would fit.
 	if o.Limit >= 0 && o.Amount >= 0 && result.Used+max(o.Amount, 1) > o.Limit {
 		result.OverLimit = true
 	} else {
-		n += o.Amount
+		counted += o.Amount
 	}
-	if n != 0 {
-		touched := r.add(boot, n, now)
+	if counted != 0 {
+		touched := r.add(boot, counted, now)
 		result.Used = r.used(o.WindowMillis, now)
 		change = record{Key: r.Key, WindowMillis: r.WindowMillis, Limit: r.Limit, ExpiresAt: r.ExpiresAt, Rows: []nodeCounts{{Boot: boot, Slots: []slot{touched}}}}
 	}
 	if result.OverLimit {
 		result.FitsAt = r.fitsAt(max(o.Amount, 1), now)
 	}
-	return change, n != 0
+	return change, counted != 0
 }
 
 // markSeen records that the key was seen, and returns the change.

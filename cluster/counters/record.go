@@ -50,7 +50,7 @@ func slotWidth(window int64) int64 { return max(window/slotsPerWindow, 1) }
 // expiry returns when the slot stops counting toward the window per.
 func (s slot) expiry(window int64) int64 { return s.StartsAt + slotWidth(window) + window }
 
-// row returns the row of a run, creating it if necessary.
+// row returns the counts of the process with the given boot ID, creating them if necessary.
 func (r *record) row(boot uint64) *nodeCounts {
 	i := slices.IndexFunc(r.Rows, func(x nodeCounts) bool { return x.Boot == boot })
 	if i < 0 {
@@ -60,12 +60,13 @@ func (r *record) row(boot uint64) *nodeCounts {
 	return &r.Rows[i]
 }
 
-// add counts n in the row of a run, and returns the updated slot.
+// add counts n, or refunds it if it is negative, in the row of the process with the given boot ID. It extends the
+// record's expiry and returns the updated time slot.
 func (r *record) add(boot uint64, n, now int64) slot {
 	x := r.row(boot)
-	at := max(now-now%slotWidth(r.WindowMillis), r.ClearedAt+1)
-	if last := len(x.Slots) - 1; last < 0 || x.Slots[last].StartsAt < at {
-		x.Slots = append(x.Slots, slot{StartsAt: at})
+	slotStart := max(now-now%slotWidth(r.WindowMillis), r.ClearedAt+1)
+	if last := len(x.Slots) - 1; last < 0 || x.Slots[last].StartsAt < slotStart {
+		x.Slots = append(x.Slots, slot{StartsAt: slotStart})
 	}
 	s := &x.Slots[len(x.Slots)-1]
 	s.Added += max(n, 0)

@@ -118,7 +118,8 @@ func (g *Group) firstNeeded(replicas []raft.Server) uint64 {
 	return needed
 }
 
-// retainsLogFor reports whether the log is still retained for a lagging replica.
+// retainsLogFor reports whether the log is still retained for a lagging replica. After shortRetention without progress,
+// it is retained only if a snapshot would be expensive to send.
 func (g *Group) retainsLogFor(l replicaLag, now time.Time) bool {
 	switch stalled := now.Sub(l.progressedAt); {
 	case stalled < shortRetention:
@@ -126,12 +127,12 @@ func (g *Group) retainsLogFor(l replicaLag, now time.Time) bool {
 	case stalled >= longRetention || (g.o.LowOnDisk != nil && g.o.LowOnDisk()):
 		return false
 	}
-	snapshot, err := g.o.State.DiskBytes()
-	return err != nil || snapshot > max(cheapSnapshotBytes, g.o.Entries.BytesFrom(l.applied))
+	snapshotBytes, err := g.o.State.DiskBytes()
+	return err != nil || snapshotBytes > max(cheapSnapshotBytes, g.o.Entries.BytesFrom(l.applied))
 }
 
-// deleteBefore deletes the entries before the index, as far as the snapshot covers them. The
-// entry at the snapshot's label stays, because prepare uses it to recognize the log.
+// deleteBefore deletes the log entries before index, as far as a snapshot of the durable state covers them. The entry
+// at the snapshot's index stays, because it shows at the next start that the log continues from the snapshot.
 func (g *Group) deleteBefore(index uint64) error {
 	snapshotIndex, _ := g.o.Snapshots.LastIncluded()
 	last, _ := g.o.Entries.Tail()

@@ -190,7 +190,7 @@ func (g *Group) setCatchingUp(catchingUp bool) error {
 	return g.o.Entries.SetUint64([]byte(catchingUpKey), uint64(boolToInt(catchingUp)))
 }
 
-// saveCommittedLoop makes the log's note of the last committed entry durable whenever the log has stopped
+// saveCommittedLoop makes the log's record of the last committed entry durable whenever the log has stopped
 // growing, until ctx is done. While it grows, the appends do that.
 func (r *replica) saveCommittedLoop(ctx context.Context) {
 	log := r.g.o.Entries

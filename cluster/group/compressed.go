@@ -35,6 +35,7 @@ func (a *snapshotAgent) callSource(ctx context.Context, peer string, request []b
 	if err != nil {
 		return nil, err
 	}
+	// The response starts with the uncompressed size (4 bytes), which is 0 if the chunk is not compressed.
 	if len(resp) < 4 || binary.BigEndian.Uint32(resp) > maxChunkBytes {
 		return nil, fmt.Errorf("%w: the response contains no valid chunk", errChunkDamaged)
 	}

@@ -104,6 +104,7 @@ func (r *replica) checkLeader(ctx context.Context, lost raft.ServerID) *suspicio
 			return nil
 		}
 	case r.refusesConnections(probeCtx, s.leader):
+		// Let the dead leader's last appends reach the log before positions are compared.
 		for time.Since(s.contact) < settleTime && timeutil.Sleep(ctx, settleTime-time.Since(s.contact)) {
 			s.contact = r.raft.LastContact()
 		}
@@ -111,7 +112,7 @@ func (r *replica) checkLeader(ctx context.Context, lost raft.ServerID) *suspicio
 	default:
 		return nil
 	}
-	if _, now := r.raft.LeaderWithID(); now != s.leader || !r.stillSuspects(s) {
+	if _, currentLeader := r.raft.LeaderWithID(); currentLeader != s.leader || !r.stillSuspects(s) {
 		return nil
 	}
 	s.at = time.Now()
@@ -157,6 +158,7 @@ func (r *replica) replaceLeader(ctx context.Context, s *suspicion) {
 		agreeing := r.pollVoters(ctx, successionRequest(querySuspicion, s.term), others, r.percentOfTimeout(probePercent))
 		own := r.suspicionResponse(s.term)
 		best := !slices.ContainsFunc(agreeing, func(other successor) bool { return compareCandidates(other, own) < 0 })
+		// Together with this replica, half of the voters (rounded down) make a majority.
 		if own.Eligible && best && len(agreeing) >= len(voters)/2 && r.raft.State() == raft.Follower {
 			err := r.transport.Campaign(ctx, r.raft.CurrentTerm())
 			r.g.o.Log.Info("the leader is down; starting an election", "shard", r.g.o.Shard, "leader", s.leader, "best", true, "err", err)

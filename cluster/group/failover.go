@@ -75,21 +75,21 @@ func (r *replica) runFailover(ctx context.Context, leader raft.ServerID) bool {
 	// Data that the leader sent before it died may still be read from a buffer, on this replica or another.
 	// That counts as contact and restarts the wait.
 	for range 5 {
-		o, ok := r.planCampaign(ctx, leader)
+		plan, ok := r.planCampaign(ctx, leader)
 		if !ok {
 			return false
 		}
-		if !timeutil.Sleep(ctx, time.Until(o.at)) {
+		if !timeutil.Sleep(ctx, time.Until(plan.at)) {
 			return false
 		}
-		if _, now := r.raft.LeaderWithID(); now != leader && now != "" {
+		if _, currentLeader := r.raft.LeaderWithID(); currentLeader != leader && currentLeader != "" {
 			return false
 		}
-		if time.Since(r.raft.LastContact()) < transport.LeaseDuration(r.g.timeoutPromise.Timeout()) || (o.isBest && r.anyStillWaiting(ctx, leader, o.agreeing)) {
+		if time.Since(r.raft.LastContact()) < transport.LeaseDuration(r.g.timeoutPromise.Timeout()) || (plan.isBest && r.anyStillWaiting(ctx, leader, plan.agreeing)) {
 			continue
 		}
-		r.g.o.Log.Info("the leader is down; starting an election", "shard", r.g.o.Shard, "leader", leader, "best", o.isBest)
-		if o.isBest && r.g.isLastChoice() {
+		r.g.o.Log.Info("the leader is down; starting an election", "shard", r.g.o.Shard, "leader", leader, "best", plan.isBest)
+		if plan.isBest && r.g.isLastChoice() {
 			r.transport.SkipCampaignDelay()
 		}
 		r.g.metrics.countFailover()
@@ -176,8 +176,8 @@ func (r *replica) pollReplicas(ctx context.Context, leader raft.ServerID, replic
 }
 
 // assessLeader probes the leader and agrees that it is dead if it refuses connections. Only a follower that
-// votes and knows no other leader can agree; otherwise the result is zero. Wait lasts until both the leader's
-// lease and the period in which this replica withholds its vote have ended.
+// votes and knows no other leader can agree; otherwise the result is zero. LeaseRemaining lasts until both the
+// leader's lease and the period in which this replica withholds its vote have ended.
 func (r *replica) assessLeader(ctx context.Context, leader raft.ServerID) LeaderAssessment {
 	_, known := r.raft.LeaderWithID()
 	if r.raft.State() == raft.Leader || !slices.Contains(r.voters(), r.g.o.Self) || (known != leader && known != "") {

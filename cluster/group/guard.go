@@ -107,13 +107,13 @@ func (d historyGuard) BeforeSend(peer raft.ServerID, snapshot bool) error {
 // AfterAppend implements transport.Guard. A follower that may have restarted, or that has lost entries, is
 // compared again before it gets more.
 func (d historyGuard) AfterAppend(peer raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
-	observed := &d.r.g.peerHistories
+	histories := &d.r.g.peerHistories
 	switch {
 	case resp != nil && resp.Success:
-		observed.RecordStored(peer, args.LeaderCommitIndex) // which is never beyond the append's last entry
-		observed.Extend(peer)
-	case resp == nil || resp.LastLog < observed.Stored(peer):
-		observed.Expire(peer)
+		histories.RecordStored(peer, args.LeaderCommitIndex) // which is never beyond the append's last entry
+		histories.Extend(peer)
+	case resp == nil || resp.LastLog < histories.Stored(peer):
+		histories.Expire(peer)
 	}
 }
 

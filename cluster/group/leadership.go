@@ -21,35 +21,35 @@ const proposalDrainTimeout = 100 * time.Millisecond
 func (r *replica) leadershipLoop(ctx context.Context) {
 	defer r.endExclusivity()
 	defer r.deactivateLeadership()
-	var reached chan barrierResult
-	var reclaimed time.Time
+	var barrierDone chan barrierResult
+	var lastRegainAt time.Time
 	for {
 		select {
 		case won := <-r.leadershipChanged:
-			if term := r.deactivateLeadership(); !won && term != 0 && time.Since(reclaimed) > regainInterval {
-				reclaimed = time.Now()
+			if term := r.deactivateLeadership(); !won && term != 0 && time.Since(lastRegainAt) > regainInterval {
+				lastRegainAt = time.Now()
 				r.helpers.Go(func() { r.regainLeadership(ctx, term) })
 			}
-			reached = nil
+			barrierDone = nil
 			r.setTimeouts(unscaled)
 			r.endExclusivity()
 			if term := r.raft.CurrentTerm(); won && r.g.isWitness() {
 				r.helpers.Go(func() { r.transferFromWitness(ctx, term) })
 			} else if won {
-				reached = r.startBarrier(ctx)
+				barrierDone = r.startBarrier(ctx)
 			}
 			if term := r.raft.CurrentTerm(); won && r.isRaftLeader(term) {
 				r.startExclusivity(ctx, term) // without waiting for the barrier, since the old leader may be shutting down
 			}
-		case b := <-reached:
-			reached = nil
+		case b := <-barrierDone:
+			barrierDone = nil
 			if b.err == nil && r.g.neverLeads() { // only now does it know the newest cluster map
 				r.helpers.Go(func() { r.transferFromWitness(ctx, b.term) })
 			} else if b.err == nil {
 				r.activateLeadership(ctx, b.term)
 			} else if r.raft.State() == raft.Leader && ctx.Err() == nil {
 				r.g.o.Log.Info("cannot become the active leader yet", "shard", r.g.o.Shard, "err", b.err)
-				reached = r.startBarrier(ctx)
+				barrierDone = r.startBarrier(ctx)
 			}
 		case term := <-r.steppedDown:
 			// Raft may not notice until the disk recovers, and callers that depend on this node's leadership

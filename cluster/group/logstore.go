@@ -100,7 +100,7 @@ var errLowDiskSpace = errors.New("the disk is nearly full, so this replica has s
 // StoreLog implements raft.guardedLogStore.
 func (j *guardedLogStore) StoreLog(log *raft.Log) error { return j.StoreLogs([]*raft.Log{log}) }
 
-// StoreLogs implements raft.guardedLogStore. A leader syncs its entries while they are being sent to the followers,
+// StoreLogs implements raft.LogStore. A leader syncs its entries while they are being sent to the followers,
 // so that a commit waits for one sync instead of two. Raft counts the leader toward the quorum at once, but
 // that has no effect before the sync completes: until then nothing is applied, and no follower learns of the
 // commit. (Section 10.2.1 of the Raft dissertation counts the leader only after the sync.)
@@ -141,7 +141,9 @@ func (j *guardedLogStore) pausedForSpace() bool { return j.RejectAppends != nil 
 // needsImmediateSync reports whether Raft itself acts on the entry, which must therefore be synced first.
 func needsImmediateSync(log *raft.Log) bool { return log.Type != raft.LogCommand }
 
-// DeleteRange implements raft.guardedLogStore.
+// DeleteRange implements raft.LogStore. When compacting a prefix, it retains the entry at the snapshot's index and
+// those that other replicas need. When deleting up to the end of the log, it first lowers the high-water mark, and
+// calls OnSnapshotInstalled if a snapshot has replaced a longer or conflicting log.
 func (j *guardedLogStore) DeleteRange(lo, hi uint64) error {
 	snapshotIndex, snapshotTerm := j.Snapshots.LastIncluded()
 	last, lastTerm := j.Tail()

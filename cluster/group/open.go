@@ -17,7 +17,7 @@ var errRejoin = fmt.Errorf("%w before it can vote again", store.ErrDamaged)
 // completes an interrupted earlier attempt.
 func Bootstrap(o Options, servers []raft.Server) error {
 	configuration := raft.Configuration{Servers: servers}
-	has, err := raft.HasExistingState(o.Entries, o.Entries, o.Snapshots)
+	hasState, err := raft.HasExistingState(o.Entries, o.Entries, o.Snapshots)
 	if err != nil {
 		return fmt.Errorf("cannot bootstrap shard %d: %w", o.Shard, err)
 	}
@@ -26,7 +26,7 @@ func Bootstrap(o Options, servers []raft.Server) error {
 	last, _ := o.Entries.Tail()
 	snapshotIndex, _ := o.Snapshots.LastIncluded()
 	switch {
-	case !has:
+	case !hasState:
 		err = raft.BootstrapCluster(raftConfig(o), log, o.Entries, o.Snapshots, nil, configuration)
 	case last == 0 && snapshotIndex == 0:
 		err = log.StoreLog(&raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(configuration)})

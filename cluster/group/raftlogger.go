@@ -24,21 +24,22 @@ func newRaftLogger(to *slog.Logger) hclog.Logger {
 	return &raftLogger{hclog.NewNullLogger(), to}
 }
 
-// Log implements hclog.Logger.
+// Log implements hclog.Logger. It logs each message one level lower than Raft requests, and routine errors at debug
+// level.
 func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
-	to := slog.LevelDebug
+	slogLevel := slog.LevelDebug
 	switch level {
 	case hclog.Error:
-		to = slog.LevelWarn
+		slogLevel = slog.LevelWarn
 		if isRoutineError(msg, args) {
-			to = slog.LevelDebug
+			slogLevel = slog.LevelDebug
 		}
 	case hclog.Warn:
-		to = slog.LevelInfo
+		slogLevel = slog.LevelInfo
 	case hclog.Trace, hclog.Debug:
-		to = slog.LevelDebug - 4
+		slogLevel = slog.LevelDebug - 4
 	}
-	if !l.log.Enabled(context.Background(), to) {
+	if !l.log.Enabled(context.Background(), slogLevel) {
 		return
 	}
 	for i, a := range args {
@@ -46,7 +47,7 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 			args[i] = f[1:]
 		}
 	}
-	l.log.Log(context.Background(), to, "raft: "+msg, args...)
+	l.log.Log(context.Background(), slogLevel, "raft: "+msg, args...)
 }
 
 // networkFailurePrefixes lists the prefixes of Raft's log messages about failed communication with a peer.

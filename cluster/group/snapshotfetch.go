@@ -117,7 +117,7 @@ func (f *snapshotFetcher) serve(request []byte, call callFunc, start func(func(c
 			return nil, errors.New("the snapshot transfer request has no manifest (list of chunks)")
 		}
 		return json.Marshal(f.fetch(bytes.Clone(body), call, start))
-	case kind == kindChunk && len(body) == 20:
+	case kind == kindChunk && len(body) == 20: // the ID of the pinned snapshot (16 bytes) and the chunk number (4)
 		return f.chunks.Chunk([16]byte(body[:16]), int(binary.BigEndian.Uint32(body[16:])))
 	}
 	return nil, fmt.Errorf("another node sent a snapshot transfer request of unknown type %q", request[0])
@@ -131,9 +131,9 @@ func (f *snapshotFetcher) fetch(manifest []byte, call callFunc, start func(func(
 	now := time.Now()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	wanted := (f.running || f.status.Done) && now.Sub(f.lastPoll) < fetchPollExpiry
+	stillPolled := (f.running || f.status.Done) && now.Sub(f.lastPoll) < fetchPollExpiry
 	switch {
-	case f.installing || (f.manifestHash != hash && wanted):
+	case f.installing || (f.manifestHash != hash && stillPolled):
 		return fetchProgress{}
 	case f.manifestHash != hash && f.running:
 		f.cancel() // abandoned; the next poll starts the new download

@@ -16,8 +16,8 @@ func (g *Group) lacksSpaceFor(size int64) bool {
 	if !g.pausedForSpace() {
 		return false
 	}
-	state, err := g.o.State.DiskBytes()
-	if err != nil || 2*size > state {
+	stateBytes, err := g.o.State.DiskBytes()
+	if err != nil || 2*size > stateBytes {
 		return true
 	}
 	disk, path := g.o.Snapshots.DownloadFile()

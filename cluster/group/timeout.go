@@ -75,18 +75,18 @@ func (r *replica) quorumLatency() (d time.Duration, known bool) {
 		return 0, false
 	}
 	voters := r.voters()
-	var all []time.Duration
+	var latencies []time.Duration
 	for _, id := range voters {
 		if d, ok := r.transport.HeartbeatLatency(id, r.heartbeatTimeout()); ok && id != r.g.o.Self {
-			all = append(all, d)
+			latencies = append(latencies, d)
 		}
 	}
-	needed := len(voters) / 2
-	if needed == 0 || len(all) < needed {
+	needed := len(voters) / 2 // the leader itself completes the majority
+	if needed == 0 || len(latencies) < needed {
 		return 0, false
 	}
-	slices.Sort(all)
-	return all[needed-1], true
+	slices.Sort(latencies)
+	return latencies[needed-1], true
 }
 
 // timeoutFollower adapts a replica to timeoutVoter.

@@ -209,7 +209,7 @@ type witnessWarnings struct {
 }
 
 // watchWitness warns when a witness has discarded entries that a replica needs, or cannot hand over
-// leadership.
+// leadership. It also updates the metrics for both conditions.
 func (r *replica) watchWitness() {
 	if !r.g.isWitness() {
 		return

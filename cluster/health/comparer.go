@@ -180,15 +180,15 @@ func (c *Comparer) updateGauge(ctx context.Context, d ShardDigest) {
 	defer c.mu.Unlock()
 	unresponsive := slices.ContainsFunc(d.Replicas, func(r ReplicaDigest) bool { return r.Error != "" })
 	c.differed[d.ID] = d.Differs() || (c.differed[d.ID] && unresponsive)
-	is := int64(0)
+	value := int64(0)
 	if c.differed[d.ID] {
-		is = 1
+		value = 1
 	}
-	c.divergenceGauge.Record(ctx, is, metric.WithAttributes(attribute.Int("shard", int(d.ID))))
+	c.divergenceGauge.Record(ctx, value, metric.WithAttributes(attribute.Int("shard", int(d.ID))))
 }
 
 // HandleVerdict serves methodVerdict. It stops this node's replica if that has diverged, and pauses or resumes delivery
-// according to v.Doubt.
+// according to v.Disputed.
 func (c *Comparer) HandleVerdict(_ context.Context, v ComparisonVerdict) (struct{}, error) {
 	c.mu.Lock()
 	wasDisputed := c.disputed[v.Shard]

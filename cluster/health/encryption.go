@@ -67,8 +67,8 @@ func SummarizeKeyReports(m control.Map, reports map[string]Report) control.KeyRe
 func leaderKeyCounts(shard control.ShardID, reports map[string]Report) (counts KeyCounts, known bool) {
 	var term uint64
 	for _, r := range reports {
-		if at := r.Shards[shard]; r.KeyUse != nil && at.IsLeader && at.Term >= term {
-			term = at.Term
+		if replica := r.Shards[shard]; r.KeyUse != nil && replica.IsLeader && replica.Term >= term {
+			term = replica.Term
 			counts, known = r.KeyUse.LedShards[shard]
 		}
 	}
@@ -78,9 +78,9 @@ func leaderKeyCounts(shard control.ShardID, reports map[string]Report) (counts K
 // NewEncryptionStatus returns the status of the keys, given the reports of the live members by name.
 func NewEncryptionStatus(m control.Map, reports map[string]Report) EncryptionStatus {
 	e := EncryptionStatus{Active: m.ActiveKey}
-	held := SummarizeKeyReports(m, reports).ByMember
+	keysByMember := SummarizeKeyReports(m, reports).ByMember
 	var err error
-	e.Next, err = m.NextKey(held)
+	e.Next, err = m.NextKey(keysByMember)
 	if err != nil {
 		e.Obstacle = err.Error()
 	}
@@ -96,7 +96,7 @@ func NewEncryptionStatus(m control.Map, reports map[string]Report) EncryptionSta
 		return !known
 	})
 	former := m.FormerKeys()
-	for _, ids := range held {
+	for _, ids := range keysByMember {
 		for i, id := range ids {
 			isFormer := slices.Contains(former, id)
 			if isFormer && i == len(ids)-1 {

@@ -66,11 +66,11 @@ func (l *syncLatency) compare(now time.Time, peers []time.Duration) (slower, cha
 	limit := max(slowFactor*medianDuration(peers), tolerableLatency)
 	minDuration := slowerAfter
 	if l.slower {
-		limit = limit / 2
+		limit = limit / 2 // hysteresis: recovery requires a clearly lower latency
 		minDuration = recoveredAfter
 	}
 	switch {
-	case own > limit == l.slower:
+	case own > limit == l.slower: // the measurement agrees with the current state
 		l.since = time.Time{}
 	case l.since.IsZero():
 		l.since = now

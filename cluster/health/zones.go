@@ -18,7 +18,7 @@ type ZoneStatus struct {
 }
 
 // ZoneStatuses returns the members' zones, sorted by name. acrossZones specifies that new mail must be stored in two
-// zones.
+// zones. For each zone, it lists the shards that would lose their quorum or stop accepting mail if the zone failed.
 func ZoneStatuses(members []control.Member, alive func(name string) bool, shards []control.Shard, acrossZones bool) (all []ZoneStatus) {
 	for _, x := range members {
 		if x.Zone == "" {
@@ -38,7 +38,7 @@ func ZoneStatuses(members []control.Member, alive func(name string) bool, shards
 		z := &all[i]
 		for _, s := range shards {
 			remaining := 0
-			others := map[string]bool{}
+			otherZones := map[string]bool{}
 			for _, id := range s.Replicas {
 				name := control.NameOf(id)
 				if zones[name] == z.Name || !alive(name) {
@@ -46,13 +46,13 @@ func ZoneStatuses(members []control.Member, alive func(name string) bool, shards
 				}
 				remaining++
 				if zones[name] != "" {
-					others[zones[name]] = true
+					otherZones[zones[name]] = true
 				}
 			}
 			switch {
 			case 2*remaining <= len(s.Replicas):
 				z.Stopped = append(z.Stopped, s.ID)
-			case acrossZones && len(others) < 2:
+			case acrossZones && len(otherZones) < 2:
 				z.Refusing = append(z.Refusing, s.ID)
 			}
 		}

@@ -64,7 +64,7 @@ func (b *blobRewrites) stop() {
 	b.throttled.Store(false)
 }
 
-// begin starts a round, unless one is running or the budget is used up. A round ends after
+// begin starts a round of blob file rewrites, unless one is running or the budget is used up. A round ends after
 // copying the blob files twice, because new deletions could prolong it forever.
 func (b *blobRewrites) begin(db *pebble.DB) {
 	limit := 2*int64(db.Metrics().BlobFiles.LiveSize) + rewriteSlack

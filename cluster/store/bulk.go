@@ -42,7 +42,7 @@ const (
 // is removed under any policy.
 type movePolicy struct {
 	// Live values are moved out of files sealed before this time, and out of younger files
-	// until allowance bytes have been moved.
+	// until allowanceBytes have been moved.
 	sealedBefore   time.Time
 	allowanceBytes int64
 	// largeLogs also moves entries of large logs, which are retained for a lagging replica.

@@ -16,7 +16,7 @@ import (
 const restoreBatchBytes = 1 << 20
 
 // Restore durably replaces the state with a snapshot stream. It first syncs a "restoring" flag, and clears it
-// last, together with the new applied index (PROTOCOL 3). A stream of the same lineage that is not ahead of
+// last, together with the new applied index (PROTOCOL 3). A stream with the same state ID that is not ahead of
 // the state is only verified, since the state already includes it.
 //
 // It fails with snapshot.ErrInvalidStream for a damaged stream and with ErrForeign for one of another shard. After an
@@ -42,6 +42,7 @@ func (st *State) restore(in *snapshot.Reader) error {
 		return err
 	}
 	old := *st.head.Load()
+	// The state already contains everything in the stream.
 	if !old.Restoring && h.StateID == old.StateID && h.Applied <= old.Applied {
 		if err := in.Verify(); err != nil {
 			return err

@@ -30,7 +30,7 @@ import (
 // Every member with a known zone supports this, because both features require format version 7.
 const extendedBit = 1 << 31
 
-// The flags in the form byte of an extended frame. They can be combined, and their values must never change.
+// The flags in the flags byte of an extended frame. They can be combined, and their values must never change.
 const (
 	flagCompressed = 1 << iota // compressed with package compress
 	flagOmitted                // the data of some entries must be fetched from a neighbor
@@ -56,7 +56,7 @@ type omittedEntry struct {
 	entry    *raft.Log
 }
 
-// openExtendedFrame returns the form byte of an extended frame and its body, decompressed if necessary.
+// openExtendedFrame returns the flags byte of an extended frame and its body, decompressed if necessary.
 func (t *Transport) openExtendedFrame(frame []byte) (flags byte, f fieldReader, err error) {
 	if len(frame) == 0 || frame[0] >= knownFlags {
 		return 0, f, fmt.Errorf("%w: unknown encoding", errMalformed)
@@ -106,7 +106,7 @@ func (t *Transport) readAppend(l *appendConn) (*raft.AppendEntriesRequest, error
 }
 
 // decodeExtendedAppend decodes the append in an extended frame, fetches its omitted data, and caches it for
-// neighbors if this replica is the carrier.
+// neighbors if this replica is the zone's relay.
 func (t *Transport) decodeExtendedAppend(flags byte, f fieldReader) (*raft.AppendEntriesRequest, error) {
 	var neighbor raft.ServerAddress
 	var omitted []omittedEntry

@@ -129,22 +129,22 @@ func (t *Transport) sendHeartbeat(id raft.ServerID, target raft.ServerAddress, a
 	responses := make(chan heartbeatResult, maxHeartbeats+1)
 	tick := time.NewTicker(minimum / heartbeatsPerLease)
 	defer tick.Stop()
-	end := time.NewTimer(ExchangeTimeout)
-	defer end.Stop()
+	deadline := time.NewTimer(ExchangeTimeout)
+	defer deadline.Stop()
 	inFlight := 0
-	for more := true; ; {
-		if more && len(responses) == 0 && inFlight < maxHeartbeats && t.heartbeats.begin(id, args.Term) {
+	for sendAnother := true; ; {
+		if sendAnother && len(responses) == 0 && inFlight < maxHeartbeats && t.heartbeats.begin(id, args.Term) {
 			inFlight++
 			go t.exchangeHeartbeat(id, target, *args, responses)
 		}
 		select {
-		case a := <-responses:
+		case result := <-responses:
 			inFlight--
-			if a.err == nil || inFlight == 0 {
-				*resp = a.resp
-				return a.err
+			if result.err == nil || inFlight == 0 {
+				*resp = result.resp
+				return result.err
 			}
-			more = false
+			sendAnother = false
 		case <-tick.C:
 			if err := t.checkMaySend(args.Term); err != nil {
 				return err
@@ -152,8 +152,8 @@ func (t *Transport) sendHeartbeat(id raft.ServerID, target raft.ServerAddress, a
 			if t.heartbeats.silence(id) < LeaseDuration(t.o.HeartbeatTimeout())-minimum {
 				return nil
 			}
-			more = true
-		case <-end.C:
+			sendAnother = true
+		case <-deadline.C:
 			return errNoResponse
 		case <-t.done:
 			return raft.ErrTransportShutdown

@@ -135,7 +135,7 @@ func (t *Transport) serveEntries(l *appendConn, f fieldReader) error {
 	from := f.readString()
 	timeout := f.readUvarint()
 	count := f.readUvarint()
-	wanted := make([]uint64, 0, 2*min(count, maxEntries))
+	wanted := make([]uint64, 0, 2*min(count, maxEntries)) // pairs of index and term
 	for range cap(wanted) {
 		wanted = append(wanted, f.readUvarint())
 	}
@@ -143,13 +143,13 @@ func (t *Transport) serveEntries(l *appendConn, f fieldReader) error {
 		return err
 	}
 	t.remote.startFallback(t.remoteZoneOf(string(from)), time.Now())
-	end := time.NewTimer(min(time.Duration(min(timeout, uint64(maxEntryWait/time.Millisecond)))*time.Millisecond, maxEntryWait))
-	defer end.Stop()
+	deadline := time.NewTimer(min(time.Duration(min(timeout, uint64(maxEntryWait/time.Millisecond)))*time.Millisecond, maxEntryWait))
+	defer deadline.Stop()
 	var data net.Buffers
 	size := 0
-	head := []byte{0, 0, 0, 0}
+	head := []byte{0, 0, 0, 0} // reserved for the frame's length
 	for i := 0; i < len(wanted); i += 2 {
-		entryData, ok := t.awaitEntry(wanted[i], wanted[i+1], end.C)
+		entryData, ok := t.awaitEntry(wanted[i], wanted[i+1], deadline.C)
 		size += len(entryData)
 		if !ok || size > frameLimit/2 {
 			_, err := l.Write(finishFrame(head[:4], 0))

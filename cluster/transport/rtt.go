@@ -68,18 +68,18 @@ func (t *Transport) latencyTooLowToPipeline(peer raft.ServerID) bool {
 // RoundTrip returns the minimum time for a majority of the voters to respond to this node, excluding disk
 // latency. It returns 0 if that is unknown.
 func (t *Transport) RoundTrip(voters []raft.ServerID) time.Duration {
-	var all []time.Duration
+	var rtts []time.Duration
 	for _, v := range voters {
 		if v == t.o.Lease.self {
 			continue
 		}
 		if d := t.rtts.minRTT(v); d > 0 {
-			all = append(all, d)
+			rtts = append(rtts, d)
 		}
 	}
-	slices.Sort(all)
-	if needed := len(voters) / 2; needed > 0 && len(all) >= needed {
-		return all[needed-1]
+	slices.Sort(rtts)
+	if needed := len(voters) / 2; needed > 0 && len(rtts) >= needed { // this node completes the majority
+		return rtts[needed-1]
 	}
 	return 0
 }

@@ -17,7 +17,7 @@ const (
 	minCompressRTT = time.Millisecond
 	// minOmitBytes is the smallest entry whose data is omitted when a neighbor has it.
 	minOmitBytes = 4 << 10
-	// maxRelayLag is how many entries a zone's carrier may be behind before it is replaced.
+	// maxRelayLag is how many entries a zone's relay may be behind before it is replaced.
 	maxRelayLag = maxEntries
 	// fallbackPeriod is how long all followers in a zone get complete entries after one of them failed to get
 	// the data from its neighbor.
@@ -26,7 +26,7 @@ const (
 	maxRetainedBuffer = 1 << 20
 )
 
-// remoteZones is a leader's state for followers in other zones. One follower per zone, the carrier, receives
+// remoteZones is a leader's state for followers in other zones. One follower per zone, the relay, receives
 // the data of entries, and its neighbors in that zone fetch the data from it.
 type remoteZones struct {
 	mu            sync.Mutex // guards the rest
@@ -44,7 +44,7 @@ type remoteFollower struct {
 
 // chooseSource records that the entries first to last are being sent to a follower, and returns the neighbor
 // from which it should fetch their data, or "" if the leader sends it. relays is true if this follower is the
-// zone's carrier. healthy reports whether a follower is responsive.
+// zone's relay. healthy reports whether a follower is responsive.
 func (z *remoteZones) chooseSource(peer raft.ServerID, zone string, first, last uint64, healthy func(raft.ServerID) bool) (neighbor raft.ServerID, relays bool) {
 	now := time.Now()
 	z.mu.Lock()
@@ -149,7 +149,7 @@ func (f *frameEncoder) encodeUncompressed(r *raft.AppendEntriesRequest, flags by
 	if cap(f.buf) > maxRetainedBuffer {
 		f.buf = nil
 	}
-	b := append(f.buf[:0], 0, 0, 0, 0, flags)
+	b := append(f.buf[:0], 0, 0, 0, 0, flags) // the first 4 bytes are reserved for the length
 	if omitted > 0 {
 		b = appendUvarints(appendString(b, []byte(neighbor)), uint64(omitted))
 		for i, e := range r.Entries {
@@ -167,12 +167,12 @@ func (f *frameEncoder) encodeUncompressed(r *raft.AppendEntriesRequest, flags by
 	f.buf = finishExtendedFrame(b)
 }
 
-// compress builds the compressed form of f.buf in f.packed, and reports whether it saves enough.
+// compress builds the compressed form of f.buf in f.compressed, and reports whether it saves enough.
 func (f *frameEncoder) compress(flags byte) (ok bool) {
 	if cap(f.compressed) > maxRetainedBuffer {
 		f.compressed = nil
 	}
-	body := f.buf[5:]
+	body := f.buf[5:] // after the length (4 bytes) and the flags
 	b := append(f.compressed[:0], 0, 0, 0, 0, flags|flagCompressed)
 	b = binary.BigEndian.AppendUint32(b, uint32(len(body)))
 	f.compressed, ok = f.t.o.Zones.Compressor().Compress(b, body)

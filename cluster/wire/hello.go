@@ -85,7 +85,7 @@ func writeHello(w io.Writer, h hello) error {
 
 // readHello reads and decodes a hello.
 func readHello(r io.Reader) (h hello, err error) {
-	var head [3]byte
+	var head [3]byte // the version, and the length of the JSON body
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return h, err
 	}

@@ -177,9 +177,9 @@ func (p *Port) acceptLoop(ctx context.Context, l net.Listener, rpcConns *connQue
 			}
 			continue
 		}
-		pending, out := p.handshakes.add(conn)
-		if out != nil {
-			p.reject(out.conn, "busy", nil)
+		pending, evicted := p.handshakes.add(conn)
+		if evicted != nil {
+			p.reject(evicted.conn, "busy", nil)
 		}
 		admissions.Go(func() {
 			defer p.handshakes.remove(pending)

@@ -39,6 +39,7 @@ func (l *Layer) Call(ctx context.Context, peer string, request []byte) ([]byte, 
 
 // serveReplica passes a request to the handler of the replica that it addresses.
 func (p *Port) serveReplica(ctx context.Context, b rpc.Raw) (rpc.Raw, error) {
+	// The request starts with the shard (2 bytes), the length of the recipient's Raft ID (2) and that ID.
 	if len(b) < 4 || len(b)-4 < int(binary.BigEndian.Uint16(b[2:])) {
 		return nil, errors.New("the request from another node is truncated")
 	}

@@ -51,7 +51,7 @@ func (w *Writer) cleanPrefixLen(p []byte) int {
 		return 0
 	}
 	n := 0
-	ends := 0
+	crlfCount := 0
 	for n < len(p) {
 		i := bytes.IndexByte(p[n:], '\r')
 		if i < 0 {
@@ -63,12 +63,12 @@ func (w *Writer) cleanPrefixLen(p []byte) int {
 			break
 		}
 		n += len("\r\n")
-		ends++
+		crlfCount++
 		if w.StuffDots && n < len(p) && p[n] == '.' {
 			break
 		}
 	}
-	if bytes.Count(p[:n], []byte("\n")) != ends {
+	if bytes.Count(p[:n], []byte("\n")) != crlfCount {
 		w.mixed = true
 		return 0
 	}

@@ -30,8 +30,8 @@ func LoadFile[F comparable, V any](s *Store, path string, format F, parse func(r
 	if err != nil {
 		return nil, digest, err
 	}
-	slot := fmt.Sprint(filepath.Base(path), " ", format) // the versions of a file are in different directories
-	v, err := CacheOf[fileKey[F], V](s).GetInSlot(slot, fileKey[F]{digest, format}, func() (*V, error) {
+	series := fmt.Sprint(filepath.Base(path), " ", format) // the versions of a file are in different directories
+	v, err := CacheOf[fileKey[F], V](s).GetInSlot(series, fileKey[F]{digest, format}, func() (*V, error) {
 		raw, err := os.ReadFile(path)
 		if err != nil {
 			return nil, err

@@ -13,16 +13,17 @@ import (
 	"weak"
 )
 
-// holdPeriod is how long a cache keeps a new value alive after the last request: at least once, and at most twice as long.
-const holdPeriod = 15 * time.Second
+// keepAlivePeriod is the minimum time for which a cache keeps a new value alive after the last request. The maximum is
+// twice that.
+const keepAlivePeriod = 15 * time.Second
 
 // Cache maps keys to the values that are still in use. The zero value is ready to use, and is safe for concurrent use. A
 // nil Cache computes every value.
 type Cache[K comparable, V any] struct {
 	mu      sync.Mutex // guards the rest
 	entries map[K]*entry[V]
-	// newest holds the entry that was computed last in each slot, while that is held.
-	newest map[string]*entry[V]
+	// newestBySeries holds the entry that was computed last in each series, while its value is kept alive.
+	newestBySeries map[string]*entry[V]
 }
 
 // entry is the state of one key. Cache.mu guards the fields other than computing.
@@ -31,8 +32,8 @@ type entry[V any] struct {
 	// callers counts the calls in progress.
 	callers int
 	value   weak.Pointer[V]
-	// held, unless nil, keeps the value alive. requested is set if it has been used in the current holdPeriod.
-	held      *V
+	// strongRef, unless nil, keeps the value alive. requested is set if it has been used in the current keepAlivePeriod.
+	strongRef *V
 	requested bool
 }
 
@@ -42,9 +43,9 @@ func (c *Cache[K, V]) Get(key K, compute func() (*V, error)) (*V, error) {
 	return c.GetInSlot("", key, compute)
 }
 
-// GetInSlot is like Get for large values that succeed each other, such as the versions of a file. Of those with the same
-// slot, unless that is "", the cache keeps only the newest alive.
-func (c *Cache[K, V]) GetInSlot(slot string, key K, compute func() (*V, error)) (*V, error) {
+// GetInSlot is like Get for large values that supersede each other, such as the versions of a file. series names such a
+// sequence of values, or is "" for none. The cache keeps only the newest value of a series alive.
+func (c *Cache[K, V]) GetInSlot(series string, key K, compute func() (*V, error)) (*V, error) {
 	if c == nil {
 		return compute()
 	}
@@ -59,18 +60,20 @@ func (c *Cache[K, V]) GetInSlot(slot string, key K, compute func() (*V, error)) 
 	if err != nil {
 		return nil, err
 	}
-	c.store(slot, e, v)
+	c.store(series, e, v)
+	// Delete the entry once the value has been garbage collected.
 	runtime.AddCleanup(v, c.remove, key)
 	return v, nil
 }
 
-// enter returns the entry of a key, which exists at least until leave is called.
+// enter returns the entry of a key, creating it if necessary, and counts the caller so that the entry exists at least
+// until leave is called.
 func (c *Cache[K, V]) enter(key K) *entry[V] {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.entries == nil {
 		c.entries = map[K]*entry[V]{}
-		c.newest = map[string]*entry[V]{}
+		c.newestBySeries = map[string]*entry[V]{}
 	}
 	e := c.entries[key]
 	if e == nil {
@@ -96,13 +99,15 @@ func (c *Cache[K, V]) remove(key K) {
 	c.removeLocked(key)
 }
 
+// removeLocked is remove for a caller that holds c.mu.
 func (c *Cache[K, V]) removeLocked(key K) {
 	if e := c.entries[key]; e != nil && e.callers == 0 && e.value.Value() == nil {
 		delete(c.entries, key)
 	}
 }
 
-// find returns the value of an entry, or nil.
+// find returns the value of an entry, or nil if it has not been computed or has been garbage collected. It marks the
+// entry as requested, which extends its keep-alive period.
 func (c *Cache[K, V]) find(e *entry[V]) *V {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -110,34 +115,36 @@ func (c *Cache[K, V]) find(e *entry[V]) *V {
 	return e.value.Value()
 }
 
-// store sets the value of an entry, and holds it.
-func (c *Cache[K, V]) store(slot string, e *entry[V], v *V) {
+// store sets the value of an entry and keeps it alive with a strong reference. The previous value of the series, if
+// any, is no longer kept alive.
+func (c *Cache[K, V]) store(series string, e *entry[V], v *V) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if previous := c.newest[slot]; previous != nil {
-		previous.held = nil
+	if previous := c.newestBySeries[series]; previous != nil {
+		previous.strongRef = nil
 	}
-	if slot != "" {
-		c.newest[slot] = e
+	if series != "" {
+		c.newestBySeries[series] = e
 	}
 	e.value = weak.Make(v)
-	e.held = v
-	c.extendLocked(slot, e)
+	e.strongRef = v
+	c.startKeepAliveLocked(series, e)
 }
 
-// extendLocked starts another holdPeriod, after which the value is released unless it has been requested.
-func (c *Cache[K, V]) extendLocked(slot string, e *entry[V]) {
+// startKeepAliveLocked starts a timer for one keepAlivePeriod. If the entry is requested during that period, another
+// one follows. Otherwise the strong reference is dropped, so that the value can be garbage collected.
+func (c *Cache[K, V]) startKeepAliveLocked(series string, e *entry[V]) {
 	e.requested = false
-	time.AfterFunc(holdPeriod, func() {
+	time.AfterFunc(keepAlivePeriod, func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if e.requested && e.held != nil {
-			c.extendLocked(slot, e)
+		if e.requested && e.strongRef != nil {
+			c.startKeepAliveLocked(series, e)
 			return
 		}
-		e.held = nil
-		if c.newest[slot] == e {
-			delete(c.newest, slot)
+		e.strongRef = nil
+		if c.newestBySeries[series] == e {
+			delete(c.newestBySeries, series)
 		}
 	})
 }

@@ -39,11 +39,11 @@ func TestValueLivesWhileRequestedOrUsed(t *testing.T) {
 		c := &counted{}
 		for range 5 {
 			c.get("", "a")
-			time.Sleep(holdPeriod - time.Second)
+			time.Sleep(keepAlivePeriod - time.Second)
 		}
 		c.expect(t, "while it is requested", 1)
 		used := c.get("", "a")
-		time.Sleep(3 * holdPeriod)
+		time.Sleep(3 * keepAlivePeriod)
 		c.get("", "a")
 		c.expect(t, "while it is used", 1)
 		runtime.KeepAlive(used)

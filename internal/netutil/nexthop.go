@@ -9,18 +9,19 @@ import (
 // hostlessPrefix is the first word in the key of a transport without hosts.
 const hostlessPrefix = "accept"
 
-// NextHopKey returns the key of a destination's next hop.
+// NextHopKey returns the part of a destination's key that identifies its next hop: the first three words, or the first
+// two for a transport without hosts.
 func NextHopKey(key string) string {
-	count := 3
+	wordsLeft := 3
 	if strings.HasPrefix(key, hostlessPrefix+" ") {
-		count = 2
+		wordsLeft = 2
 	}
 	for i := range len(key) {
 		if key[i] != ' ' {
 			continue
 		}
-		count--
-		if count == 0 {
+		wordsLeft--
+		if wordsLeft == 0 {
 			return key[:i]
 		}
 	}

@@ -144,6 +144,7 @@ func (f *FileMonitor) recordCount(open int64) {
 	case open >= threshold && f.shortage.begin():
 		f.log.Warn("running out of file descriptors, rejecting new clients; if this persists, raise LimitNOFILE in the systemd unit or ulimit -n",
 			"open", open, "limit", f.limit)
+	// A shortage ends only somewhat below the threshold, so that it does not flap.
 	case open < threshold-threshold/16 && f.shortage.end():
 		f.log.Info("file descriptor usage is back to normal, accepting new clients", "open", open, "limit", f.limit)
 	}

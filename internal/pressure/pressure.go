@@ -123,7 +123,8 @@ func (g *MemoryMonitor) Usage() float64 {
 	return math.Float64frombits(g.usage.Load())
 }
 
-// refresh takes a new reading if the last one is stale, and logs when a shortage begins or ends.
+// refresh takes a new reading if the last one is stale, and logs when a shortage begins or ends. It also adjusts the
+// garbage collector's target, and periodically forces a collection during a shortage.
 func (g *MemoryMonitor) refresh() {
 	now := int64(time.Since(g.started))
 	last := g.lastRead.Load()
@@ -169,6 +170,7 @@ const (
 func liveMemory() int64 {
 	samples := []metrics.Sample{{Name: metricLiveHeap}, {Name: metricTotalMemory}, {Name: metricHeapObjects}, {Name: metricHeapUnused}, {Name: metricHeapFree}, {Name: metricHeapReleased}}
 	metrics.Read(samples)
+	// The live heap, plus the total memory less all classes of heap memory.
 	sum := samples[0].Value.Uint64() + samples[1].Value.Uint64()
 	for _, s := range samples[2:] {
 		sum -= s.Value.Uint64()

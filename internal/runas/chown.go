@@ -44,7 +44,7 @@ func FileOwner(path string) (User, error) {
 
 // chownTree changes the owner of name and its contents, under the conditions described at Chown.
 func (o User) chownTree(root *os.Root, name string) error {
-	const others = 0o022
+	const writableByOthers = 0o022
 	info, err := root.Lstat(name)
 	if err != nil {
 		return err
@@ -55,7 +55,7 @@ func (o User) chownTree(root *os.Root, name string) error {
 		return nil
 	case info.Mode().IsRegular() && s.Nlink == 1, info.Mode().Type() == fs.ModeSocket:
 		return root.Lchown(name, o.uid, o.gid)
-	case !info.IsDir() || info.Mode().Perm()&others != 0:
+	case !info.IsDir() || info.Mode().Perm()&writableByOthers != 0:
 		return nil
 	}
 	entries, err := fs.ReadDir(root.FS(), name)

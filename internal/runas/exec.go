@@ -20,8 +20,9 @@ func (o User) Exec(program string, args, env []string, capabilities []uintptr, m
 	return fmt.Errorf("cannot execute %s as %s: %w", program, o, syscall.Exec(program, args, env))
 }
 
-// switchPermanently sets this thread's user and groups to the owner's, and prepares the capabilities in keep
-// for inheritance across exec.
+// switchPermanently sets this thread's user and groups to those of o, and prepares the given capabilities for
+// inheritance across exec. Unless mayGainPrivileges is set, it also drops all others from the bounding set and sets
+// no_new_privs.
 func (o User) switchPermanently(capabilities []uintptr, mayGainPrivileges bool) error {
 	var sets [2]unix.CapUserData
 	for _, c := range capabilities {

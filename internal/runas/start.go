@@ -17,9 +17,8 @@ import (
 // defaultTimerSlack is the kernel's default timer slack.
 const defaultTimerSlack = 50 * time.Microsecond
 
-// Start starts cmd as the owner in a new session. The command inherits no capabilities and no open files
-// except those in cmd. It cannot gain privileges through set-user-ID programs or file capabilities unless gain
-// is set.
+// Start starts cmd as user o in a new session. The command inherits no capabilities and no open files except those in
+// cmd. It cannot gain privileges through set-user-ID programs or file capabilities unless mayGainPrivileges is set.
 func (o User) Start(cmd *exec.Cmd, mayGainPrivileges bool) error {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Credential: o.Credential()}
 	return onOwnThread(func() error {

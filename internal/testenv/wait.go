@@ -23,6 +23,8 @@ func PollEvery(t testing.TB, interval, timeout time.Duration, description string
 	poll(t, func(time.Duration) time.Duration { return interval }, timeout, description, condition)
 }
 
+// poll calls condition until it returns true, and fails the test after timeout. pause returns how long to sleep between
+// calls, given the elapsed time.
 func poll(t testing.TB, pause func(elapsed time.Duration) time.Duration, timeout time.Duration, description string, condition func() bool) {
 	t.Helper()
 	start := time.Now()

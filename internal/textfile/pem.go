@@ -133,7 +133,8 @@ func checkHasPrivateKey(text []byte) error {
 	return errorWithPEMHint(text, cause)
 }
 
-// errorWithPEMHint returns why as an error. If it has no hint yet, one is added for damaged or binary files.
+// errorWithPEMHint returns cause as an error. Unless it already has a hint, which follows a colon, one is added for
+// damaged or binary files.
 func errorWithPEMHint(text []byte, cause string) error {
 	if strings.Contains(cause, ":") {
 		return errors.New(cause)

@@ -142,14 +142,14 @@ const (
 const maxErrors = 20
 
 // EncodingErrors returns the lines of a decoded text that contain invalid UTF-8 or NUL bytes. Lines beyond
-// maxErrors are summarized in one fault. If commentPrefix is not empty, lines that start with it are ignored.
+// maxErrors are summarized in one error. If commentPrefix is not empty, lines that start with it are ignored.
 func EncodingErrors(text []byte, commentPrefix string) []EncodingError {
 	if utf8.Valid(text) && bytes.IndexByte(text, 0) < 0 {
 		return nil
 	}
 	var errs []EncodingError
 	lineNumber := 0
-	more := 0
+	omitted := 0
 	for line := range bytes.Lines(text) {
 		lineNumber++
 		if commentPrefix != "" && bytes.HasPrefix(bytes.TrimLeft(line, " \t"), []byte(commentPrefix)) {
@@ -158,7 +158,7 @@ func EncodingErrors(text []byte, commentPrefix string) []EncodingError {
 		switch {
 		case len(errs) == maxErrors:
 			if !utf8.Valid(line) || bytes.IndexByte(line, 0) >= 0 {
-				more++
+				omitted++
 			}
 		case !utf8.Valid(line):
 			errs = append(errs, EncodingError{lineNumber, invalidUTF8Message})
@@ -166,8 +166,8 @@ func EncodingErrors(text []byte, commentPrefix string) []EncodingError {
 			errs = append(errs, EncodingError{lineNumber, nulBytesMessage})
 		}
 	}
-	if more > 0 {
-		errs = append(errs, EncodingError{lineNumber, fmt.Sprintf("%d more lines up to this one have encoding errors", more)})
+	if omitted > 0 {
+		errs = append(errs, EncodingError{lineNumber, fmt.Sprintf("%d more lines up to this one have encoding errors", omitted)})
 	}
 	return errs
 }

@@ -131,13 +131,13 @@ func (w *Writer) Enqueue(g PendingGroup) error {
 		return ErrNoLeader
 	}
 	bytes := estimateSize(g.Group)
-	groups := maxWaiting
-	heavy := maxWaitingBytes
-	if isNewMail(g.Group) {
-		groups = groups / 4 * 3
-		heavy = heavy / 4 * 3
+	groupLimit := maxWaiting
+	byteLimit := maxWaitingBytes
+	if isNewMail(g.Group) { // leave a quarter of the capacity for the outcomes of queued mail
+		groupLimit = groupLimit / 4 * 3
+		byteLimit = byteLimit / 4 * 3
 	}
-	if len(w.waiting) >= groups || w.waitingBytes+bytes > heavy {
+	if len(w.waiting) >= groupLimit || w.waitingBytes+bytes > byteLimit {
 		return ErrBusy
 	}
 	if len(w.waiting) == 0 {
@@ -161,6 +161,7 @@ func (w *Writer) startLocked() bool {
 	if rtt >= PipelineRoundTrip {
 		maxInFlight = max(maxInFlight, maxPipelined)
 	}
+	// Without pipelining, only a full batch may start while another entry is in flight.
 	if w.inFlight > 0 && (w.inFlight >= maxInFlight || (rtt < PipelineRoundTrip && !w.isFullLocked())) {
 		return true
 	}
@@ -213,7 +214,7 @@ func (w *Writer) armTimerLocked(delay time.Duration) {
 	w.timer.Reset(delay)
 }
 
-// onTimer starts an entry when the batching delay has passed.
+// onTimer starts an entry when the batching delay has passed. It closes the writer if no goroutine can be started.
 func (w *Writer) onTimer() {
 	w.mu.Lock()
 	w.timerDueAt = time.Time{}

@@ -87,7 +87,7 @@ func (g *Estimator) BeginCompare() {
 	g.jumpsAtQuery = g.jumps
 }
 
-// Compare updates the guard with how far the responding members' clocks are ahead of this one, and returns the
+// Compare updates the estimator with how far the responding members' clocks are ahead of this one, and returns the
 // median. members includes this node. If there is no majority, or the clock has jumped since BeginCompare, it
 // changes nothing and returns the current offset.
 func (g *Estimator) Compare(offsets []time.Duration, members int) time.Duration {

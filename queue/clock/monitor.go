@@ -86,9 +86,10 @@ func (w *Monitor) checkForJump() { w.CorrectedTime() }
 // monotonic returns the monotonic time since the Monitor was created.
 func (w *Monitor) monotonic() time.Duration { return time.Since(w.startedAt) }
 
-// Run periodically compares the clock with those of the other members until ctx ends.
+// Run periodically compares the clock with those of the other members until ctx ends. It logs when the clock loses or
+// regains trust.
 func (w *Monitor) Run(ctx context.Context) {
-	for trusted := true; ctx.Err() == nil; w.waitForNextRound(ctx) {
+	for wasTrusted := true; ctx.Err() == nil; w.waitForNextRound(ctx) {
 		w.checkForJump()
 		w.Estimator.BeginCompare()
 		offsets, members := w.queryOffsets(ctx)
@@ -101,14 +102,14 @@ func (w *Monitor) Run(ctx context.Context) {
 		if !w.Estimator.HasCompared() {
 			continue
 		}
-		now := w.IsTrusted()
+		isTrusted := w.IsTrusted()
 		switch {
-		case now && !trusted:
+		case isTrusted && !wasTrusted:
 			w.o.Log.Info("the clock is trusted again", "offset", offset)
-		case !now && trusted:
+		case !isTrusted && wasTrusted:
 			w.o.Log.Error("this node's clock cannot be trusted, so it does not expire mail or delete history; check time synchronization", "offset", offset)
 		}
-		trusted = now
+		wasTrusted = isTrusted
 	}
 }
 

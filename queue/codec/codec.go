@@ -227,22 +227,25 @@ func (f *Fields) beginField(n protowire.Number) int {
 	return len(f.b)
 }
 
-// endField inserts the length before the bytes written since start.
+// endField completes the field that beginField started by writing its length before the value at start. beginField
+// reserved one byte, so the value is shifted if the length needs more.
 func (f *Fields) endField(start int) {
 	var length [10]byte
 	size := len(f.b) - start
-	long := 0
-	inside := len(f.largeValues)
-	for ; inside > 0 && f.largeValues[inside-1].offset > start; inside-- {
-		long += len(f.largeValues[inside-1].value)
+	// Large values are not in f.b, because Encode inserts them at the end, but those in this field count toward its
+	// length.
+	largeBytes := 0
+	firstLarge := len(f.largeValues)
+	for ; firstLarge > 0 && f.largeValues[firstLarge-1].offset > start; firstLarge-- {
+		largeBytes += len(f.largeValues[firstLarge-1].value)
 	}
-	prefix := protowire.AppendVarint(length[:0], uint64(size+long))
+	prefix := protowire.AppendVarint(length[:0], uint64(size+largeBytes))
 	f.b[start-1] = prefix[0]
 	rest := prefix[1:]
 	if len(rest) == 0 {
 		return
 	}
-	for i := inside; i < len(f.largeValues); i++ {
+	for i := firstLarge; i < len(f.largeValues); i++ {
 		f.largeValues[i].offset += len(rest)
 	}
 	f.b = append(f.b, rest...)

@@ -144,6 +144,7 @@ func (f *Fields) Array(n protowire.Number, array []byte) {
 	copy(array, v)
 }
 
+// allZero reports whether every byte of b is zero.
 func allZero(b []byte) bool {
 	for _, c := range b {
 		if c != 0 {
@@ -306,15 +307,15 @@ func (f *Fields) countRepeated(n protowire.Number) int {
 	}
 	count := 0
 	for rest := f.b; len(rest) > 0; count++ {
-		got, kind, tag := protowire.ConsumeTag(rest)
-		if tag < 0 || got != n || kind != protowire.BytesType {
+		got, kind, tagSize := protowire.ConsumeTag(rest)
+		if tagSize < 0 || got != n || kind != protowire.BytesType {
 			break
 		}
-		_, body := protowire.ConsumeBytes(rest[tag:])
-		if body < 0 {
+		_, valueSize := protowire.ConsumeBytes(rest[tagSize:])
+		if valueSize < 0 {
 			break
 		}
-		rest = rest[tag+body:]
+		rest = rest[tagSize+valueSize:]
 	}
 	return count
 }

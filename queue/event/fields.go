@@ -373,16 +373,16 @@ func describeDeliverBy(f *codec.Fields, d *mail.DeliverBy) {
 
 // describePriority encodes or decodes a priority as a protobuf sint32.
 func describePriority(f *codec.Fields, n protowire.Number, p *mail.Priority) {
-	x := byte(2 * *p)
+	zigzag := byte(2 * *p) // zigzag encoding: 0, -1, 1, -2 become 0, 1, 2, 3
 	if *p < 0 {
-		x = byte(-2**p - 1)
+		zigzag = byte(-2**p - 1)
 	}
-	codec.Enum(f, n, &x, byte(2*mail.HighestPriority))
+	codec.Enum(f, n, &zigzag, byte(2*mail.HighestPriority))
 	if !f.IsDecoding() {
 		return
 	}
-	*p = mail.Priority(x / 2)
-	if x%2 == 1 {
+	*p = mail.Priority(zigzag / 2)
+	if zigzag%2 == 1 {
 		*p = -*p - 1
 	}
 }
@@ -417,12 +417,12 @@ func describeAddition(f *codec.Fields, a *Addition) {
 
 // DescribeHandling encodes or decodes the delivery settings from rules and routers.
 func DescribeHandling(f *codec.Fields, h *mail.Handling) {
-	set := h.ErrorsTo != nil
-	f.Bool(1, &set)
-	if f.IsDecoding() && set {
+	hasErrorsTo := h.ErrorsTo != nil
+	f.Bool(1, &hasErrorsTo)
+	if f.IsDecoding() && hasErrorsTo {
 		h.ErrorsTo = new(mail.Address)
 	}
-	if set {
+	if hasErrorsTo {
 		codec.Message(f, 2, h.ErrorsTo, describeAddress)
 	}
 	codec.Strings(f, 3, &h.Add)

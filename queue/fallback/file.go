@@ -188,6 +188,7 @@ func (f *File) scan() error {
 
 // readRecord returns the record at an offset, and its size.
 func readRecord(in io.ReaderAt, offset int64) (r record, size int, err error) {
+	// The header is the CRC-32 of the rest (4 bytes), the payload's length (4) and the record type (1).
 	b, err := readAt(in, offset, headerBytes)
 	if err != nil {
 		return r, 0, err
@@ -246,6 +247,7 @@ func (f *File) write(out io.WriterAt, r record) error {
 	if len(payload) > maxPayloadBytes {
 		return errors.New("the envelope is too large")
 	}
+	// The header is the CRC-32 of the rest (4 bytes), the payload's length (4) and the record type (1).
 	b := make([]byte, headerBytes, headerBytes+len(payload))
 	b = append(b, payload...)
 	b[8] = byte(r.kind)

@@ -284,11 +284,11 @@ func (q *Queue) updateShard(ctx context.Context, id uint16) *shard {
 		s = &shard{handovers: semaphore.NewWeighted(maxHandovers)}
 		q.shards[id] = s
 	}
-	now := conditions{mayHandOver: q.o.Cluster.CanCommit(id), maySend: q.lastContact.Load() != nil && q.checkUsable() == nil}
-	if current := s.period.Load(); current != nil && current.conditions == now {
+	latest := conditions{mayHandOver: q.o.Cluster.CanCommit(id), maySend: q.lastContact.Load() != nil && q.checkUsable() == nil}
+	if current := s.period.Load(); current != nil && current.conditions == latest {
 		return s
 	}
-	next := &conditionPeriod{conditions: now}
+	next := &conditionPeriod{conditions: latest}
 	next.ctx, next.cancel = context.WithCancel(ctx)
 	if previous := s.period.Swap(next); previous != nil {
 		previous.cancel()

@@ -153,6 +153,7 @@ func (v runView) Get(key []byte) ([]byte, bool) {
 	if key[0] == keys.Status {
 		return v.Reader.Get(key)
 	}
+	// A content key ends with the part number.
 	part, err := r.stored.Part(r.Message.Accepted.ID, binary.BigEndian.Uint32(key[len(key)-4:]))
 	return part, err == nil // the replica reports missing content
 }
@@ -175,7 +176,9 @@ func (q *Queue) appendRecord(m *message, r record) error {
 	return err
 }
 
-// deliver tries the due recipients of a message once, after expanding its aliases.
+// deliver tries the due recipients of a message once, after expanding its aliases. This process's first try is enclosed
+// in a start and a finish record, which lets later processes count crashes. After maxCrashes the message waits for the
+// cluster.
 func (q *Queue) deliver(ctx context.Context, m *message) {
 	r := q.newDeliveryRun(ctx, m)
 	if r == nil || m.crashes >= maxCrashes {

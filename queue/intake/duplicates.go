@@ -34,18 +34,18 @@ func dedupRecipients(e mail.Envelope) (deduplicated mail.Envelope, removed []uin
 		known[key] = true
 		return false
 	}
-	rest := e.Recipients
+	unique := e.Recipients
 	for i, r := range e.Recipients {
 		duplicate := isDuplicate(r)
 		if duplicate && removed == nil {
-			rest = slices.Clone(e.Recipients[:i]) // the caller's slice is not changed
+			unique = slices.Clone(e.Recipients[:i]) // the caller's slice is not changed
 		}
 		if duplicate {
 			removed = append(removed, uint32(i))
 		} else if removed != nil {
-			rest = append(rest, r)
+			unique = append(unique, r)
 		}
 	}
-	e.Recipients = rest
+	e.Recipients = unique
 	return e, removed
 }

@@ -82,21 +82,22 @@ func renumber(list, removed []uint32) []uint32 {
 
 // add merges a policy action into an identical earlier one, unless that would change the order of a recipient's
 // actions.
-func (m *actionMerger) add(t event.PolicyAction) {
-	key := strconv.Quote(t.Rule) + strconv.FormatBool(t.Hold) + t.Handling.Key()
+func (m *actionMerger) add(action event.PolicyAction) {
+	key := strconv.Quote(action.Rule) + strconv.FormatBool(action.Hold) + action.Handling.Key()
+	// The lastIndex fields hold 1 + an index, so a value above at means a later action.
 	at, known := m.indexByAction[key]
-	since := func(n uint32) bool { return m.lastIndexByRecipient[n] > at }
-	if known && len(t.Recipients) > 0 && m.lastIndexForAll <= at && !slices.ContainsFunc(t.Recipients, since) {
-		m.list[at].Recipients = append(m.list[at].Recipients, t.Recipients...)
+	hasLaterAction := func(n uint32) bool { return m.lastIndexByRecipient[n] > at }
+	if known && len(action.Recipients) > 0 && m.lastIndexForAll <= at && !slices.ContainsFunc(action.Recipients, hasLaterAction) {
+		m.list[at].Recipients = append(m.list[at].Recipients, action.Recipients...)
 	} else {
 		at = len(m.list)
-		m.list = append(m.list, t)
+		m.list = append(m.list, action)
 		m.indexByAction[key] = at
 	}
-	if len(t.Recipients) == 0 {
+	if len(action.Recipients) == 0 {
 		m.lastIndexForAll = at + 1
 	}
-	for _, n := range t.Recipients {
+	for _, n := range action.Recipients {
 		m.lastIndexByRecipient[n] = at + 1
 	}
 }

@@ -118,20 +118,20 @@ func (u *Upload) resolveDuplicate(key event.DedupKey) error {
 	ctx, cancel := context.WithTimeout(u.ctx, u.intake.o.SubmitTimeout)
 	defer cancel()
 	for start := time.Now(); ; {
-		current, first, err := u.findOriginal(ctx, key)
+		currentKey, originalID, err := u.findOriginal(ctx, key)
 		switch {
-		case err == nil && current != key:
+		case err == nil && currentKey != key:
 			// Even if a message has this key, only a proposal marks that one as acknowledged.
-			u.fingerprint.setKey(current)
+			u.fingerprint.setKey(currentKey)
 			return fmt.Errorf("%w: it repeats a message that has failed or was removed", errTryOtherShard)
-		case err == nil && first == "":
+		case err == nil && originalID == "":
 			return fmt.Errorf("%w: the message is a duplicate, but the record of the original expired during the check", errTryOtherShard)
 		case err == nil:
 			u.discard()
-			u.originalID = first
+			u.originalID = originalID
 			u.fingerprint.duplicate = true
 			u.intake.meters.repeated.Add(u.ctx, 1)
-			u.intake.o.Log.Info("deduplicated a resubmitted message", "id", first)
+			u.intake.o.Log.Info("deduplicated a resubmitted message", "id", originalID)
 			return nil
 		case !timeutil.Sleep(ctx, retryDelay(start)):
 			return fmt.Errorf("%w: cannot look up the ID of the original message: %w", ErrUnavailable, err)
@@ -143,15 +143,15 @@ func (u *Upload) resolveDuplicate(key event.DedupKey) error {
 // passes over messages that have failed, because a client that repeats one of them expects a new attempt.
 func (u *Upload) findOriginal(ctx context.Context, key event.DedupKey) (event.DedupKey, mail.MessageID, error) {
 	for range maxSuccessors {
-		first, err := u.intake.o.OwnerShards.FindOriginal(ctx, u.placement.shard, key)
-		if err != nil || first == "" || !u.fingerprint.inferred {
-			return key, first, err
+		originalID, err := u.intake.o.OwnerShards.FindOriginal(ctx, u.placement.shard, key)
+		if err != nil || originalID == "" || !u.fingerprint.inferred {
+			return key, originalID, err
 		}
-		failed, err := u.intake.o.OwnerShards.MayHaveFailed(ctx, first)
+		failed, err := u.intake.o.OwnerShards.MayHaveFailed(ctx, originalID)
 		if err != nil || !failed {
-			return key, first, err
+			return key, originalID, err
 		}
-		key = successorKey(key, first)
+		key = successorKey(key, originalID)
 	}
 	return event.DedupKey{}, "", nil
 }

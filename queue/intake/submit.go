@@ -122,14 +122,14 @@ func (in *Intake) proposeAccepted(ctx context.Context, a *event.Accepted, report
 	outcomeUnknown := false
 	for start := time.Now(); ; {
 		v := in.o.Shards.Propose(waitCtx, a.ID.Shard(), g)
-		repeats := errors.Is(v.Err, batch.ErrDuplicatePending)
+		duplicatePending := errors.Is(v.Err, batch.ErrDuplicatePending)
 		switch {
 		case v.IsDefinite():
 			return in.handleAcceptResult(ctx, g, v.Result, outcomeUnknown)
-		case !outcomeUnknown && !repeats && (v.Err == nil || v.NotProposed()):
+		case !outcomeUnknown && !duplicatePending && (v.Err == nil || v.NotProposed()):
 			return fmt.Errorf("%w: %w", errTryOtherShard, v.Error())
 		}
-		outcomeUnknown = outcomeUnknown || !repeats
+		outcomeUnknown = outcomeUnknown || !duplicatePending
 		traceRetry(ctx, v.Error())
 		if timeutil.Sleep(waitCtx, retryDelay(start)) {
 			continue
@@ -138,7 +138,7 @@ func (in *Intake) proposeAccepted(ctx context.Context, a *event.Accepted, report
 		if outcomeUnknown {
 			err = in.abandon(ctx, g)
 		}
-		if repeats && errors.Is(err, errTryOtherShard) { // another shard would create a duplicate
+		if duplicatePending && errors.Is(err, errTryOtherShard) { // another shard would create a duplicate
 			err = fmt.Errorf("%w: %w", ErrUnavailable, v.Err)
 		}
 		return err

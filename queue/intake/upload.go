@@ -212,13 +212,15 @@ func (u *Upload) appendToParts(content []byte) error {
 			}
 		}
 		n := min(len(content), event.MaxPartBytes-len(p.pendingPart))
-		if more := len(p.pendingPart) + n; more > cap(p.pendingPart) && (p.partCount > 0 || more > largeContentBytes) {
+		// Large content gets a full part buffer, to avoid repeated copying.
+		if needed := len(p.pendingPart) + n; needed > cap(p.pendingPart) && (p.partCount > 0 || needed > largeContentBytes) {
 			p.pendingPart = append(u.intake.buffers.get(), p.pendingPart...)
 		}
 		p.pendingPart = append(p.pendingPart, content[:n]...)
 		p.size += int64(n)
 		content = content[n:]
 	}
+	// Renew the upload well before it times out.
 	if p.partCount > 0 && time.Since(p.renewedAt) > u.intake.o.UploadTimeout/4 {
 		u.renew()
 	}

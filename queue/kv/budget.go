@@ -144,6 +144,7 @@ func (s *shardCache) each(prefix string, f func(state.Entry)) {
 	wanted := state.AccountOf(prefix)
 	segments := strings.Count(prefix, "/")
 	for account, keys := range s.keys {
+		// A key's first segment determines the class, and its second the application.
 		if (segments > 0 && account.Class != wanted.Class) || (segments > 1 && account != wanted) {
 			continue
 		}

@@ -102,7 +102,7 @@ func (b *Store) commitWrite(ctx context.Context, write *localWrite) error {
 	return err
 }
 
-// event returns the Noted or Unnoted event for the write.
+// event returns the EntrySet or EntryDeleted event for the write.
 func (w *localWrite) event() event.Event {
 	if w.isDeletion {
 		return &event.EntryDeleted{Key: w.Key, By: w.By, Reason: w.Reason}

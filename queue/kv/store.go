@@ -98,7 +98,8 @@ func New(o Options) *Store {
 	}
 }
 
-// List returns the unexpired entries with the key prefix, sorted by key.
+// List returns the unexpired entries with the key prefix, sorted by key. Local writes take precedence over committed
+// entries.
 func (b *Store) List(prefix string) []state.Entry {
 	now := b.o.Clock.Now()
 	b.mu.Lock()
@@ -128,21 +129,22 @@ func (b *Store) List(prefix string) []state.Entry {
 	return slices.SortedFunc(maps.Values(found), func(a, b state.Entry) int { return cmp.Compare(a.Key, b.Key) })
 }
 
-// Get returns the entry with the key, unless it has expired.
+// Get returns the entry with the key, unless it has expired. A local write takes precedence; otherwise it is the newer
+// of the committed and the restored entry.
 func (b *Store) Get(key string) (state.Entry, bool) {
 	now := b.o.Clock.Now()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	n, ok := b.newestCommittedLocked(key)
-	if saved, exists := b.restored[key]; exists && (!ok || saved.At.After(n.At)) {
-		n = saved
+	entry, ok := b.newestCommittedLocked(key)
+	if saved, exists := b.restored[key]; exists && (!ok || saved.At.After(entry.At)) {
+		entry = saved
 		ok = true
 	}
-	if o := b.localWrites[key]; o != nil {
-		n = o.Entry
-		ok = !o.isDeletion
+	if write := b.localWrites[key]; write != nil {
+		entry = write.Entry
+		ok = !write.isDeletion
 	}
-	return n, ok && !n.IsExpired(now)
+	return entry, ok && !entry.IsExpired(now)
 }
 
 // newestCommittedLocked returns the newest committed entry with the key. There can briefly be two when the
@@ -217,7 +219,7 @@ func (b *Store) Apply(shard uint16, at time.Time, e event.Event) {
 	b.signalChangeLocked()
 }
 
-// timelineIn returns the timeline among a shard's notes.
+// timelineIn returns the timeline among a shard's entries.
 func timelineIn(entries map[string]state.Entry, shard uint16) state.Timeline {
 	return state.ParseTimeline(entries[state.TimelineKey(shard)].Value)
 }

@@ -76,25 +76,25 @@ func (b *Store) serveList(_ context.Context, q listRequest) (listResponse, error
 	if checksum(local) == q.Checksum {
 		return listResponse{Unchanged: true}, nil
 	}
-	var a listResponse
+	var response listResponse
 	var size uint64
 	for _, key := range slices.Sorted(maps.Keys(local)) {
 		if key <= string(q.After) {
 			continue
 		}
-		a.More = q.Paged && size >= pageBytes
-		if a.More {
+		response.More = q.Paged && size >= pageBytes
+		if response.More {
 			break
 		}
-		n := local[key]
-		size += n.Cost()
-		c := wireEntry{Key: []byte(n.Key), Value: []byte(n.Value), By: []byte(n.By), Reason: []byte(n.Reason), At: n.At.UnixMilli()}
-		if !n.Until.IsZero() {
-			c.Until = n.Until.UnixMilli()
+		entry := local[key]
+		size += entry.Cost()
+		c := wireEntry{Key: []byte(entry.Key), Value: []byte(entry.Value), By: []byte(entry.By), Reason: []byte(entry.Reason), At: entry.At.UnixMilli()}
+		if !entry.Until.IsZero() {
+			c.Until = entry.Until.UnixMilli()
 		}
-		a.Entries = append(a.Entries, c)
+		response.Entries = append(response.Entries, c)
 	}
-	return a, nil
+	return response, nil
 }
 
 // readReplica returns all entries in the local replica of a shard.
@@ -150,7 +150,7 @@ func (b *Store) refresh(ctx context.Context) {
 		loaded := b.cacheLocked(shard).loaded
 		current := b.cacheLocked(shard).current
 		b.mu.Unlock()
-		// Once loaded, Apply keeps the cache current. A second load could miss an event that has been folded
+		// Once loaded, Apply keeps the cache current. A second load could miss an event that has been applied
 		// but not yet written.
 		if !loaded {
 			end := b.beginLoad(shard)
@@ -233,8 +233,8 @@ func (b *Store) dropConfirmedWrites(shard uint16, polledAt time.Time) {
 	shards := b.o.Leaders.Shards()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for key, o := range b.localWrites {
-		if at, _ := ownerShard(shards, key); at == shard && !o.committedAt.IsZero() && o.committedAt.Before(polledAt) {
+	for key, write := range b.localWrites {
+		if owner, _ := ownerShard(shards, key); owner == shard && !write.committedAt.IsZero() && write.committedAt.Before(polledAt) {
 			b.dropLocalLocked(key)
 			b.signalChangeLocked()
 		}
@@ -260,30 +260,30 @@ func (b *Store) retryLocalWrites(ctx context.Context) {
 	now := b.o.Clock.Now()
 	var waiting []*localWrite
 	b.mu.Lock()
-	for key, o := range b.localWrites {
-		o.adjustToCorrectedClock(now)
-		newer, known := b.newestCommittedLocked(key)
-		if o.proposing {
+	for key, write := range b.localWrites {
+		write.adjustToCorrectedClock(now)
+		committed, known := b.newestCommittedLocked(key)
+		if write.proposing {
 			continue
 		}
 		switch {
-		case o.IsExpired(now), known && newer.At.After(o.At), !o.committedAt.IsZero() && now.Sub(o.committedAt) > cleanupInterval:
+		case write.IsExpired(now), known && committed.At.After(write.At), !write.committedAt.IsZero() && now.Sub(write.committedAt) > cleanupInterval:
 			b.dropLocalLocked(key)
 			b.signalChangeLocked()
-		case o.committedAt.IsZero():
-			o.proposing = true
-			waiting = append(waiting, o)
+		case write.committedAt.IsZero():
+			write.proposing = true
+			waiting = append(waiting, write)
 		}
 	}
 	b.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
-	for _, o := range waiting {
-		_ = b.commitWrite(ctx, o) // retried in the next round
+	for _, write := range waiting {
+		_ = b.commitWrite(ctx, write) // retried in the next round
 	}
 }
 
-// adjustToCorrectedClock moves the times of a note back if it was written by a clock that has since been
+// adjustToCorrectedClock moves the times of a write back if it was written by a clock that has since been
 // corrected, so that it keeps its TTL.
 func (w *localWrite) adjustToCorrectedClock(now time.Time) {
 	ahead := w.At.Sub(now)

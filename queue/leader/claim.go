@@ -65,8 +65,8 @@ type PendingClaim struct {
 	verdictCh chan batch.Verdict
 	// verdictAtNanos is the time of the verdict in Unix nanoseconds, or 0 before it.
 	verdictAtNanos atomic.Int64
-	// hasOtherPending is true if other recipients of the message are pending.
-	hasOtherPending bool
+	// leavesPendingRecipients is true if the message has pending recipients that the claim does not cover.
+	leavesPendingRecipients bool
 	// hasResult is true once err holds the result of Wait.
 	hasResult bool
 	err       error
@@ -146,7 +146,7 @@ func (l *Leader) startClaim(id mail.MessageID, recipients []uint32, d event.Dele
 	}
 	entered, err := l.proposedClaims.propose(id, recipients, loadClaimable, func(f state.Claimable, number uint32) error {
 		c.claim.Number = number
-		c.hasOtherPending = f.HasOtherPending
+		c.leavesPendingRecipients = f.HasOtherPending
 		claimed := &event.Claimed{Number: number, Recipients: c.claim.Recipients, By: l.opt.Self, Delegation: d}
 		return l.writer.Enqueue(batch.PendingGroup{
 			Group:     event.Downgrade(l.opt.FormatVersion(), event.Group{ID: id, Events: []event.Event{claimed}}),
@@ -162,23 +162,25 @@ func (l *Leader) startClaim(id mail.MessageID, recipients []uint32, d event.Dele
 	return c, nil
 }
 
-// finishClaim handles the verdict on a claim: it registers the attempt, or returns the claim if the caller has
-// given up.
+// finishClaim handles the verdict on a proposed claim and passes it to PendingClaim.Wait. If the claim was applied, it
+// registers the delivery attempt or, if the caller has given up, proposes to make the recipients pending again. It
+// wakes the delivery scheduler if the message may have recipients left to claim.
 func (l *Leader) finishClaim(c *PendingClaim, v batch.Verdict) {
 	applied := v.Err == nil && v.Result == state.Applied
-	wanted := applied && c.decided.CompareAndSwap(false, true)
-	if wanted {
+	// awaitVerdict sets decided when the caller gives up, so only one of the two sides wins.
+	callerIsWaiting := applied && c.decided.CompareAndSwap(false, true)
+	if callerIsWaiting {
 		l.opt.Attempts.Begin(c.claim.Key(), c.claim.Recipients)
 	}
 	l.proposedClaims.remove(c.claim.ID, c.claim.Recipients)
 	if applied {
 		l.opt.Counters.Claims.Add(l.ctx, 1)
 	}
-	if applied && !wanted {
+	if applied && !callerIsWaiting {
 		l.returnClaim(c.claim, "its claimant went away")
 	}
-	if !applied || c.hasOtherPending {
-		l.Wake() // the message is visible in the due index again
+	if !applied || c.leavesPendingRecipients {
+		l.Wake() // the scheduler skipped the message while the claim was being proposed
 	}
 	c.verdictAtNanos.Store(time.Now().UnixNano())
 	c.verdictCh <- v

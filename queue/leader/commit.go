@@ -139,7 +139,7 @@ func (l *Leader) commit(groups []batch.PendingGroup) {
 	if err == nil && len(results) != len(groups) {
 		err = fmt.Errorf("internal error: the shard returned %d results for a batch of %d queue updates", len(results), len(groups))
 	}
-	due := err != nil
+	shouldWake := err != nil
 	var zoneWaiters []zoneWaiter
 	for i, w := range groups {
 		v := batch.Verdict{Err: err}
@@ -155,12 +155,12 @@ func (l *Leader) commit(groups []batch.PendingGroup) {
 			l.zoneWaits.remove(w.Group.ID)
 		}
 		if err == nil {
-			due = l.announceArrivals(w.Group, at) || due
+			shouldWake = l.announceArrivals(w.Group, at) || shouldWake
 		}
 		w.OnVerdict(v)
 	}
 	l.awaitZones(zoneWaiters)
-	if due {
+	if shouldWake {
 		l.Wake()
 	}
 }

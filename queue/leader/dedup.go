@@ -35,7 +35,7 @@ func dedupKey(g event.Group) event.DedupKey {
 	return g.Events[0].(*event.Accepted).DedupKey
 }
 
-// enqueueResubmission queues a resubmission for the log, in the background, once another zone has the first
+// enqueueResubmission queues a resubmission for the log, in the background, once another zone has the original
 // message.
 func (l *Leader) enqueueResubmission(w batch.PendingGroup, originalID mail.MessageID) {
 	wait := func() {

@@ -96,15 +96,15 @@ func (l *Leader) resolveProcessClaims(ctx context.Context, p event.Process, clai
 	var groups []event.Group
 	var ended []state.Claim
 	for i, c := range claims {
-		k := AttemptLost
+		status := AttemptLost
 		if statuses != nil {
-			k = statuses[i]
+			status = statuses[i]
 		}
-		if k == AttemptAwaitingOutcome {
+		if status == AttemptAwaitingOutcome {
 			wait = pollInterval
 			continue
 		}
-		groups = append(groups, event.Group{ID: c.ID, Events: []event.Event{l.resolutionEvent(c, k)}})
+		groups = append(groups, event.Group{ID: c.ID, Events: []event.Event{l.resolutionEvent(c, status)}})
 		ended = append(ended, c)
 	}
 	if statuses == nil {

@@ -41,19 +41,19 @@ func (l *Leader) sweepLoop(ctx context.Context) {
 // so that mail can flow in between.
 func (l *Leader) discardExpiredContent(ctx context.Context, now time.Time) {
 	for {
-		var before time.Time
+		var cutoff time.Time
 		l.view(func(r state.Reader) {
 			if timeline := state.TimelineOf(r); state.HasRetained(r, timeline.ToStamp(now)) {
 				if end := timeline.ToStamp(now.Add(-l.opt.ContentRetention(l.shard))); state.HasRetained(r, end) {
-					before = end.UTC().Truncate(time.Millisecond)
+					cutoff = end.UTC().Truncate(time.Millisecond)
 				}
 			}
 		})
-		if before.IsZero() {
+		if cutoff.IsZero() {
 			return
 		}
 		done := make(chan batch.Verdict, 1)
-		l.writer.Add(event.Group{Events: []event.Event{&event.Discarded{Before: before}}}, func(v batch.Verdict) { done <- v })
+		l.writer.Add(event.Group{Events: []event.Event{&event.Discarded{Before: cutoff}}}, func(v batch.Verdict) { done <- v })
 		select {
 		case v := <-done:
 			if v.Err != nil || v.Result != state.Applied {

@@ -169,8 +169,8 @@ func (l *Leader) saveTimeline(ctx context.Context) {
 	}
 }
 
-// writeTimeline proposes the timeline's note and reports whether it was applied. It is an ordinary
-// note, so replicas of every version apply it alike.
+// writeTimeline proposes the shared entry that stores the timeline, or its deletion if the timeline is empty, and
+// reports whether that succeeded. It is an ordinary entry, so replicas of every version apply it alike.
 func (l *Leader) writeTimeline(ctx context.Context, timeline state.Timeline, now time.Time) bool {
 	var e event.Event = &event.EntryDeleted{Key: state.TimelineKey(l.shard)}
 	if value := timeline.Encode(); value != "" {

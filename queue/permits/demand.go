@@ -48,7 +48,7 @@ func (d Demand) Plus(other Demand) Demand {
 	if d.SmallJobCount > 0 && other.SmallJobCount > 0 {
 		d.SmallJobCount += other.SmallJobCount
 	} else {
-		d.SmallJobCount = 0
+		d.SmallJobCount = 0 // 0 means more than a few jobs
 	}
 	ours := d.backlogs()
 	theirs := other.backlogs()

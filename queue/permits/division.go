@@ -74,7 +74,8 @@ func divideLimit(holders map[string]*holder, limit int, now time.Time) {
 	}
 }
 
-// divideConnections sets the holders' target connections. scarce means that there is not one for each.
+// divideConnections sets each holder's target number of connections. Each gets the whole part of its entitlement, and
+// the holders take turns at the remaining connections. scarce means that there are fewer connections than holders.
 func divideConnections(wanting []*holder, limit int, scarce bool, now time.Time) {
 	// With enough connections, single messages do not move any: they get their turn within their node.
 	weights, topPriority := computeWeights(wanting, scarce)
@@ -87,7 +88,7 @@ func divideConnections(wanting []*holder, limit int, scarce bool, now time.Time)
 		}
 	}
 	assignEntitlements(wanting, weights, limit)
-	var candidates []*holder
+	var candidates []*holder // the holders whose entitlement has a fractional part
 	for _, h := range wanting {
 		h.target.Connections = int(h.entitlement + epsilon)
 		limit -= h.target.Connections
@@ -167,7 +168,8 @@ func computeWeights(holders []*holder, countBrief bool) (weights []float64, topP
 }
 
 // weight returns how many applications the node stands for. nodesByApplication counts the nodes on which each application has
-// a backlog.
+// a backlog. A node without a backlog counts as one application. If countBrief is set, so do a few waiting messages
+// alongside a backlog.
 func (h *holder) weight(nodesByApplication map[uint32]int, countBrief bool) (weight float64) {
 	if len(h.demand.Backlogs) == 0 || (countBrief && h.demand.Brief) {
 		weight = 1
@@ -221,10 +223,13 @@ const (
 // hasTurn reports whether the node holds a connection beyond the whole part of its entitlement.
 func (h *holder) hasTurn() bool { return h.granted.Connections > int(h.entitlement+epsilon) }
 
-// turnRank returns the node's claim to a turn.
+// turnRank ranks the node's reason for having one of the connections at which nodes take turns.
 func (h *holder) turnRank(now time.Time) turnRank {
+	// A node with only a few messages (Brief) gets precedence, unless it has had much more than its share.
 	brief := h.demand.Brief && h.entitlement < 1 && !h.outranked && h.balanceSeconds > -maxBriefDebt
 	switch heldFor := now.Sub(h.changedAt); {
+	// A turn lasts at least minTurn, up to briefTurn for brief or less urgent rate-limited mail, and up to startTimeout
+	// if the node has not begun to use it.
 	case h.hasTurn() && !h.demand.Idle && (heldFor < minTurn || ((brief || (h.outranked && h.usesRates)) && heldFor < briefTurn) || (h.active == 0 && !h.usesRates && heldFor < startTimeout)):
 		return rankTurnBegun
 	case h.outranked && !h.demand.Idle && h.balanceSeconds >= lowPriorityCredit:

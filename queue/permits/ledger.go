@@ -41,12 +41,12 @@ type holder struct {
 	active, wanted    int
 	usesRates         bool
 	demand            demandReport
-	// reportedAt is the time of the last report, and until the end of the lease. recalled is set if the node has
-	// been asked to report since.
+	// reportedAt is the time of the last report, and leaseExpiry the end of the lease. reportRequested is set if the
+	// node has been asked to report since.
 	reportedAt, leaseExpiry time.Time
 	reportRequested         bool
 
-	// target is what the node should have, once others have given it up. entitled is its fair number of
+	// target is what the node should have, once others have given it up. entitlement is its fair number of
 	// connections, and outranked is set if another node has more urgent mail. usable is the part of wanted that
 	// it has mail for.
 	usable      int
@@ -132,6 +132,7 @@ func (l *ledger) grant(node string, r usageReport, nodes int, now time.Time) (g 
 	h := l.recordReport(node, r, now)
 	holders := l.keys[r.Key]
 	g = h.reported
+	// Until all grants of earlier leaders are known or have expired, a node keeps what it reports.
 	l.complete = l.complete || now.Sub(l.startedAt) > leaseDuration
 	if l.complete {
 		divideLimit(holders, r.Limit, now)

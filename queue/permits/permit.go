@@ -65,7 +65,7 @@ type Permit struct {
 	// callInterval is the longest recent gap between two calls. grewAt is when the grant last grew.
 	callInterval time.Duration
 	grewAt       time.Time
-	// grant is the latest grant, and until is its expiry.
+	// grant is the latest grant, and grantExpiry is its expiry.
 	grant       Grant
 	grantExpiry time.Time
 	// dormant is set while the permit is missing from Node.polled.
@@ -229,6 +229,8 @@ func (p *Permit) report(now time.Time) (usageReport, bool) {
 	if r.UsesRates && p.limit > 0 { // sending under a rate needs a connection
 		r.Wanted = max(r.Wanted, p.active+1)
 	}
+	// If this node has all connections and makes no progress, one stops counting against the limit. Closing it instead
+	// could cause a duplicate.
 	if p.limit > 0 && p.active >= p.limit && now.Sub(p.progressedAt) >= stallTimeout {
 		r.Active--
 		r.Wanted = r.Active

@@ -175,7 +175,7 @@ func (resp *agesResponse) addToGroups(m *state.Message, req agesRequest, now tim
 	}
 }
 
-// CountSelected counts the selected messages of all shards. Unless by is empty, it also groups their queued
+// CountSelected counts the selected messages of all shards. Unless groupBy is empty, it also groups their queued
 // recipients by domain, host, sender or application.
 func (client *Client) CountSelected(ctx context.Context, s Selection, groupBy string) (SelectionCounts, error) {
 	var all SelectionCounts

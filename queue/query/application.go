@@ -72,20 +72,20 @@ func (t *ApplicationEvent) Application() string {
 // serveAppEvents returns an application's next events from this node's replica. A lagging replica returns
 // fewer events, but never different ones.
 func (client *Client) serveAppEvents(ctx context.Context, req appEventsRequest) (appEventsResponse, error) {
-	t := appEventsResponse{Next: req.After, Histories: map[mail.MessageID][][]byte{}}
+	response := appEventsResponse{Next: req.After, Histories: map[mail.MessageID][][]byte{}}
 	hasNew := true // clients poll constantly, and usually there is nothing new
 	if err := client.o.Replicas.ViewCached(req.Shard, func(r state.Reader) { hasNew = state.MayHaveEventsAfter(r, req.After) }); err != nil || !hasNew {
-		return t, err
+		return response, err
 	}
 	limit := min(max(req.Limit, 1), maxListed)
 	// The longest history does not count toward the size: a page for each event of a mailing would repeat its history.
 	size := 0
 	longest := 0
 	err := client.o.Replicas.View(req.Shard, func(r state.Reader) {
-		t.FirstRetainedDay = state.FirstApplicationEventDay(r)
-		t.CursorExpired = state.IsCursorExpired(r, req.After)
-		t.Next = state.ApplicationEvents(r, req.Application, req.After, req.FirstDay, func(at state.ApplicationCursor, id mail.MessageID, n uint32) bool {
-			if _, known := t.Histories[id]; !known {
+		response.FirstRetainedDay = state.FirstApplicationEventDay(r)
+		response.CursorExpired = state.IsCursorExpired(r, req.After)
+		response.Next = state.ApplicationEvents(r, req.Application, req.After, req.FirstDay, func(at state.ApplicationCursor, id mail.MessageID, n uint32) bool {
+			if _, known := response.Histories[id]; !known {
 				records, _ := state.History(r, id)
 				rows := make([][]byte, len(records))
 				length := 0
@@ -95,13 +95,13 @@ func (client *Client) serveAppEvents(ctx context.Context, req appEventsRequest) 
 				}
 				size += min(length, longest)
 				longest = max(length, longest)
-				t.Histories[id] = rows
+				response.Histories[id] = rows
 			}
-			t.Events = append(t.Events, eventRef{at, id, n})
-			return len(t.Events) < limit && size < maxChunkBytes && ctx.Err() == nil
+			response.Events = append(response.Events, eventRef{at, id, n})
+			return len(response.Events) < limit && size < maxChunkBytes && ctx.Err() == nil
 		})
 	})
-	return t, errors.Join(err, ctx.Err())
+	return response, errors.Join(err, ctx.Err())
 }
 
 // LatestApplicationCursors returns the position after the application's last event in each shard. It fails if any

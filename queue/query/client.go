@@ -168,20 +168,20 @@ func queryAllShards[Q, R any](ctx context.Context, client *Client, method rpc.Me
 // there is none, to any other node's, and marks the result as stale. If the leader is too old for the
 // method, this node's replica answers once it has caught up.
 func queryLeader[Q, R any](ctx context.Context, client *Client, shard uint16, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req Q) (r R, stale bool, err error) {
-	current := client.o.Leaders.IsActiveLeader(shard)
+	localIsCurrent := client.o.Leaders.IsActiveLeader(shard)
 	leader := client.o.Leaders.Leader(shard)
 	tooOld := false
-	if !current && leader != "" && leader != client.o.Node {
+	if !localIsCurrent && leader != "" && leader != client.o.Node {
 		r, err = queryNode(ctx, client, leader, method, req)
 		if err == nil {
 			return r, false, nil
 		}
 		tooOld = strings.HasSuffix(string(method), termsSuffix) && errors.Is(err, rpc.ErrNoMethod)
-		current = tooOld && client.hasReplica(shard) && client.catchUp(ctx, shard)
+		localIsCurrent = tooOld && client.hasReplica(shard) && client.catchUp(ctx, shard)
 	}
 	r, err = local(ctx, req)
 	if err == nil || client.hasReplica(shard) {
-		return r, !current, err
+		return r, !localIsCurrent, err
 	}
 	for _, node := range client.o.Members.Holders(shard) {
 		if r, replicaErr := queryNode(ctx, client, node, method+anyReplicaSuffix, req); replicaErr == nil {

@@ -77,10 +77,10 @@ func (n *cursorResponse) add(h History, cursor *HistoryCursor, until int64) {
 // cursor returns none.
 func (client *Client) serveSinceCursor(_ context.Context, req cursorRequest) (cursorResponse, error) {
 	out := cursorResponse{Cursor: req.Cursor}
-	m := &req.Cursor
-	t := client.recentChanges.lockShard(req.Shard, client.o.Replicas.Follow)
-	defer t.mu.Unlock()
-	if t.follower == nil {
+	cursor := &req.Cursor
+	changes := client.recentChanges.lockShard(req.Shard, client.o.Replicas.Follow)
+	defer changes.mu.Unlock()
+	if changes.follower == nil {
 		return out, fmt.Errorf("this node has no replica of shard %d", req.Shard)
 	}
 	timeline := client.timeline(req.Shard)
@@ -94,23 +94,24 @@ func (client *Client) serveSinceCursor(_ context.Context, req cursorRequest) (cu
 		if req.End != 0 {
 			until = min(until, req.End)
 		}
-		if last.IsZero() || until < max(m.From, m.Until) || (until == m.From && until == req.End) {
+		if last.IsZero() || until < max(cursor.From, cursor.Until) || (until == cursor.From && until == req.End) {
 			return
 		}
 		switch {
-		case m.Until != 0:
-			out.scan(r, m, m.Until)
-		case !t.update(r):
+		case cursor.Until != 0: // a scan is in progress
+			out.scan(r, cursor, cursor.Until)
+		case !changes.update(r):
 			out.More = true
-		case m.From < t.sinceMillis:
-			out.scan(r, m, until)
-		case m.From < until:
-			until = t.pageEnd(m.From, until)
-			out.read(r, m, t.idsBetween(m.From, until), until)
+		case cursor.From < changes.sinceMillis: // the cursor is older than the tracked changes
+			out.scan(r, cursor, until)
+		case cursor.From < until:
+			until = changes.pageEnd(cursor.From, until)
+			out.read(r, cursor, changes.idsBetween(cursor.From, until), until)
 			out.Cursor = HistoryCursor{From: until}
 			out.More = true
+		// The records with the newest timestamp are sent only once the shard is quiet.
 		case client.o.Now().Sub(timeline.ToWall(last)) >= quietPeriod:
-			out.addNewest(r, m, t.idsBetween(m.From, until+1))
+			out.addNewest(r, cursor, changes.idsBetween(cursor.From, until+1))
 		default:
 			out.More = req.End != 0 // a caller with an end time needs these records too
 		}
@@ -175,9 +176,9 @@ type HistoryUpdatePage struct {
 	Unresponsive []string
 }
 
-// RecordsAfter returns the records after cursors and advances the cursors. A shard without a mark starts at since. Each
-// record is returned once, and the records of a message are in order. If end is nonzero, only earlier records
-// are returned, and a shard without a mark is reported in Unresponsive if its local replica cannot catch up with the
+// RecordsAfter returns the records after cursors and advances the cursors. A shard without a cursor starts at since.
+// Each record is returned once, and the records of a message are in order. If end is nonzero, only earlier records are
+// returned, and a shard without a cursor is reported in Unresponsive if its local replica cannot catch up with the
 // leader.
 func (client *Client) RecordsAfter(ctx context.Context, cursors map[uint16]HistoryCursor, since, end time.Time) (HistoryUpdatePage, error) {
 	shards, err := client.shards()

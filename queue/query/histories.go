@@ -246,23 +246,23 @@ func mergeHistories(ctx context.Context, shards []uint16, s Span, f func(*Histor
 		}
 	}
 	for err == nil {
-		first := -1
+		lowest := -1
 		for i := range pages {
-			if list := pages[i].Histories; len(list) > 0 && (first < 0 || list[0].Records[0].ID < pages[first].Histories[0].Records[0].ID) {
-				first = i
+			if list := pages[i].Histories; len(list) > 0 && (lowest < 0 || list[0].Records[0].ID < pages[lowest].Histories[0].Records[0].ID) {
+				lowest = i
 			}
 		}
-		if first < 0 {
+		if lowest < 0 {
 			break
 		}
-		p := &pages[first]
+		p := &pages[lowest]
 		err = f(&p.Histories[0])
 		p.Histories = p.Histories[1:]
 		if err == nil && len(p.Histories) == 0 && p.Next != "" {
-			err = fill(first, p.Next)
+			err = fill(lowest, p.Next)
 		}
 	}
-	if err == ErrStopScan {
+	if err == ErrStopScan { // f has ended the scan early
 		return nil
 	}
 	return err

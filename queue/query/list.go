@@ -116,41 +116,41 @@ type listResponse struct {
 
 // serveList returns one page of selected messages from this node's replica.
 func (client *Client) serveList(ctx context.Context, req listRequest) (listResponse, error) {
-	var l listResponse
+	var response listResponse
 	now := client.o.Now()
 	var unlocated atomic.Bool
 	bound, err := client.withHops(ctx, req.Selection.Query, &unlocated)
 	if err != nil {
-		return l, err
+		return response, err
 	}
 	req.Selection.Query = bound
 	matches, err := client.compile(req.Selection, now)
 	if err != nil {
-		return l, err
+		return response, err
 	}
 	limit := min(max(req.Limit, 1), maxListed)
 	scanned := 0
 	recipients := 0
 	viewErr := client.o.Replicas.View(req.Shard, func(r state.Reader) {
 		state.EachMessage(r, req.After, func(m *state.Message) bool {
-			full := scanned == maxScanned || len(l.Messages) == limit || recipients > maxRecipients
+			full := scanned == maxScanned || len(response.Messages) == limit || recipients > maxRecipients
 			if full || client.isScanOverdue(now, scanned) || ctx.Err() != nil {
-				l.More = true
+				response.More = true
 				return false
 			}
 			scanned++
-			l.Until = m.Accepted.ID
+			response.Until = m.Accepted.ID
 			var selected bool
 			selected, err = matches(m, historyIn(r, m.Accepted.ID))
 			if selected {
-				l.Messages = append(l.Messages, m)
+				response.Messages = append(response.Messages, m)
 				recipients += len(m.Recipients)
 			}
 			return err == nil
 		})
 	})
-	l.Unlocated = unlocated.Load()
-	return l, errors.Join(viewErr, err, ctx.Err())
+	response.Unlocated = unlocated.Load()
+	return response, errors.Join(viewErr, err, ctx.Err())
 }
 
 // serveRemoteList is serveList for another node.

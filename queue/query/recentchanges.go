@@ -31,7 +31,7 @@ type shardChanges struct {
 	// follower is nil and since is 0 while there are no clients.
 	follower *feed.Follower[state.Record]
 	idle     *time.Timer
-	// list holds all records with a timestamp of at least since, in log order.
+	// list holds all records with a timestamp of at least sinceMillis, in log order.
 	list        []recordRef
 	sinceMillis int64
 }

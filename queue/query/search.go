@@ -119,10 +119,10 @@ func searchMethod(q syntax.Query) rpc.Method[searchRequest, search.Page] {
 	if q.Partial {
 		return callSearchPartial
 	}
-	differs := func(t syntax.Term) bool {
+	differsInOlderVersions := func(t syntax.Term) bool {
 		return t.Negated || t.Word != "" || t.Kind == syntax.Is || t.Kind == syntax.Login || t.Kind == syntax.App || t.Kind == syntax.Application
 	}
-	if q.Scope != nil || slices.ContainsFunc(q.Terms, differs) {
+	if q.Scope != nil || slices.ContainsFunc(q.Terms, differsInOlderVersions) {
 		return callSearch + termsSuffix
 	}
 	return callSearch

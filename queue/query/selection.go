@@ -73,7 +73,8 @@ const termsSuffix = ".terms"
 // keySuffix is the suffix of the RPC methods whose requests may also have an encryption key.
 const keySuffix = ".key" + termsSuffix
 
-// selectionMethod returns the variant of an RPC method that only nodes serve that know all filters of s.
+// selectionMethod returns the variant of an RPC method that is served only by nodes that know all filters of s. An
+// older node would ignore an unknown filter and select too much mail, but it cannot ignore an unknown method.
 func selectionMethod[Q, R any](s Selection, base rpc.Method[Q, R]) rpc.Method[Q, R] {
 	if s.Query.HasNextHop() {
 		return base + hopSuffix
@@ -81,6 +82,7 @@ func selectionMethod[Q, R any](s Selection, base rpc.Method[Q, R]) rpc.Method[Q,
 	if s.EncryptionKey != "" {
 		return base + keySuffix
 	}
+	// Every version knows these filters.
 	if s == (Selection{State: s.State, Domain: s.Domain, Sender: s.Sender, OlderThan: s.OlderThan, Restored: s.Restored, If: s.If}) {
 		return base
 	}
@@ -211,6 +213,6 @@ func (s Selection) matchesRecipient(m *state.Message, n int, pending bool, now t
 		(s.Restored && !m.Suspended && !state.IsPaused(r)) {
 		return false
 	}
-	is := search.StateOf(m, n, now)
-	return (s.State == "" || is == recipientStates[s.State]) && (!pending || is == syntax.Due || is == syntax.Deferred)
+	recipientState := search.StateOf(m, n, now)
+	return (s.State == "" || recipientState == recipientStates[s.State]) && (!pending || recipientState == syntax.Due || recipientState == syntax.Deferred)
 }

@@ -119,7 +119,7 @@ func (client *Client) HistoriesOf(ctx context.Context, ids []mail.MessageID) ([]
 	for _, id := range ids {
 		byShard[id.Shard()] = append(byShard[id.Shard()], id)
 	}
-	var mu sync.Mutex // guards found and failed
+	var mu sync.Mutex // guards found and failure
 	found := map[mail.MessageID][]state.Record{}
 	var failure error
 	var wg sync.WaitGroup

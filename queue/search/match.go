@@ -82,7 +82,7 @@ func dependsOnAcceptance(k syntax.Kind) bool {
 	return isAboutMessage(k) && k != syntax.To && k != syntax.Address && k != syntax.DomainOrHost
 }
 
-// matchesTerm reports whether the message matches t, ignoring t.Not. selectByState tests the "is:" terms.
+// matchesTerm reports whether the message matches t, ignoring t.Negated. selectByState tests the "is:" terms.
 func (m *message) matchesTerm(t *syntax.Term, selected recipientSet) bool {
 	client := &m.accepted.Client
 	switch t.Kind {
@@ -178,7 +178,7 @@ func (a *attempt) hasReply(text string) bool {
 // lastAttempt returns the latest attempt for the selected recipients, or nil. Attempts at a host that q names
 // are preferred.
 func (m *message) lastAttempt(q syntax.Query, selected recipientSet) *attempt {
-	var anywhere *attempt
+	var latestAtAnyHost *attempt
 	for i := len(m.attempts) - 1; i >= 0; i-- {
 		a := &m.attempts[i]
 		if !selected.hasAny(a.recipients) {
@@ -187,9 +187,9 @@ func (m *message) lastAttempt(q syntax.Query, selected recipientSet) *attempt {
 		if !slices.ContainsFunc(q.Terms, func(t syntax.Term) bool { return t.Kind == syntax.Host && !t.Negated && !a.wentTo(t.Text) }) {
 			return a
 		}
-		anywhere = cmp.Or(anywhere, a)
+		latestAtAnyHost = cmp.Or(latestAtAnyHost, a)
 	}
-	return anywhere
+	return latestAtAnyHost
 }
 
 // isNamedBy reports whether q names the recipient.

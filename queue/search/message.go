@@ -156,52 +156,53 @@ func QueuedState(m *state.Message, inDoubt bool, now time.Time) (name string, ne
 // result returns the message as a search result. Its state and last attempt are those of the selected
 // recipients, and these are listed first.
 func (m *message) result(q syntax.Query, selected recipientSet, now time.Time) Result {
-	f := Result{
+	result := Result{
 		ID: m.accepted.ID, At: m.acceptedAt, From: m.accepted.Envelope.From.String(), Subject: m.subject(),
 		Recipients: len(m.accepted.Envelope.Recipients), To: []string{}, Owner: m.accepted.Owner().String(),
 	}
 	s := m.status(selected, now)
-	f.State = s.name
-	f.NextAttempt = s.nextAttempt
+	result.State = s.name
+	result.NextAttempt = s.nextAttempt
 	omitted := m.accepted.Omitted
-	f.Omitted = omitted[:min(len(omitted), maxListedRecipients)]
-	f.MoreOmitted = len(omitted) - len(f.Omitted) + int(m.accepted.MoreOmitted)
-	f.Queued = m.isQueuedFor(q)
-	_, f.MayBeDelivered = m.filter(s.determinedBy, func(n int) bool { return m.mayBeDelivered(n, now) })
-	f.Edited = slices.ContainsFunc(m.recipients, func(p recipient) bool { return p.edited })
-	f.Resent = m.resent
-	f.Dismissed = m.dismissed
+	result.Omitted = omitted[:min(len(omitted), maxListedRecipients)]
+	result.MoreOmitted = len(omitted) - len(result.Omitted) + int(m.accepted.MoreOmitted)
+	result.Queued = m.isQueuedFor(q)
+	_, result.MayBeDelivered = m.filter(s.determinedBy, func(n int) bool { return m.mayBeDelivered(n, now) })
+	result.Edited = slices.ContainsFunc(m.recipients, func(p recipient) bool { return p.edited })
+	result.Resent = m.resent
+	result.Dismissed = m.dismissed
 	if tags := m.accepted.Application.Tags; len(tags) > 0 {
-		f.Tags = make(map[string]string, len(tags))
+		result.Tags = make(map[string]string, len(tags))
 		for _, tag := range tags {
-			f.Tags[tag.Name] = tag.Text
+			result.Tags[tag.Name] = tag.Text
 		}
 	}
 	if last := m.lastAttempt(q, s.determinedBy); last != nil {
-		f.RepliedAt = last.at
-		f.Host = last.Host
-		if f.Host == "" {
-			f.Host = last.IP
+		result.RepliedAt = last.at
+		result.Host = last.Host
+		if result.Host == "" {
+			result.Host = last.IP
 		}
-		f.Reply = last.Reply.Text
+		result.Reply = last.Reply.Text
 		if last.Reply.Code != 0 {
-			f.Reply = last.Reply.String()
+			result.Reply = last.Reply.String()
 		}
 	}
-	f.Reply = m.explainDiscard(f.Reply, q, s)
-	for _, wanted := range []bool{true, false} {
+	result.Reply = m.explainDiscard(result.Reply, q, s)
+	// Two passes: first the recipients that q names or selects, then the others.
+	for _, firstPass := range []bool{true, false} {
 		for i := range m.recipients {
-			if len(f.To) == maxListedRecipients {
-				return f
+			if len(result.To) == maxListedRecipients {
+				return result
 			}
 			p := &m.recipients[i]
 			named := p.isNamedBy(q)
 			given := p.original || p.edited
-			first := (named && (p.replaced || selected.has(uint32(i)))) || (given && selected != nil && selected[i])
-			if first == wanted && (given || named) && !p.redirected {
-				f.To = append(f.To, p.address.String())
+			listedFirst := (named && (p.replaced || selected.has(uint32(i)))) || (given && selected != nil && selected[i])
+			if listedFirst == firstPass && (given || named) && !p.redirected {
+				result.To = append(result.To, p.address.String())
 			}
 		}
 	}
-	return f
+	return result
 }

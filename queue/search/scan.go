@@ -153,7 +153,7 @@ func (s *shardScan) page(candidates CandidateIterator) (p Page) {
 		}
 		p.Messages = append(p.Messages, s.takeMatches()...)
 		hi = lo
-		if scanned < s.windowCapacity()/8 {
+		if scanned < s.windowCapacity()/8 { // the window was sparse
 			window *= 8
 		}
 		if s.finishIfFull(&p) {
@@ -295,7 +295,7 @@ const (
 // step must be called for each message. It sleeps when the time slice is used up.
 func (t *throttle) step() {
 	t.done++
-	if t.done%64 != 0 {
+	if t.done%64 != 0 { // read the clock only for every 64th message
 		return
 	}
 	now := time.Now()

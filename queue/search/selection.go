@@ -109,8 +109,8 @@ func (m *message) selectByState(q syntax.Query, candidates recipientSet, now tim
 }
 
 // matchState tests one "is:" term, and returns the recipients that satisfy it. A state needs one recipient, and
-// its negation excludes a message that has one, so that "-is:held" never selects held mail. Ended is the negation
-// of MayMatchQueued, and "-is:delivered" needs one recipient that has not been delivered.
+// its negation excludes a message that has one, so that "-is:held" never selects held mail. Completed is the negation
+// of Queued, and "-is:delivered" needs one recipient that has not been delivered.
 func (m *message) matchState(t *syntax.Term, candidates recipientSet, now time.Time) (recipientSet, bool) {
 	text := t.Text
 	negated := t.Negated

@@ -133,20 +133,20 @@ func MayHaveEventsAfter(r Reader, after ApplicationCursor) bool {
 // ApplicationEvents calls f, in log order, for each of an application's events after a cursor, with its place,
 // its message and its index in that message's History. It skips days before from. It returns the cursor from
 // which to continue.
-func ApplicationEvents(r Reader, application string, after ApplicationCursor, from uint32, f func(at ApplicationCursor, id mail.MessageID, record uint32) bool) ApplicationCursor {
-	l := readShard(r).appEvents
-	if !after.Before(l.newest) {
+func ApplicationEvents(r Reader, application string, after ApplicationCursor, firstDay uint32, f func(at ApplicationCursor, id mail.MessageID, record uint32) bool) ApplicationCursor {
+	eventRange := readShard(r).appEvents
+	if !after.Before(eventRange.newest) {
 		return after
 	}
-	number := applicationHash(application)
-	for day := max(after.Day, from, l.firstDay); day <= l.newest.Day; day++ {
-		lo := keys.ApplicationEventKey(day, number, 0, 0)
+	appHash := applicationHash(application)
+	for day := max(after.Day, firstDay, eventRange.firstDay); day <= eventRange.newest.Day; day++ {
+		lo := keys.ApplicationEventKey(day, appHash, 0, 0)
 		if day == after.Day {
-			lo = keys.After(keys.ApplicationEventKey(day, number, after.Index, after.N))
+			lo = keys.After(keys.ApplicationEventKey(day, appHash, after.Index, after.N))
 		}
 		more := true
-		r.Scan(lo, keys.ApplicationEventKey(day, number+1, 0, 0), func(k, row []byte) bool {
-			k = k[len(k)-12:]
+		r.Scan(lo, keys.ApplicationEventKey(day, appHash+1, 0, 0), func(k, row []byte) bool {
+			k = k[len(k)-12:] // the key ends with the cursor's Index (8 bytes) and N (4 bytes)
 			after = ApplicationCursor{Day: day, Index: binary.BigEndian.Uint64(k), N: binary.BigEndian.Uint32(k[8:])}
 			more = f(after, mail.MessageID(row[:keys.IDLength]), binary.BigEndian.Uint32(row[keys.IDLength:]))
 			return more
@@ -155,7 +155,7 @@ func ApplicationEvents(r Reader, application string, after ApplicationCursor, fr
 			return after
 		}
 	}
-	return l.newest
+	return eventRange.newest
 }
 
 // Before reports whether p precedes q.

@@ -127,25 +127,25 @@ func (ap *entryApplier) applyAudited(e *event.Audited, at time.Time) Result {
 		ap.w.Delete(keys.AuditTimeKey(old.Class, old.At, old.ID))
 		l.class(old.Class).Bytes -= old.Cost()
 	}
-	before := l.Last
+	previousLast := l.Last
 	for _, record := range e.Records {
-		index := keys.AuditTimeKey(record.Class, record.At, record.ID)
-		if _, repeated := ap.r.Get(index); repeated {
+		timeKey := keys.AuditTimeKey(record.Class, record.At, record.ID)
+		if _, repeated := ap.r.Get(timeKey); repeated {
 			continue
 		}
 		l.Last++
 		entry := AuditEntry{AuditRecord: record, Number: l.Last, AppendedAt: at}
 		c := l.class(record.Class)
 		ap.w.Set(keys.AuditKey(record.Class, l.Last), codec.Append(nil, &entry, describeAuditEntry))
-		ap.w.Set(index, binary.BigEndian.AppendUint64(nil, l.Last))
+		ap.w.Set(timeKey, binary.BigEndian.AppendUint64(nil, l.Last))
 		c.Bytes += entry.Cost()
 		c.AppendedAt = at
 	}
-	if l.Last == before && len(dropped) == 0 {
+	if l.Last == previousLast && len(dropped) == 0 {
 		return Duplicate
 	}
-	if l.Last > before && l.EpochOf(before) != e.Epoch {
-		l.Epochs = append(l.Epochs, AuditEpoch{ID: e.Epoch, First: before + 1})
+	if l.Last > previousLast && l.EpochOf(previousLast) != e.Epoch {
+		l.Epochs = append(l.Epochs, AuditEpoch{ID: e.Epoch, First: previousLast + 1})
 	}
 	ap.w.Set([]byte{keys.Audit}, codec.Append(nil, &l, describeAuditLog))
 	return Applied

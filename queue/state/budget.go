@@ -116,16 +116,16 @@ func (u EntryUsage) Charge(a EntryAccount, before, after uint64) {
 // Exceeded returns the account whose budget forbids changing the cost of one of a's entries, if there is one. A
 // change that does not grow is always allowed, so an account that was over its budget before format version 11
 // keeps its entries, and can renew and delete them.
-func (u EntryUsage) Exceeded(a EntryAccount, before, after uint64) (EntryAccount, bool) {
-	if after <= before {
+func (u EntryUsage) Exceeded(a EntryAccount, oldCost, newCost uint64) (EntryAccount, bool) {
+	if newCost <= oldCost {
 		return EntryAccount{}, false
 	}
 	class := EntryAccount{Class: a.Class}
-	own := u[a] + after - before
+	newUsage := u[a] + newCost - oldCost
 	switch {
-	case own > a.Limit():
+	case newUsage > a.Limit():
 		return a, true
-	case a.Application != "" && own > a.Class.Budget().Guaranteed && u[class]+after-before > class.Limit():
+	case a.Application != "" && newUsage > a.Class.Budget().Guaranteed && u[class]+newCost-oldCost > class.Limit():
 		return class, true
 	}
 	return EntryAccount{}, false

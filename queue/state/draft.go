@@ -79,7 +79,7 @@ func (d *draft) reset() {
 
 // accept validates an Accepted event and returns the draft of the new message.
 func (ap *entryApplier) accept(a *event.Accepted, at time.Time) (*draft, Result) {
-	inline := a.Parts == 0
+	inline := a.Parts == 0 // the content is in the event, not in an upload
 	switch {
 	case a.ID == "", len(a.Envelope.Recipients) == 0, a.Size < 0, a.Parts > maxParts, !hasValidPolicyActions(a),
 		inline && !isValidChunk(a.Content, a.Size, a.Encryption.Key),
@@ -107,6 +107,7 @@ func (ap *entryApplier) accept(a *event.Accepted, at time.Time) (*draft, Result)
 	d.status.retainContent = a.RetainContent
 	d.status.key = a.Encryption.Key
 	d.status.setApplications(a)
+	// A suspension applies only to the messages that were queued before it began.
 	if ap.shard.suspends(0) {
 		d.status.exemptEra = ap.shard.era
 	}
@@ -244,7 +245,8 @@ func (ap *entryApplier) putClaim(d *draft, number uint32, put func(key, value []
 	put(key, codec.EncodeWith(&ap.encoder, &ap.claim, describeClaim))
 }
 
-// reschedule moves the message's row in the due index. A zero due time removes it.
+// reschedule moves the message's row in the due index. A zero due time removes it. Each suspension of the shard has its
+// own due index, so the row also moves when the message is exempted from one.
 func (ap *entryApplier) reschedule(d *draft, due time.Time) {
 	if due.Equal(d.due) && d.status.exemptEra == d.exemptEra {
 		return
@@ -257,7 +259,7 @@ func (ap *entryApplier) reschedule(d *draft, due time.Time) {
 	}
 }
 
-// completeMessage moves a completed message's history to the closed history, and deletes its other rows except
+// completeMessage moves a completed message's history to the completed history, and deletes its other rows except
 // for retained content.
 func (ap *entryApplier) completeMessage(d *draft) {
 	rows := slices.Grow(ap.closedRecords.rows[:0], int(d.status.recordCount)+len(d.records))
@@ -290,7 +292,7 @@ func (ap *entryApplier) completeMessage(d *draft) {
 	ap.w.Delete(ap.key.ID(keys.Status, d.id))
 }
 
-// storeCompletedHistory writes ap.closed as the message's closed history, under completionDay.
+// storeCompletedHistory writes ap.closedRecords as the message's completed history, under completionDay.
 func (ap *entryApplier) storeCompletedHistory(id mail.MessageID, at time.Time) {
 	day := completionDay(id, at)
 	ap.w.Set(ap.key.Completed(day, id), codec.EncodeWith(&ap.encoder, &ap.closedRecords, describeHistoryRow))
@@ -300,7 +302,7 @@ func (ap *entryApplier) storeCompletedHistory(id mail.MessageID, at time.Time) {
 	}
 }
 
-// completionDay returns the day under which a closed history is stored: the day of completion or, if clocks
+// completionDay returns the day under which a completed history is stored: the day of completion or, if clocks
 // disagreed, the later day in the ID.
 func completionDay(id mail.MessageID, at time.Time) uint32 {
 	return max(keys.DayOf(at), keys.DayOf(id.Time()))
@@ -314,10 +316,12 @@ func (s *messageStatus) due(sum recipientSummary) time.Time {
 	return sum.Due
 }
 
-// counts returns the message's contribution to the shard's counters in the era.
-func (s *messageStatus) counts(sum recipientSummary, era uint32) Counts {
-	c := Counts{Messages: 1, Held: boolToCount(s.held || sum.Held > 0), InFlight: boolToCount(sum.InFlight > 0), ContentBytes: uint64(s.size)}
-	if era > 0 && s.exemptEra == era {
+// counts returns the message's contribution to the shard's counters. currentEra is the number of the shard's latest
+// suspension (one per restore from a backup), or 0 if it has never been suspended. The message counts as exempt if it
+// was accepted or resumed during that suspension.
+func (s *messageStatus) counts(recipients recipientSummary, currentEra uint32) Counts {
+	c := Counts{Messages: 1, Held: boolToCount(s.held || recipients.Held > 0), InFlight: boolToCount(recipients.InFlight > 0), ContentBytes: uint64(s.size)}
+	if currentEra > 0 && s.exemptEra == currentEra {
 		c.Exempt = 1
 		c.ExemptHeld = c.Held
 	}

@@ -179,7 +179,7 @@ func (ap *entryApplier) recordRow(id mail.MessageID, n uint32) []byte {
 	return row
 }
 
-// appendCompletedHistory adds the draft's records to a closed history that is stored under day. The history moves
+// appendCompletedHistory adds the draft's records to a completed history that is stored under day. The history moves
 // to the current day, so that applications have the full retention period to read the new events.
 func (ap *entryApplier) appendCompletedHistory(d *draft, day uint32, rows [][]byte) {
 	ap.indexRecords(d)

@@ -80,7 +80,7 @@ func releaseRecipient(r *Recipient) {
 
 // release applies a Released event to the message or its held recipients.
 func (d *draft) release(e *event.Released) Result {
-	if e.Exempt {
+	if e.Exempt { // the other recipients take over the hold on the whole message
 		d.distributeHold()
 	}
 	if len(e.Recipients) > 0 || e.Exempt {

@@ -70,8 +70,8 @@ func (s *entryTotals) subtract(n *Entry) {
 // size returns the bytes that the entry counts toward maxEntryBytes.
 func (n *Entry) size() uint64 { return uint64(len(n.Key) + len(n.Value) + len(n.By) + len(n.Reason)) }
 
-// applyEntryChange applies a Decoded or Unnoted event. An operator's change is also recorded as a closed history under
-// id.
+// applyEntryChange applies an EntrySet or EntryDeleted event. An operator's change is also recorded as a completed
+// history under id.
 func (ap *entryApplier) applyEntryChange(id mail.MessageID, e event.Event, at time.Time) Result {
 	if _, found := ap.lookupID(id); found {
 		return Conflict
@@ -101,46 +101,48 @@ func applyEntryEvent(r Reader, w Writer, e event.Event, at time.Time) (result Re
 }
 
 // putEntry stores a shared entry. It returns Full if that would exceed a limit.
-func putEntry(r Reader, w Writer, n Entry, mode event.Budget) Result {
-	tooLong := len(n.Key) > event.MaxEntryKeyBytes || len(n.Value) > event.MaxEntryValueBytes || len(n.By)+len(n.Reason) > event.MaxEntryValueBytes
-	if n.Key == "" || tooLong {
+func putEntry(r Reader, w Writer, entry Entry, mode event.Budget) Result {
+	tooLong := len(entry.Key) > event.MaxEntryKeyBytes || len(entry.Value) > event.MaxEntryValueBytes || len(entry.By)+len(entry.Reason) > event.MaxEntryValueBytes
+	if entry.Key == "" || tooLong {
 		return Malformed
 	}
-	s := readEntryTotals(r)
-	before := uint64(0)
-	if old, ok := LoadEntry(r, n.Key); ok {
-		s.subtract(&old)
-		before = old.Cost()
+	totals := readEntryTotals(r)
+	oldCost := uint64(0)
+	if old, ok := LoadEntry(r, entry.Key); ok {
+		totals.subtract(&old)
+		oldCost = old.Cost()
 	}
-	s.add(&n)
-	fits := s.count <= MaxEntries && s.bytes <= maxEntryBytes
-	if s.budgeted || mode != event.BudgetShared {
-		fits = chargeEntry(r, w, &s, n.Key, before, n.Cost(), mode)
+	totals.add(&entry)
+	fits := totals.count <= MaxEntries && totals.bytes <= maxEntryBytes
+	if totals.budgeted || mode != event.BudgetShared {
+		fits = chargeEntry(r, w, &totals, entry.Key, oldCost, entry.Cost(), mode)
 	}
 	if !fits {
 		return Full
 	}
-	w.Set(entryKey(n.Key), codec.Append(nil, &n, describeEntry))
-	w.Set(entryKey(""), codec.Append(nil, &s, describeEntryTotals))
+	w.Set(entryKey(entry.Key), codec.Append(nil, &entry, describeEntry))
+	// The empty key holds the totals of all entries.
+	w.Set(entryKey(""), codec.Append(nil, &totals, describeEntryTotals))
 	return Applied
 }
 
 // deleteEntry deletes a shared entry. A deletion due to expiry is Stale if the entry has been renewed.
 func deleteEntry(r Reader, w Writer, e *event.EntryDeleted, at time.Time) Result {
-	n, ok := LoadEntry(r, e.Key)
+	entry, ok := LoadEntry(r, e.Key)
 	switch {
 	case e.Key == "":
 		return Malformed
-	case !ok, !e.Until.IsZero() && (!n.Until.Equal(e.Until) || !n.IsExpired(at)):
+	// e.Until is set only for a deletion due to expiry.
+	case !ok, !e.Until.IsZero() && (!entry.Until.Equal(e.Until) || !entry.IsExpired(at)):
 		return Stale
 	}
 	s := readEntryTotals(r)
-	s.subtract(&n)
+	s.subtract(&entry)
 	if s.budgeted {
-		chargeEntry(r, w, &s, n.Key, n.Cost(), 0, event.BudgetExempt)
+		chargeEntry(r, w, &s, entry.Key, entry.Cost(), 0, event.BudgetExempt)
 	}
-	w.Delete(entryKey(n.Key))
-	if s.count == 0 {
+	w.Delete(entryKey(entry.Key))
+	if s.count == 0 { // the empty key holds the totals of all entries
 		w.Delete(entryKey(""))
 		return Applied
 	}
@@ -178,7 +180,7 @@ func HasEntries(r Reader) bool {
 	return ok
 }
 
-// hasNonTimelineEntries reports whether there are notes other than timelines, which are of no use
+// hasNonTimelineEntries reports whether there are shared entries other than timelines, which are of no use
 // without the shard.
 func hasNonTimelineEntries(r Reader) bool {
 	var timelines uint64

@@ -20,7 +20,7 @@ func overridesRemoval(e event.Event) bool {
 
 // interruptedRecipients returns the recipients that an operator has removed or bounced although the given attempt has claimed
 // them, and has no conclusive outcome for them. The values are their phases.
-func interruptedRecipients(history []Record, number uint32) map[uint32]Phase {
+func interruptedRecipients(history []Record, attemptNumber uint32) map[uint32]Phase {
 	phases := map[uint32]Phase{}
 	clearPhases := func(list []uint32, applies bool) {
 		for _, n := range list {
@@ -40,7 +40,7 @@ func interruptedRecipients(history []Record, number uint32) map[uint32]Phase {
 	for _, r := range history {
 		switch e := r.Event.(type) {
 		case *event.Claimed:
-			if e.Number == number {
+			if e.Number == attemptNumber {
 				for _, n := range e.Recipients {
 					phases[n] = InFlight
 				}
@@ -54,11 +54,11 @@ func interruptedRecipients(history []Record, number uint32) map[uint32]Phase {
 		case *event.Expanded:
 			delete(phases, e.Recipient)
 		case *event.Deferred:
-			clearPhases(e.Recipients, e.Attempt.Number == number)
+			clearPhases(e.Recipients, e.Attempt.Number == attemptNumber)
 		case *event.Returned:
-			clearPhases(e.Recipients, e.Number == number)
+			clearPhases(e.Recipients, e.Number == attemptNumber)
 		case *event.Removed:
-			if !e.Withdrawn { // a withdrawn message is not counted, and gets a Doubted of its own
+			if !e.Withdrawn { // a withdrawn message is not counted, and gets an InDoubt event of its own
 				stop(nil, Removed)
 			}
 		case *event.Bounced:
@@ -68,6 +68,7 @@ func interruptedRecipients(history []Record, number uint32) map[uint32]Phase {
 				stop(e.Drop, Removed)
 			}
 			for i := range e.Add {
+				// Replaces is 1 + the index of the replaced recipient, or 0 for none.
 				clearPhases([]uint32{e.Add[i].Replaces - 1}, e.Add[i].Replaces > 0)
 			}
 		}

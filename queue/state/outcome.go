@@ -114,7 +114,7 @@ func (d *draft) returnToPending(e *event.Returned) Result {
 	return d.updateRecipients(e.Recipients, inAttemptPredicate(e.Number), func(_ uint32, r *Recipient) { r.Requeue(timeOrDefault(e.Due, d.at)) })
 }
 
-// markInDoubt applies a Doubted event: the attempt's recipients become pending again, and the message is held
+// markInDoubt applies an InDoubt event: the attempt's recipients become pending again, and the message is held
 // if the event says so.
 func (d *draft) markInDoubt(e *event.InDoubt) Result {
 	if e.Number == 0 {
@@ -209,7 +209,7 @@ func (d *draft) edit(e *event.Edited) Result {
 	switch {
 	case len(e.Drop)+len(e.Add) == 0:
 		return Malformed
-	case e.ExpectedCount != d.status.recipients.Count():
+	case e.ExpectedCount != d.status.recipients.Count(): // the recipients have changed since the edit was planned
 		return Stale
 	}
 	for _, n := range e.Drop {
@@ -224,6 +224,7 @@ func (d *draft) edit(e *event.Edited) Result {
 	}
 	var added Recipient // replacements inherit the hold and the route of the recipient that they replace
 	for i := range e.Add {
+		// Replaces is 1 + the index of the replaced recipient, or 0. Replacements for one recipient are adjacent.
 		a := &e.Add[i]
 		if a.Replaces == 0 {
 			added = Recipient{}
@@ -282,7 +283,8 @@ func (d *draft) bounce(e *event.Bounced) Result {
 	return d.updateRecipients(e.Recipients, isQueued, func(n uint32, r *Recipient) { d.complete(n, r, Bounced) })
 }
 
-// completeAll completes all queued recipients as Removed or Bounced.
+// completeAll completes all queued recipients as Removed or Bounced. A removal also cancels the retention of the
+// content.
 func (d *draft) completeAll(phase Phase) Result {
 	d.status.retainContent = d.status.retainContent && phase != Removed
 	d.removed = phase == Removed

@@ -50,11 +50,11 @@ func Load(r Reader, id mail.MessageID) (*Message, bool) {
 	return m, ok
 }
 
-// load is Load without the conversion of timestamps.
+// load is Load without the conversion of timestamps. If r is a RowCache, it caches the decoded message there.
 func load(r Reader, id mail.MessageID) (*Message, bool) {
 	key := keys.IDKey(keys.Status, id)
 	rows := readRows(r, key, keys.IDKey(keys.Message, id), keys.ShardKey())
-	if rows[0] == nil {
+	if rows[0] == nil { // rows holds the status, the message and the shard's row, in that order
 		return nil, false
 	}
 	s := decodeShard(r, rows[2])
@@ -66,7 +66,7 @@ func load(r Reader, id mail.MessageID) (*Message, bool) {
 	}
 	st := decodeRow(key, rows[0], describeStatus)
 	if cached && st.recipients.IsChunked() { // the other rows must come from the same snapshot
-		return load(struct{ Reader }{r}, id)
+		return load(struct{ Reader }{r}, id) // hides the cache
 	}
 	l := assembleMessage(r, id, &st, rows[1])
 	if !cached {
@@ -76,7 +76,7 @@ func load(r Reader, id mail.MessageID) (*Message, bool) {
 	return l.clone().message(s), true
 }
 
-// loadedMessage is a decoded message and the era in which it is free.
+// loadedMessage is a decoded message and the number of the suspension from which it is exempt.
 type loadedMessage struct {
 	Message
 	exemptEra uint32
@@ -200,7 +200,8 @@ func CountDue(r Reader, until time.Time) uint64 {
 	return n
 }
 
-// scanDue calls f for the keys of an era's due index that follow from and are due at or before until.
+// scanDue calls f for the keys of a due index that follow from and are due at or before until. era selects the index:
+// that of the messages exempt from the suspension with this number, or 0 for all other messages.
 func scanDue(r Reader, era uint32, from DueRow, until time.Time, f func(key []byte) bool) {
 	lo := keys.DueIndex(era)
 	timeline := TimelineOf(r)
@@ -283,7 +284,7 @@ func EachQueuedFrom(r Reader, lo, hi mail.MessageID, f func(mail.MessageID) bool
 	r.Scan(keys.IDKey(keys.Status, lo), keys.IDKey(keys.Status, hi), func(k, _ []byte) bool { return f(mail.MessageID(k[1:])) })
 }
 
-// EachCompletedID calls f for each ID with a closed history, including abandoned IDs, ordered by day and ID.
+// EachCompletedID calls f for each ID with a completed history, including abandoned IDs, ordered by day and ID.
 func EachCompletedID(r Reader, f func(mail.MessageID) bool) {
 	r.Scan([]byte{keys.Completed}, []byte{keys.Completed + 1}, func(k, _ []byte) bool {
 		return f(mail.MessageID(k[5:]))
@@ -348,7 +349,7 @@ func IsEmpty(r Reader) bool {
 // below it (PROTOCOL 20).
 func LastTimestamp(r Reader) time.Time { return readShard(r).lastTimestamp }
 
-// HistoryDays returns the days that have closed history, in ascending order.
+// HistoryDays returns the days that have completed history, in ascending order.
 func HistoryDays(r Reader) []uint32 { return readShard(r).days }
 
 // readShard returns the shard's row, or the zero value for a new shard.

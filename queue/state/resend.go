@@ -7,7 +7,7 @@ import (
 	"quorumta/queue/event"
 )
 
-// applyResent applies a group that starts with Requeued: it queues the copy that the other events describe, and
+// applyResent applies a group that starts with Resent: it queues the copy that the other events describe, and
 // records that in the original, which ends its retention for the resent recipients.
 func (ap *entryApplier) applyResent(g event.Group, e *event.Resent, at time.Time) Result {
 	g.Events = g.Events[1:]

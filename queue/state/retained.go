@@ -92,7 +92,7 @@ func scanRetained(r Reader, lo, hi []byte, f func(RetainedContent) bool) {
 	r.Scan(lo, hi, func(k, row []byte) bool {
 		completedAt, id := keys.ParseDue(k)
 		retained := RetainedContent{ID: id, CompletedAt: completedAt, Parts: binary.BigEndian.Uint32(row)}
-		if len(row) > 4 {
+		if len(row) > 4 { // the number of parts is followed by the key ID, if any
 			retained.Key = encryption.KeyID(binary.BigEndian.Uint64(row[4:]))
 		}
 		return f(retained)

@@ -16,9 +16,9 @@ type shardRow struct {
 	counts Counts
 	// lastTimestamp is the newest time of any applied group.
 	lastTimestamp time.Time
-	// days lists the days that have closed history, in ascending order.
+	// days lists the days that have completed history, in ascending order.
 	days []uint32
-	// suspension is in effect unless its time is zero. era counts the suspensions.
+	// suspension is in effect unless its time is zero. era is the number of the latest suspension, counted from 1.
 	suspension Suspension
 	era        uint32
 	// fingerprints is the state of the deduplication keys derived from content.
@@ -35,7 +35,8 @@ type shardRow struct {
 	totals      totalsHeader
 }
 
-// suspends reports whether the current suspension applies to a message that is free in the given era.
+// suspends reports whether the shard is suspended and a message is subject to that. Suspensions are numbered by era,
+// and exemptEra is the one from which the message is exempt, or 0 for none.
 func (s *shardRow) suspends(exemptEra uint32) bool {
 	return !s.suspension.At.IsZero() && exemptEra != s.era
 }
@@ -84,7 +85,7 @@ type messageStatus struct {
 	hosts       []string
 	// recipients holds the recipients, or loads them on demand.
 	recipients recipientList
-	// exemptEra is the era in which the message is exempt from suspension, or 0.
+	// exemptEra is the number of the suspension (shardRow.era) from which the message is exempt, or 0 for none.
 	exemptEra uint32
 	// application and assigned are the application numbers under which events are indexed, or 0: those of the API
 	// key, and of another name that a rule assigned.
@@ -138,7 +139,7 @@ func describeRecord(f *codec.Fields, r *Record) {
 // historyRow is the row of a completed message: its encoded history records, in order.
 type historyRow struct{ rows [][]byte }
 
-// describeHistoryRow encodes or decodes a closed history.
+// describeHistoryRow encodes or decodes a completed history.
 func describeHistoryRow(f *codec.Fields, r *historyRow) { codec.Strings(f, 1, &r.rows) }
 
 // describeClaim encodes or decodes a row of the claims index.

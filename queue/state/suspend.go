@@ -6,8 +6,8 @@ import (
 	"quorumta/queue/event"
 )
 
-// suspend suspends all queued messages by starting a new era. It writes only the shard's row, because each era
-// has its own due index.
+// suspend suspends all queued messages. It increments era, the number of the latest suspension, which ends all earlier
+// exemptions. It writes only the shard's row, because each era has its own due index.
 func (ap *entryApplier) suspend(e *event.Suspended, at time.Time) Result {
 	ap.shard.suspension = Suspension{At: at, By: e.By, Backup: e.Backup}
 	ap.shard.era++
@@ -42,7 +42,8 @@ func CountHeld(r Reader) (held, suspended uint64) {
 	return suspended + s.counts.ExemptHeld, suspended
 }
 
-// activeEras returns the eras whose due indexes are currently eligible for delivery.
+// activeEras returns the eras (suspension numbers) whose due indexes are eligible for delivery. During a suspension
+// that is only the current one, which indexes the exempt messages. Otherwise it is all of them.
 func (s *shardRow) activeEras() []uint32 {
 	if s.suspends(0) {
 		return []uint32{s.era}

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// TimelinePrefix starts the key of the note that stores a shard's Timeline.
+	// TimelinePrefix starts the key of the shared entry that stores a shard's Timeline.
 	TimelinePrefix = "timeline/"
 	// maxCorrections limits the length of a Timeline. The oldest correction is dropped first.
 	maxCorrections = 16
@@ -44,7 +44,7 @@ func (c correction) toStamp(wall int64) int64 { return max(c.stamp+(wall-c.wall)
 // fromMilli converts milliseconds since 1970 to a UTC time.
 func fromMilli(ms int64) time.Time { return time.UnixMilli(ms).UTC() }
 
-// TimelineKey returns the key of the note that stores the shard's timeline.
+// TimelineKey returns the key of the shared entry that stores the shard's timeline.
 func TimelineKey(shard uint16) string { return TimelinePrefix + strconv.Itoa(int(shard)) }
 
 // ParseTimeline decodes the result of Encode.
@@ -55,7 +55,7 @@ func ParseTimeline(value string) (t Timeline) {
 	return t
 }
 
-// Encode returns the value of the timeline's note: two big-endian 64-bit numbers for each
+// Encode returns the value of the timeline's shared entry: two big-endian 64-bit numbers for each
 // correction, the timestamp and the wall-clock time, oldest first.
 func (t Timeline) Encode() string {
 	var b []byte
@@ -269,16 +269,16 @@ func (t Timeline) ConvertRecords(list []Record) []Record {
 	return converted
 }
 
-// ConvertEntry returns a stored note with wall-clock times. A note that was written by a clock that was
-// ahead keeps its TTL, counted from the correction.
-func (t Timeline) ConvertEntry(n Entry) Entry {
-	stamp := n.At
-	n.At = t.ToWall(stamp)
-	wrongClock := !t.ToStamp(n.At).Equal(stamp)
-	if wrongClock && n.At.Before(stamp) && n.Until.After(stamp) {
-		n.Until = n.At.Add(n.Until.Sub(stamp))
+// ConvertEntry returns a stored shared entry with wall-clock times. An entry that was written by a clock that was ahead
+// keeps its TTL, counted from the correction.
+func (t Timeline) ConvertEntry(entry Entry) Entry {
+	stamp := entry.At
+	entry.At = t.ToWall(stamp)
+	wrongClock := !t.ToStamp(entry.At).Equal(stamp)
+	if wrongClock && entry.At.Before(stamp) && entry.Until.After(stamp) {
+		entry.Until = entry.At.Add(entry.Until.Sub(stamp))
 	}
-	return n
+	return entry
 }
 
 // convertDue returns a copy of the event with its due time converted, or the event itself if it has none.

@@ -25,6 +25,7 @@ func EachQueuedWith(r Reader, lo, hi mail.MessageID, needs Traits, f func(id mai
 		st := decodeRow(k, row, describeStatus)
 		has := st.possibleTraits()
 		has.Held = has.Held || s.suspends(st.exemptEra)
+		// The key is one byte for the row type, followed by the ID.
 		return f(mail.MessageID(k[1:]), (has.Held || !needs.Held) && (has.Doubted || !needs.Doubted))
 	})
 }

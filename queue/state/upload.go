@@ -110,7 +110,7 @@ func (ap *entryApplier) dropUpload(id mail.MessageID, u *uploadRow) {
 	ap.shard.countKey(u.key, keyUseChange{uploads: -1})
 }
 
-// pruneHistory deletes one day's closed history. IDs remain known for at least an hour after completion,
+// pruneHistory deletes one day's completed history. IDs remain known for at least an hour after completion,
 // regardless of the retention (PROTOCOL 17).
 func (ap *entryApplier) pruneHistory(e *event.Pruned, at time.Time) Result {
 	if at.Before(keys.DayEnd(e.Day).Add(time.Hour)) {

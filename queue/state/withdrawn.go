@@ -35,7 +35,7 @@ func (ap *entryApplier) applyWithdrawnInDoubt(id mail.MessageID, e *event.InDoub
 	return Applied
 }
 
-// isWithdrawnInDoubt reports whether e is a Doubted event with Recalled set.
+// isWithdrawnInDoubt reports whether e is an InDoubt event with Withdrawn set.
 func isWithdrawnInDoubt(e event.Event) bool {
 	d, ok := e.(*event.InDoubt)
 	return ok && d.Withdrawn

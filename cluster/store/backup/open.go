@@ -15,30 +15,30 @@ func Open(r io.ReaderAt, size int64) (Header, []*snapshot.Index, error) {
 	if err != nil {
 		return Header{}, nil, err
 	}
-	at := in.start
+	offset := in.start
 	var shards []*snapshot.Index
 	for {
 		head := make([]byte, sectionSize+checksumSize)
-		if _, err := r.ReadAt(head, at); err != nil {
+		if _, err := r.ReadAt(head, offset); err != nil {
 			return in.header, nil, damagedf("the file ends after section %d: %w", len(shards), err)
 		}
 		if head[0] == trailerTag {
-			if n := binary.BigEndian.Uint32(head[1:]); int(n) != len(shards) || at+1+4+32 != size {
+			if n := binary.BigEndian.Uint32(head[1:]); int(n) != len(shards) || offset+1+4+32 != size { // the trailer: tag, number of sections, SHA-256
 				return in.header, nil, damagedf("the data is not the expected length")
 			}
 			return in.header, shards, nil
 		}
 		length := binary.BigEndian.Uint64(head[1:])
-		at += int64(len(head))
+		offset += int64(len(head))
 		sum := binary.BigEndian.Uint32(head[sectionSize:])
-		if head[0] != sectionTag || sum != crc32.Checksum(head[:sectionSize], castagnoli) || length > uint64(size-at) {
+		if head[0] != sectionTag || sum != crc32.Checksum(head[:sectionSize], castagnoli) || length > uint64(size-offset) {
 			return in.header, nil, damagedf("section %d is truncated or damaged", len(shards)+1)
 		}
-		x, err := snapshot.NewIndex(io.NewSectionReader(r, at, int64(length)), int64(length))
+		x, err := snapshot.NewIndex(io.NewSectionReader(r, offset, int64(length)), int64(length))
 		if err != nil {
 			return in.header, nil, damagedf("section %d: %w", len(shards)+1, err)
 		}
 		shards = append(shards, x)
-		at += int64(length)
+		offset += int64(length)
 	}
 }

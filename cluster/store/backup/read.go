@@ -229,7 +229,7 @@ func Verify(r io.Reader) (Header, []Section, error) {
 	}
 }
 
-// StateID returns the lineage for a shard restored into cluster. It is the same on all members that restore
+// StateID returns the state ID for a shard restored into cluster. It is the same on all members that restore
 // the same backup, and differs between clusters and between backups.
 func StateID(cluster string, s Section) (stateID [16]byte) {
 	b := append([]byte("quorumta lineage\x00"), cluster...)

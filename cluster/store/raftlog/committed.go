@@ -20,7 +20,7 @@ type commitRecord struct {
 	written     uint64 // the index that was last added to a batch
 }
 
-// loadCommitted reads the note from disk.
+// loadCommitted reads the index and term of the last committed entry from disk, if they are stored.
 func (l *Log) loadCommitted() error {
 	v, err := l.Get([]byte(committedKey))
 	if errors.Is(err, errNotFound) {
@@ -34,7 +34,7 @@ func (l *Log) loadCommitted() error {
 	return err
 }
 
-// RecordCommitted records that an entry is committed. The note becomes durable with the next append, or with
+// RecordCommitted records that an entry is committed. The record becomes durable with the next append, or with
 // SaveCommitted.
 func (l *Log) RecordCommitted(index, term uint64) {
 	n := &l.committed
@@ -54,7 +54,7 @@ func (l *Log) Committed() (index, term uint64) {
 	return n.index, n.term
 }
 
-// SaveCommitted makes the note durable. It writes nothing if an append has already done so.
+// SaveCommitted makes the commit record durable. It writes nothing if an append has already done so.
 func (l *Log) SaveCommitted() error {
 	batch := l.o.DB.NewBatch()
 	if err := l.addCommitted(batch); err != nil || batch.Empty() {
@@ -64,7 +64,7 @@ func (l *Log) SaveCommitted() error {
 	return l.commit("write the Raft commit index", batch, pebble.Sync)
 }
 
-// addCommitted adds the note to the batch if it has changed.
+// addCommitted adds the commit record to the batch if it has changed.
 func (l *Log) addCommitted(batch *pebble.Batch) error {
 	n := &l.committed
 	n.mu.Lock()
@@ -79,5 +79,5 @@ func (l *Log) addCommitted(batch *pebble.Batch) error {
 	return batch.Set(nameKey(l.shard, kindStable, []byte(committedKey)), value[:], nil)
 }
 
-// committedBytes exceeds the space that the note takes in a batch.
+// committedBytes exceeds the space that the commit record takes in a batch.
 const committedBytes = 48

@@ -41,7 +41,8 @@ func (l *Log) Inline(selected func(Ref) bool) (copied int64, err error) {
 	}
 }
 
-// inlineEntry rewrites an entry with its data, unless it no longer refers to ref.
+// inlineEntry rewrites a log entry so that it contains its data instead of a reference to a bulk file. It does nothing
+// if the entry no longer refers to ref.
 func (l *Log) inlineEntry(index uint64, ref Ref, data []byte) error {
 	defer l.lockRewriting()()
 	key := indexKey(l.shard, kindEntry, index)
@@ -50,14 +51,14 @@ func (l *Log) inlineEntry(index uint64, ref Ref, data []byte) error {
 		return nil
 	}
 	var entry raft.Log
-	now, isExternal := RefOf(row)
+	currentRef, isExternal := RefOf(row)
 	if err == nil {
 		err = errors.Join(decodeEntry(row, index, &entry), closer.Close())
 	}
 	if err != nil {
 		return l.o.Fail(fmt.Errorf("shard %d: error reading Raft log entry %d: %w", l.shard, index, err))
 	}
-	if !isExternal || now != ref {
+	if !isExternal || currentRef != ref {
 		return nil
 	}
 	entry.Data = data
@@ -82,8 +83,8 @@ func (l *Log) entryRefersTo(index uint64, ref Ref) bool {
 	if err != nil {
 		return true
 	}
-	now, isExternal := RefOf(row)
-	return closer.Close() != nil || (isExternal && now == ref)
+	currentRef, isExternal := RefOf(row)
+	return closer.Close() != nil || (isExternal && currentRef == ref)
 }
 
 // BytesFrom estimates the size of the entries from the index to the end of the log.

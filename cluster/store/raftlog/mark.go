@@ -189,7 +189,8 @@ func encodeMark(shard uint16, seq uint64, v markValue) []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-// decodeMark parses a slot. ok is false if it is invalid or belongs to another shard.
+// decodeMark parses one of the two on-disk copies of a shard's high-water mark. ok is false if it is invalid or belongs
+// to another shard.
 func decodeMark(b []byte, shard uint16) (seq uint64, v markValue, ok bool) {
 	if len(b) < 8 || string(b[:4]) != markMagic || binary.BigEndian.Uint16(b[6:]) != shard {
 		return 0, markValue{}, false
@@ -241,7 +242,8 @@ func (f *MarkFile) OpenMark(shard uint16, expected bool) (*HighWaterMark, error)
 	return m, nil
 }
 
-// loadLocked reads both slots and adopts the newer valid one, if there is one.
+// loadLocked reads both on-disk copies of the mark and adopts the newer valid one, if there is one. It returns
+// ErrMarkDamaged if a copy is damaged and none is valid.
 func (m *HighWaterMark) loadLocked() (found bool, err error) {
 	damaged := false
 	for slot := range uint64(2) {
@@ -253,7 +255,7 @@ func (m *HighWaterMark) loadLocked() (found bool, err error) {
 		seq, v, ok := decodeMark(b[:n], m.shard)
 		switch {
 		case !ok:
-			damaged = damaged || [markRecordSize]byte(b) != [markRecordSize]byte{}
+			damaged = damaged || [markRecordSize]byte(b) != [markRecordSize]byte{} // all zeros means never written
 		case !found || seq > m.seq:
 			found = true
 			m.seq = seq

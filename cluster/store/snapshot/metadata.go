@@ -12,7 +12,7 @@ import (
 // Metadata describes a snapshot. A snapshot exists only once its metadata file does. The file "<id>.label" contains:
 //
 //	magic 4 · version 2 · kind 1 · snapshot version 2 · index 8 · term 8 ·
-//	configuration index 8 · size of the data 8 · lineage 16 · configuration
+//	configuration index 8 · size of the data 8 · state ID 16 · configuration
 //	(as raft encodes it) · CRC32C 4
 //
 // Numbers are big-endian, and the checksum covers all preceding bytes. The ID consists of the snapshot's

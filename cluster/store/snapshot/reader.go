@@ -134,8 +134,8 @@ func (r *Reader) parseFrame(b []byte, f func(key, value []byte) error) error {
 }
 
 // checkTrailer verifies the trailer's count and digest, and that nothing follows it.
-func (r *Reader) checkTrailer(zero []byte) error {
-	b, err := r.readChecked("trailer", zero, trailerSize)
+func (r *Reader) checkTrailer(endMarker []byte) error {
+	b, err := r.readChecked("trailer", endMarker, trailerSize)
 	if err != nil {
 		return err
 	}

@@ -182,7 +182,7 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 func (s *Store) DownloadFile() (vfs.FS, string) { return s.o.FS, s.dir.DownloadPath() }
 
 // PendingRestore returns the newest snapshot if it was received and still has to be restored, because the state is
-// behind it, has another lineage, or had its restore interrupted.
+// behind it, has another state ID, or had its restore interrupted.
 func (s *Store) PendingRestore() (id string, index, term uint64, ok bool) {
 	metadata := s.dir.Newest()
 	if metadata == nil || !s.awaitsRestore(metadata) {
@@ -227,8 +227,9 @@ func (s *Store) LastIncluded() (index, term uint64) {
 	return metadata.Index, metadata.Term
 }
 
-// saveMetadata durably makes metadata the newest snapshot. It ignores a metadata-only snapshot if the newest snapshot has a higher index or
-// awaits restore, which happens when one is received while the marker is being created.
+// saveMetadata durably makes metadata the newest snapshot. It ignores a metadata-only snapshot if the newest snapshot
+// has a higher index or awaits restore, which happens when one is received while the metadata-only one is being
+// created.
 func (s *Store) saveMetadata(metadata *Metadata) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

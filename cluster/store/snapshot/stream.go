@@ -163,7 +163,7 @@ func (w *Writer) WritePair(key, value []byte) error {
 		return w.err
 	}
 	if len(w.frame) == 0 {
-		w.frame = append(w.frame, 0, 0, 0, 0)
+		w.frame = append(w.frame, 0, 0, 0, 0) // reserved for the frame's length
 	}
 	w.frame = append(binary.AppendUvarint(w.frame, uint64(len(key))), key...)
 	w.frame = append(binary.AppendUvarint(w.frame, uint64(len(value))), value...)

@@ -76,19 +76,20 @@ func (c *Changes) add(key string, n *change) {
 	c.account(n, 1)
 }
 
-// replace overwrites the change old with n. Deleting a fresh row removes the change entirely.
-func (c *Changes) replace(key string, old, n *change) {
+// replace overwrites the change old with next. Deleting a row that does not exist in Pebble yet removes the change
+// entirely.
+func (c *Changes) replace(key string, old, next *change) {
 	c.account(old, -1)
-	if d := old.data; d != nil && d.sliceCount == 0 && d != n.data {
+	if d := old.data; d != nil && d.sliceCount == 0 && d != next.data {
 		c.released = append(c.released, d.Ref)
 	}
-	if old.isNew && n.row == nil {
+	if old.isNew && next.row == nil {
 		delete(c.byKey, key)
 		c.size -= changeOverhead + len(key)
 		return
 	}
-	n.isNew = old.isNew
-	*old = *n
+	next.isNew = old.isNew
+	*old = *next
 	c.account(old, 1)
 }
 

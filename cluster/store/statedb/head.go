@@ -28,7 +28,7 @@ type Head struct {
 // The encoding of a head:
 //
 //	+---------+---------+------+-------+---------+---------+
-//	| version | applied | term | chain | lineage | cluster |
+//	| version | applied | term | chain | StateID | cluster |
 //	| 1       | 8 BE    | 8 BE | 32    | 16      | ...     |
 //	+---------+---------+------+-------+---------+---------+
 //

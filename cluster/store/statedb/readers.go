@@ -45,6 +45,7 @@ func (r *Readers) Epoch() uint64 {
 // Wait reports whether all reads that were in progress at the call have ended within the
 // timeout. Like Epoch, it is called by one goroutine at a time.
 func (r *Readers) Wait(ctx context.Context, timeout time.Duration) bool {
+	// Once the epoch has advanced by two, all current reads have ended. Each call of Epoch advances it by at most one.
 	target := r.epoch.Load() + 2
 	deadline := time.Now().Add(timeout)
 	backoff := timeutil.Backoff{Min: 100 * time.Microsecond, Max: 50 * time.Millisecond}

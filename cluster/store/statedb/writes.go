@@ -21,6 +21,8 @@ func (w *Writes) Set(key, value []byte, isNew bool, d *EntryData) {
 // Delete records a call of Changes.Delete.
 func (w *Writes) Delete(key []byte) { w.add(key, change{}) }
 
+// add appends a change for key, and adds the memory that it uses to w.size. A row that is a slice of a log entry is not
+// counted.
 func (w *Writes) add(key []byte, n change) {
 	w.keys = append(w.keys, key...)
 	w.list = append(w.list, write{n, len(w.keys)})

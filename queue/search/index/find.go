@@ -131,6 +131,7 @@ func (w *CandidateIterator) chooseClause(clauses []Clause, queuedCount int, live
 	}
 	w.clause = best.clause
 	w.days = best.days
+	// Use the index if the candidates are few, or a small fraction of the messages. Otherwise a scan is faster.
 	return fewest < 1000 || fewest < messages/minSelectivity
 }
 
@@ -264,7 +265,7 @@ func (w *CandidateIterator) matchAny(day uint32, hashes []uint64, wanted map[uin
 }
 
 // scanBuckets reads a day's buckets with the prefix bucket, and adds the messages that have hash to into.
-func (w *CandidateIterator) scanBuckets(day uint32, bucket uint16, hash uint64, wanted map[uint32]segment, into map[uint32]bitmap) error {
+func (w *CandidateIterator) scanBuckets(day uint32, bucket uint16, hash uint64, segmentsByNumber map[uint32]segment, into map[uint32]bitmap) error {
 	prefix := binary.BigEndian.AppendUint16(dayKey(rowBucket, w.shard, day), bucket)
 	it, err := dbOf(w.index).NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: prefixEnd(prefix)})
 	if err != nil {
@@ -272,7 +273,7 @@ func (w *CandidateIterator) scanBuckets(day uint32, bucket uint16, hash uint64, 
 	}
 	for ok := it.First(); ok; ok = it.Next() {
 		number := binary.BigEndian.Uint32(it.Key()[len(prefix):])
-		seg, found := wanted[number]
+		seg, found := segmentsByNumber[number]
 		if !found || bucketPrefix(hash, seg.bucketBits) != bucket {
 			continue
 		}

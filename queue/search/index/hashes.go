@@ -14,7 +14,7 @@ import (
 	"quorumta/queue/search/syntax"
 )
 
-// The field that a mark belongs to. These letters are hashed into the stored marks.
+// The field that a hash belongs to. These letters are part of the hashed input.
 const (
 	fieldSender    = 's' // address, local-part, domain and parent domains
 	fieldRecipient = 'r' // the same
@@ -37,7 +37,7 @@ type termHasher struct {
 	hashes []uint64
 }
 
-// add adds the mark for a field's normalized text, unless that is empty.
+// add adds the hash for a field's normalized text, unless that is empty.
 func (m *termHasher) add(field byte, text string) {
 	if text != "" {
 		m.text = append(append(m.text[:0], field), text...)
@@ -45,7 +45,7 @@ func (m *termHasher) add(field byte, text string) {
 	}
 }
 
-// addWords adds a mark for each word of text.
+// addWords adds a hash for each word of text.
 func (m *termHasher) addWords(field byte, text string) {
 	m.words = syntax.AppendNormalized(m.words[:0], text)
 	for rest := m.words; len(rest) > 0; {
@@ -56,7 +56,7 @@ func (m *termHasher) addWords(field byte, text string) {
 	}
 }
 
-// addDomain adds marks for a name and its parent domains, except the top-level domain.
+// addDomain adds hashes for a name and its parent domains, except the top-level domain.
 func (m *termHasher) addDomain(field byte, name string) {
 	for name = mail.Fold(name); name != ""; {
 		m.add(field, name)
@@ -68,7 +68,7 @@ func (m *termHasher) addDomain(field byte, name string) {
 	}
 }
 
-// addAddress adds marks for an address, its local-part and its domains.
+// addAddress adds hashes for an address, its local-part and its domains.
 func (m *termHasher) addAddress(field byte, a mail.Address) {
 	if a.IsNull() {
 		m.add(field, "<>")
@@ -98,7 +98,7 @@ func isSimpleLocal(local string) bool {
 	return local != ""
 }
 
-// eventHashes returns the marks that e adds to its message. The slice is valid until the next call.
+// eventHashes returns the hashes that e adds to its message. The slice is valid until the next call.
 func (m *termHasher) eventHashes(e event.Event) []uint64 {
 	m.hashes = m.hashes[:0]
 	switch e := e.(type) {
@@ -140,7 +140,7 @@ func (m *termHasher) eventHashes(e event.Event) []uint64 {
 	return m.hashes
 }
 
-// addAccepted adds marks for the envelope, headers, client and application of an accepted message.
+// addAccepted adds hashes for the envelope, headers, client and application of an accepted message.
 func (m *termHasher) addAccepted(e *event.Accepted) {
 	m.addAddress(fieldSender, e.Envelope.From)
 	for i := range e.Envelope.Recipients {
@@ -168,7 +168,7 @@ func (m *termHasher) addAccepted(e *event.Accepted) {
 	}
 }
 
-// addAttempt adds marks for the host and reply of an attempt.
+// addAttempt adds hashes for the host and reply of an attempt.
 func (m *termHasher) addAttempt(a *event.Attempt) {
 	if a.IP != a.Host {
 		m.add(fieldHost, a.IP)
@@ -184,7 +184,7 @@ func (m *termHasher) addAttempt(a *event.Attempt) {
 
 // Clause is a condition that the index can evaluate.
 type Clause struct {
-	// A message matches if it has one mark from each list in Hashes. All come from one event, and so are in one
+	// A message matches if it has one hash from each list in Hashes. All come from one event, and so are in one
 	// segment.
 	Hashes [][]uint64
 	// MayMatchQueued is set if any queued message may match too.
@@ -232,7 +232,7 @@ var fieldsByKind = map[syntax.Kind][]byte{
 	syntax.Text: {fieldSubject, fieldReply}, syntax.Subject: {fieldSubject}, syntax.Reply: {fieldReply},
 }
 
-// termHashes returns the alternative marks for a term: one list for its value, or one for each word of a text
+// termHashes returns the alternative hashes for a term: one list for its value, or one for each word of a text
 // term.
 func termHashes(t *syntax.Term) (lists [][]uint64) {
 	texts := []string{t.Text}

@@ -14,8 +14,8 @@ import (
 //	c shard(2)                             times up to which records are indexed and counted, in ms
 //	s shard(2) day(4) number(4)            segment
 //	i shard(2) day(4) number(4) row(2)     IDs of 128 messages of a segment
-//	p shard(2) day(4) begin(2) number(4)   bucket: postings whose marks start with begin
-//	t shard(2) day(4) mark(8) number(4)    bitmap of the segment's messages with a common hash
+//	p shard(2) day(4) begin(2) number(4)   bucket: postings whose hashes start with begin
+//	t shard(2) day(4) hash(8) number(4)    bitmap of the segment's messages with a common hash
 //	o shard(2) day(4) hour(1) domain       outcomes of an hour
 //
 // A day's buckets with the same prefix are adjacent, because a search reads one from each segment. An index
@@ -92,6 +92,7 @@ var errCorruptRow = errors.New("an entry in the search index is corrupt")
 
 // decodeSegment decodes the key and value of a segment's metadata row.
 func decodeSegment(k, v []byte) (s segment, err error) {
+	// Key: row type (1 byte), shard (2), day (4), number (4). Value: bucket bits (1), count (4), oldest and newest ID.
 	if len(k) != 11 || len(v) != 5+2*keys.IDLength {
 		return s, errCorruptRow
 	}

@@ -225,7 +225,7 @@ func (x *Index) scanHours(shard uint16, first, last uint32, f func(HourKey, Outc
 		return err
 	}
 	for ok := it.First(); ok; ok = it.Next() {
-		k := it.Key()
+		k := it.Key() // row type (1 byte), shard (2), day (4), hour of the day (1), domain
 		f(HourKey{binary.BigEndian.Uint32(k[3:])*24 + uint32(k[7]), string(k[8:])}, decodeOutcomeCounts(it.Value()))
 	}
 	return it.Close()

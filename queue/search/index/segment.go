@@ -14,7 +14,7 @@ const (
 	// maxMessages limits the messages in a segment, so that their numbers fit in 16 bits.
 	maxMessages = 32768
 	// maxPostings limits the memory of a segment being built, since messages with many recipients have many
-	// marks.
+	// hashes.
 	maxPostings = 4 << 20
 	// A hash shared by more than 1 in commonDivisor messages of a segment is stored as a bitmap, which is
 	// smaller. Its posting then has storedAsBitmap as the message number.
@@ -22,7 +22,7 @@ const (
 	commonDivisor  = 48
 	// idsPerRow is the number of IDs per row.
 	idsPerRow = 128
-	// A bucket holds a segment's postings whose marks share a prefix, about postingsPerBucket of them.
+	// A bucket holds a segment's postings whose hashes share a prefix, about postingsPerBucket of them.
 	postingsPerBucket = 256
 	maxBucketBits     = 12
 	postingLength     = 6
@@ -54,7 +54,7 @@ type segmentBuilder struct {
 	day        uint32
 	ids        []byte // concatenated message IDs
 	numberByID map[plainID]uint16
-	// Each posting is the top 48 bits of a mark and a 16-bit message number.
+	// Each posting is the top 48 bits of a hash and a 16-bit message number.
 	postings []uint64
 	// lastTimestamp is the timestamp of the newest record.
 	lastTimestamp time.Time
@@ -146,33 +146,34 @@ func (b *segmentBuilder) write(out setter, shard uint16, number uint32) (segment
 	return s, out.Set(segmentKey(shard, s), s.encode(), nil)
 }
 
-// buckets partitions the postings by the top bits of their marks.
+// buckets partitions the postings by the top bits of their hashes.
 func (b *segmentBuilder) buckets(bits uint8) [][]uint64 {
-	ends := make([]int, 1<<bits+1)
+	// This is a counting sort: bucket i occupies sorted[bounds[i]:bounds[i+1]].
+	bounds := make([]int, 1<<bits+1)
 	for _, p := range b.postings {
-		ends[p>>(64-bits)+1]++
+		bounds[p>>(64-bits)+1]++
 	}
-	for i := range len(ends) - 1 {
-		ends[i+1] += ends[i]
+	for i := range len(bounds) - 1 {
+		bounds[i+1] += bounds[i]
 	}
 	sorted := make([]uint64, len(b.postings))
-	at := slices.Clone(ends)
+	nextFree := slices.Clone(bounds)
 	for _, p := range b.postings {
 		bucket := p >> (64 - bits)
-		sorted[at[bucket]] = p
-		at[bucket]++
+		sorted[nextFree[bucket]] = p
+		nextFree[bucket]++
 	}
 	list := make([][]uint64, 1<<bits)
 	for i := range list {
-		list[i] = sorted[ends[i]:ends[i+1]]
+		list[i] = sorted[bounds[i]:bounds[i+1]]
 	}
 	return list
 }
 
-// hashOf returns the top 48 bits of a posting or mark, which are the ones that are compared.
+// hashOf returns the top 48 bits of a posting or hash, which are the ones that are compared.
 func hashOf(posting uint64) uint64 { return posting &^ 0xffff }
 
-// commonHashes returns a bitmap for each mark in the bucket that many messages share.
+// commonHashes returns a bitmap for each hash in the bucket that many messages share.
 func (b *segmentBuilder) commonHashes(bucket []uint64) map[uint64]bitmap {
 	threshold := max(b.count()/commonDivisor, postingsPerBucket)
 	if len(bucket) <= threshold {
@@ -196,7 +197,7 @@ func (b *segmentBuilder) commonHashes(bucket []uint64) map[uint64]bitmap {
 	return sets
 }
 
-// appendBucket appends the encoded postings of a bucket to row. Each is bits 16 to 47 of the mark and the
+// appendBucket appends the encoded postings of a bucket to row. Each is bits 16 to 47 of the hash and the
 // message number.
 func appendBucket(row []byte, bucket []uint64, sets map[uint64]bitmap) []byte {
 	add := func(hash uint64, n uint16) {
@@ -216,7 +217,7 @@ func appendBucket(row []byte, bucket []uint64, sets map[uint64]bitmap) []byte {
 // addFromBucket adds the messages that have hash in an encoded bucket. It returns true if they are stored in a
 // separate bitmap instead.
 func (s bitmap) addFromBucket(row []byte, hash uint64) (common bool) {
-	want := uint32(hash >> 16)
+	want := uint32(hash >> 16) // a stored posting is bits 16 to 47 of the hash, and a 16-bit message number
 	for ; len(row) >= postingLength; row = row[postingLength:] {
 		if binary.BigEndian.Uint32(row) != want {
 			continue

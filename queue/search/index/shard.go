@@ -411,6 +411,7 @@ func (b *backfill) readCompleted(r state.Reader, add func([]state.Record, uint32
 			b.day = day
 			b.lastID = ""
 		}
+		// The range starts just after lastID, and "~" sorts after every ID.
 		state.EachCompleted(r, day, b.lastID+"\x00", "~", func(e state.CompletedMessage) bool {
 			more = !b.admit(e.ID)
 			if more {

@@ -77,11 +77,11 @@ func checkText(text string) error {
 // end may be later if it is midnight, or if the start has no time of day.
 func (q Query) checkPeriod(typed []string, now time.Time, lenient bool) error {
 	var start time.Time
-	sinceDay := false
+	startIsWholeDay := false
 	for i, t := range q.Terms {
 		if _, err := timeutil.ParseDuration(strings.TrimSuffix(typed[i], " ago")); err != nil && !t.Negated && t.From.After(start) {
 			start = t.From
-			sinceDay = t.Until.IsZero() && !strings.Contains(typed[i], ":")
+			startIsWholeDay = t.Until.IsZero() && !strings.Contains(typed[i], ":")
 		}
 	}
 	for i, t := range q.Terms {
@@ -94,7 +94,7 @@ func (q Query) checkPeriod(typed []string, now time.Time, lenient bool) error {
 		if !ok || m.hasDay() || start.IsZero() || end.IsZero() || t.From.IsZero() == t.Until.IsZero() {
 			continue
 		}
-		if lenient && (sinceDay || end.In(zone).Format(time.TimeOnly) == "00:00:00") {
+		if lenient && (startIsWholeDay || end.In(zone).Format(time.TimeOnly) == "00:00:00") {
 			continue
 		}
 		next := m.timeOnDay(start.In(zone))

@@ -59,9 +59,9 @@ func appendUnicode(b []byte, text string) []byte {
 	for i, r := range runes {
 		switch {
 		case unicode.IsLetter(r), unicode.IsDigit(r):
-			before := standalone
+			previousStandalone := standalone
 			standalone = isUnspacedScript(r)
-			if standalone || before {
+			if standalone || previousStandalone {
 				space()
 			}
 			b = utf8.AppendRune(b, r)
@@ -102,16 +102,16 @@ func fold(text string) string {
 func isAccent(r rune) bool { return r >= 0x300 && r <= 0x6ff && unicode.Is(unicode.Mn, r) }
 
 // displayForm removes the spaces that Normalize inserts between the characters of unspaced scripts.
-func displayForm(plain string) string {
+func displayForm(normalized string) string {
 	var b strings.Builder
-	last := false
-	for i, word := range strings.Split(plain, " ") {
+	previousUnspaced := false
+	for i, word := range strings.Split(normalized, " ") {
 		first, _ := utf8.DecodeRuneInString(word)
-		if i > 0 && !(last && isUnspacedScript(first)) {
+		if i > 0 && !(previousUnspaced && isUnspacedScript(first)) {
 			b.WriteByte(' ')
 		}
 		b.WriteString(word)
-		last = isUnspacedScript(first)
+		previousUnspaced = isUnspacedScript(first)
 	}
 	return b.String()
 }

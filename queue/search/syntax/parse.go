@@ -117,7 +117,7 @@ func parseTerm(list []token, now time.Time) (Term, int, error) {
 // closingQuote maps each opening quotation mark to its closing one.
 var closingQuote = map[rune]rune{'"': '"', '“': '”', '„': '“', '«': '»'}
 
-// tokenize tokenizes a search string into words, each with its negation, key and quoting.
+// tokenize splits a search string into words, each with its negation, key and quoting.
 func tokenize(text string) ([]token, error) {
 	var list []token
 	rest := []rune(text)
@@ -134,14 +134,15 @@ func tokenize(text string) ([]token, error) {
 			rest = rest[1:]
 		}
 		end := 0
+		// A word ends at a space, or at a quotation mark that starts the word or follows its key.
 		for end < len(rest) && !unicode.IsSpace(rest[end]) && !(closingQuote[rest[end]] != 0 && (end == 0 || rest[end-1] == ':')) {
 			end++
 		}
 		w.key, w.text = cutKey(string(rest[:end]))
 		rest = rest[end:]
 		if len(rest) > 0 && !unicode.IsSpace(rest[0]) {
-			last := closingQuote[rest[0]]
-			length := slices.IndexFunc(rest[1:], func(r rune) bool { return r == last || r == '"' || r == '”' })
+			closing := closingQuote[rest[0]]
+			length := slices.IndexFunc(rest[1:], func(r rune) bool { return r == closing || r == '"' || r == '”' })
 			if length < 0 {
 				return nil, syntaxErrorf("missing closing quotation mark: %s", string(rest))
 			}
@@ -253,7 +254,7 @@ func nearestKey(typed string) string {
 		return key
 	}
 	best := ""
-	minDistance := 3
+	minDistance := 3 // suggest only keys that are at most two edits away
 	for _, key := range keys {
 		if d := textutil.EditDistance(typed, key); d < minDistance && d < len(key) {
 			best = key

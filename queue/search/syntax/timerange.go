@@ -184,7 +184,7 @@ func (r *timeRange) resolve(now time.Time) (from, until time.Time) {
 	b := r.ends[1]
 	day := startOfDay(now)
 	begin := a
-	if a.precision == 0 {
+	if a.precision == 0 { // a precision of 0 means that this end of the range is open
 		begin = b
 	}
 	if !begin.hasDay() && begin.timeOnDay(day).After(now) {

@@ -26,7 +26,7 @@ type timeSpec struct {
 	instant time.Time
 }
 
-// hasDay reports whether m includes a day, and timed whether it includes a time of day.
+// hasDay reports whether m includes a day, and hasTimeOfDay whether it includes a time of day.
 func (m timeSpec) hasDay() bool       { return !m.day.IsZero() }
 func (m timeSpec) hasTimeOfDay() bool { return m.precision != 0 && m.precision < 24*time.Hour }
 
@@ -60,26 +60,26 @@ func startOfDay(now time.Time) time.Time {
 // parseDay parses a day such as "wed", "today", "12-16" or "2026-12-16". A weekday or a date without a year
 // means its most recent occurrence.
 func parseDay(s string, now time.Time) (time.Time, bool) {
-	first := startOfDay(now)
+	today := startOfDay(now)
 	s = strings.ToLower(s)
 	for i, name := range weekdayNames {
-		if s != name && (i > 6 || s != name[:3]) {
+		if s != name && (i > 6 || s != name[:3]) { // only the seven weekdays can be abbreviated
 			continue
 		}
 		switch name {
 		case "today":
-			return first, true
+			return today, true
 		case "yesterday":
-			return first.AddDate(0, 0, -1), true
+			return today.AddDate(0, 0, -1), true
 		}
-		return first.AddDate(0, 0, -(int(first.Weekday())-i+7)%7), true
+		return today.AddDate(0, 0, -(int(today.Weekday())-i+7)%7), true
 	}
 	if t, err := time.ParseInLocation("2006-01-02", s, now.Location()); err == nil {
 		return t, true
 	}
-	for year := first.Year(); year > first.Year()-9 && len(s) == len("01-02"); year-- { // 29 February may be up to eight years ago
+	for year := today.Year(); year > today.Year()-9 && len(s) == len("01-02"); year-- { // 29 February may be up to eight years ago
 		t, err := time.ParseInLocation("2006-01-02", strconv.Itoa(year)+"-"+s, now.Location())
-		if err == nil && !t.After(first) {
+		if err == nil && !t.After(today) {
 			return t, true
 		}
 	}

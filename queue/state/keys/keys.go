@@ -12,11 +12,11 @@ import (
 // The prefixes of a shard's key space. Numbers are big-endian, so that keys sort numerically. IDs are stored
 // as their 20 characters.
 //
-//	a                        counters, newest time, days with closed history
+//	a                        counters, newest time, days with completed history
 //	b class(1) application(8)  bytes of shared entries in use; application 0 is the whole class
 //	c id part(4)             content of an upload or a queued message, or retained content
 //	d due-ms(8) id           due index, no value
-//	e era(4) due-ms(8) id    due index of the messages that are free in the era
+//	e era(4) due-ms(8) id    due index of the messages that are exempt from suspension number era
 //	f id                     undelivered message: one that is retained until its sender is told
 //	g ended-ms(8) id         like y, for failed mail of our own clients; ended-ms is 0 while it is queued
 //	h id record(4)           history of a queued message, from record 1
@@ -38,7 +38,7 @@ import (
 //	u id                     upload
 //	v id bounce-id           bounce that has not reached the sender of an undelivered message
 //	w day(4) application(8) index(8) n(4)  application event index
-//	x day(4) id              closed history: all records of a message
+//	x day(4) id              completed history: all records of a message
 //	y ended-ms(8) id         completed message with retained content: its number of parts, and its key if any
 //
 // The meaning and layout of a key must never change. Package state defines the values.

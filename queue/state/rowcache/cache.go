@@ -92,6 +92,7 @@ func (c *Cache) SetDecoded(key, row []byte, decoded any) {
 func (c *Cache) Decoded(key, row []byte) any {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
+	// Comparing addresses shows that the value was decoded from this very row, not from an earlier version.
 	if n, ok := c.decoded[string(key)]; ok && len(row) > 0 && n.firstByte == &row[0] {
 		return n.value
 	}

@@ -90,13 +90,13 @@ func (e *EntryView) recordMiss(key []byte) {
 		return
 	}
 	scanned := 0
-	found := true
+	isFloor := true
 	e.r.Scan(key, prefixEnd(p), func(k, _ []byte) bool {
 		scanned++
-		found = scanned <= maxKeysAboveFloor && e.willBeCached(k)
-		return found
+		isFloor = scanned <= maxKeysAboveFloor && e.willBeCached(k)
+		return isFloor
 	})
-	if found {
+	if isFloor {
 		e.floors = append(e.floors, string(key))
 	}
 }
