@@ -39,8 +39,8 @@ func (e *bounceError) Error() string {
 // Unwrap returns queue.ErrRefused.
 func (e *bounceError) Unwrap() error { return queue.ErrRefused }
 
-// Bounce returns a message to its sender at an operator's request. It holds the message so that no new attempt
-// starts, then completes it and queues the required DSNs. If only is not empty, all this applies to those recipients.
+// Bounce returns a message to its sender at an operator's request. It holds the message so that no new attempt starts,
+// then completes it and queues the required DSNs. If selected is not empty, all this applies to those recipients.
 //
 // It returns ErrNotLeader, leader.ErrNotFound if the message is not queued, or an error of queue.Bounce. It
 // returns queue.ErrRefused if an encryption key is missing, or the message has no sender, needs too many DSNs or

@@ -48,7 +48,9 @@ func (d *Deliverer) logBreaker(s *site.Site) {
 	}
 }
 
-// pollBreaker does the work that a destination's breaker asks for.
+// pollBreaker polls the circuit breaker of s and does the resulting work: it logs a change of state, announces repaired
+// domains to the other nodes, makes the chosen recipients due, and removes the suppressions that mistaken bounces have
+// caused.
 func (d *Deliverer) pollBreaker(ctx context.Context, s *site.Site) {
 	work := s.Breaker().Poll(func(k breaker.Key) (breaker.State, mail.Reply) {
 		q := d.leaderOf(k.ID)
@@ -150,13 +152,14 @@ func (d *Deliverer) adoptDelegated(deferred *state.Message) {
 	})
 }
 
-// adoptMessage adds the recipients of m that a configured next hop has deferred to its record. public collects the
-// hosts that turn out not to be configured, whose mail need not be routed. helped is set if a helper has just tried m.
-func (d *Deliverer) adoptMessage(ctx context.Context, q *leader.Leader, m *state.Message, public map[string]bool, helped bool) {
+// adoptMessage adds the recipients of m that a configured next hop has deferred to that hop's circuit breaker. It adds
+// the hosts that turn out not to be configured to publicHosts, so that later calls need not route their mail. helped is
+// set if a helper node has just tried m.
+func (d *Deliverer) adoptMessage(ctx context.Context, q *leader.Leader, m *state.Message, publicHosts map[string]bool, helped bool) {
 	var deferred []uint32
 	for i := range m.Recipients {
 		r := &m.Recipients[i]
-		if r.Phase == state.Pending && site.StageOf(r.Error) != providers.AtSession && !public[r.Host] {
+		if r.Phase == state.Pending && site.StageOf(r.Error) != providers.AtSession && !publicHosts[r.Host] {
 			deferred = append(deferred, uint32(i))
 		}
 	}
@@ -166,12 +169,12 @@ func (d *Deliverer) adoptMessage(ctx context.Context, q *leader.Leader, m *state
 	for _, g := range d.routeAll(ctx, q, m, deferred).Groups {
 		targets := g.Targets()
 		t := breaker.Transaction{Host: m.Recipients[g.Recipients[0]].Host, Application: m.Accepted.Owner(), HasUpstreams: len(targets) > 1, Helped: helped}
-		replied := slices.IndexFunc(targets, func(x route.Target) bool {
+		repliedIndex := slices.IndexFunc(targets, func(x route.Target) bool {
 			return slices.ContainsFunc(x.Hosts, func(h route.Host) bool { return h.Name == t.Host })
 		})
-		g.Target = targets[max(replied, 0)]
+		g.Target = targets[max(repliedIndex, 0)]
 		if !g.Target.Configured {
-			public[t.Host] = replied >= 0
+			publicHosts[t.Host] = repliedIndex >= 0
 			continue
 		}
 		s := d.siteOf(g, m)

@@ -58,7 +58,8 @@ func (d *Deliverer) deliverDelegated(s *delegation.Session) (last delegation.Act
 }
 
 // loadDelegated waits until this node's replica has the task's message, and stores both in the session. The state of
-// the recipients may lag, since only the leader's claim decides whether they are sent.
+// the recipients may lag, since only the leader's claim decides whether they are sent. It returns false if the replica
+// does not catch up within catchUpTimeout, or the message's encryption key is missing.
 func (d *Deliverer) loadDelegated(s *delegation.Session) bool {
 	task := s.Task
 	replica := d.o.Queue.ReadOnlyLeader(task.ID.Shard(), task.Term)

@@ -142,28 +142,30 @@ type Limits struct {
 	DrainTimeout time.Duration
 }
 
+// withDefaults returns l with its zero fields set to the defaults.
 func (l Limits) withDefaults() Limits {
-	count := func(n *int, value int) {
+	defaultCount := func(n *int, value int) {
 		if *n == 0 {
 			*n = value
 		}
 	}
-	count(&l.Jobs, 100_000)
-	count(&l.Connections, 500)
-	count(&l.MessagesPerConnection, 100)
-	count(&l.RecipientsPerTransaction, 100)
-	count(&l.ConcurrentRoutings, 1024)
-	span := func(d *time.Duration, value time.Duration) {
+	defaultCount(&l.Jobs, 100_000)
+	defaultCount(&l.Connections, 500)
+	defaultCount(&l.MessagesPerConnection, 100)
+	defaultCount(&l.RecipientsPerTransaction, 100)
+	defaultCount(&l.ConcurrentRoutings, 1024)
+	defaultDuration := func(d *time.Duration, value time.Duration) {
 		if *d == 0 {
 			*d = value
 		}
 	}
-	span(&l.IdleTimeout, 2*time.Second)
-	span(&l.MaxJobWait, 15*time.Minute)
-	span(&l.DrainTimeout, 30*time.Second)
+	defaultDuration(&l.IdleTimeout, 2*time.Second)
+	defaultDuration(&l.MaxJobWait, 15*time.Minute)
+	defaultDuration(&l.DrainTimeout, 30*time.Second)
 	return l
 }
 
+// withDefaults returns o with its unset fields set to the defaults.
 func (o Options) withDefaults() Options {
 	o.Limits = o.Limits.withDefaults()
 	if o.MayDeliver == nil {

@@ -42,39 +42,40 @@ func (d *Deliverer) expandAll(q *leader.Leader, m *state.Message, list []recipie
 		return false
 	}
 	tracker := recipient.NewExpansionIndex(m)
-	x := expansionBatch{d: d, leader: q, m: m}
+	batch := expansionBatch{d: d, leader: q, m: m}
 	for i := range list {
 		e := &list[i]
 		a := d.workers.NewAttempt(q, m, nil)
 		a.Router = e.Decision.Router
 		a.Handling = m.Handling(e.N)
 		events, err := tracker.Expand(e.N, &e.Decision)
-		var all []outcome.EventGroup
+		var eventGroups []outcome.EventGroup
 		if err == nil {
-			all, err = d.rules.Load().outcomes().Expand(&a.Attempt, e.N, events, q.Now())
+			eventGroups, err = d.rules.Load().outcomes().Expand(&a.Attempt, e.N, events, q.Now())
 		}
 		if err != nil {
 			d.deferExpansion(a, e, err)
 			continue
 		}
 		tracker.Apply(events.Parts) // later expansions must see the new recipients
-		done := true
-		if targetCount := events.Count(); len(all) == 1 && all[0].DSN == nil && targetCount <= maxExpansionBatch {
-			if len(x.list) == maxExpansionBatch || x.targets+targetCount > maxExpansionBatch {
-				done = x.commitBatch()
+		committed := true
+		// Small expansions without a DSN are batched. Others are committed separately, after the pending batch.
+		if targetCount := events.Count(); len(eventGroups) == 1 && eventGroups[0].DSN == nil && targetCount <= maxExpansionBatch {
+			if len(batch.list) == maxExpansionBatch || batch.targets+targetCount > maxExpansionBatch {
+				committed = batch.commitBatch()
 			}
-			x.list = append(x.list, expandedRecipient{e, targetCount})
-			x.events = append(x.events, all[0].Events...)
-			x.targets += targetCount
+			batch.list = append(batch.list, expandedRecipient{e, targetCount})
+			batch.events = append(batch.events, eventGroups[0].Events...)
+			batch.targets += targetCount
 		} else {
-			done = x.commitBatch() && x.commitSingle(a, expandedRecipient{e, targetCount}, all)
+			committed = batch.commitBatch() && batch.commitSingle(a, expandedRecipient{e, targetCount}, eventGroups)
 		}
-		if !done {
-			return x.reroute // another leader is expanding the message, or we are shutting down
+		if !committed {
+			return batch.reroute // another leader is expanding the message, or we are shutting down
 		}
 	}
-	x.commitBatch()
-	return x.reroute
+	batch.commitBatch()
+	return batch.reroute
 }
 
 // commitBatch commits the batched expansions. It returns false if the caller should stop expanding.

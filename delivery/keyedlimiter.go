@@ -32,7 +32,7 @@ type keyedLimiter struct {
 	mu       sync.Mutex
 	keys     map[string]*keySlots
 	fastKeys map[string]struct{}
-	// sharedSlotsStuck is set if a wait for an unproven slot timed out or the last holder was slow. Callers then do not
+	// sharedSlotsStuck is set if a wait for a shared slot timed out or the last holder was slow. Callers then do not
 	// wait for one.
 	sharedSlotsStuck bool
 	// shortWaitUntil is the time until which fast keys get only the short wait.
@@ -48,23 +48,24 @@ type keySlots struct {
 	slow bool
 }
 
-// newKeyedLimiter returns a gate with perKey slots for each key and unproven slots shared by all keys not known to be
-// fast.
-func newKeyedLimiter(perKey, unproven int) *keyedLimiter {
-	return &keyedLimiter{perKey: int64(perKey), sharedSlots: semaphore.NewWeighted(int64(unproven)), keys: map[string]*keySlots{}, fastKeys: map[string]struct{}{}}
+// newKeyedLimiter returns a limiter with perKey slots for each key, and a further number of slots, shared, for all keys
+// that are not known to be fast.
+func newKeyedLimiter(perKey, shared int) *keyedLimiter {
+	return &keyedLimiter{perKey: int64(perKey), sharedSlots: semaphore.NewWeighted(int64(shared)), keys: map[string]*keySlots{}, fastKeys: map[string]struct{}{}}
 }
 
 // Acquire acquires a slot for key and returns the function that releases it. If none is free it waits briefly,
 // since most keys are fast. After a timeout it fails without waiting until a holder has left.
 func (g *keyedLimiter) Acquire(ctx context.Context, key string) (release func(), ok bool) {
 	g.mu.Lock()
-	d := g.keys[key]
-	if d == nil {
-		d = &keySlots{slots: semaphore.NewWeighted(g.perKey)}
-		g.keys[key] = d
+	// Each key has its own slots. A key that is not known to be fast also needs one of the shared slots.
+	keyState := g.keys[key]
+	if keyState == nil {
+		keyState = &keySlots{slots: semaphore.NewWeighted(g.perKey)}
+		g.keys[key] = keyState
 	}
-	d.users++
-	slow := d.slow
+	keyState.users++
+	slow := keyState.slow
 	stuck := g.sharedSlotsStuck
 	_, fast := g.fastKeys[key]
 	wait := slotWait
@@ -72,7 +73,7 @@ func (g *keyedLimiter) Acquire(ctx context.Context, key string) (release func(),
 		wait = fastThreshold
 	}
 	g.mu.Unlock()
-	if !acquireSlot(ctx, d.slots, wait, slow) {
+	if !acquireSlot(ctx, keyState.slots, wait, slow) {
 		if wait == fastThreshold {
 			g.mu.Lock()
 			g.shortWaitUntil = time.Now().Add(longWaitCooldown)
@@ -82,7 +83,7 @@ func (g *keyedLimiter) Acquire(ctx context.Context, key string) (release func(),
 		return nil, false
 	}
 	if !fast && !acquireSlot(ctx, g.sharedSlots, slotWait, stuck) {
-		d.slots.Release(1)
+		keyState.slots.Release(1)
 		g.dropUser(key, slow)
 		g.mu.Lock()
 		g.sharedSlotsStuck = true
@@ -95,7 +96,7 @@ func (g *keyedLimiter) Acquire(ctx context.Context, key string) (release func(),
 			g.sharedSlots.Release(1)
 		}
 		g.recordSpeed(key, !fast, time.Since(start) <= fastThreshold)
-		d.slots.Release(1)
+		keyState.slots.Release(1)
 		g.dropUser(key, false)
 	}, true
 }

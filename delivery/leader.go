@@ -127,8 +127,7 @@ func (d *Deliverer) thawMessage(id mail.MessageID) {
 	}
 }
 
-// awaitMayDeliver waits until MayDeliver has returned allowed continuously for the duration unbroken, or ctx is
-// canceled.
+// awaitMayDeliver waits until MayDeliver has returned allowed continuously for minDuration, or ctx is canceled.
 func (d *Deliverer) awaitMayDeliver(ctx context.Context, q *leader.Leader, allowed bool, minDuration time.Duration) {
 	tick := timeutil.NewAlignedTicker(leasePollInterval)
 	defer tick.Stop()

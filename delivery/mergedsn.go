@@ -197,20 +197,20 @@ func (d *Deliverer) mergeDSNs(ctx context.Context, q *leader.Leader, reports []*
 		d.o.Log.WarnContext(ctx, "failed to merge the DSNs for a message; sending them separately", "id", first.Cause, "error", err)
 		return false
 	}
-	end := func(r *state.Message, mergedDSN *event.Accepted) queue.Outcome {
+	removalOutcome := func(r *state.Message, mergedDSN *event.Accepted) queue.Outcome {
 		cause := "merged into a single DSN for " + string(first.Cause)
-		// For the first DSN, the queue replaces MergedInto with the ID of joint.
+		// For the first DSN, the queue replaces MergedInto with the ID of mergedDSN.
 		removed := &event.Removed{By: outcome.Holder, Reason: cause, MergedInto: first.ID}
 		return queue.Outcome{ID: r.Accepted.ID, Events: []event.Event{removed}, Report: mergedDSN}
 	}
-	replaced, err := d.o.Queue.CommitReplacement(d.recordCtx, end(reports[0], mergedDSN))
+	replaced, err := d.o.Queue.CommitReplacement(d.recordCtx, removalOutcome(reports[0], mergedDSN))
 	if err != nil || !replaced { // the first DSN has completed in the meantime; the others stay queued
 		d.o.Log.DebugContext(ctx, "DSNs were not merged", "id", first.ID, "error", err)
 		return true
 	}
 	var removals errgroup.Group // concurrent events share a log entry
 	for _, r := range reports[1:n] {
-		removals.Go(func() error { return d.o.Queue.CommitOutcome(d.recordCtx, end(r, nil)) })
+		removals.Go(func() error { return d.o.Queue.CommitOutcome(d.recordCtx, removalOutcome(r, nil)) })
 	}
 	if err := removals.Wait(); err != nil {
 		d.o.Log.WarnContext(ctx, "failed to remove a DSN after merging it; the sender may receive it twice", "id", first.Cause, "error", err)

@@ -43,7 +43,8 @@ func (d *Deliverer) newLocator() *locator {
 // Locator implements queue.Dispatcher.
 func (d *Deliverer) Locator() query.Locator { return d.newLocator().locate }
 
-// locate implements query.Locator.
+// locate implements query.Locator. It returns the next hops and suspensions of each pending or in-flight recipient of
+// m, or nil if m is held, suspended or scheduled for later.
 func (l *locator) locate(ctx context.Context, m *state.Message) (waits []query.RecipientWait) {
 	if m.Held || m.Suspended || m.Accepted.NotBefore().After(l.o.Queue.Now()) {
 		return nil
@@ -56,12 +57,12 @@ func (l *locator) locate(ctx context.Context, m *state.Message) (waits []query.R
 		w := query.RecipientWait{Recipient: uint32(i)}
 		q := recipient.RoutingRequest(m, w.Recipient, fields)
 		q.OverrideHosts = l.suspensions.OverrideHosts(m, w.Recipient)
-		at := l.router.Locate(ctx, q)
-		w.Hops = at.Hops
-		w.Unrouted = at.Unresolved
-		w.Configured = len(at.Hops) > 0
-		if at.MX {
-			w.Hops, w.Unknown = l.locateByMX(ctx, at.Router, q)
+		location := l.router.Locate(ctx, q)
+		w.Hops = location.Hops
+		w.Unrouted = location.Unresolved
+		w.Configured = len(location.Hops) > 0
+		if location.MX {
+			w.Hops, w.Unknown = l.locateByMX(ctx, location.Router, q)
 		}
 		if l.suspensions.HasSuspensions() {
 			w.HopSuspension = l.suspensionOfAll(w.Hops)

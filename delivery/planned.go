@@ -45,16 +45,17 @@ func (d *Deliverer) IsPlannedWait(q *leader.Leader, id mail.MessageID, overdue t
 	})
 }
 
-// parking describes why recipient n and all other due recipients are suspended.
+// parking returns the reason for parking a message whose due recipients, including n, are all suspended. Its OverdueAt
+// is set if the suspension is indefinite or would outlast the message's retry lifetime.
 func (p *preparation) parking(n uint32) *activequeue.Parking {
-	x := &activequeue.Parking{Site: p.suspendedSite, Suspension: p.suspensions.SuspendedBy(p.m, n, nil)}
-	if x.Suspension == "" && p.suspendedSite != nil {
-		x.Suspension = p.suspensions.SiteSuspensionKey(p.suspendedSite)
+	reason := &activequeue.Parking{Site: p.suspendedSite, Suspension: p.suspensions.SuspendedBy(p.m, n, nil)}
+	if reason.Suspension == "" && p.suspendedSite != nil {
+		reason.Suspension = p.suspensions.SiteSuspensionKey(p.suspendedSite)
 	}
-	if x.Suspension == "" || p.leader == nil {
-		return x
+	if reason.Suspension == "" || p.leader == nil {
+		return reason
 	}
-	entry, _ := p.o.Queue.GetEntry(x.Suspension)
+	entry, _ := p.o.Queue.GetEntry(reason.Suspension)
 	start := p.m.At
 	if entry.At.After(start) {
 		start = entry.At
@@ -65,11 +66,11 @@ func (p *preparation) parking(n uint32) *activequeue.Parking {
 	}
 	switch {
 	case entry.Until.IsZero():
-		x.OverdueAt = start.Add(min(lifetime/2, maxPlannedWait))
+		reason.OverdueAt = start.Add(min(lifetime/2, maxPlannedWait))
 	case entry.Until.Sub(start) > lifetime:
-		x.OverdueAt = start.Add(lifetime / 2)
+		reason.OverdueAt = start.Add(lifetime / 2)
 	}
-	return x
+	return reason
 }
 
 // overdueSuspensionSet remembers the suspensions that have delayed mail for too long. It is safe for concurrent use.

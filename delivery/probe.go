@@ -160,9 +160,10 @@ func (d *Deliverer) probe(ctx context.Context, due DueProbe) {
 		return
 	}
 	g := routed.Groups[0]
-	moved := due.Host == "" || !slices.ContainsFunc(g.Target.Hosts, func(h route.Host) bool { return strings.EqualFold(h.Name, due.Host) })
+	hostChanged := due.Host == "" || !slices.ContainsFunc(g.Target.Hosts, func(h route.Host) bool { return strings.EqualFold(h.Name, due.Host) })
+	// Third-party hosts are probed only on request.
 	if !g.Target.Configured && !due.Requested {
-		if moved {
+		if hostChanged {
 			d.markRecovered(due.WaitCause)
 		} else {
 			d.scheduleProbe(due.WaitCause, hostThirdParty)
@@ -179,7 +180,7 @@ func (d *Deliverer) probe(ctx context.Context, due DueProbe) {
 func (d *Deliverer) probeSites(ctx context.Context, due DueProbe, g recipient.Group, m *state.Message) {
 	probed := false
 	cause := hostDown
-	var paced []time.Duration
+	var breakerDelays []time.Duration
 	for _, g.Target = range g.Targets() {
 		s := d.siteOf(g, m)
 		if d.suspensions.IsSuspended(s) {
@@ -196,7 +197,7 @@ func (d *Deliverer) probeSites(ctx context.Context, due DueProbe, g recipient.Gr
 		if failure != nil && (failure.Reply.Code != 0 || retry.ClassOf(failure.Kind) != retry.Host || failure.Kind == event.ErrorAuth) {
 			cause = hostRejects
 			if s.Breaker() != nil && failure.Kind != event.ErrorAuth {
-				paced = append(paced, s.Breaker().RecordRefusedSession())
+				breakerDelays = append(breakerDelays, s.Breaker().RecordRefusedSession())
 			}
 		}
 	}
@@ -204,8 +205,8 @@ func (d *Deliverer) probeSites(ctx context.Context, due DueProbe, g recipient.Gr
 		d.failures.waiting.Postpone(due, suspendedPause, d.o.Now())
 		return
 	}
-	if len(paced) == len(g.Targets()) {
-		d.failures.waiting.MarkBlocked(due.WaitCause, slices.Min(paced), slices.Min(paced), d.o.Now())
+	if len(breakerDelays) == len(g.Targets()) {
+		d.failures.waiting.MarkBlocked(due.WaitCause, slices.Min(breakerDelays), slices.Min(breakerDelays), d.o.Now())
 		return
 	}
 	d.scheduleProbe(due.WaitCause, cause)

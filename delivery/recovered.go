@@ -90,11 +90,11 @@ func (d *Deliverer) flushRecovered(ctx context.Context) {
 // flush makes the mail waiting for recovered destinations due now. A destination that was flushed within
 // flushPause is flushed later instead.
 func (d *Deliverer) flush(ctx context.Context, sites [][]string) {
-	now := hostNames{}
+	flushedHosts := hostNames{}
 	postponed := hostNames{}
 	for _, hosts := range sites {
 		if d.failures.Begin(hosts[0], d.o.Now()) {
-			now.Add(hosts)
+			flushedHosts.Add(hosts)
 		} else {
 			postponed.Add(hosts) // no further notification may arrive
 			d.Schedule("flush of "+hosts[0], flushPause, func(context.Context) time.Duration {
@@ -104,18 +104,18 @@ func (d *Deliverer) flush(ctx context.Context, sites [][]string) {
 		}
 	}
 	d.sites.EndBackoffBy(postponed, d.o.Now().Add(flushPause))
-	if len(now) == 0 {
+	if len(flushedHosts) == 0 {
 		return
 	}
-	d.sites.EndBackoffBy(now, d.o.Now())
-	d.flushLatest(ctx, now)
+	d.sites.EndBackoffBy(flushedHosts, d.o.Now())
+	d.flushLatest(ctx, flushedHosts)
 	for _, q := range d.leaders.all() {
-		n, err := d.flushShard(ctx, q, now)
+		n, err := d.flushShard(ctx, q, flushedHosts)
 		if err != nil {
-			d.o.Log.Warn("failed to reschedule mail for a recovered host; it follows its retry schedule", "host", now.First(), "hosts", len(now), "error", err)
+			d.o.Log.Warn("failed to reschedule mail for a recovered host; it follows its retry schedule", "host", flushedHosts.First(), "hosts", len(flushedHosts), "error", err)
 		}
 		if n > 0 {
-			d.o.Log.Info("host recovered; retrying its deferred mail", "host", now.First(), "hosts", len(now), "shard", q.Shard(), "messages", n)
+			d.o.Log.Info("host recovered; retrying its deferred mail", "host", flushedHosts.First(), "hosts", len(flushedHosts), "shard", q.Shard(), "messages", n)
 		}
 	}
 }

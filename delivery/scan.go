@@ -285,53 +285,54 @@ func (s *dueScanner) sweepEarly() {
 // endLongPause starts the next sweep immediately if less than a page is due. The cost of the last sweep is
 // then irrelevant, and the rows that it skipped are waiting.
 func (s *dueScanner) endLongPause(localNow time.Time) {
-	w := &s.sweep
-	if w.running || localNow.Before(w.recheckAt) || !localNow.Before(w.nextAt) {
+	sweep := &s.sweep
+	if sweep.running || localNow.Before(sweep.recheckAt) || !localNow.Before(sweep.nextAt) {
 		return
 	}
-	w.recheckAt = localNow.Add(sweepPause)
+	sweep.recheckAt = localNow.Add(sweepPause)
 	if len(s.Index.Due(state.DueRow{}, s.ShardNow(), pageRows)) < pageRows {
-		w.nextAt = localNow
+		sweep.nextAt = localNow
 	}
 }
 
 // sweepPage dispatches the next page of the sweep if it is due, starting a sweep if necessary. It reports
 // whether another page should follow immediately.
 func (s *dueScanner) sweepPage(ctx context.Context) bool {
-	w := &s.sweep
+	sweep := &s.sweep
 	start := s.LocalNow()
 	requests, _ := s.ActiveQueue.Sweeps()
 	s.endLongPause(start)
 	switch {
-	case w.running && start.Before(w.nextAt), !w.running && start.Before(w.nextAt) && requests == w.servedRequests:
+	case sweep.running && start.Before(sweep.nextAt), !sweep.running && start.Before(sweep.nextAt) && requests == sweep.servedRequests:
 		return false
-	case !w.running:
-		w.running = true
-		w.position = state.DueRow{}
-		w.servedRequests = requests
-		w.cost = 0
+	case !sweep.running:
+		sweep.running = true
+		sweep.position = state.DueRow{}
+		sweep.servedRequests = requests
+		sweep.cost = 0
 	}
 	droppedBefore := s.ActiveQueue.Dropped()
-	wasted := droppedBefore-w.dropped >= pageRows/2 && !w.endedAt.IsZero()
-	w.dropped = droppedBefore
-	rows := s.Index.Due(w.position, s.ShardNow(), pageRows)
+	// If the active queue has been dropping many jobs, reading further pages at full speed would be in vain.
+	wasted := droppedBefore-sweep.dropped >= pageRows/2 && !sweep.endedAt.IsZero()
+	sweep.dropped = droppedBefore
+	rows := s.Index.Due(sweep.position, s.ShardNow(), pageRows)
 	for _, row := range rows {
 		s.dispatch(ctx, row.ID)
 	}
 	now := s.LocalNow()
 	elapsed := now.Sub(start)
-	w.cost += elapsed
+	sweep.cost += elapsed
 	if len(rows) < pageRows {
-		w.running = false
-		w.endedAt = now
-		w.nextAt = now.Add(min(max(sweepPause, w.cost*sweepPauseFactor), maxSweepPause))
-		w.recheckAt = now.Add(sweepPause)
+		sweep.running = false
+		sweep.endedAt = now
+		sweep.nextAt = now.Add(min(max(sweepPause, sweep.cost*sweepPauseFactor), maxSweepPause))
+		sweep.recheckAt = now.Add(sweepPause)
 		return false
 	}
-	w.position = rows[len(rows)-1]
-	w.nextAt = now
+	sweep.position = rows[len(rows)-1]
+	sweep.nextAt = now
 	if wasted {
-		w.nextAt = now.Add(elapsed * pagePauseFactor)
+		sweep.nextAt = now.Add(elapsed * pagePauseFactor)
 	}
 	return !wasted
 }

@@ -96,7 +96,8 @@ func quoteLastError(m *state.Message, r *state.Recipient) string {
 	return breaker.Quote(mailflow.WithoutSubject(r.Reply, m.Accepted.Subject))
 }
 
-// explainHold updates w if a hold of recipient n has ended after the given time.
+// explainHold makes a hold the reason for the wait w if the history shows that recipient n was released after the given
+// time.
 func (p *preparation) explainHold(w *worker.Wait, n uint32, after time.Time) {
 	detail := p.m.RecipientHoldReason(n)
 	for _, record := range p.o.Queue.LocalHistory(p.key.ID) {

@@ -108,6 +108,7 @@ func isHostName(domain string) bool {
 	last := byte('.')
 	for i := range len(domain) {
 		c := domain[i]
+		// Besides letters and digits, only a dot or hyphen that follows one of them is allowed.
 		if (c < 'a' || c > 'z') && (c < '0' || c > '9') && ((c != '.' && c != '-') || last == '.' || last == '-') {
 			return false
 		}

@@ -11,12 +11,14 @@ func (id MessageID) Exim() string {
 		return ""
 	}
 	var random uint64
+	// Characters 12 to 16 hold the first 25 random bits. crockfordValues stores each value plus 1.
 	for i := 12; i < 17; i++ {
 		random = random<<5 | uint64(crockfordValues[id[i]]-1)
 	}
+	// The shard takes the low 12 bits.
 	ms := id.timeAndShardBits() >> 12
 	rest := (ms%1000<<12|id.timeAndShardBits()&0xfff)<<25 | random
-	digits := func(n uint64, length int) string {
+	base62 := func(n uint64, length int) string {
 		text := make([]byte, length)
 		for i := range text {
 			text[length-1-i] = base62Alphabet[n%62]
@@ -24,6 +26,6 @@ func (id MessageID) Exim() string {
 		}
 		return string(text)
 	}
-	tail := digits(rest, 8)
-	return digits(ms/1000, 6) + "-" + tail[:6] + "-" + tail[6:]
+	tail := base62(rest, 8)
+	return base62(ms/1000, 6) + "-" + tail[:6] + "-" + tail[6:]
 }

@@ -15,6 +15,7 @@ func (id MessageID) Hex() string {
 		return ""
 	}
 	var b strings.Builder
+	// Four base32 characters are 20 bits, or five hex digits. crockfordValues stores each value plus 1.
 	for part := 0; part < idLength; part += 4 {
 		var v uint32
 		for i := range 4 {
@@ -29,10 +30,12 @@ func (id MessageID) Hex() string {
 
 // idFromHex converts a hexadecimal ID to the standard form. It returns "" if s is not one.
 func idFromHex(s string) string {
+	// The length is odd, so a digit is appended for validation.
 	if _, err := hex.DecodeString(s + "0"); err != nil || len(s) != hexLength {
 		return ""
 	}
 	var b strings.Builder
+	// Five hex digits are 20 bits, or four base32 characters.
 	for part := 0; part < hexLength; part += 5 {
 		var v uint32
 		for i := range 5 {

@@ -87,6 +87,7 @@ func (id MessageID) timeAndShardBits() uint64 {
 	}
 	var hi uint64
 	for i := range 12 {
+		// The table stores each value plus 1, so 0 marks an invalid character.
 		v := crockfordValues[id[i]]
 		if v == 0 {
 			return 0

@@ -71,6 +71,7 @@ func (t *terminalWriter) Write(p []byte) (int, error) {
 
 // isPlainASCII reports whether text is ASCII that needs no escaping.
 func isPlainASCII[T string | []byte](text T) bool {
+	// Skip eight bytes at a time while none of them needs a closer look.
 	for len(text) >= 8 && !hasSpecialByte(uint64(text[0])|uint64(text[1])<<8|uint64(text[2])<<16|uint64(text[3])<<24|
 		uint64(text[4])<<32|uint64(text[5])<<40|uint64(text[6])<<48|uint64(text[7])<<56) {
 		text = text[8:]

@@ -25,8 +25,8 @@ func (s *session) isObserved(t *transaction, application mail.Application) bool 
 	return t.policy.Clients == nil || s.IsOwnClient() || expected[application.String()] > 0 || expected[s.client.Owner().String()] > 0
 }
 
-// reportLimited reports a decision if it is that of a rate limit. assigned is the application that the same stage has
-// named, if any.
+// reportLimited reports d to Options.Activity if a rate limit made it, and marks the transaction as limited. It also
+// records whether the limit rejected the mail. assigned is the application that the same stage has named, if any.
 func (s *session) reportLimited(d *policy.Decision, assigned string) {
 	s.state.rejectedByLimit = d.RateLimited && (d.Verdict == policy.Reject || d.Verdict == policy.Defer)
 	if !d.RateLimited || s.tx == nil || s.server.o.Activity == nil {

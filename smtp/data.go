@@ -288,10 +288,10 @@ func wrapReadError(err error) error {
 // not an SMTP reply is a queue or connection failure and becomes a 4xx reply.
 func (s *session) rejectMessage(t *transaction, err error) error {
 	var reply *gosmtp.SMTPError
-	var by *rejection
+	var rejected *rejection
 	reason := "content"
-	if errors.As(err, &by) {
-		reason = by.reason
+	if errors.As(err, &rejected) {
+		reason = rejected.reason
 	}
 	if !errors.As(err, &reply) {
 		reply = queueFailureReply(err)

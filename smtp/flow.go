@@ -19,7 +19,8 @@ var (
 	greylistingPattern = regexp.MustCompile(`(?i)gr[ae]y.?list`)
 )
 
-// newFlowResult returns a success for a transaction, which is nil if the client has not started one.
+// newFlowResult returns a successful inbound result for the mail flow statistics. t is nil if the client has not
+// started a transaction.
 func (s *session) newFlowResult(t *transaction, application mail.Application, sender string) mailflow.Result {
 	started := time.Now()
 	if t != nil {

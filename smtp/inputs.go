@@ -52,7 +52,7 @@ type inputRecording struct {
 	checkedSender mail.Address
 	// contentInputs holds the inputs from the header and from filters.
 	contentInputs policy.RecordedInput
-	// author is the input for the From header as it arrived. It is used unless noted has one.
+	// author is the input for the From header as it arrived. It is used unless contentInputs has one.
 	author policy.RecordedInput
 	// subject is the subject as it arrived, if Policy.RecordSubjectIf needs it.
 	subject string
@@ -70,7 +70,8 @@ type inputRecording struct {
 	discarded              bool
 }
 
-// collectInputs returns the inputs of the transaction so far, or of the connection if there is no transaction.
+// collectInputs returns the inputs of the transaction so far, or of the connection if there is no transaction. They are
+// stored so that the rules can be replayed. lookups limits the lookup results that are included.
 func (s *session) collectInputs(lookups int) policy.RecordedInput {
 	in := s.state.inputs
 	t := s.tx
@@ -203,6 +204,7 @@ func (t *transaction) recordAuthor() {
 	value = strings.TrimSpace(value)
 	sender := t.originalSender.String()
 	name, bracketed := strings.CutSuffix(value, "<"+sender+">")
+	// If the only author is plainly the envelope sender, a short marker replaces the field.
 	if len(authors) == 1 && sender != "" && (value == sender || (bracketed && !strings.ContainsAny(name, ",<@(:;\\") && strings.Count(name, `"`)%2 == 0)) {
 		t.recorded.author = inputAuthorIsSender + "="
 	} else {
@@ -231,24 +233,28 @@ func (s *session) recordHeaderInputs(t *transaction, m *StageInput) {
 		}
 		text, present := header.ValuesByName(header.Header(h.All(name)).Bytes())[name]
 		if present {
+			// The colon distinguishes an empty field from an absent one.
 			text = ":" + text
 		}
 		t.recorded.contentInputs = t.recorded.contentInputs.With(inputFieldPrefix+name, text)
 	}
 }
 
-// recordFilterInputs records the results of filters. It records nothing if they changed the envelope or body,
-// which a replay cannot reproduce.
-func (s *session) recordFilterInputs(t *transaction, found *filter.Findings) {
-	if f := &found.Combined; f.Sender != nil || len(f.AddRcpt)+len(f.RemoveRcpt) > 0 || f.Body != nil {
+// recordFilterInputs adds each filter's score and finding, and the combined verdict, to the inputs that are stored with
+// the message for a later replay. It records nothing if the filters changed the envelope or body, which a replay cannot
+// reproduce.
+func (s *session) recordFilterInputs(t *transaction, findings *filter.Findings) {
+	if f := &findings.Combined; f.Sender != nil || len(f.AddRcpt)+len(f.RemoveRcpt) > 0 || f.Body != nil {
 		return
 	}
-	for _, applied := range t.filters {
-		if f, responded := found.ByFilter[applied.Name]; responded {
-			t.recorded.contentInputs = t.recorded.contentInputs.With(inputFilterPrefix+applied.Name, strconv.FormatFloat(f.Score, 'g', -1, 64)+" "+f.Found)
+	for _, configured := range t.filters {
+		if f, responded := findings.ByFilter[configured.Name]; responded {
+			// The value is the score, a space and the finding.
+			t.recorded.contentInputs = t.recorded.contentInputs.With(inputFilterPrefix+configured.Name, strconv.FormatFloat(f.Score, 'g', -1, 64)+" "+f.Found)
 		}
 	}
-	if d := &found.Combined.Decision; d.Verdict != "" {
-		t.recorded.contentInputs = t.recorded.contentInputs.WithUnlimited(inputVerdict, d.Rule+"\n"+string(d.Verdict)+"\n"+s.redactSubject(d.Reply.String()))
+	if decision := &findings.Combined.Decision; decision.Verdict != "" {
+		// The value is the deciding filter's name, its verdict and its reply, one per line.
+		t.recorded.contentInputs = t.recorded.contentInputs.WithUnlimited(inputVerdict, decision.Rule+"\n"+string(decision.Verdict)+"\n"+s.redactSubject(decision.Reply.String()))
 	}
 }

@@ -165,21 +165,21 @@ func (p *endpoint) openConnection(transport net.Conn) (c *wire.Conn, done func()
 	if p.TLS == TLSImplicit {
 		stream = wire.WrapTLS(conn, p.TLSConfig)
 	}
-	v := &connState{addr: addr, app: apiClientOf(conn), account: peerAccount(conn), transport: transport}
+	clientState := &connState{addr: addr, app: apiClientOf(conn), account: peerAccount(conn), transport: transport}
 	if tcp, ok := conn.RemoteAddr().(*net.TCPAddr); ok {
-		v.port = uint16(tcp.Port)
+		clientState.port = uint16(tcp.Port)
 	}
 	if tcp, ok := conn.LocalAddr().(*net.TCPAddr); ok {
-		v.server = tcp.AddrPort()
+		clientState.server = tcp.AddrPort()
 	}
-	ctx := transcript.NewContext(withConnState(p.server.abortCtx, v), p.openTranscript(addr))
+	ctx := transcript.NewContext(withConnState(p.server.abortCtx, clientState), p.openTranscript(addr))
 	c = wire.NewConn(ctx, stream, p.wire.Load())
-	c.SetLogin(v.account)
+	c.SetLogin(clientState.account)
 	if state := proxyTLSState(conn); state != nil {
 		c.AssumeTLS(state)
 	}
-	if v.app != nil && v.app.TLS != nil {
-		c.AssumeTLS(v.app.TLS)
+	if clientState.app != nil && clientState.app.TLS != nil {
+		c.AssumeTLS(clientState.app.TLS)
 	}
 	if p.isInNetwork(addr, p.Options.PlaintextLogins) {
 		c.AllowPlaintextAuth()
@@ -191,10 +191,10 @@ func (p *endpoint) openConnection(transport net.Conn) (c *wire.Conn, done func()
 	if bareLF || p.submissionRules(addr) != nil {
 		c.TolerateMalformedCommands()
 	}
-	if c.IsTolerant() && v.app == nil { // the API rejects content rather than alter it
+	if c.IsTolerant() && clientState.app == nil { // the API rejects content rather than alter it
 		c.RepairContent()
 	}
-	client, err := p.admitClient(c, v)
+	client, err := p.admitClient(c, clientState)
 	if err != nil {
 		p.rejectConnection(conn, err, true)
 		return nil, nil
@@ -204,7 +204,7 @@ func (p *endpoint) openConnection(transport net.Conn) (c *wire.Conn, done func()
 	return c, func() {
 		p.server.metrics.addOpenConnections(-1)
 		p.server.unregisterClient(c, client)
-		v.close()
+		clientState.close()
 	}
 }
 

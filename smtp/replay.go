@@ -277,6 +277,8 @@ func (r *Replayer) ReplayReport(m *RecordedMail, a *event.Accepted) *ReplayResul
 // individually.
 func (r *ReplayResult) applyFinalOutcome(end ReplayedRecipient) {
 	for i := range r.GivenRecipients {
+		// A failed transaction overrides accepted and discarded recipients, but a discarded one keeps its own rule if
+		// the message is discarded too.
 		if n := &r.GivenRecipients[i]; n.Verdict == "" || (end.Verdict != policy.Accept && (n.Verdict == policy.Accept || (n.Verdict == policy.Discard && end.Verdict != policy.Discard))) {
 			n.Decision = end.Decision
 			n.MissingInput = end.MissingInput
@@ -342,7 +344,7 @@ func tooManyOutcome() ReplayedRecipient {
 
 // replayMail replays MAIL. Only the first record of a transaction counts against rate limits.
 func (r *Replayer) replayMail(s *session, from string, opts *gosmtp.MailOptions) ReplayedRecipient {
-	number, several := r.Past.Recorded.Get(inputTransactionNumber)
+	number, hasSeveralRecords := r.Past.Recorded.Get(inputTransactionNumber)
 	key := r.mail.Node + " " + s.endpoint.Name + " " + number
 	earlier, repeated := r.mailDecisions[0][key]
 	if !repeated {
@@ -358,14 +360,14 @@ func (r *Replayer) replayMail(s *session, from string, opts *gosmtp.MailOptions)
 	if err == nil {
 		s.tx.totalDelay = rules.MaxDelay // skip delays
 	}
-	end := r.outcome(s, err)
-	if several && !repeated && end.Verdict != "" {
+	result := r.outcome(s, err)
+	if hasSeveralRecords && !repeated && result.Verdict != "" {
 		if len(r.mailDecisions[0]) == maxMailDecisions {
 			r.mailDecisions = [2]map[string]policy.Decision{{}, r.mailDecisions[0]}
 		}
-		r.mailDecisions[0][key] = end.Decision
+		r.mailDecisions[0][key] = result.Decision
 	}
-	return end
+	return result
 }
 
 // replayTransaction replays the recipients and the content, and returns the outcome of the transaction.

@@ -219,14 +219,14 @@ func (r *Replayer) OutboundHeader() (h header.Header, complete bool, err error) 
 // matchingFilters returns the filters that would receive the mail.
 func (r *Replayer) matchingFilters(s *session) (chain filter.Chain, err error) {
 	for _, f := range r.inspection.Filters {
-		isHeld := false
-		for i := 0; !isHeld && i < len(s.tx.envelope.Recipients); i++ {
-			isHeld, err = f.If.Eval(s.policyVariables(s.tx.envelope.Recipients[i].Address))
+		matches := false
+		for i := 0; !matches && i < len(s.tx.envelope.Recipients); i++ {
+			matches, err = f.If.Eval(s.policyVariables(s.tx.envelope.Recipients[i].Address))
 			if err != nil && (!f.FailOpen || policy.IsNotRecorded(err)) {
 				return nil, err
 			}
 		}
-		if isHeld && (f.MaxSize == 0 || s.tx.size <= f.MaxSize) {
+		if matches && (f.MaxSize == 0 || s.tx.size <= f.MaxSize) {
 			chain = append(chain, f)
 		}
 	}
@@ -240,6 +240,7 @@ func (r *Replayer) replayFilters(s *session, m *StageInput) error {
 		return s.stageFailure(stageFilters, err)
 	}
 	value, _ := r.Past.Recorded.Get(inputVerdict)
+	// The recorded verdict holds the filter's name, its verdict and its reply, one per line.
 	verdict := strings.SplitN(value, "\n", 3)
 	for _, f := range chain {
 		text, stored := r.Past.Recorded.Get(inputFilterPrefix + f.Name)

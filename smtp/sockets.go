@@ -96,7 +96,8 @@ func (s *Server) PrepareListeners(listeners []Listener, listen func(address stri
 	return c, nil
 }
 
-// keepSocket removes the socket with the address of l from c.closing and returns it, or nil if there is none.
+// keepSocket removes the socket with the address of l from c.closing and returns it, or nil if there is none. If
+// sameName is set, the listener's name must match too.
 func (c *ListenerChange) keepSocket(l Listener, sameName bool) *socket {
 	for i, k := range c.closing {
 		if p := k.endpoint.Load(); p.Address == l.Address && (!sameName || p.Name == l.Name) {

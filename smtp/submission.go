@@ -36,20 +36,20 @@ func (p *endpoint) submissionRules(client netip.Addr) *submission.Rules {
 	if s == nil || p.isInNetwork(client, p.Options.Strict) {
 		return nil
 	}
-	envelope := s.From == "" || p.policy().Env.InNetwork(client, s.From)
-	header := envelope
+	completesEnvelope := s.From == "" || p.policy().Env.InNetwork(client, s.From)
+	completesHeader := completesEnvelope
 	if s.HeadersFrom != "" {
-		header = p.policy().Env.InNetwork(client, s.HeadersFrom)
+		completesHeader = p.policy().Env.InNetwork(client, s.HeadersFrom)
 	}
 	switch {
-	case envelope && header:
+	case completesEnvelope && completesHeader:
 		return &s.Rules
-	case !envelope && !header:
+	case !completesEnvelope && !completesHeader:
 		return nil
 	}
 	rules := s.Rules
-	rules.EnvelopeOnly = envelope
-	rules.HeaderOnly = header
+	rules.EnvelopeOnly = completesEnvelope
+	rules.HeaderOnly = completesHeader
 	return &rules
 }
 

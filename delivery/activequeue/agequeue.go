@@ -85,17 +85,18 @@ func (a *ageQueue) pop() *Job {
 // evict removes and returns a job that should yield its place to incoming, or returns nil. Older mail yields to
 // newer mail, except for a reserve that lets it use its turns.
 func (a *ageQueue) evict(incoming *Job) *Job {
-	to := a.queueFor(incoming)
+	incomingQueue := a.queueFor(incoming)
+	// An age class is not shrunk below this share of all jobs.
 	reserve := a.len() / reserveDivisor
 	switch {
-	case to != &a.backlog && a.backlog.len() > reserve:
+	case incomingQueue != &a.backlog && a.backlog.len() > reserve:
 		return a.backlog.shed()
-	case to == &a.fresh && a.latest.len() > reserve:
+	case incomingQueue == &a.fresh && a.latest.len() > reserve:
 		return a.latest.shed()
-	case to.len() < reserve:
+	case incomingQueue.len() < reserve:
 		return a.shed()
 	}
-	return to.evict(incoming)
+	return incomingQueue.evict(incoming)
 }
 
 // shed removes and returns a job of the longest subqueue, or nil.

@@ -58,7 +58,7 @@ type Job struct {
 	Session Session
 	// Queue is set by Add.
 	Queue *DestinationQueue
-	// waitingSince is when the job started waiting, and arrived is when it entered this queue.
+	// waitingSince is when the job started waiting, and enqueuedAt is when it entered this queue.
 	waitingSince, enqueuedAt time.Time
 	// lowTurn is set if the job was served on a turn reserved for lower priorities.
 	lowTurn bool

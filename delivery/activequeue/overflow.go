@@ -70,7 +70,8 @@ func (destQueue *DestinationQueue) recordDrop(j *Job) {
 	})
 }
 
-// addGap records g, or widens the existing gap with the same key to cover it.
+// addGap records g, or widens the existing gap with the same key to cover it. A new gap is ignored if the queue already
+// has maxGaps.
 func (destQueue *DestinationQueue) addGap(g Gap) {
 	old, known := destQueue.gaps[g.key]
 	switch {

@@ -32,8 +32,9 @@ type parkedEntry struct {
 	reason Parking
 }
 
-// Park blocks admission of a due message until Unpark is called or parkTime has passed. A nonzero deadline ends the
-// parking earlier and routes the message again. why may be nil.
+// Park blocks admission of the due message k until Unpark is called or parkTime has passed. reason, which may be nil,
+// is kept for ParkingOf. A deadline within parkTime ends the parking earlier, and schedules a reminder to route the
+// message again. Park does nothing if maxParked messages are parked already.
 func (w *Queue) Park(k Key, reason *Parking, deadline time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -42,8 +42,9 @@ func (q *priorityQueue) find(p mail.Priority) *priorityLevel {
 	return nil
 }
 
-// levelFor returns the rank for a priority, creating it if necessary.
+// levelFor returns the level for a priority, creating it if necessary.
 func (q *priorityQueue) levelFor(p mail.Priority) *priorityLevel {
+	// The levels are sorted by descending priority.
 	i := slices.IndexFunc(q.levels, func(x priorityLevel) bool { return x.priority <= p })
 	if i < 0 {
 		i = len(q.levels)
@@ -107,6 +108,7 @@ func (q *priorityQueue) pop() *Job {
 // evict removes and returns a job that should yield its place to incoming: one of lower priority, or of an
 // application or sender that has more jobs. It returns nil if there is none.
 func (q *priorityQueue) evict(incoming *Job) *Job {
+	// Each priority keeps this share of all jobs, so that low priorities are not starved.
 	reserve := q.n / reserveDivisor
 	for i := len(q.levels) - 1; i >= 0 && q.levels[i].priority < incoming.Priority; i-- {
 		if q.levels[i].len() > reserve {

@@ -88,7 +88,7 @@ func (w *Queue) AddLeadership(leadership Leadership) {
 }
 
 // Admit marks a message as being routed. It returns false if the message is already tracked, parked or paced, its
-// leadership has ended, or the window is closed.
+// leadership has ended, or the queue is closed.
 func (w *Queue) Admit(k Key) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -136,8 +136,8 @@ func (w *Queue) removeIfIdleLocked(k Key, e *entry) {
 	}
 }
 
-// Add hands j to an idle worker for s or queues it in the destination queue. If that or the window is full, j or a job
-// with a weaker claim is dropped. It reports whether the caller must start a worker for the queue.
+// Add hands j to an idle worker for s or queues it in the destination queue. If that or the active queue is full, j or
+// a job with a weaker claim is dropped. It reports whether the caller must start a worker for the queue.
 func (w *Queue) Add(j *Job, s *site.Site) (start bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -159,6 +159,7 @@ func (w *Queue) Add(j *Job, s *site.Site) (start bool) {
 	}
 	start = w.acquireWorkerLocked(destQueue)
 	if !start {
+		// One destination may use at most a quarter of all places.
 		full := destQueue.queue.len() >= w.limits.Jobs/4 || w.waiting >= w.limits.Jobs
 		if full && !w.makeSpaceLocked(j) {
 			return false
@@ -176,7 +177,8 @@ func (w *Queue) Add(j *Job, s *site.Site) (start bool) {
 	return start
 }
 
-// assignLocked sets j.Lane to the queue of s, creating it if necessary, and returns the queue.
+// assignLocked sets j.Queue to the destination queue of s, creating it if necessary, and returns that queue. It also
+// records the job's arrival and the destination's latest recovery time.
 func (w *Queue) assignLocked(j *Job, s *site.Site) *DestinationQueue {
 	destQueue := w.destQueues[s.Key()]
 	if destQueue == nil {
@@ -201,17 +203,17 @@ func (w *Queue) acquireWorkerLocked(destQueue *DestinationQueue) bool {
 	if destQueue.delegates {
 		return w.acquireDelegatorLocked(destQueue)
 	}
-	kept := 0
+	withheldSixteenths := 0
 	if destQueue.workers > 0 {
-		kept = 2
+		withheldSixteenths = 2
 	}
 	if _, failing := destQueue.Site.Failing(); failing {
-		kept += 4
+		withheldSixteenths += 4
 	} else if !destQueue.Site.LastConnectSucceeded() {
-		kept += 3
+		withheldSixteenths += 3
 	}
 	limit := w.limits.maxWorkers()
-	limit -= limit * kept / 16
+	limit -= limit * withheldSixteenths / 16
 	if w.closed || w.workers >= limit || !destQueue.acquireSlot() {
 		return false
 	}
@@ -250,10 +252,9 @@ func (w *Queue) contendedLocked() bool {
 	return w.waiting > 0 && w.workers >= limit-limit/4
 }
 
-// Next returns the queue's next job. It waits up to wait for one, unless other queues need the worker's slot. It
-// returns nil if the worker should exit.
-// It does not wait if ready reports a job claimed ahead. ready is called with the window's lock held, so no Wake is
-// missed.
+// Next returns the destination queue's next job, or nil if there is none. It waits up to wait for one, unless other
+// queues need the worker's slot or ready reports that the worker has claimed a job in advance. ready is called with the
+// queue's lock held, so no Wake is missed.
 func (w *Queue) Next(destQueue *DestinationQueue, wait time.Duration, ready func() bool) *Job {
 	w.mu.Lock()
 	destQueue.queue.setRecoveryTime(destQueue.Site.RecoveredAt())
@@ -323,8 +324,8 @@ func (w *Queue) Requeue(j *Job) {
 	w.trackDeadlineLocked(j)
 }
 
-// Done removes a finished job. again is when some of its recipients are next due, or zero if none are. If that
-// is now, or the message has other jobs, Done sets an alarm, because the index scan would miss it.
+// Done removes a finished job. nextDue is when some of its recipients are next due, or zero if none are. If that is
+// now, or the message has other jobs, Done schedules a reminder, because the index scan would miss it.
 func (w *Queue) Done(j *Job, nextDue time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -345,8 +346,8 @@ func (w *Queue) doneLocked(j *Job) {
 	w.removeIfIdleLocked(j.Key, e)
 }
 
-// TakeDueForRouting returns the messages that must be routed again, each once: those whose alarm, pause or deadline has
-// expired, and those that were waiting for a paused source address.
+// TakeDueForRouting removes and returns the messages that must be routed again, each once: those whose reminder, pause
+// or deadline has expired, and those that were waiting for a paused source address.
 func (w *Queue) TakeDueForRouting() []Key {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -87,18 +87,18 @@ type move struct {
 	to  *site.Site
 }
 
-// takeFrom removes the jobs that should be diverted from dq and adds them to d.moves.
+// takeFrom removes the jobs that should be diverted from destQueue and adds them to d.moves.
 func (d *diversion) takeFrom(destQueue *DestinationQueue) {
-	before := d.w.now()
+	enqueuedBefore := d.w.now()
 	switch state := destQueue.Site.Readiness(); {
 	case d.suspended(destQueue.Site) || state == site.Down || state == site.Recovering: // divert without waiting for rateLimitWait
 	case state == site.Ready:
 		return
 	default:
-		before = before.Add(-rateLimitWait)
+		enqueuedBefore = enqueuedBefore.Add(-rateLimitWait)
 	}
 	destQueue.queue.filter(func(j *Job) bool {
-		if j.Upstreams == nil || j.enqueuedAt.After(before) {
+		if j.Upstreams == nil || j.enqueuedAt.After(enqueuedBefore) {
 			return true
 		}
 		for _, s := range j.Upstreams.Sites {

@@ -110,10 +110,10 @@ type Breaker struct {
 	created         time.Time
 	loadHistoryOnce sync.Once
 
-	mu       sync.Mutex // guards all below, and is not held during probes
-	controls controls
-	groups   []*group
-	budget   budget
+	mu         sync.Mutex // guards all below, and is not held during probes
+	deliveries recentDeliveries
+	groups     []*group
+	budget     budget
 	// pastOutcomes holds the recalled outcomes, oldest first.
 	pastOutcomes []PastOutcome
 	// probeQuotaUsedUntil is when the probes for everyday failures would have been sent at one per probeInterval.
@@ -146,7 +146,8 @@ func (b *Breaker) Judge(t *Transaction, probe Probe) {
 	}
 }
 
-// Adopt records deferrals that another process has judged, unless they are known already.
+// Adopt adds the deferrals in t, which an earlier leader or a helper node has judged, to their failure groups. It skips
+// recipients that are already waiting here, and replies that cannot indicate an outage.
 func (b *Breaker) Adopt(t *Transaction) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -162,7 +163,9 @@ func (b *Breaker) Adopt(t *Transaction) {
 	}
 }
 
-// recordDelivery records a delivery.
+// recordDelivery records that the hop has accepted the recipient of r. In each failure group, it ends the sender's
+// pause and removes the recipient from the waiters. If the delivery suggests that an outage has ended, it schedules
+// retries of other waiters and sets t.Recovering.
 func (b *Breaker) recordDelivery(t *Transaction, r *Result) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -177,7 +180,7 @@ func (b *Breaker) recordDelivery(t *Transaction, r *Result) {
 			g.creditDomain(f.domain, releaseFactor)
 		}
 		if !isExempt(r.Envelope) {
-			g.endSilence(b.controls.lastDeliveredAt, t.StartedAt)
+			g.endSilence(b.deliveries.lastDeliveredAt, t.StartedAt)
 			g.recordAcceptance(domainOf(r.QueuedEnvelope.To), t.StartedAt, false)
 		}
 		if f != nil && (f.retryEarly || g.rejected) {
@@ -185,7 +188,7 @@ func (b *Breaker) recordDelivery(t *Transaction, r *Result) {
 			g.release(b.now())
 			b.budget = budget{}
 			b.budget.spend(b.now())
-		} else if g.sampling && !isExempt(r.Envelope) && g.isFirstDelivery(&b.controls, domainOf(r.QueuedEnvelope.To), t.StartedAt) && g.requestSample() {
+		} else if g.sampling && !isExempt(r.Envelope) && g.isFirstDelivery(&b.deliveries, domainOf(r.QueuedEnvelope.To), t.StartedAt) && g.requestSample() {
 			t.Recovering = true
 		}
 		if f != nil || g.hint.blamesMail() {
@@ -193,7 +196,7 @@ func (b *Breaker) recordDelivery(t *Transaction, r *Result) {
 		}
 	}
 	if !isExempt(r.Envelope) {
-		b.controls.add(r, t.StartedAt)
+		b.deliveries.add(r, t.StartedAt)
 	}
 }
 
@@ -213,7 +216,8 @@ func (b *Breaker) groupLocked(r *Result, h hint) *group {
 	return g
 }
 
-// recordFailure adds a failure to its group, and decides whether the recipient waits.
+// recordFailure adds the failure r to its group, given the hint from its wording and the finding of investigate. It
+// then decides whether the recipient bounces or waits, and stores that in the output fields of r.
 func (b *Breaker) recordFailure(t *Transaction, r *Result, h hint, found finding) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -225,14 +229,14 @@ func (b *Breaker) recordFailure(t *Transaction, r *Result, h hint, found finding
 	if found == mailAtFault && r.Rejected {
 		g.dismiss(f)
 		if h == hintMailbox {
-			b.controls.remove(f.domain, r.To)
+			b.deliveries.remove(f.domain, r.To)
 		}
 		return
 	}
 	if found == hopAtFault && g.probedAt.Before(f.At) && len(g.evidence) == 1 {
 		g.probedAt = now // the probes ran before the failure was recorded
 	}
-	a := g.assess(&b.controls, now)
+	a := g.assess(&b.deliveries, now)
 	if a.outage && !f.isolated {
 		b.displaceOthersLocked(g, f)
 	}
@@ -250,7 +254,7 @@ func (b *Breaker) recordFailure(t *Transaction, r *Result, h hint, found finding
 	}
 	r.RetryEarly = f.retryEarly
 	r.TriedEverywhere = !f.retryEarly && now.Sub(f.triedEverywhereAt) < evidenceTTL
-	r.Partial = b.controls.lastDeliveredAt.After(g.Since) && now.Sub(b.controls.lastDeliveredAt) < maxInterval
+	r.Partial = b.deliveries.lastDeliveredAt.After(g.Since) && now.Sub(b.deliveries.lastDeliveredAt) < maxInterval
 	r.MustWait = r.Rejected || (h == hintAccess && inTransaction(r.Kind))
 	r.Doubtful = r.MustWait && h != hintAccess && !f.confirmed
 	if g.judgesContent() && !a.shared && !t.HasUpstreams {
@@ -291,26 +295,27 @@ func (b *Breaker) RecordTriedEverywhere(k Key) {
 	})
 }
 
-// ShouldDeclineHelp reports whether this node should not repeat a leader's attempt, whose replies are in t. That is so if the
-// hop keeps giving this node the same replies, and the budget is spent.
+// ShouldDeclineHelp reports whether this node should not repeat a leader's attempt, whose replies are in t. That is so
+// if the hop keeps giving this node the same replies, and the budget is spent. It may set the host and error kinds in
+// t, and takes an attempt from the budget if one is left.
 func (b *Breaker) ShouldDeclineHelp(t *Transaction) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := b.now()
 	for i := range t.Results {
 		r := &t.Results[i]
-		at := slices.IndexFunc(b.groups, func(g *group) bool {
+		groupIndex := slices.IndexFunc(b.groups, func(g *group) bool {
 			if g.code != r.Reply.Code || g.enhanced != r.Reply.Enhanced || len(g.waiters) == 0 {
 				return false
 			}
-			works := b.controls.contrastChecker(1)(domainOf(r.QueuedEnvelope.To), g.lastFailure)
-			return !works && (r.isRepeated() || g.trustsProbes(&b.controls, domainOf(r.QueuedEnvelope.To), now) || g.assess(&b.controls, now).widespread)
+			deliveredSince := b.deliveries.deliveredSinceChecker(1)(domainOf(r.QueuedEnvelope.To), g.lastFailure)
+			return !deliveredSince && (r.isRepeated() || g.trustsProbes(&b.deliveries, domainOf(r.QueuedEnvelope.To), now) || g.assess(&b.deliveries, now).widespread)
 		})
-		if at < 0 {
+		if groupIndex < 0 {
 			return false
 		}
-		r.Kind = b.groups[at].kind
-		t.Host = b.groups[at].Host
+		r.Kind = b.groups[groupIndex].kind
+		t.Host = b.groups[groupIndex].Host
 	}
 	return !b.budget.take(now)
 }
@@ -359,22 +364,22 @@ func (b *Breaker) ShouldWithhold(t *Transaction) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, g := range b.groups {
-		l := g.limitedSenders[senderOf(t.Results[0].QueuedEnvelope.From)]
+		senderPause := g.limitedSenders[senderOf(t.Results[0].QueuedEnvelope.From)]
 		mayPass := func(r Result) bool {
 			domain := domainOf(r.QueuedEnvelope.To)
-			paused := slices.Contains(l.domains, domain) || (len(l.domains) >= pausedDomains && !b.controls.isSenderDomain(domain))
+			paused := slices.Contains(senderPause.domains, domain) || (len(senderPause.domains) >= pausedDomains && !b.deliveries.isSenderDomain(domain))
 			f := g.waiters[r.Key]
 			return !paused || (f != nil && f.due)
 		}
-		if l == nil || slices.ContainsFunc(t.Results, mayPass) {
+		if senderPause == nil || slices.ContainsFunc(t.Results, mayPass) {
 			continue
 		}
 		t.Host = g.Host
 		for i := range t.Results {
 			r := &t.Results[i]
 			r.Kind = g.kind
-			r.Reply = l.reply
-			r.Class = l.class
+			r.Reply = senderPause.reply
+			r.Class = senderPause.class
 			g.add(t, r, b.now()).retryEarly = true
 		}
 		return true
@@ -397,16 +402,17 @@ func (b *Breaker) displaceOthersLocked(g *group, f *failure) {
 	}
 }
 
-// Refusal returns the failures that are blamed on the hop, or false if the breaker is closed. It has the start of the
-// oldest ones, and the reply of the oldest ones that the hop still gives. b may be nil.
+// Refusal describes the failures that are blamed on the hop, or returns false if the breaker is closed. Since is the
+// start of the oldest outage, and the reply is that of the oldest outage whose reply the hop still gives. b may be nil.
 func (b *Breaker) Refusal() (current Refusal, open bool) {
 	var start time.Time
 	var leastOutdated int
 	b.eachGroup(func(g *group) {
-		a := g.assess(&b.controls, b.now())
+		a := g.assess(&b.deliveries, b.now())
 		if !a.outage {
 			return
 		}
+		// displaced counts the signs that the hop now gives another reply.
 		outdated := g.displaced / outageMessages
 		if !open || cmp.Or(cmp.Compare(outdated, leastOutdated), a.since.Compare(current.Since)) < 0 {
 			current = g.Refusal

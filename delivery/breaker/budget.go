@@ -15,7 +15,7 @@ var firstIntervals = [...]time.Duration{
 // budget paces the attempts at a failing hop that are neither first attempts nor scheduled retries. The zero value
 // allows one at once. The Breaker's mutex guards it.
 type budget struct {
-	// startedAt is the time of the outage's first attempt, and next the earliest time for another.
+	// startedAt is the time of the outage's first attempt, and nextAt the earliest time for another.
 	startedAt, nextAt time.Time
 	attempts          int
 }

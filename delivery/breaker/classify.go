@@ -50,13 +50,13 @@ var (
 // Classify returns the category of a configured hop's reply r, which caused an error of the given kind and has the
 // given class.
 func Classify(kind event.ErrorKind, class providers.Class, r mail.Reply) Category {
-	wide := class.Scope == providers.ScopeAccount || class.Scope == providers.ScopeIP
+	affectsAllMail := class.Scope == providers.ScopeAccount || class.Scope == providers.ScopeIP
 	switch {
 	case !r.Transient() && !r.Permanent():
 		return NoReply
 	case isThrottling(class):
 		return Throttling
-	case class.Custom && wide && class.Rule.Action != providers.GiveUp && class.Rule.Action != providers.Suppress:
+	case class.Custom && affectsAllMail && class.Rule.Action != providers.GiveUp && class.Rule.Action != providers.Suppress:
 		return Access
 	case class.Custom:
 		return Rejection
@@ -70,9 +70,9 @@ func Classify(kind event.ErrorKind, class providers.Class, r mail.Reply) Categor
 	switch {
 	case quotedReplyPattern.MatchString(line):
 		return Rejection
-	case listed && (!wide || (kind == event.ErrorContent && !clientHostPattern.MatchString(line))):
+	case listed && (!affectsAllMail || (kind == event.ErrorContent && !clientHostPattern.MatchString(line))):
 		return Rejection // the listing is that of a domain or link in the message
-	case wide:
+	case affectsAllMail:
 		return Access
 	case contentRejectionPattern.MatchString(line):
 		return Rejection
@@ -102,7 +102,8 @@ const (
 // blamesMail reports whether the reply is taken at its word unless there is evidence against it.
 func (h hint) blamesMail() bool { return h == hintMailbox || h == hintContent || h == hintGreylisting }
 
-// hintOf returns the hint for a failure.
+// hintOf returns what the wording and class of a failure's reply suggest as its cause. The hint decides what happens if
+// there is no better evidence.
 func hintOf(r *Result) hint {
 	c := r.Class
 	line := providers.Normalize(r.Reply)

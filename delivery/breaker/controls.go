@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	// Limits on the remembered domains and senders, on a domain's controls, and on one sender's part of those.
+	// Limits on the remembered domains and senders, on a domain's envelopes, and on one sender's part of those.
 	maxDomains   = 32
 	maxSenders   = 32
 	maxPerDomain = 4
 	maxPerSender = 2
-	// A rejection is compared with this many controls in its own domain, and in other domains.
-	sameDomainControls  = 2
-	otherDomainControls = 4
+	// A rejection is compared with this many previously accepted envelopes in its own domain, and in other domains.
+	sameDomainProbes  = 2
+	otherDomainProbes = 4
 )
 
 // Envelope is a sender and a recipient, as the hop sees them.
@@ -27,17 +27,17 @@ type Envelope struct{ From, To mail.Address }
 // Clone returns a copy of e that does not keep its message in memory.
 func (e Envelope) Clone() Envelope { return Envelope{cloneAddress(e.From), cloneAddress(e.To)} }
 
-// controls remembers what the hop has accepted. The Breaker's mutex guards it.
-type controls struct {
+// recentDeliveries remembers what the hop has accepted. The Breaker's mutex guards it.
+type recentDeliveries struct {
 	// domains and senders are in the order of their last delivery, newest first.
-	domains []*domainControls
+	domains []*domainDeliveries
 	senders []acceptedSender
 	// lastDeliveredAt is when the last successful transaction began.
 	lastDeliveredAt time.Time
 }
 
-// domainControls holds the controls for one recipient domain, newest first.
-type domainControls struct {
+// domainDeliveries holds the accepted envelopes for one recipient domain, newest first.
+type domainDeliveries struct {
 	name      string
 	envelopes []Envelope
 	// delivered is when the last successful transaction began.
@@ -51,16 +51,16 @@ type acceptedSender struct {
 }
 
 // add records a delivery in a transaction that began at the given time.
-func (c *controls) add(r *Result, began time.Time) {
+func (c *recentDeliveries) add(r *Result, began time.Time) {
 	e := r.Envelope.Clone()
 	sender := acceptedSender{senderOf(r.QueuedEnvelope.From), e.From}
 	c.senders = slices.DeleteFunc(c.senders, func(s acceptedSender) bool { return s.name == sender.name })
 	c.senders = prepend(c.senders, sender, maxSenders)
 	d := c.find(domainOf(r.QueuedEnvelope.To))
 	if d == nil {
-		d = &domainControls{name: strings.Clone(domainOf(r.QueuedEnvelope.To))}
+		d = &domainDeliveries{name: strings.Clone(domainOf(r.QueuedEnvelope.To))}
 	}
-	c.domains = slices.DeleteFunc(c.domains, func(x *domainControls) bool { return x == d })
+	c.domains = slices.DeleteFunc(c.domains, func(x *domainDeliveries) bool { return x == d })
 	c.domains = prepend(c.domains, d, maxDomains)
 	d.delivered = timeutil.Later(d.delivered, began)
 	c.lastDeliveredAt = timeutil.Later(c.lastDeliveredAt, began)
@@ -78,15 +78,15 @@ func (c *controls) add(r *Result, began time.Time) {
 	d.envelopes = prepend(d.envelopes, e, maxPerDomain)
 }
 
-// remove forgets the controls for a recipient.
-func (c *controls) remove(domain string, to mail.Address) {
+// remove forgets the accepted envelopes for a recipient.
+func (c *recentDeliveries) remove(domain string, to mail.Address) {
 	if d := c.find(domain); d != nil {
 		d.envelopes = slices.DeleteFunc(d.envelopes, func(e Envelope) bool { return e.To == to })
 	}
 }
 
-// find returns the controls for a domain, or nil.
-func (c *controls) find(domain string) *domainControls {
+// find returns the deliveries for a domain, or nil.
+func (c *recentDeliveries) find(domain string) *domainDeliveries {
 	for _, d := range c.domains {
 		if d.name == domain {
 			return d
@@ -96,7 +96,7 @@ func (c *controls) find(domain string) *domainControls {
 }
 
 // deliveredTo returns when the last successful transaction for a domain began, or the zero time.
-func (c *controls) deliveredTo(domain string) time.Time {
+func (c *recentDeliveries) deliveredTo(domain string) time.Time {
 	if d := c.find(domain); d != nil {
 		return d.delivered
 	}
@@ -104,13 +104,13 @@ func (c *controls) deliveredTo(domain string) time.Time {
 }
 
 // knowsSender reports whether the hop has recently accepted mail from a sender.
-func (c *controls) knowsSender(name string) bool {
+func (c *recentDeliveries) knowsSender(name string) bool {
 	return slices.ContainsFunc(c.senders, func(s acceptedSender) bool { return s.name == name })
 }
 
 // isSenderDomain reports whether our senders use a domain, one of its subdomains or its parent. The hop probably accepts
 // such a domain from anybody.
-func (c *controls) isSenderDomain(domain string) bool {
+func (c *recentDeliveries) isSenderDomain(domain string) bool {
 	return slices.ContainsFunc(c.senders, func(s acceptedSender) bool { return AreRelated(domainOf(s.path), domain) })
 }
 
@@ -123,34 +123,37 @@ func AreRelated(a, b string) bool {
 	return within(a, b) || within(b, a)
 }
 
-// contrastChecker returns a function that reports whether transactions that began after a failure have delivered mail for the
-// same domain, or for the needed number of outside domains.
-func (c *controls) contrastChecker(needed int) func(domain string, failed time.Time) bool {
+// deliveredSinceChecker returns a function that reports whether the hop has accepted comparable mail since a failure,
+// which puts the blame on the failed mail. That takes a delivery for the same domain, or for the needed number of
+// outside domains (those unrelated to our senders), in transactions that began after the failure.
+func (c *recentDeliveries) deliveredSinceChecker(needed int) func(domain string, failedAt time.Time) bool {
 	var times []time.Time
 	for _, d := range c.domains {
 		if len(times) < needed && !c.isSenderDomain(d.name) {
 			times = append(times, d.delivered)
 		}
 	}
-	var relayed time.Time
+	var relayedAt time.Time
 	if len(times) == needed {
-		relayed = slices.MinFunc(times, time.Time.Compare)
+		relayedAt = slices.MinFunc(times, time.Time.Compare)
 	}
-	return func(domain string, failed time.Time) bool {
-		return c.lastDeliveredAt.After(failed) && (relayed.After(failed) || c.deliveredTo(domain).After(failed))
+	return func(domain string, failedAt time.Time) bool {
+		return c.lastDeliveredAt.After(failedAt) && (relayedAt.After(failedAt) || c.deliveredTo(domain).After(failedAt))
 	}
 }
 
-// controlSelection holds the controls with which one rejection is compared.
-type controlSelection struct {
-	// sameDomain are in the rejected recipient's domain. outside and inside have one control for each of the other domains.
+// probeSelection holds the envelopes that probes offer for comparison with one rejection.
+type probeSelection struct {
+	// sameDomain are in the rejected recipient's domain. outside and inside have one envelope for each of the other
+	// domains; inside has those related to our senders' domains.
 	sameDomain, outside, inside []Envelope
 	// otherSender has the rejected recipient with another sender, if one is known.
 	otherSender []Envelope
 }
 
-// selectFor returns the controls for a rejection, preferring those of other senders.
-func (c *controls) selectFor(r *Result) (s controlSelection) {
+// selectFor returns the previously accepted envelopes with which to probe the hop after the rejection r, preferring
+// those of other senders.
+func (c *recentDeliveries) selectFor(r *Result) (s probeSelection) {
 	ownLast := func(x Envelope) int {
 		if sameSender(x.From, r.From) {
 			return 1
@@ -165,15 +168,15 @@ func (c *controls) selectFor(r *Result) (s controlSelection) {
 		slices.SortStableFunc(usable, func(a, b Envelope) int { return cmp.Compare(ownLast(a), ownLast(b)) })
 		switch {
 		case d.name == domainOf(r.QueuedEnvelope.To):
-			s.sameDomain = usable[:min(len(usable), sameDomainControls)]
+			s.sameDomain = usable[:min(len(usable), sameDomainProbes)]
 		case d.name == domainOf(r.From) || c.isSenderDomain(d.name):
 			s.inside = append(s.inside, usable[0])
 		default:
 			s.outside = append(s.outside, usable[0])
 		}
 	}
-	s.outside = s.outside[:min(len(s.outside), otherDomainControls)]
-	s.inside = s.inside[:min(len(s.inside), otherDomainControls-len(s.outside))]
+	s.outside = s.outside[:min(len(s.outside), otherDomainProbes)]
+	s.inside = s.inside[:min(len(s.inside), otherDomainProbes-len(s.outside))]
 	if i := slices.IndexFunc(c.senders, func(x acceptedSender) bool { return !sameSender(x.path, r.From) }); i >= 0 {
 		s.otherSender = []Envelope{{c.senders[i].path, r.To}}
 	}

@@ -56,7 +56,7 @@ type failure struct {
 	Bounce
 	repairState
 	sender, domain string
-	// lastFailedAt is when the latest of its tries failed, and chosen when Poll last chose it for another.
+	// lastFailedAt is when the latest of its tries failed, and chosenAt when Poll last chose it for another.
 	lastFailedAt, chosenAt time.Time
 	tries                  int
 	// rank is the sort key of sortForRetry.
@@ -67,15 +67,16 @@ type failure struct {
 	confirmed bool
 	// retryEarly is set if it has met a suspected outage, and is therefore retried ahead of its schedule.
 	retryEarly bool
-	// isolated is set if it is a deferral for which probes have found a contrast.
+	// isolated is set if it is a deferral for which probes have found that comparable mail is accepted.
 	isolated bool
-	// inherited is set if it first failed under an earlier leader, which may have seen a contrast.
+	// inherited is set if it first failed under an earlier leader, which may have seen comparable mail being delivered.
 	inherited bool
 	// triedEverywhereAt is when the other nodes last failed to deliver it too.
 	triedEverywhereAt time.Time
 	// delegated is set if another node decides when it is retried.
 	delegated bool
-	// bounced is set if it has failed permanently without a contrast, and retracted if that was a mistake.
+	// bounced is set if it has failed permanently although no comparable mail was delivered, and retracted if that was
+	// a mistake.
 	bounced, retracted bool
 	// expires is the time until which it is evidence even if it has stopped waiting.
 	expires time.Time
@@ -87,7 +88,8 @@ type group struct {
 	// Refusal has the latest reply. Its time restarts whenever a waiter is delivered.
 	Refusal
 	waiters map[Key]*failure
-	// evidence lists failures without a contrast, and domains holds the last failure of each recipient domain.
+	// evidence lists the failures since which no comparable mail has been delivered, and domains holds the last failure
+	// of each recipient domain.
 	evidence       []*failure
 	domains        map[string]time.Time
 	limitedSenders map[string]*senderLimit
@@ -100,15 +102,16 @@ type group struct {
 	mistakenBounces []Bounce
 	mistakesFoundAt time.Time
 
-	// sampling is set while some waiters are early, and upstreams if retries reach other hops too.
+	// sampling is set while some waiters are early, and hasUpstreams if retries reach other hops too.
 	sampling, hasUpstreams bool
-	// suspectedAt is when sampled was last set, and calm when it was last cleared without a delivery.
+	// suspectedAt is when sampling was last set, and clearedAt when it was last cleared without a delivery.
 	suspectedAt, clearedAt time.Time
 	// lastFailure and lastSample are the times of the latest failure and early retry.
 	lastFailure, lastSample time.Time
 	// nextSample, unless zero, is the time of the next sample, which ScheduleSample has set.
 	nextSample time.Time
-	// releasedAt is when an early waiter was last delivered, and prompts counts the samples that other mail has caused.
+	// releasedAt is when an early waiter was last delivered, and requestedSamples counts the samples that other mail
+	// has caused.
 	releasedAt       time.Time
 	requestedSamples int
 	// rerouted is set if the next Poll retries all waiters.
@@ -135,7 +138,8 @@ func newGroup(s signature, now time.Time) *group {
 	}
 }
 
-// add records a failure of the recipient of r, which is then a waiter.
+// add records a failure of the recipient of r, and returns its entry. The recipient becomes one of the group's waiters
+// and, unless it has the null sender or is known to fail alone, evidence of an outage.
 func (g *group) add(t *Transaction, r *Result, now time.Time) *failure {
 	f := g.waiters[r.Key]
 	if f == nil {
@@ -145,6 +149,7 @@ func (g *group) add(t *Transaction, r *Result, now time.Time) *failure {
 			sender: senderOf(r.QueuedEnvelope.From), domain: strings.Clone(domainOf(r.QueuedEnvelope.To)),
 		}
 	}
+	// The recipient has failed in this way before, under an earlier leader or on another node.
 	if (f.tries == 0 || f.delegated) && r.isRepeated() && r.FirstFailed.Before(now) {
 		f.At = r.FirstFailed
 		f.confirmed = f.confirmed || IsAnnotated(r.PreviousReply)
@@ -207,14 +212,16 @@ func (g *group) dismiss(f *failure) {
 	g.evidence = slices.DeleteFunc(g.evidence, func(x *failure) bool { return x == f || x.bounced })
 }
 
-// bounce records that a recipient fails without a contrast.
+// bounce records that a recipient fails permanently although no later delivery has shown that the hop works. The
+// failure remains evidence for evidenceTTL.
 func (g *group) bounce(f *failure, now time.Time) {
 	delete(g.waiters, f.Key)
 	f.bounced = true
 	f.expires = now.Add(evidenceTTL)
 }
 
-// retractBounces records that the bounces without a contrast were mistakes.
+// retractBounces adds the bounces in the group's evidence to mistakenBounces, each once, because the hop has turned out
+// to be at fault. Poll then asks for their suppressions to be removed.
 func (g *group) retractBounces(now time.Time) {
 	for _, f := range g.evidence {
 		if f.bounced && !f.retracted && len(g.mistakenBounces) < maxEvidence {
@@ -225,17 +232,17 @@ func (g *group) retractBounces(now time.Time) {
 	}
 }
 
-// neededDomains returns how many other outside domains must work to make a contrast: more than are failing. One is
-// never enough, because it may be a domain of the hop itself.
-func (g *group) neededDomains() int { return min(max(len(g.domains), 1)+1, otherDomainControls) }
+// neededDomains returns how many other outside domains must work to put the blame on the mail: more than are failing.
+// One is never enough, because it may be a domain of the hop itself.
+func (g *group) neededDomains() int { return min(max(len(g.domains), 1)+1, otherDomainProbes) }
 
-// assessment is what the failures without a contrast say about the scope of a group.
+// assessment is what the failures in the evidence say about the scope of a group.
 type assessment struct {
 	// shared is set if the failure is probably not about one message, and outage if it is blamed on the hop.
 	shared, outage bool
 	// widespread is like outage, but also set if all failures are those of other leaders' mail.
 	widespread bool
-	// suspected is set if the waiters without a contrast are worth retrying early.
+	// suspected is set if the waiters that no later delivery has blamed are worth retrying early.
 	suspected bool
 	// since is when the oldest of the failures began, not counting bounces.
 	since time.Time
@@ -254,14 +261,15 @@ type tally struct {
 	since                  time.Time
 }
 
-// countEvidence discards the evidence that is obsolete, and summarizes the rest.
-func (g *group) countEvidence(c *controls, now time.Time) (t tally) {
+// countEvidence discards the evidence that is obsolete, and summarizes the rest. A failure is obsolete once it has
+// expired, is known to be isolated, or has been followed by a comparable delivery.
+func (g *group) countEvidence(c *recentDeliveries, now time.Time) (t tally) {
 	maps.DeleteFunc(g.domains, func(domain string, at time.Time) bool {
 		return now.Sub(at) > evidenceTTL || c.deliveredTo(domain).After(at)
 	})
-	hasContrast := c.contrastChecker(g.neededDomains())
+	deliveredSince := c.deliveredSinceChecker(g.neededDomains())
 	g.evidence = slices.DeleteFunc(g.evidence, func(f *failure) bool {
-		return (g.waiters[f.Key] != f && !now.Before(f.expires)) || f.isolated || hasContrast(f.domain, f.At)
+		return (g.waiters[f.Key] != f && !now.Before(f.expires)) || f.isolated || deliveredSince(f.domain, f.At)
 	})
 	for _, f := range g.evidence {
 		t.messages = addDistinct(t.messages, f.ID)
@@ -281,32 +289,34 @@ func (g *group) countEvidence(c *controls, now time.Time) (t tally) {
 	return t
 }
 
-// assess evaluates the evidence.
-func (g *group) assess(c *controls, now time.Time) assessment {
+// assess discards obsolete evidence, and judges from the rest whether the group's failures are about individual
+// messages or about the hop, and how long a rejected recipient should wait for more evidence.
+func (g *group) assess(c *recentDeliveries, now time.Time) assessment {
 	t := g.countEvidence(c, now)
 	a := assessment{since: t.since}
-	many := len(t.messages) >= outageMessages
-	// Relayed mail for a single domain is no contrast, but it is enough to limit the wait of a few messages.
-	doubtful := !many && !a.since.IsZero() && c.contrastChecker(1)("", a.since)
-	several := len(t.messages) > 1 && !doubtful && (many || !g.judgesContent())
+	manyMessages := len(t.messages) >= outageMessages
+	// Relayed mail for a single domain does not clear the hop, but it is enough to limit the wait of a few messages.
+	otherMailRelayed := !manyMessages && !a.since.IsZero() && c.deliveredSinceChecker(1)("", a.since)
+	severalMessages := len(t.messages) > 1 && !otherMailRelayed && (manyMessages || !g.judgesContent())
 	// A single sender that the hop has never accepted is more likely to be at fault than the hop.
 	newSender := len(t.senders) == 1 && !c.knowsSender(t.senders[0])
 	switch {
 	case g.hint.blamesMail() && g.rejected:
-		a.shared = (t.confirmed && several) || (len(t.recipients) >= streakRecipients && len(t.senders) >= streakSenders)
-		a.widespread = t.confirmed && many
+		a.shared = (t.confirmed && severalMessages) || (len(t.recipients) >= streakRecipients && len(t.senders) >= streakSenders)
+		a.widespread = t.confirmed && manyMessages
 	case g.hint.blamesMail():
 		a.shared = t.confirmed || len(t.newRecipients) >= streakRecipients
 		a.widespread = a.shared && g.hint != hintGreylisting
 	default:
-		certain := t.confirmed || (g.hint == hintAccess && !doubtful && len(t.messages) > 0)
+		hopConfirmed := t.confirmed || (g.hint == hintAccess && !otherMailRelayed && len(t.messages) > 0)
 		// A reply to RCPT may be about the address, however many messages are sent to it.
 		oneAddress := g.kind == event.ErrorRecipient && len(t.recipients) == 1
-		a.shared = certain || (g.hint == hintAccess && !doubtful) || (several && !oneAddress)
-		// Unlike deferrals, inherited rejections had no contrast, or they would have bounced.
-		counted := len(t.newMessages) >= outageMessages || (many && g.rejected && len(t.senders) > 1)
+		a.shared = hopConfirmed || (g.hint == hintAccess && !otherMailRelayed) || (severalMessages && !oneAddress)
+		// Unlike deferrals, inherited rejections were not followed by a comparable delivery, or they would have
+		// bounced.
+		enoughMessages := len(t.newMessages) >= outageMessages || (manyMessages && g.rejected && len(t.senders) > 1)
 		probed := !g.probedAt.IsZero()
-		a.widespread = certain || (counted && !(newSender && len(c.senders) > 0) && (probed || !oneAddress))
+		a.widespread = hopConfirmed || (enoughMessages && !(newSender && len(c.senders) > 0) && (probed || !oneAddress))
 	}
 	a.outage = a.widespread && t.own // a helper does not see what the hop accepts from the leader
 	blamesSender := g.hint == hintSender && newSender
@@ -315,7 +325,7 @@ func (g *group) assess(c *controls, now time.Time) assessment {
 		a.suspected = true
 	case g.rejected:
 		a.suspected = a.shared
-	case !a.since.IsZero() && !doubtful:
+	case !a.since.IsZero() && !otherMailRelayed:
 		lasting := a.shared && t.recent && !blamesSender && now.Sub(a.since) >= doubtInterval
 		endsSessions := !inTransaction(g.kind) && !c.lastDeliveredAt.After(a.since)
 		a.suspected = lasting || endsSessions || !g.probedAt.Before(a.since)
@@ -335,8 +345,8 @@ func (s signature) judgesContent() bool {
 	return s.rejected && s.kind == event.ErrorContent && s.hint != hintAccess && s.hint != hintAccount
 }
 
-// mustWait reports whether a rejected recipient without a contrast stays queued. One that is new to the record has not
-// run out of time, because a new leader may not have adopted the other failures yet.
+// mustWait reports whether a rejected recipient stays queued, given that no later delivery has blamed it. One that is
+// new to the record has not run out of time, because a new leader may not have adopted the other failures yet.
 func (g *group) mustWait(f *failure, a assessment, now time.Time) bool {
 	onlyBounces := len(g.evidence) == 0 && f.sender == ""
 	if (g.hint.blamesMail() || onlyBounces) && !a.shared && !f.confirmed {

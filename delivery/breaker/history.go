@@ -33,10 +33,10 @@ func (b *Breaker) loadHistory(t *Transaction) {
 	})
 }
 
-// pastControlsLocked returns the controls that the matching past deliveries make. The history does not say how their
-// senders were rewritten, so they get the return path of r.
-func (b *Breaker) pastControlsLocked(r *Result, match func(*PastOutcome) bool) *controls {
-	var c controls
+// pastDeliveriesLocked returns the past deliveries that match. The history does not say how their senders were rewritten,
+// so they get the return path of r.
+func (b *Breaker) pastDeliveriesLocked(r *Result, match func(*PastOutcome) bool) *recentDeliveries {
+	var c recentDeliveries
 	for i := range b.pastOutcomes {
 		p := &b.pastOutcomes[i]
 		if p.Reply.Positive() && !isExempt(p.QueuedEnvelope) && match(p) {
@@ -46,16 +46,18 @@ func (b *Breaker) pastControlsLocked(r *Result, match func(*PastOutcome) bool) *
 	return &c
 }
 
-// selectControlsLocked returns the controls for a rejection. An unknown user would bounce at once without any, so it is then
-// compared with the application's past recipients, unless the transport rewrites recipients.
-func (b *Breaker) selectControlsLocked(t *Transaction, r *Result, h hint) controlSelection {
-	if h != hintMailbox || len(b.controls.domains) > 0 || r.From.IsNull() || r.To != r.QueuedEnvelope.To {
-		return b.controls.selectFor(r)
+// selectProbesLocked returns the envelopes with which to probe the hop after the rejection r. Without recent
+// deliveries, an unknown user would bounce at once, so it is then compared with the application's past recipients,
+// unless the transport rewrites recipients.
+func (b *Breaker) selectProbesLocked(t *Transaction, r *Result, h hint) probeSelection {
+	if h != hintMailbox || len(b.deliveries.domains) > 0 || r.From.IsNull() || r.To != r.QueuedEnvelope.To {
+		return b.deliveries.selectFor(r)
 	}
-	return b.pastControlsLocked(r, func(p *PastOutcome) bool { return p.Application == t.Application }).selectFor(r)
+	return b.pastDeliveriesLocked(r, func(p *PastOutcome) bool { return p.Application == t.Application }).selectFor(r)
 }
 
-// restoreBouncesLocked adds to the evidence of g the past rejections like r that waited in vain for a contrast.
+// restoreBouncesLocked moves the past rejections like r from the message history to the evidence of g. It keeps only
+// those that bounced after maxEvidenceWait without the hop accepting comparable mail.
 func (b *Breaker) restoreBouncesLocked(g *group, r *Result) {
 	matches := func(p PastOutcome) bool {
 		return p.Kind == r.Kind && SameCodes(p.Reply, r.Reply) && p.CompletedAt.Sub(p.AcceptedAt) >= maxEvidenceWait && !p.QueuedEnvelope.From.IsNull()
@@ -63,10 +65,10 @@ func (b *Breaker) restoreBouncesLocked(g *group, r *Result) {
 	if !g.rejected || g.hint.blamesMail() || !slices.ContainsFunc(b.pastOutcomes, matches) {
 		return
 	}
-	hasContrast := b.pastControlsLocked(r, func(*PastOutcome) bool { return true }).contrastChecker(g.neededDomains())
+	deliveredSince := b.pastDeliveriesLocked(r, func(*PastOutcome) bool { return true }).deliveredSinceChecker(g.neededDomains())
 	for _, p := range b.pastOutcomes {
 		domain := domainOf(p.QueuedEnvelope.To)
-		if matches(p) && !hasContrast(domain, p.AcceptedAt) && len(g.evidence) < maxEvidence {
+		if matches(p) && !deliveredSince(domain, p.AcceptedAt) && len(g.evidence) < maxEvidence {
 			f := &failure{Key: p.Key, Bounce: Bounce{p.Application, p.QueuedEnvelope.To, p.AcceptedAt}, sender: senderOf(p.QueuedEnvelope.From), domain: domain}
 			g.bounce(f, p.CompletedAt)
 			g.evidence = append(g.evidence, f)

@@ -30,7 +30,9 @@ const (
 	hopAtFault
 )
 
-// investigate looks for evidence about a failure, and probes the hop if that is necessary and allowed.
+// investigate decides whether the mail or the hop is at fault for the failure r. It uses other deliveries and earlier
+// probes if it can, and otherwise probes the hop, within a rate limit. It records the result of the probes in the
+// failure's group.
 func (b *Breaker) investigate(t *Transaction, r *Result, h hint, p *prober) finding {
 	envelopeReply := r.Kind == event.ErrorSender || r.Kind == event.ErrorRecipient
 	if !r.Rejected && (!envelopeReply || h == hintLimit || t.Delegated || r.isRepeated()) {
@@ -61,28 +63,28 @@ func (b *Breaker) investigate(t *Transaction, r *Result, h hint, p *prober) find
 		g.addDomain(domainOf(cloneAddress(r.QueuedEnvelope.To)), now)
 	}
 	needed := g.neededDomains()
-	contrast := waiter != nil && b.controls.contrastChecker(needed)(waiter.domain, waiter.lastFailedAt)
-	recent := g.trustsProbes(&b.controls, domainOf(r.QueuedEnvelope.To), now)
+	deliveredSince := waiter != nil && b.deliveries.deliveredSinceChecker(needed)(waiter.domain, waiter.lastFailedAt)
+	probesStillValid := g.trustsProbes(&b.deliveries, domainOf(r.QueuedEnvelope.To), now)
 	isRoutine := !r.Rejected || (h == hintMailbox && !suspected)
 	rateLimited := isRoutine && (len(g.evidence)+1)%streakRecipients != 0 && b.probeQuotaUsedUntil.Sub(now) > (probeBurst-1)*probeInterval
-	trusted := !r.Rejected && h.blamesMail() && len(g.evidence)+1 < probedRecipients
-	selected := b.selectControlsLocked(t, r, h)
-	futile := g.sampling && !contrast && now.Sub(g.otherSenderRefusedAt) < evidenceTTL
-	if futile || (!r.Rejected && b.controls.knowsSender(senderOf(r.QueuedEnvelope.From))) {
+	trustsHint := !r.Rejected && h.blamesMail() && len(g.evidence)+1 < probedRecipients
+	selected := b.selectProbesLocked(t, r, h)
+	futile := g.sampling && !deliveredSince && now.Sub(g.otherSenderRefusedAt) < evidenceTTL
+	if futile || (!r.Rejected && b.deliveries.knowsSender(senderOf(r.QueuedEnvelope.From))) {
 		selected.otherSender = nil // it would probably be one more refusal
 	}
 	b.mu.Unlock()
 	// A delivery may have used another session, while this one still has the hop's settings from before a repair.
-	// Probes show that, so they overrule the contrast.
-	if contrast {
+	// Probes show that, so they overrule the delivery.
+	if deliveredSince {
 		fallback = mailAtFault
 	}
 	switch {
 	case neighborDelivered:
 		return mailAtFault
-	case r.Kind == event.ErrorContent || h == hintContent || rateLimited || trusted:
+	case r.Kind == event.ErrorContent || h == hintContent || rateLimited || trustsHint:
 		return fallback
-	case recent && !contrast:
+	case probesStillValid && !deliveredSince:
 		return hopAtFault
 	}
 
@@ -135,12 +137,12 @@ func (b *Breaker) awaitProbes(r *Result, h hint) (done func()) {
 
 // trustsProbes reports whether the last probes that blamed the hop still apply to mail for a domain. They are repeated
 // sooner if the hop has relayed other mail since.
-func (g *group) trustsProbes(c *controls, domain string, now time.Time) bool {
+func (g *group) trustsProbes(c *recentDeliveries, domain string, now time.Time) bool {
 	ttl := evidenceTTL
-	if c.contrastChecker(1)("", g.probedAt) {
+	if c.deliveredSinceChecker(1)("", g.probedAt) {
 		ttl = maxEvidenceWait
 	}
-	return now.Sub(g.probedAt) < ttl && !c.contrastChecker(g.neededDomains())(domain, g.probedAt)
+	return now.Sub(g.probedAt) < ttl && !c.deliveredSinceChecker(g.neededDomains())(domain, g.probedAt)
 }
 
 // prober sends the probes for one transaction, each at most once.
@@ -149,7 +151,8 @@ type prober struct {
 	replies map[Envelope]mail.Reply
 }
 
-// offer returns how many envelopes the hop accepts, and how many it refuses with the codes of like.
+// offer probes the hop with the envelopes, and returns how many it accepts and how many it refuses with the codes of
+// rejection. Replies are cached, and at most maxProbes are sent per transaction.
 func (p *prober) offer(rejection mail.Reply, envelopes ...Envelope) (accepted, refused int) {
 	if p.replies == nil {
 		p.replies = map[Envelope]mail.Reply{}
@@ -178,17 +181,18 @@ func (p *prober) acceptsAny(envelopes []Envelope) bool {
 	})
 }
 
-// compare weighs the controls for a reply to MAIL or RCPT. needed is the number of outside domains that make a
-// contrast. It sends no further probes once the mail cannot be at fault.
-func (p *prober) compare(r *Result, h hint, s controlSelection, needed int) finding {
+// compare decides who is at fault for a negative reply to MAIL or RCPT, by offering the previously accepted envelopes
+// in s. needed is the number of outside domains that the hop must accept for the mail to be blamed. It records in r how
+// the recipient's domain has fared, and sends no further probes once the mail cannot be at fault.
+func (p *prober) compare(r *Result, h hint, s probeSelection, needed int) finding {
 	if p.acceptsAny(s.sameDomain) {
 		r.domainAccepted = true
 		return mailAtFault
 	}
-	_, nearRefused := p.offer(r.Reply, s.sameDomain...)
-	r.domainRefused = nearRefused > 0
-	refused := min(nearRefused, 1)
-	// Controls count as accepted until they have been offered.
+	_, sameDomainRefused := p.offer(r.Reply, s.sameDomain...)
+	r.domainRefused = sameDomainRefused > 0
+	refused := min(sameDomainRefused, 1)
+	// Envelopes count as accepted until they have been offered.
 	outside := len(s.outside)
 	inside := len(s.inside)
 	blamesMail := func() bool {
@@ -199,8 +203,8 @@ func (p *prober) compare(r *Result, h hint, s controlSelection, needed int) find
 		if refused > 0 && !blamesMail() {
 			break
 		}
-		accepted, alike := p.offer(r.Reply, e)
-		refused += alike
+		accepted, refusedAlike := p.offer(r.Reply, e)
+		refused += refusedAlike
 		if i < len(s.outside) {
 			outside -= 1 - accepted
 		} else {

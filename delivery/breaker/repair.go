@@ -57,7 +57,8 @@ func (s signature) awaitsRepair() bool {
 	return !s.rejected && s.hint != hintSender && s.hint != hintLimit && s.hint != hintGreylisting
 }
 
-// updateDeferralStatus records the failure r of the waiter f.
+// updateDeferralStatus updates what is known about the waiter f after its failure r: whether the deferral concerns only
+// this mail, or still has to be compared with other mail for its domain. It ends the waiter's retest.
 func (g *group) updateDeferralStatus(f *failure, r *Result, now time.Time) {
 	if f.observedAt.IsZero() {
 		f.observedAt = now
@@ -97,7 +98,8 @@ func (g *group) creditDomain(domain string, n int) {
 	g.repairs[domain] = update
 }
 
-// endSilence records that the hop has accepted mail at the time end, and none since start.
+// endSilence records that the hop has accepted mail at the time end, and none since start. It flags the waiters that
+// have spent at least minSilence in that gap, which suggests that they met an outage.
 func (g *group) endSilence(start, end time.Time) {
 	if end.Sub(start) < minSilence || !g.awaitsRepair() {
 		return
@@ -115,9 +117,11 @@ func (g *group) startRetest(f *failure) {
 	g.retests = append(g.retests, f)
 }
 
-// planRetests acts on the news about domains. It returns those whose outage seems to have ended, unless another node
-// has said so.
+// planRetests schedules retries for the waiters of the domains in g.repairs, for which the hop has accepted mail since
+// the last Poll, and clears that map. It returns the domains whose outage seems to have ended, unless another node has
+// already announced that.
 func (g *group) planRetests(now time.Time) (repaired []string) {
+	// Without updates, continue only to prune g.uncompared once it has outgrown the waiters.
 	if len(g.repairs) == 0 && len(g.uncompared) <= 2*len(g.waiters) {
 		return nil
 	}
@@ -145,7 +149,8 @@ func (g *group) planRetests(now time.Time) (repaired []string) {
 	return repaired
 }
 
-// releaseFollowers retries up to count of a domain's waiters.
+// releaseFollowers schedules a retry for up to count of a domain's waiters, and marks the others to follow them. It
+// skips those whose deferral is about the mail itself, and those that are being retested or that another node retries.
 func (g *group) releaseFollowers(waiters []*failure, count int) {
 	for _, f := range waiters {
 		if f.status > following || f.retest || f.delegated {
@@ -162,10 +167,10 @@ func (g *group) releaseFollowers(waiters []*failure, count int) {
 // compareWaiters judges a domain's waiters after the hop has accepted mail for it. If they seem to have met an outage,
 // it retests one of them and returns true.
 func (g *group) compareWaiters(waiters []*failure, update domainUpdate, now time.Time) bool {
-	mistaken := false
+	retestFailed := false
 	badAddresses := map[mail.Address]bool{}
 	for _, f := range waiters {
-		mistaken = mistaken || f.status == refuted
+		retestFailed = retestFailed || f.status == refuted
 		if f.status >= individual && g.kind == event.ErrorRecipient {
 			badAddresses[f.Address] = true
 		}
@@ -180,7 +185,7 @@ func (g *group) compareWaiters(waiters []*failure, update domainUpdate, now time
 			stranded = append(stranded, f)
 		}
 	}
-	if !update.announced && !g.suggestsOutage(stranded, mistaken, now) {
+	if !update.announced && !g.suggestsOutage(stranded, retestFailed, now) {
 		return false
 	}
 	for _, f := range stranded {
@@ -196,8 +201,8 @@ func (g *group) compareWaiters(waiters []*failure, update domainUpdate, now time
 }
 
 // suggestsOutage reports whether the waiters for which a domain has accepted nothing are worth a retest. It takes more
-// of them if an earlier retest was mistaken.
-func (g *group) suggestsOutage(stranded []*failure, mistaken bool, now time.Time) bool {
+// of them if an earlier retest has failed.
+func (g *group) suggestsOutage(stranded []*failure, retestFailed bool, now time.Time) bool {
 	var messages []mail.MessageID
 	var recipients []mail.Address
 	lasting := false
@@ -216,7 +221,7 @@ func (g *group) suggestsOutage(stranded []*failure, mistaken bool, now time.Time
 	switch {
 	case g.hint.blamesMail() && len(recipients) < probedRecipients:
 		return false
-	case mistaken:
+	case retestFailed:
 		return count >= outageMessages
 	}
 	return count > 1 || lasting

@@ -136,8 +136,9 @@ func (b *Breaker) Poll(stateOf func(Key) (State, mail.Reply)) (w Work) {
 	return w
 }
 
-// removeDepartedWaiters checks the waiters that were retried last and a few others. It removes those that have left the queue or now
-// wait for something else, and returns their number.
+// removeDepartedWaiters checks the waiters that were retried last and a few others. It removes those that have left the
+// queue or now wait for something else, and returns their number. A departed waiter may have been delivered, so it can
+// earn the group credit for further retries.
 func (b *Breaker) removeDepartedWaiters(g *group, stateOf func(Key) (State, mail.Reply)) (removed int) {
 	b.mu.Lock()
 	list := slices.Clone(g.watched)
@@ -171,29 +172,31 @@ func (b *Breaker) removeDepartedWaiters(g *group, stateOf func(Key) (State, mail
 	return removed
 }
 
-// startSamplingLocked marks the waiters without a contrast as early, unless the group is being sampled already.
+// startSamplingLocked starts to retry samples of the group's waiters ahead of their schedule, unless that is happening
+// already. For a new outage, it resets the retry budget.
 func (b *Breaker) startSamplingLocked(g *group, now time.Time) {
 	if g.sampling {
 		return
 	}
 	g.sampling = true
 	g.suspectedAt = now
-	g.markEarly(&b.controls)
+	g.markEarly(&b.deliveries)
 	if now.Sub(g.clearedAt) < maxInterval { // the last suspicion has just proved wrong
 		return
 	}
 	g.requestedSamples = 0
-	if b.budget.isIdle(now) || b.controls.lastDeliveredAt.After(b.budget.startedAt) { // the hop has worked since the last outage began
+	if b.budget.isIdle(now) || b.deliveries.lastDeliveredAt.After(b.budget.startedAt) { // the hop has worked since the last outage began
 		b.budget = budget{}
 		b.budget.spend(now)
 	}
 }
 
-// markEarly marks the waiters whose last failure has no contrast.
-func (g *group) markEarly(c *controls) {
-	hasContrast := c.contrastChecker(g.neededDomains())
+// markEarly marks for early retry the waiters that have met a limit, or since whose last failure no comparable mail has
+// been delivered.
+func (g *group) markEarly(c *recentDeliveries) {
+	deliveredSince := c.deliveredSinceChecker(g.neededDomains())
 	for _, f := range g.waiters {
-		f.retryEarly = f.retryEarly || (!f.isolated && (g.hint == hintLimit || !hasContrast(f.domain, f.lastFailedAt)))
+		f.retryEarly = f.retryEarly || (!f.isolated && (g.hint == hintLimit || !deliveredSince(f.domain, f.lastFailedAt)))
 	}
 }
 
@@ -212,14 +215,15 @@ func (g *group) release(now time.Time) {
 
 // isFirstDelivery reports whether a transaction that began at the given time has delivered the first comparable mail for a
 // domain since the outage began, or since that domain last failed.
-func (g *group) isFirstDelivery(c *controls, domain string, began time.Time) bool {
+func (g *group) isFirstDelivery(c *recentDeliveries, domain string, began time.Time) bool {
 	failed := g.domains[domain]
 	since := timeutil.Later(g.suspectedAt, failed)
 	isComparable := !failed.IsZero() || !c.isSenderDomain(domain) || g.requestedSamples == 0
 	return isComparable && began.After(since) && !c.deliveredTo(domain).After(since)
 }
 
-// requestSample asks for a sample at once, and reports whether the outage still allows that.
+// requestSample makes the next Poll retry one waiter, and reports whether it did. It refuses if the group is not being
+// sampled, has used up maxRequestedSamples, already has a retry pending, or waits for a rate limit to pass.
 func (g *group) requestSample() bool {
 	if !g.sampling || g.requestedSamples >= maxRequestedSamples || g.retryCredit > 0 || g.hint == hintLimit {
 		return false
@@ -233,31 +237,31 @@ func (g *group) requestSample() bool {
 func (b *Breaker) RequestSamples() {
 	b.eachGroup(func(g *group) {
 		g.requestSample()
-		g.endSilence(b.controls.lastDeliveredAt, b.now())
+		g.endSilence(b.deliveries.lastDeliveredAt, b.now())
 	})
 }
 
 // chooseRetriesLocked returns the waiters of g to retry now: those whose next rejection would be final, as many as the group
 // has credit for, and otherwise one sample if the budget allows it.
 func (b *Breaker) chooseRetriesLocked(g *group, now time.Time) (chosen []*failure) {
-	a := g.assess(&b.controls, now)
+	a := g.assess(&b.deliveries, now)
 	if a.suspected && len(g.waiters) > 0 {
 		b.startSamplingLocked(g, now)
-		g.markEarly(&b.controls)
+		g.markEarly(&b.deliveries)
 	}
 	if !g.sampling && !g.rejected && !g.rerouted {
 		g.retryCredit = 0
 		return nil
 	}
 	count := min(g.retryCredit, maxRetries)
-	sampling := count == 0 && b.budget.allows(now) && now.Sub(g.lastSample) >= g.sampleSpacing(a, now)
+	sampleDue := count == 0 && b.budget.allows(now) && now.Sub(g.lastSample) >= g.sampleSpacing(a, now)
 	if !g.nextSample.IsZero() {
-		sampling = count == 0 && !now.Before(g.nextSample)
+		sampleDue = count == 0 && !now.Before(g.nextSample)
 	}
-	if sampling {
+	if sampleDue {
 		count = 1
 	}
-	chosen, others := g.listCandidates(&b.controls, a, count > 0, now)
+	chosen, others := g.listCandidates(&b.deliveries, a, count > 0, now)
 	if len(others) > 0 {
 		g.sortForRetry(others)
 		chosen = append(chosen, others[:min(count, len(others))]...)
@@ -268,7 +272,7 @@ func (b *Breaker) chooseRetriesLocked(g *group, now time.Time) (chosen []*failur
 		}
 		g.lastSample = now
 		g.nextSample = time.Time{}
-		if sampling {
+		if sampleDue {
 			b.budget.spend(now)
 		}
 	}
@@ -279,27 +283,31 @@ func (b *Breaker) chooseRetriesLocked(g *group, now time.Time) (chosen []*failur
 	return chosen
 }
 
-// listCandidates returns the waiters that must be retried now and, if wanted, those that may be. It ends the sampling
-// if no waiter is early.
-func (g *group) listCandidates(c *controls, a assessment, wanted bool, now time.Time) (required, optional []*failure) {
-	hasContrast := c.contrastChecker(g.neededDomains())
-	early := false
+// listCandidates returns the waiters that must be retried now and, if wantOptional is set, those that may be retried as
+// samples. A retry is required if the route has changed, or if another rejection would be final: the waiter is overdue,
+// or the hop has since accepted comparable mail. It also clears g.rerouted, and ends the sampling if no waiter is
+// marked for early retry.
+func (g *group) listCandidates(c *recentDeliveries, a assessment, wantOptional bool, now time.Time) (required, optional []*failure) {
+	deliveredSince := c.deliveredSinceChecker(g.neededDomains())
+	anyEarly := false
 	for _, f := range g.waiters {
-		early = early || f.retryEarly
+		anyEarly = anyEarly || f.retryEarly
+		// Another node schedules the retries of a delegated waiter.
 		if f.delegated {
 			continue
 		}
 		intervalPassed := now.Sub(f.chosenAt) >= minSampleInterval
 		overdue := a.isOverdue(f, now) && now.Sub(f.lastFailedAt) >= minSampleInterval
-		final := g.rejected && intervalPassed && !f.due && len(required) < maxRetries && (overdue || hasContrast(f.domain, f.lastFailedAt))
-		if final || g.rerouted {
+		wouldBounce := g.rejected && intervalPassed && !f.due && len(required) < maxRetries && (overdue || deliveredSince(f.domain, f.lastFailedAt))
+		if wouldBounce || g.rerouted {
 			required = append(required, f)
-		} else if wanted && (intervalPassed || (!f.due && c.lastDeliveredAt.After(f.lastFailedAt))) && g.maySample(f, now) {
+		} else if wantOptional && (intervalPassed || (!f.due && c.lastDeliveredAt.After(f.lastFailedAt))) && g.maySample(f, now) {
 			optional = append(optional, f)
 		}
 	}
-	if g.sampling && !early {
+	if g.sampling && !anyEarly {
 		g.sampling = false
+		// The suspicion has ended without a delivery, which startSamplingLocked takes into account.
 		if g.lastFailure.After(g.releasedAt) && len(g.waiters) > 0 {
 			g.clearedAt = now
 		}
@@ -314,6 +322,7 @@ func (g *group) sampleSpacing(a assessment, now time.Time) time.Duration {
 	if !g.sampling {
 		return doubtInterval
 	}
+	// The spacing is a sixth of the time since the outage was suspected or last let a waiter through.
 	spacing := now.Sub(timeutil.Later(g.suspectedAt, g.releasedAt)) / 6
 	if g.hint == hintLimit { // a limit passes with time, and attempts may count against it
 		spacing *= 2

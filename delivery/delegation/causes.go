@@ -35,7 +35,7 @@ type entry struct {
 	// helper is the last node that got further than this one. active is false if all nodes have failed since.
 	helper string
 	active bool
-	// since is when the entry's first hold began, and used when mail last met it.
+	// since is when the entry's first hold began, and usedAt when mail last met it.
 	since, usedAt time.Time
 	// firstSummary is the Summary at that start, so that a fault is one time series.
 	firstSummary string
@@ -142,6 +142,7 @@ func (c *Causes) RecordHelp(f Failure, helper string) (started bool) {
 		return false
 	}
 	e := c.entryLocked(f)
+	// A sporadic failure starts a delegation only if it has recurred too often to be chance.
 	started = !e.active && (!f.Sporadic || (e.helped && !c.isChanceLocked(e, f)))
 	e.helped = true
 	e.helper = helper
@@ -169,6 +170,7 @@ func (c *Causes) RecordFailureEverywhere(f Failure) {
 	e.helped = false
 	e.score = 0
 	e.pausedVariant = f.Variant
+	// The pause doubles, unless the previous one is still running.
 	if !e.usedAt.Before(e.pausedUntil) {
 		e.pause = min(max(2*e.pause, minPause), maxPause)
 		e.pausedUntil = e.usedAt.Add(e.pause)
@@ -252,8 +254,10 @@ func (c *Causes) RecordSuccess(domain string) {
 	}
 }
 
-// end forgets a cause unless it is in its hold or some of its score remains, and returns its entry if it was active. The
-// repair probably covers other domains too, whose mail may never return to show that.
+// end records that the cause for a domain has passed, and returns its entry if mail was being delegated. It does
+// nothing during the hold, in which mail stays with the helper, and only lowers the score of an inactive cause that has
+// some left. Otherwise it deletes the entry and, if that was active, similar entries of other domains: the repair
+// probably covers them too, and their mail may never return to show that.
 func (c *Causes) end(domain string) *entry {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -19,7 +19,7 @@ const (
 )
 
 // CountDeferral adds a failure about which the helpers are asked to the score of its cause, if it is a Deferral. Unlike
-// Helped, it is called in the order of this node's attempts.
+// RecordHelp, it is called in the order of this node's attempts.
 func (c *Causes) CountDeferral(f Failure) {
 	if !f.Deferral {
 		return
@@ -42,6 +42,7 @@ func (c *Causes) isChanceLocked(e *entry, f Failure) bool {
 		e.beginHold(f, now)
 		c.notify()
 	}
+	// The longer the cause has been suspect, the lower is the score that rules out chance.
 	switch {
 	case !e.suspect:
 		return true

@@ -52,8 +52,8 @@ func (t *Table) Faults() []Fault {
 	var faults []Fault
 	listed := map[string]bool{}
 	for _, e := range active {
-		certain := !e.Public || e.repeated || len(active) >= minPublicCauses
-		if certain && !listed[e.Subject] {
+		blamesNode := !e.Public || e.repeated || len(active) >= minPublicCauses
+		if blamesNode && !listed[e.Subject] {
 			listed[e.Subject] = true
 			faults = append(faults, Fault{Subject: e.Subject, Reason: e.firstSummary, Helper: e.helper, Since: e.since})
 		}

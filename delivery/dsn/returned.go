@@ -26,6 +26,8 @@ type returnedContent struct {
 	whole bool
 }
 
+// contentType returns the media type of the returned message or header. utf8 selects the types of RFC 6532 and RFC
+// 6533.
 func (r returnedContent) contentType(utf8 bool) string {
 	switch {
 	case r.whole && utf8:

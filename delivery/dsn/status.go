@@ -135,6 +135,7 @@ func (s Status) code() string {
 		}
 		return fmt.Sprintf("%d.0.0", class)
 	}
+	// 4.4.7 means "delivery time expired".
 	if s.Expired {
 		return "4.4.7"
 	}

@@ -42,43 +42,43 @@ type templateRecipient struct {
 
 // templateData collects the data for the DSN's template.
 func (r *report) templateData(d detailLevel) *templateData {
-	w := &templateData{
+	data := &templateData{
 		Hostname: sanitize(r.Hostname, false, 255), Postmaster: sanitize(r.postmaster(), false, 320), Sender: sanitize(r.to.String(), false, 400),
 		ID: string(r.m.Accepted.ID), Received: r.m.At.UTC().Format(dateFormat),
 		Subject: decodeField(cmp.Or(r.m.Accepted.Subject, r.header["subject"])), MessageID: sanitize(r.m.Accepted.HeaderID, false, 250),
 	}
 	for i, s := range r.rcpts {
 		if i == d.maxListedRecipients {
-			w.More = len(r.rcpts) - i
+			data.More = len(r.rcpts) - i
 			break
 		}
-		list := &w.Recipients
+		list := &data.Recipients
 		if kind := s.Action.kind(); kind != r.kind {
 			switch kind {
 			case Success:
-				list = &w.Done
+				list = &data.Done
 			case Delay:
-				list = &w.Waiting
+				list = &data.Waiting
 			}
 		}
 		*list = append(*list, r.recipientData(s, d))
 	}
-	return w
+	return data
 }
 
 // recipientData returns the template data for one recipient.
 func (r *report) recipientData(s Status, d detailLevel) templateRecipient {
-	w := templateRecipient{
+	data := templateRecipient{
 		Address: sanitize(r.m.Recipients[s.Recipient].Address.String(), false, 400),
 		Host:    sanitize(s.Host, false, 255), Replied: s.Reply.Code != 0 && !transport.IsUnsent(s.Reply), Expired: s.Expired, Overdue: s.Overdue,
 	}
 	if d.maxDiagnosticBytes > 0 {
-		w.Text = sanitize(s.diagnostic(), false, d.maxDiagnosticBytes)
+		data.Text = sanitize(s.diagnostic(), false, d.maxDiagnosticBytes)
 	}
 	if s.Action == Delayed && !s.RetryUntil.IsZero() {
-		w.Until = s.RetryUntil.UTC().Format(dateFormat)
+		data.Until = s.RetryUntil.UTC().Format(dateFormat)
 	}
-	return w
+	return data
 }
 
 // postmaster returns the contact address to show in the DSN.

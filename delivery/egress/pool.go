@@ -69,10 +69,10 @@ type Choice struct {
 // pick is like choose, but skips addresses that are in c.Avoid or have used up their warm-up quota. If none
 // remains, it ignores c.Avoid first and then the quotas too, so that mail is never delayed for these reasons.
 func (p *Pool) pick(id mail.MessageID, c Choice, usable func(*Address) bool) *Address {
-	var full []*Address
+	var quotaUsedUp []*Address
 	for {
 		a := p.choose(id, func(a *Address) bool {
-			return usable(a) && !slices.Contains(full, a) && (len(c.Avoid) == 0 || !slices.Contains(c.Avoid, a.ID()))
+			return usable(a) && !slices.Contains(quotaUsedUp, a) && (len(c.Avoid) == 0 || !slices.Contains(c.Avoid, a.ID()))
 		})
 		switch {
 		case a == nil && len(c.Avoid) > 0:
@@ -82,7 +82,7 @@ func (p *Pool) pick(id mail.MessageID, c Choice, usable func(*Address) bool) *Ad
 		case a.WarmUp == nil || c.HasQuota == nil || c.HasQuota(a):
 			return a
 		default:
-			full = append(full, a)
+			quotaUsedUp = append(quotaUsedUp, a)
 		}
 	}
 }

@@ -23,18 +23,19 @@ var errMixedTokens = errors.New("the hosts of one router cannot use OAuth togeth
 
 // selectLogins sets the logins of cfg for the hosts and extends cfg.Key. If all hosts use the same login, the key
 // omits the host names, so that the destination stays the same when its hosts change.
-func (s *Settings) selectLogins(cfg *Config, f *policy.Input, c *Choice) error {
+func (s *Settings) selectLogins(cfg *Config, variables *policy.Input, c *Choice) error {
 	hosts := c.Hosts
 	cfg.withholdsLogin = slices.ContainsFunc(s.Logins, c.withholds)
 	perHost := slices.ContainsFunc(s.Logins, func(l Login) bool { return l.PerHost })
-	if !slices.ContainsFunc(s.Logins, func(l Login) bool { return len(l.Hosts) > 0 }) && (!perHost || len(f.Hosts) < 2) {
-		login, key, err := s.matchLogin(f, netutil.Host{}, c)
+	// If no login depends on the host, one lookup serves all hosts.
+	if !slices.ContainsFunc(s.Logins, func(l Login) bool { return len(l.Hosts) > 0 }) && (!perHost || len(variables.Hosts) < 2) {
+		login, key, err := s.matchLogin(variables, netutil.Host{}, c)
 		cfg.Login = login
 		cfg.Key += key
 		return err
 	}
 	if hosts == nil {
-		for _, name := range f.Hosts {
+		for _, name := range variables.Hosts {
 			hosts = append(hosts, netutil.Host{Name: name})
 		}
 	}
@@ -42,7 +43,7 @@ func (s *Settings) selectLogins(cfg *Config, f *policy.Input, c *Choice) error {
 	keys := map[hostPort]string{}
 	for _, h := range hosts {
 		at := hostPort{h.Name, h.Port}
-		input := *f
+		input := *variables
 		if _, seen := keys[at]; seen {
 			continue
 		}
@@ -85,7 +86,7 @@ func joinLoginKeys(keys map[hostPort]string) (joined string) {
 // nil if no authentication applies.
 func (s *Settings) matchLogin(f *policy.Input, h netutil.Host, c *Choice) (*Login, string, error) {
 	for i := range s.Logins {
-		if own := s.Logins[i].Hosts; ((len(own) > 0 || c.Unlisted) && !netutil.MatchHost(own, h)) || c.withholds(s.Logins[i]) {
+		if loginHosts := s.Logins[i].Hosts; ((len(loginHosts) > 0 || c.Unlisted) && !netutil.MatchHost(loginHosts, h)) || c.withholds(s.Logins[i]) {
 			continue
 		}
 		matches, err := s.Logins[i].If.Eval(f)

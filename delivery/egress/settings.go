@@ -163,6 +163,7 @@ func (s *Settings) selectFromPool(cfg *Config, name string, id mail.MessageID, c
 		return a.allowedOn(s.Node) && !slices.ContainsFunc(a.Addrs, func(addr netip.Addr) bool { return !s.canSendFrom(addr) })
 	}
 	key := func(a *Address) string { return PoolKey + name + "/" + a.Name }
+	// Avoid paused warm-up addresses, unless no other address is usable.
 	chosen := pool.pick(id, c, func(a *Address) bool {
 		return usable(a) && (a.WarmUp == nil || c.IsPaused == nil || !c.IsPaused(key(a)))
 	})

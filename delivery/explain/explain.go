@@ -215,12 +215,12 @@ func (c *Case) addRetryPlan(w *Waiting, r *state.Recipient) {
 // earlier (RFC 2852).
 func (c *Case) addDeliverBy(w *Waiting) {
 	by := c.Message.Accepted.Envelope.DeliverBy
-	at := &w.Warns
+	earliest := &w.Warns
 	if by.Return {
-		at = &w.Expires
+		earliest = &w.Expires
 	}
-	if !by.IsZero() && !by.HasPassed(c.Now) && (at.IsZero() || by.At.Before(*at)) {
-		*at = by.At
+	if !by.IsZero() && !by.HasPassed(c.Now) && (earliest.IsZero() || by.At.Before(*earliest)) {
+		*earliest = by.At
 	}
 }
 

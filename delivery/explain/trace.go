@@ -123,9 +123,9 @@ func (t *Tracer) traceTarget(ctx context.Context, out Trace, target route.Target
 		out.Reply = "451 4.3.5 " + err.Error()
 		return out
 	}
-	hosts := len(target.Hosts)
+	resolvedCount := len(target.Hosts)
 	target.Hosts = slices.DeleteFunc(slices.Clone(target.Hosts), func(h route.Host) bool { return !target.Egress.CanReach(h.Addr) })
-	if hosts > 0 && len(target.Hosts) == 0 {
+	if resolvedCount > 0 && len(target.Hosts) == 0 {
 		out.Result = resultNames[route.Defer]
 		out.Reply = "451 4.3.5 transport " + target.Transport + " cannot reach any IP address of the destination from this node"
 		return out
@@ -191,29 +191,29 @@ func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 // addLimits adds the destination's limits to out, with its usage, suspension and backoff if it is in use.
 func (t *Tracer) addLimits(out *Trace, target route.Target, domain string) {
-	var reached *site.Site
+	var activeSite *site.Site
 	if t.Site != nil {
-		reached = t.Site(target.Key)
+		activeSite = t.Site(target.Key)
 	}
-	if reached == nil {
+	if activeSite == nil {
 		dest := site.DestinationOf(target, site.Origin{Router: out.Router, Domain: domain})
-		var one, address *limit.Rule
+		var siteRule, addressRule *limit.Rule
 		if t.Limits != nil {
-			one, address = t.Limits(dest)
+			siteRule, addressRule = t.Limits(dest)
 		}
-		if one == nil && t.Profiles != nil {
-			one = site.ProviderRule(t.Profiles.ProviderOf(dest.Hosts...), target, 1)
+		if siteRule == nil && t.Profiles != nil {
+			siteRule = site.ProviderRule(t.Profiles.ProviderOf(dest.Hosts...), target, 1)
 		}
-		if one != nil {
-			out.Limits = append(out.Limits, describeRule(one)+t.describeCaveat(one, &target, dest))
+		if siteRule != nil {
+			out.Limits = append(out.Limits, describeRule(siteRule)+t.describeCaveat(siteRule, &target, dest))
 		}
-		if address != nil && dest.Address != "" {
-			out.Limits = append(out.Limits, describeRule(address)+", for all mail from "+dest.Address+t.describeCaveat(address, &target, dest))
+		if addressRule != nil && dest.Address != "" {
+			out.Limits = append(out.Limits, describeRule(addressRule)+", for all mail from "+dest.Address+t.describeCaveat(addressRule, &target, dest))
 		}
 		return
 	}
-	s := reached.Status()
-	out.Suspension = t.DescribeSuspension(reached)
+	s := activeSite.Status()
+	out.Suspension = t.DescribeSuspension(activeSite)
 	if !s.BackoffUntil.IsZero() {
 		out.Backoff = "until " + formatTime(s.BackoffUntil) + " after " + FormatFailure(s.Failure.Host, s.Failure.Reply)
 	}

@@ -95,18 +95,18 @@ func Next(h *History) Step {
 
 // retrySameHost returns the step, if any, that gives the host of the last try another chance.
 func (h *History) retrySameHost(t *Try) (Step, bool) {
-	all := t.Recipients > 0 && t.Deferred == t.Recipients
-	do := t.Class.Action
+	allDeferred := t.Recipients > 0 && t.Deferred == t.Recipients
+	action := t.Class.Action
 	switch {
 	case t.Fault == TLSRefused:
 		return Step{Action: LowerTLS, Level: Plaintext}, t.Level < Plaintext && t.WeakestLevel == Plaintext
 	case t.Fault == HandshakeFailed:
 		waited := h.Age >= h.PlaintextAfter || h.Urgent || t.BrokenTLS
 		return Step{Action: LowerTLS, Level: t.Level + 1}, t.Level < t.WeakestLevel && (t.Level+1 < Plaintext || waited)
-	case t.Reused && t.Fault == Dropped && !t.DotSent, all && t.DeliveredBefore && do == providers.NewConnection:
+	case t.Reused && t.Fault == Dropped && !t.DotSent, allDeferred && t.DeliveredBefore && action == providers.NewConnection:
 		return Step{Action: Reconnect}, true // the host has closed an idle session or reached its message limit
 	}
-	return Step{Action: ShedConnection}, all && t.OpenConnections > 1 && (do == providers.FewerConnections || do == providers.FewerOrNextHost)
+	return Step{Action: ShedConnection}, allDeferred && t.OpenConnections > 1 && (action == providers.FewerConnections || action == providers.FewerOrNextHost)
 }
 
 // result returns the attempt's result if it ended now: whether any recipient is deferred, whether any is
@@ -188,13 +188,14 @@ func (h *History) remaining() []Address {
 	return rest
 }
 
-// redundant returns the addresses of rest whose host has already deferred the message over the same family. They
-// wait for that host's other family and, after the trusted sessions, for all other hosts.
+// redundant returns the addresses of rest that should be tried last, because their host has already deferred the
+// message over the same IP family. That applies if the host's other family is still untried, or after trustedSessions
+// transactions.
 func (h *History) redundant(rest []Address) (last []Address) {
-	late := h.count((*Try).isTransaction) >= trustedSessions
+	manyTransactions := h.count((*Try).isTransaction) >= trustedSessions
 	for _, a := range rest {
-		seen := h.count(func(t *Try) bool { return t.isTransaction() && t.Address.sameHost(a) && t.Address.sameFamily(a) }) > 0
-		if seen && (late || slices.ContainsFunc(rest, func(b Address) bool { return b.sameHost(a) && !b.sameFamily(a) })) {
+		alreadyTried := h.count(func(t *Try) bool { return t.isTransaction() && t.Address.sameHost(a) && t.Address.sameFamily(a) }) > 0
+		if alreadyTried && (manyTransactions || slices.ContainsFunc(rest, func(b Address) bool { return b.sameHost(a) && !b.sameFamily(a) })) {
 			last = append(last, a)
 		}
 	}

@@ -138,11 +138,13 @@ func (t *Table) HandleBatch(_ context.Context, batch Batch) (Batch, error) {
 	return resp, nil
 }
 
-// merge adopts the entries that are newer than the local ones, and calls the callbacks as needed.
+// merge adopts those of another node's entries that are newer than the local ones. After unlocking, it calls onRetry
+// for hosts whose retry was requested, onAccept for hosts that accept mail again, and onRecover for failures that have
+// ended.
 func (t *Table) merge(entries []Entry) {
-	var valid []Entry
+	var recovered []Entry
 	var accepting []string
-	hosts := map[string]bool{}
+	retryHosts := map[string]bool{}
 	t.mu.Lock()
 	now := t.nowLocked()
 	for _, e := range entries {
@@ -156,13 +158,13 @@ func (t *Table) merge(entries []Entry) {
 		}
 		if _, failed := t.retainedLocked(e.Key, now); failed {
 			if e.Recovered {
-				valid = append(valid, e)
+				recovered = append(recovered, e)
 			} else if !known.hasLapsed(now) {
 				e.combine(&known)
 			}
 		}
 		if name, ok := e.Key.HostName(); ok && e.Retry {
-			hosts[name] = true
+			retryHosts[name] = true
 		}
 		if host, ok := strings.CutPrefix(string(e.Key), acceptsPrefix); ok && t.onAccept != nil {
 			accepting = append(accepting, host)
@@ -173,13 +175,13 @@ func (t *Table) merge(entries []Entry) {
 	onRecover := t.onRecover
 	retry := t.onRetry
 	t.mu.Unlock()
-	if len(hosts) > 0 {
-		retry(hosts)
+	if len(retryHosts) > 0 {
+		retry(retryHosts)
 	}
 	for _, host := range accepting {
 		accept(host)
 	}
-	for _, e := range valid {
+	for _, e := range recovered {
 		onRecover(e.RelatedKeys)
 	}
 }

@@ -52,15 +52,17 @@ func (e *Entry) combine(other *Entry) {
 	e.Observers = all
 	_, isHost := e.Key.HostName()
 	sameOrigin := len(all) == 1 || (e.Source != "" && e.Source == other.Source)
-	prompt := e.First.Sub(other.First).Abs() <= promptConfirmation
+	confirmedPromptly := e.First.Sub(other.First).Abs() <= promptConfirmation
 	switch {
-	case !isHost || sameOrigin || prompt || (len(own) > 1 && len(theirs) > 1):
+	case !isHost || sameOrigin || confirmedPromptly || (len(own) > 1 && len(theirs) > 1):
 		if other.First.Before(e.First) {
 			e.First = other.First
 		}
+	// Only the other entry has been confirmed by a second node.
 	case len(theirs) > 1:
 		e.First = other.First
 		e.PastCutoff = e.PastCutoff && other.PastCutoff
+	// Each entry has one observer, so the later failure is the confirmation.
 	case len(own) == 1:
 		e.PastCutoff = false
 		if other.First.After(e.First) {

@@ -19,25 +19,25 @@ type Rule struct {
 	Patterns []Pattern
 }
 
-// Throttled returns a copy of r with adaptive throttling applied: limits are multiplied by factor if it is between
-// 0 and 1, and Connections is capped at connections unless that is 0. usual is the default connection limit,
+// Throttled returns a copy of r with adaptive throttling applied: limits are multiplied by factor if it is between 0
+// and 1, and Connections is capped at connections unless that is 0. defaultConnections is the default connection limit,
 // which is scaled if r has no cluster-wide limit.
-func (r Rule) Throttled(connections int, factor float64, usual int) *Rule {
+func (r Rule) Throttled(connections int, factor float64, defaultConnections int) *Rule {
 	if factor > 0 && factor < 1 {
-		share := func(n int) int {
+		scale := func(n int) int {
 			if n == 0 {
 				return 0
 			}
 			return max(1, int(float64(n)*factor))
 		}
 		if r.Connections == 0 && !r.HasRateLimit() {
-			r.Connections = usual
+			r.Connections = defaultConnections
 		}
-		r.Connections = share(r.Connections)
-		r.PerNode = share(r.PerNode)
-		r.MessagesPerMinute = share(r.MessagesPerMinute)
-		r.MessagesPerHour = share(r.MessagesPerHour)
-		r.RecipientsPerMinute = share(r.RecipientsPerMinute)
+		r.Connections = scale(r.Connections)
+		r.PerNode = scale(r.PerNode)
+		r.MessagesPerMinute = scale(r.MessagesPerMinute)
+		r.MessagesPerHour = scale(r.MessagesPerHour)
+		r.RecipientsPerMinute = scale(r.RecipientsPerMinute)
 	}
 	if connections > 0 && (r.Connections == 0 || connections < r.Connections) {
 		r.Connections = connections

@@ -71,8 +71,9 @@ func (a *loginAccount) awaitTurn(ctx context.Context) (end func()) {
 	}
 }
 
-// admit returns the failure that forbids a login, or nil. retry is set if the login is charged to the budget.
-// peerTried is when another node has last retried the user without success.
+// admit returns the failure that forbids a login, or nil. retry is set if the login is charged to the budget. peerTried
+// is when another node has last retried the user without success. A retry is recorded in the account, which starts the
+// next pause.
 func (a *loginAccount) admit(l Login, purpose Purpose, peerTried, now time.Time) (earlier *LoginFailure, retry bool) {
 	requested := purpose.requested.After(a.failedAt)
 	if o, ok := a.outages[loginServer{l.Host, l.IP}]; ok && !requested && now.Sub(o.last) < o.pause(purpose) {

@@ -220,6 +220,7 @@ func (p *Pacer) extendWait(now time.Time) {
 func (p *Pacer) endBatch(now time.Time) {
 	p.startWait(now)
 	size := p.delivered.total - p.lastFull.total
+	// A batch that differs from the previous one by more than 25% refutes the estimate.
 	if 4*size < 3*p.batch || 4*size > 5*p.batch {
 		p.batch = 0
 		p.period = 0
@@ -227,6 +228,7 @@ func (p *Pacer) endBatch(now time.Time) {
 		return
 	}
 	p.wait = p.period
+	// Bisect between the longest wait that was too short and the period, until they are within a sixth.
 	if p.period > longPeriod && p.period-p.tooShort > p.period/6 {
 		p.wait = max(longPeriod, (p.period+p.tooShort)/2)
 	}
@@ -263,8 +265,10 @@ func (p *Pacer) allowance() int {
 	return size + 1 + (size - p.batch)
 }
 
-// lowerRate sets the rate to what the destination has accepted lately.
+// lowerRate sets the rate to what the destination has accepted lately. If that confirms the previous estimate, it also
+// postpones the next raises.
 func (p *Pacer) lowerRate(now time.Time) {
+	// Measure over one period, or over ten messages if that is longer.
 	span := max(p.period, min(10*p.interval(), now.Sub(p.resumedAt)))
 	count := p.delivered.countSince(now.Add(-span))
 	if span > p.period { // a count of so few messages must not be rounded down

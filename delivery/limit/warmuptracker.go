@@ -116,42 +116,42 @@ func (t *WarmUpTracker) HasCapacity(s WarmUpShare, recipient string) bool {
 // may block on calls to other nodes.
 func (t *WarmUpTracker) Take(ctx context.Context, s WarmUpShare, recipient string) bool {
 	t.mu.Lock()
-	x, day := t.todayLocked(s)
-	has := x != nil && x.alreadyAllowed(day, recipient)
-	hasCapacity := x != nil && x.hasCapacity(day) && !t.o.Now().Before(x.failedUntil)
+	state, day := t.todayLocked(s)
+	alreadyAssigned := state != nil && state.alreadyAllowed(day, recipient)
+	hasCapacity := state != nil && state.hasCapacity(day) && !t.o.Now().Before(state.failedUntil)
 	t.mu.Unlock()
-	if has || !hasCapacity {
-		return has
+	if alreadyAssigned || !hasCapacity {
+		return alreadyAssigned
 	}
 	reserved := t.o.Reserve == nil || t.o.Reserve(ctx, s.key()+"/"+day.Date, day.Limit)
 
 	t.mu.Lock()
-	x, now := t.todayLocked(s)
-	if !reserved && ctx.Err() == nil && now.Date == day.Date {
-		x.exhaustedLimit = day.Limit
+	state, today := t.todayLocked(s)
+	if !reserved && ctx.Err() == nil && today.Date == day.Date {
+		state.exhaustedLimit = day.Limit
 	}
-	if !reserved || now.Assigned >= now.Limit {
+	if !reserved || today.Assigned >= today.Limit {
 		t.mu.Unlock()
 		return false
 	}
-	x.own.Assigned++
-	covered := x.own.Assigned <= x.committed
+	state.own.Assigned++
+	persisted := state.own.Assigned <= state.committed
 	t.mu.Unlock()
-	covered = covered || t.writeReservation(ctx, s.key())
+	persisted = persisted || t.writeReservation(ctx, s.key())
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.markDirtyLocked(x)
+	t.markDirtyLocked(state)
 	switch {
-	case x.own.Date != now.Date:
+	case state.own.Date != today.Date:
 		return false
-	case covered:
-		x.assigned[xxhash.Sum64String(recipient)] = true
+	case persisted:
+		state.assigned[xxhash.Sum64String(recipient)] = true
 	default:
-		x.own.Assigned--
-		x.failedUntil = t.o.Now().Add(reserveTimeout)
+		state.own.Assigned--
+		state.failedUntil = t.o.Now().Add(reserveTimeout)
 	}
-	return covered
+	return persisted
 }
 
 // writeReservation makes sure that this node's entry covers all recipients assigned so far, and reports success.
@@ -172,8 +172,8 @@ func (s *warmUpState) hasCapacity(day WarmUpDay) bool {
 	return day.Assigned < day.Limit && s.exhaustedLimit != day.Limit && !day.IsStopped()
 }
 
-// Count adds to today's numbers of recipients that the provider accepted, or refused because of our address or
-// content.
+// Count adds to today's numbers of recipients that the provider accepted, or refused because of our address or content.
+// It logs a warning if that stops the warm-up for today.
 func (t *WarmUpTracker) Count(s WarmUpShare, delivered, rejected int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -243,6 +243,7 @@ func (t *WarmUpTracker) stateLocked(key string) *warmUpState {
 // refreshLocked rereads the replicated warm-up counts if they have changed, and reports whether they have
 // been loaded.
 func (t *WarmUpTracker) refreshLocked() bool {
+	// t.stale is nil until the first load, and is closed when the entries change.
 	select {
 	case <-t.stale:
 	default:

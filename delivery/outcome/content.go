@@ -12,6 +12,7 @@ type lazyContent struct {
 	err  error
 }
 
+// Read implements io.Reader. It opens the content on the first call, and remembers any error other than io.EOF.
 func (c *lazyContent) Read(p []byte) (int, error) {
 	if c.r == nil && c.err == nil {
 		c.r, c.err = c.open()

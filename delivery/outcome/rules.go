@@ -116,6 +116,7 @@ func (r Rules) schedule(a *Attempt, v *Verdict, now time.Time) {
 		v.Expired = plan.Expired
 		v.PastCutoff = plan.PastCutoff
 		v.NextHostRetry = plan.Due
+		// An expired recipient needs no schedule, but a host that is past its cutoff is still probed.
 		if v.Expired {
 			if v.PastCutoff {
 				v.NextHostRetry = r.Retry.NextProbeTime(e)

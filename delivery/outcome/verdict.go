@@ -151,19 +151,19 @@ func memoize(classify Classifier) Classifier {
 // at once in a smaller one. Either the host accepted the message for others (RFC 5321, section 4.5.3.1.10), or
 // it rejected the whole message and the caller must lower the limit, as RecipientLimit says.
 func returnExcessRecipients(verdicts []Verdict, res *transport.Result) {
-	whole := RecipientLimit(verdicts) > 0
+	messageRejected := RecipientLimit(verdicts) > 0
 	for i := range verdicts {
 		v := &verdicts[i]
 		excess := v.Class.Meaning == providers.TooManyRecipients
-		atRcpt := isRejection(res.Rcpts[i])
+		rejectedAtRcpt := isRejection(res.Rcpts[i])
 		switch {
-		case excess && whole:
+		case excess && messageRejected:
 			v.Outcome = Returned
-		case atRcpt && res.AnyDelivered() && (excess || v.Class.Action == providers.NewConnection):
+		case rejectedAtRcpt && res.AnyDelivered() && (excess || v.Class.Action == providers.NewConnection):
 			v.Outcome = Returned
 			v.Kind = event.ErrorNone
 			v.RetrySoon = false
-		case atRcpt && excess && res.AnyRcptAccepted():
+		case rejectedAtRcpt && excess && res.AnyRcptAccepted():
 			v.Outcome = Deferred // whatever happened to the others, this recipient has not been tried
 		}
 	}

@@ -12,27 +12,27 @@ import (
 	"quorumta/mail/header"
 )
 
-// Convert converts 8-bit content and overlong lines as how specifies, or returns a *PrepareError if the message cannot
-// be sent. sevenBit is set if the server lacks 8BITMIME. Call Convert before Prepare, so that signatures cover the
-// converted message. It may read the content one extra time.
+// Convert converts 8-bit content and overlong lines as settings specify, or returns a *PrepareError if the message
+// cannot be sent. sevenBit is set if the server lacks 8BITMIME. Call Convert before Prepare, so that signatures cover
+// the converted message. It may read the content one extra time.
 func (in *Input) Convert(sevenBit bool, settings egress.Conversion) error {
-	eightBit := sevenBit && settings.EightBit != egress.EightBitLeave
-	long := settings.LongLines == egress.LinesRepair || settings.LongLines == egress.LinesRefuse
+	checkEightBit := sevenBit && settings.EightBit != egress.EightBitLeave
+	checkLongLines := settings.LongLines == egress.LinesRepair || settings.LongLines == egress.LinesRefuse
 	byDefault, err := in.repairsByDefault(settings)
-	if err != nil || (!eightBit && !long && !byDefault) {
+	if err != nil || (!checkEightBit && !checkLongLines && !byDefault) {
 		return err
 	}
 	survey, err := in.scan()
 	switch {
 	case err != nil:
 		return err
-	case long && settings.LongLines == egress.LinesRefuse && survey.LongLines:
+	case checkLongLines && settings.LongLines == egress.LinesRefuse && survey.LongLines:
 		return permanentError("5.6.0", fmt.Sprintf("the message has lines longer than %d bytes", maxLineOctets))
-	case eightBit && settings.EightBit == egress.EightBitRefuse && survey.EightBit:
+	case checkEightBit && settings.EightBit == egress.EightBitRefuse && survey.EightBit:
 		return permanentError("5.6.3", "the message has 8-bit content, which the server does not accept")
 	}
 	want := ConversionRequirements{
-		SevenBit: eightBit, Header: eightBit && !in.UTF8, Lines: byDefault || settings.LongLines == egress.LinesRepair, KeepPlain: byDefault,
+		SevenBit: checkEightBit, Header: checkEightBit && !in.UTF8, Lines: byDefault || settings.LongLines == egress.LinesRepair, KeepPlain: byDefault,
 	}
 	plan, err := survey.Plan(want)
 	if err != nil && byDefault { // the server may accept the long lines

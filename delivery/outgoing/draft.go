@@ -105,8 +105,8 @@ func (d *draft) rewriteHeader(ctx context.Context, edits rewrite.Edits, rules re
 	return nil
 }
 
-// RewriteRecipients applies the rewrite rules of a transport to the recipients of one transaction, in place.
-// facts returns the policy variables for the i-th recipient. An error is a *PrepareError.
+// RewriteRecipients applies the rewrite rules of a transport to the recipients of one transaction, in place. input
+// returns the policy variables for the i-th recipient. An error is a *PrepareError.
 func (r *Rules) RewriteRecipients(transport string, recipients []mail.Recipient, input func(i int) *policy.Input, utf8 bool) error {
 	if r == nil {
 		return nil
@@ -124,8 +124,8 @@ func (r *Rules) RewriteRecipients(transport string, recipients []mail.Recipient,
 	return nil
 }
 
-// rewriteSender returns the envelope sender after the rewrite rules of the letter's transport. The global
-// rules were already applied at acceptance.
+// rewriteSender returns the envelope sender after the rewrite rules of the message's transport. The global rules were
+// already applied at acceptance.
 //
 // Our own DSNs get the sender that a rule fixes for all mail, because a provider that accepts only that address
 // rejects the null sender. The queue still has the null sender, so their failure causes no further DSN. Double

@@ -140,8 +140,8 @@ func headerTooLong(err error) error {
 	return &PrepareError{mail.Reply{Code: 554, Enhanced: "5.6.0", Text: "the message header is too long to sign or modify"}, err}
 }
 
-// Prepare applies the rules to l and returns its final form. An error is either a *PrepareError or a failure to
-// read the content.
+// Prepare applies the rules to the message and returns its final form. An error is either a *PrepareError or a failure
+// to read the content.
 func (r *Rules) Prepare(ctx context.Context, in Input) (Prepared, error) {
 	from, err := r.returnPath(&in)
 	if err != nil {
@@ -155,7 +155,7 @@ func (r *Rules) Prepare(ctx context.Context, in Input) (Prepared, error) {
 // RewritesForwarded reports whether forwarded mail gets a different reverse-path than other mail from the same sender.
 func (r *Rules) RewritesForwarded() bool { return r != nil && r.ReturnPaths.UsesSRS() }
 
-// returnPath returns the reverse-path for l after rewriting and the ReturnPaths rules.
+// returnPath returns the reverse-path for the message after rewriting and the ReturnPaths rules.
 func (r *Rules) returnPath(in *Input) (mail.Address, error) {
 	if r == nil {
 		return in.From, nil
@@ -173,18 +173,18 @@ func (r *Rules) returnPath(in *Input) (mail.Address, error) {
 	return from, nil
 }
 
-// prepareContent rewrites, edits, signs and seals the content of l.
+// prepareContent rewrites, edits, signs and seals the content of the message.
 func (r *Rules) prepareContent(ctx context.Context, in Input) (Prepared, error) {
 	d := draft{Input: in}
-	list, last, err := r.applyRules(ctx, &d)
+	signatures, arcSeal, err := r.applyRules(ctx, &d)
 	if err == nil {
-		list, err = dropUnpublished(ctx, list)
+		signatures, err = dropUnpublished(ctx, signatures)
 	}
 	if err != nil {
 		return Prepared{}, err
 	}
 	edited := len(in.Add)+len(in.Remove) > 0
-	if !edited && len(list) == 0 && last == nil && d.source == nil {
+	if !edited && len(signatures) == 0 && arcSeal == nil && d.source == nil {
 		return unmodifiedForm(in), nil
 	}
 	if err := d.loadHeader(); err != nil {
@@ -194,34 +194,34 @@ func (r *Rules) prepareContent(ctx context.Context, in Input) (Prepared, error) 
 		d.editHeader()
 	}
 	if d.header.Get("From") == "" {
-		list = nil // From was removed, so the message cannot be signed
+		signatures = nil // From was removed, so the message cannot be signed
 	}
-	f := Prepared{open: in.Open, skip: d.headerBytes, head: []byte(in.TopFields)}
-	signed := len(list) > 0 || last != nil
+	prepared := Prepared{open: in.Open, skip: d.headerBytes, head: []byte(in.TopFields)}
+	signed := len(signatures) > 0 || arcSeal != nil
 	if signed {
-		fields, err := d.sign(ctx, list, last, &f)
+		fields, err := d.sign(ctx, signatures, arcSeal, &prepared)
 		if err != nil {
 			return Prepared{}, err
 		}
 		for _, field := range fields {
-			f.head = append(f.head, field...)
+			prepared.head = append(prepared.head, field...)
 		}
-		f.Signatures = len(list)
-		f.Keys = keyNames(list)
-		f.BrokenChain = d.chainErr
+		prepared.Signatures = len(signatures)
+		prepared.Keys = keyNames(signatures)
+		prepared.BrokenChain = d.chainErr
 	}
 	head := d.header.Bytes()
 	if !edited && !signed && !d.changed {
 		head = head[:min(int64(len(head)), d.headerBytes)] // omit the empty line if the original had none
 	}
-	f.head = append(f.head, head...)
-	f.Size = int64(len(f.head)) + in.Size - f.skip
+	prepared.head = append(prepared.head, head...)
+	prepared.Size = int64(len(prepared.head)) + in.Size - prepared.skip
 	if !signed {
-		f.Content = io.MultiReader(bytes.NewReader(f.head), d.source)
-		return f, nil
+		prepared.Content = io.MultiReader(bytes.NewReader(prepared.head), d.source)
+		return prepared, nil
 	}
-	f.Content, err = f.Open()
-	return f, err
+	prepared.Content, err = prepared.Open()
+	return prepared, err
 }
 
 // applyRules rewrites the addresses in the header of d, and returns the signatures and the seal to add.
@@ -241,14 +241,14 @@ func (r *Rules) applyRules(ctx context.Context, d *draft) (list []plannedSignatu
 	return list, last, err
 }
 
-// unmodifiedForm returns the content of l unchanged, preceded by l.Top.
+// unmodifiedForm returns the message's content unchanged, preceded by in.TopFields.
 func unmodifiedForm(in Input) Prepared {
-	f := Prepared{Content: in.Content, Size: in.Size + int64(len(in.TopFields)), open: in.Open}
+	prepared := Prepared{Content: in.Content, Size: in.Size + int64(len(in.TopFields)), open: in.Open}
 	if in.TopFields != "" {
-		f.head = []byte(in.TopFields)
-		f.Content = io.MultiReader(bytes.NewReader(f.head), in.Content)
+		prepared.head = []byte(in.TopFields)
+		prepared.Content = io.MultiReader(bytes.NewReader(prepared.head), in.Content)
 	}
-	return f
+	return prepared
 }
 
 // Open returns a new reader of the final content.

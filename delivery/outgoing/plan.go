@@ -23,11 +23,11 @@ type HeaderPlan struct {
 	Signatures []string
 }
 
-// PlanHeader applies the rules to l without signing anything. It reads only the header of l.Content, and only if
-// a rule needs it. Its errors are those of Prepare.
+// PlanHeader applies the rules to the message without signing anything. It reads only the header of in.Content, and
+// only if a rule needs it. Its errors are those of Prepare.
 func (r *Rules) PlanHeader(ctx context.Context, in Input) (p HeaderPlan, err error) {
 	d := draft{Input: in}
-	list, last, err := r.applyRules(ctx, &d)
+	signatures, arcSeal, err := r.applyRules(ctx, &d)
 	if err != nil {
 		return p, err
 	}
@@ -36,11 +36,11 @@ func (r *Rules) PlanHeader(ctx context.Context, in Input) (p HeaderPlan, err err
 			p.Rewritten = append(p.Rewritten, strings.TrimSpace(string(field)))
 		}
 	}
-	for i := range list {
-		p.Signatures = append(p.Signatures, "DKIM "+list[i].describe())
+	for i := range signatures {
+		p.Signatures = append(p.Signatures, "DKIM "+signatures[i].describe())
 	}
-	if last != nil {
-		p.Signatures = append(p.Signatures, "ARC "+last.plannedSignature.describe()+" servers="+strings.Join(last.Servers, ","))
+	if arcSeal != nil {
+		p.Signatures = append(p.Signatures, "ARC "+arcSeal.plannedSignature.describe()+" servers="+strings.Join(arcSeal.Servers, ","))
 	}
 	return p, nil
 }

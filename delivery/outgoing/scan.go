@@ -103,9 +103,10 @@ func (r *statsReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// visitEntity starts a new part and checks its header.
+// visitEntity adds a part to the scan, and records whether its header has 8-bit bytes or overlong lines.
 func (s *contentScanner) visitEntity(e *entity) {
 	p := partScan{media: e.media, encoding: e.encoding, leaf: e.leaf, signed: e.signed}
+	// The first entity is the message itself.
 	p.nonMIME = len(s.s.parts) == 0 && !slices.ContainsFunc(mimeFields, func(name string) bool {
 		start, end := findField(e.raw, name)
 		return start < end
@@ -120,11 +121,13 @@ func (s *contentScanner) visitEntity(e *entity) {
 	s.s.parts = append(s.s.parts, p)
 }
 
-// visitBody checks a piece of the current part's body.
+// visitBody adds a piece of a line to the statistics of the current part: its size, its 8-bit bytes, overlong lines,
+// and the bytes that quoted-printable would escape. first is set at the start of a line.
 func (s *contentScanner) visitBody(piece []byte, first, _ bool) {
 	p := &s.s.parts[len(s.s.parts)-1]
 	if first {
 		s.line = 0
+		// Count the line's CRLF.
 		p.octets += 2
 	}
 	s.line += len(piece)
@@ -214,26 +217,26 @@ func (s *ContentScan) Plan(w ConversionRequirements) (*ConversionPlan, error) {
 	}
 	p := &ConversionPlan{want: w, parts: s.parts, changes: make([]partConversion, len(s.parts)), size: s.size}
 	for i := range s.parts {
-		x := &s.parts[i]
-		has8Bit := w.SevenBit && x.eightBit
-		long := w.Lines && x.long
-		if x.signed {
-			if has8Bit || (w.SevenBit && x.eightBitHeader) {
+		part := &s.parts[i]
+		has8Bit := w.SevenBit && part.eightBit
+		long := w.Lines && part.long
+		if part.signed {
+			if has8Bit || (w.SevenBit && part.eightBitHeader) {
 				return nil, errSignedPart
 			}
 			continue
 		}
-		if (!has8Bit && !long) || !x.leaf {
+		if (!has8Bit && !long) || !part.leaf {
 			continue
 		}
-		p.changes[i] = x.change()
+		p.changes[i] = part.change()
 		if p.changes[i] == unchanged && has8Bit {
 			return nil, errNotReencodable
 		}
-		if w.KeepPlain && x.nonMIME && !has8Bit {
+		if w.KeepPlain && part.nonMIME && !has8Bit {
 			p.changes[i] = breakLines
 		}
-		p.size += x.growth(p.changes[i])
+		p.size += part.growth(p.changes[i])
 	}
 	return p, nil
 }
@@ -264,6 +267,8 @@ func (p *partScan) change() partConversion {
 
 // growth estimates how many octets c adds to the part.
 func (p *partScan) growth(c partConversion) int64 {
+	// Line breaks add about a twentieth (a twenty-eighth for base64), and 100 octets allow for new header fields. In
+	// quoted-printable, each escaped octet grows by two.
 	switch c {
 	case unchanged:
 		return 0

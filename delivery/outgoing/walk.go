@@ -186,17 +186,17 @@ func (w *mimeWalker) beginEntity() error {
 	}
 	e.signed = w.signed
 	boundary := e.parseHeader()
-	plain := e.encoding != "base64" && e.encoding != "quoted-printable"
-	inside := plain && (e.media == "message/rfc822" || e.media == "message/news")
-	multi := boundary != "" // regardless of the declared encoding (RFC 2045, section 6.4)
-	e.leaf = !inside && !multi
+	unencoded := e.encoding != "base64" && e.encoding != "quoted-printable"
+	isEmbeddedMessage := unencoded && (e.media == "message/rfc822" || e.media == "message/news")
+	isMultipart := boundary != "" // regardless of the declared encoding (RFC 2045, section 6.4)
+	e.leaf = !isEmbeddedMessage && !isMultipart
 	w.v.visitEntity(&e)
 	w.header = w.header[:0]
 	switch {
-	case inside:
+	case isEmbeddedMessage:
 		w.section = inHeader
 		w.top = true
-	case multi:
+	case isMultipart:
 		if len(w.frames) == maxDepth {
 			return errTooComplex
 		}

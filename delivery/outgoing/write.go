@@ -83,6 +83,7 @@ func (r *convertingReader) writeHeader(e *entity) {
 	if encoding != "" {
 		raw = withTransferEncoding(e, encoding, r.change == toQuotedPrintable && !r.plan.parts[r.n-1].eightBit)
 	}
+	// r.n counts the entities, so 1 is the message's own header.
 	if !e.signed && ((r.plan.want.SevenBit && r.n > 1) || (r.plan.want.Header && r.n == 1)) {
 		raw = asciiHeader(raw)
 	}

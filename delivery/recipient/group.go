@@ -124,7 +124,7 @@ func (r *RoutingRules) RouteAndGroup(ctx context.Context, opener Opener, m *stat
 // domain. It clears the group's variables if no transport uses them.
 func (r *RoutingRules) prepareGroup(ctx context.Context, g *Group, e *mail.Envelope, domain string) groupKey {
 	key := groupKey{router: g.Router}
-	vars := false
+	usesVars := false
 	targets := g.Targets()
 	for i := range targets {
 		t := &targets[i]
@@ -133,13 +133,13 @@ func (r *RoutingRules) prepareGroup(ctx context.Context, g *Group, e *mail.Envel
 			key.target += "\n"
 		}
 		key.target += t.Key
-		vars = vars || (r.TransportUsesVars != nil && r.TransportUsesVars(t.Transport))
+		usesVars = usesVars || (r.TransportUsesVars != nil && r.TransportUsesVars(t.Transport))
 		if t.Egress != nil && t.Egress.Limits.OneDomain {
 			key.domain = domain
 		}
 	}
 	g.Target = targets[0]
-	if !vars {
+	if !usesVars {
 		g.Handling.Vars = nil
 	}
 	key.handling = g.Handling.Key()

@@ -26,12 +26,12 @@ type Step struct {
 // in "1d12h".
 func ParseStep(s string) (Step, error) {
 	fields := strings.Fields(strings.ReplaceAll(s, ",", " "))
-	form := map[string]int{"F": 3, "G": 4, "H": 4}
-	if len(fields) == 0 || form[fields[0]] == 0 {
+	fieldCounts := map[string]int{"F": 3, "G": 4, "H": 4}
+	if len(fields) == 0 || fieldCounts[fields[0]] == 0 {
 		return Step{}, fmt.Errorf(`retry step %q: expected "F cutoff interval", "G cutoff interval factor" or "H cutoff interval factor"`, s)
 	}
-	if len(fields) != form[fields[0]] {
-		return Step{}, fmt.Errorf("retry step %q: expected %d values after %s, as in %s", s, form[fields[0]]-1, fields[0], exampleSteps[fields[0]])
+	if len(fields) != fieldCounts[fields[0]] {
+		return Step{}, fmt.Errorf("retry step %q: expected %d values after %s, as in %s", s, fieldCounts[fields[0]]-1, fields[0], exampleSteps[fields[0]])
 	}
 	step := Step{Letter: fields[0][0], Factor: 1}
 	var err error

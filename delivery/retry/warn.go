@@ -12,7 +12,8 @@ func (w Warnings) IsDue(accepted time.Time, sent uint32, now time.Time) bool {
 	return ok && !now.Before(at)
 }
 
-// Next returns when warning number sent (from 0) is due. ok is false if there is no such warning.
+// Next returns when warning number sent (from 0) is due. ok is false if there is no such warning. Beyond the listed
+// times, warnings repeat at the interval between the last two.
 func (w Warnings) Next(accepted time.Time, sent uint32) (at time.Time, ok bool) {
 	n := len(w)
 	if uint64(sent) < uint64(n) {

@@ -38,14 +38,14 @@ func (a *Affix) validate() error {
 	return nil
 }
 
-// strip returns f with the prefix and suffix removed from the recipient, or false if a required one is
+// strip returns a copy of input with the prefix and suffix removed from the recipient, or false if a required one is
 // missing.
-func (a *Affix) strip(f *policy.Input) (*policy.Input, bool) {
+func (a *Affix) strip(input *policy.Input) (*policy.Input, bool) {
 	if len(a.Prefixes) == 0 && len(a.Suffixes) == 0 {
-		return f, true
+		return input, true
 	}
-	stripped := *f
-	local := f.Rcpt.Local
+	stripped := *input
+	local := input.Rcpt.Local
 	if n := prefixLength(local, a.Prefixes); n > 0 {
 		stripped.Prefix = local[:n]
 		local = local[n:]

@@ -62,8 +62,8 @@ func parseGroup(group []string, port uint16) ([]endpoint, error) {
 	return endpoints, nil
 }
 
-// parseEndpoint parses "name", "name:port", "192.0.2.1:25", "2001:db8::1", "[2001:db8::1]",
-// "[2001:db8::1]:25", "name/mx" or "name:port/mx".
+// parseEndpoint parses "name", "name:port", "192.0.2.1:25", "2001:db8::1", "[2001:db8::1]", "[2001:db8::1]:25",
+// "name/mx" or "name:port/mx". port is the default port.
 func parseEndpoint(text string, port uint16) (endpoint, error) {
 	if len(text) > 3 && strings.EqualFold(text[len(text)-3:], "/mx") {
 		e, err := parseEndpoint(text[:len(text)-3], port)
@@ -74,7 +74,7 @@ func parseEndpoint(text string, port uint16) (endpoint, error) {
 		return e, err
 	}
 	name := text
-	digits := ""
+	portSuffix := ""
 	switch {
 	case strings.HasPrefix(text, "["):
 		end := strings.IndexByte(text, ']')
@@ -82,18 +82,18 @@ func parseEndpoint(text string, port uint16) (endpoint, error) {
 			return endpoint{}, fmt.Errorf("host %q: missing closing bracket", text)
 		}
 		name = text[1:end]
-		digits = text[end+1:]
+		portSuffix = text[end+1:]
 		if _, err := netip.ParseAddr(name); err != nil {
-			return endpoint{}, fmt.Errorf("host %q: expected an IP address in brackets; unlike in Postfix, a name needs none, so write %s", text, name+digits)
+			return endpoint{}, fmt.Errorf("host %q: expected an IP address in brackets; unlike in Postfix, a name needs none, so write %s", text, name+portSuffix)
 		}
 	case strings.Count(text, ":") == 1:
 		colon := strings.IndexByte(text, ':')
 		name = text[:colon]
-		digits = text[colon:]
+		portSuffix = text[colon:]
 	}
-	if digits != "" {
-		n, err := strconv.ParseUint(strings.TrimPrefix(digits, ":"), 10, 16)
-		if err != nil || n == 0 || digits[0] != ':' {
+	if portSuffix != "" {
+		n, err := strconv.ParseUint(strings.TrimPrefix(portSuffix, ":"), 10, 16)
+		if err != nil || n == 0 || portSuffix[0] != ':' {
 			return endpoint{}, fmt.Errorf("host %q: expected a port from 1 to 65535 after the colon", text)
 		}
 		port = uint16(n)
@@ -102,7 +102,7 @@ func parseEndpoint(text string, port uint16) (endpoint, error) {
 		return endpoint{name: unspecifiedToLoopback(addr).String(), port: port}, nil
 	}
 	// Validate the encoding first, because lowercasing replaces invalid bytes.
-	named := !strings.HasSuffix(name, ".")
+	isRelativeName := !strings.HasSuffix(name, ".")
 	valid := utf8.ValidString(name)
 	name = dns.Canonical(name)
 	if !valid || strings.ContainsAny(name, " \t/@:,[]%") || strings.Contains("."+name+".", "..") {
@@ -110,9 +110,9 @@ func parseEndpoint(text string, port uint16) (endpoint, error) {
 	}
 	if addr, err := netip.ParseAddr(name); err == nil { // an IPv4 address with a trailing dot
 		name = unspecifiedToLoopback(addr).String()
-		named = false
+		isRelativeName = false
 	}
-	return endpoint{name: name, port: port, configured: named}, nil
+	return endpoint{name: name, port: port, configured: isRelativeName}, nil
 }
 
 // unspecifiedToLoopback maps 0.0.0.0 and :: to the loopback address, as other programs interpret them.

@@ -12,9 +12,9 @@ const verifiesNamedKey = " verify-named"
 // the hosts that the operator has named, whereas MX hosts belong to others.
 func (r *router) setTLSAndKey() {
 	if r.tlsUnset {
-		all := slices.Concat(slices.Concat(r.groups, r.fallback)...)
-		hasMX := r.MX || slices.ContainsFunc(all, func(e endpoint) bool { return e.mx })
-		verifies := r.transportInfo().HasCA && slices.ContainsFunc(all, func(e endpoint) bool { return !e.mx })
+		endpoints := slices.Concat(slices.Concat(r.groups, r.fallback)...)
+		hasMX := r.MX || slices.ContainsFunc(endpoints, func(e endpoint) bool { return e.mx })
+		verifies := r.transportInfo().HasCA && slices.ContainsFunc(endpoints, func(e endpoint) bool { return !e.mx })
 		r.verifiesNamed = verifies && hasMX
 		r.TLS = TLSTry
 		if verifies && !hasMX {

@@ -90,13 +90,13 @@ func (g *LoopGuard) lookupOwner(a netip.AddrPort) (member string, ok bool) {
 	if isLocal := a.Addr().IsLoopback() || a.Addr().IsUnspecified(); !ok && isLocal { // all of 127.0.0.0/8 is this machine
 		member, ok = g.owners[netip.AddrPortFrom(anyLoopback(), a.Port())]
 	}
-	open := g.wildcardPorts[a.Port()]
+	listensOnAllAddresses := g.wildcardPorts[a.Port()]
 	g.mu.Unlock()
 	if ok && !g.isMember(member) { // another mail server may have taken the removed member's place
 		member = ""
 		ok = false
 	}
-	if !ok && open && g.o.IsLocalAddr(a.Addr()) {
+	if !ok && listensOnAllAddresses && g.o.IsLocalAddr(a.Addr()) {
 		return g.o.Name, true
 	}
 	return member, ok

@@ -18,7 +18,7 @@ func (t *Table) routeByMX(ctx context.Context, r *router, domain string) Decisio
 	if domain == "" {
 		return failDecision(r.Name, 550, "5.1.3", "the address has no domain")
 	}
-	f := &r.HostOptions
+	options := &r.HostOptions
 	found, d := t.lookupMailHosts(ctx, r, domain)
 	if found == nil {
 		return d
@@ -26,10 +26,10 @@ func (t *Table) routeByMX(ctx context.Context, r *router, domain string) Decisio
 	selfLoop := failDecision(r.Name, 554, "5.4.6", "the MX of "+domain+" points back to this relay, which has no other route for it")
 	notSecondary := declineDecision(r.Name, "this relay is not a secondary MX for "+domain)
 	switch {
-	case len(found.groups) == 0 && f.Secondary:
+	case len(found.groups) == 0 && options.Secondary:
 		return notSecondary
 	case len(found.groups) == 0:
-		return f.Self.override(selfLoop)
+		return options.Self.override(selfLoop)
 	}
 	target := r.newTarget(siteKey(&r.Router, found.groups))
 	target.TLSRequirements.Domain = dns.Canonical(domain)
@@ -40,31 +40,31 @@ func (t *Table) routeByMX(ctx context.Context, r *router, domain string) Decisio
 	// With an implicit MX the host is the domain itself, so its name needs no DNSSEC validation.
 	target.TLSRequirements.Secure = found.origin.Secure || found.implicit
 	hosts, err := t.resolveHosts(ctx, found.groups)
-	known := len(hosts)
-	excluded := slices.ContainsFunc(hosts, f.excludes)
-	hosts, loop := t.preferredOverOwnAddress(f.dropPlaceholders(hosts))
-	hosts, _ = f.dropIgnored(hosts)
+	resolvedCount := len(hosts)
+	excluded := slices.ContainsFunc(hosts, options.excludes)
+	hosts, loop := t.preferredOverOwnAddress(options.dropPlaceholders(hosts))
+	hosts, _ = options.dropIgnored(hosts)
 	switch {
-	case f.Secondary && !found.backupMX && (loop == "" || len(hosts) == 0):
+	case options.Secondary && !found.backupMX && (loop == "" || len(hosts) == 0):
 		return notSecondary
 	case len(hosts) > 0:
 		target.Hosts = hosts
 		return Decision{Kind: Deliver, Router: r.Name, Target: target}
 	case errors.Is(err, dns.ErrTemporary):
-		return f.Timeout.override(deferDecision(r.Name, "4.4.3", dns.FailureReason(err)+" for the mail hosts of "+domain)).markBogus(domain, err)
+		return options.Timeout.override(deferDecision(r.Name, "4.4.3", dns.FailureReason(err)+" for the mail hosts of "+domain)).markBogus(domain, err)
 	case loop != "":
 		selfLoop.Reply.Text = "the MX of " + domain + " points back to this relay (" + loop + "), which has no other route for it"
-		return f.Self.override(selfLoop)
+		return options.Self.override(selfLoop)
 	case excluded && found.implicit: // the sender may be untrusted, so these replies name no address
-		return f.NotFound.override(failDecision(r.Name, 550, "5.4.4", "this relay's ignore_target_hosts excludes all addresses of "+domain+", which has no MX record"))
+		return options.NotFound.override(failDecision(r.Name, 550, "5.4.4", "this relay's ignore_target_hosts excludes all addresses of "+domain+", which has no MX record"))
 	case excluded:
-		return f.NotFound.override(failDecision(r.Name, 550, "5.4.4", "this relay's ignore_target_hosts excludes all addresses of the mail hosts of "+domain))
-	case known > 0:
-		return f.NotFound.override(failDecision(r.Name, 550, "5.4.4", "the mail hosts of "+domain+" have no address that is reachable from this relay"))
+		return options.NotFound.override(failDecision(r.Name, 550, "5.4.4", "this relay's ignore_target_hosts excludes all addresses of the mail hosts of "+domain))
+	case resolvedCount > 0:
+		return options.NotFound.override(failDecision(r.Name, 550, "5.4.4", "the mail hosts of "+domain+" have no address that is reachable from this relay"))
 	case found.implicit:
-		return f.domainNotFound(domain, failDecision(r.Name, 550, "5.1.2", "domain "+domain+" has no MX or address record"))
+		return options.domainNotFound(domain, failDecision(r.Name, 550, "5.1.2", "domain "+domain+" has no MX or address record"))
 	}
-	return f.domainNotFound(domain, failDecision(r.Name, 550, "5.4.4", "the MX hosts of "+domain+" have no address"))
+	return options.domainNotFound(domain, failDecision(r.Name, 550, "5.4.4", "the MX hosts of "+domain+" have no address"))
 }
 
 // UsesMX reports whether the named router finds its hosts in the DNS records of the recipient's domain.
@@ -99,28 +99,28 @@ func (t *Table) lookupMailHosts(ctx context.Context, r *router, domain string) (
 	if found, d := t.lookupSRV(ctx, r, domain); found != nil || d.Kind != 0 {
 		return found, d
 	}
-	f := &r.HostOptions
+	options := &r.HostOptions
 	list, origin, err := t.resolver.LookupMX(ctx, domain)
-	implicit := errors.Is(err, dns.ErrNoData) || (errors.Is(err, dns.ErrTemporary) && matchesDomain(f.MXFail, domain))
+	implicit := errors.Is(err, dns.ErrNoData) || (errors.Is(err, dns.ErrTemporary) && matchesDomain(options.MXFail, domain))
 	if err != nil {
 		switch {
-		case implicit && matchesDomain(f.MXDomains, domain):
-			return nil, f.domainNotFound(domain, failDecision(r.Name, 550, "5.1.2", "domain "+domain+" has no MX record"))
+		case implicit && matchesDomain(options.MXDomains, domain):
+			return nil, options.domainNotFound(domain, failDecision(r.Name, 550, "5.1.2", "domain "+domain+" has no MX record"))
 		case implicit:
 			list = []dns.MX{{Host: dns.Canonical(domain)}}
 		case errors.Is(err, dns.ErrNullMX):
 			// RFC 7505, section 4.
 			return nil, failDecision(r.Name, 556, "5.1.10", "domain "+domain+" does not accept mail (null MX)")
 		case errors.Is(err, dns.ErrNotFound):
-			return nil, f.domainNotFound(domain, failDecision(r.Name, 550, "5.1.2", "domain "+domain+" does not exist"))
+			return nil, options.domainNotFound(domain, failDecision(r.Name, 550, "5.1.2", "domain "+domain+" does not exist"))
 		default:
-			return nil, f.Timeout.override(deferDecision(r.Name, "4.4.3", dns.FailureReason(err)+" for the MX of "+domain)).markBogus(domain, err)
+			return nil, options.Timeout.override(deferDecision(r.Name, "4.4.3", dns.FailureReason(err)+" for the MX of "+domain)).markBogus(domain, err)
 		}
 	}
-	before := t.preferredOverOwnName(list)
+	preferred := t.preferredOverOwnName(list)
 	return &mailHosts{
-		groups: groupByPreference(before, r.Port), implicit: implicit, origin: origin,
-		backupMX: len(before) > 0 && len(before) < len(list),
+		groups: groupByPreference(preferred, r.Port), implicit: implicit, origin: origin,
+		backupMX: len(preferred) > 0 && len(preferred) < len(list),
 	}, Decision{}
 }
 

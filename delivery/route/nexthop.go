@@ -142,6 +142,7 @@ func parseHopHost(item string) (h HopHost, rest string, err error) {
 		return h, "", nil
 	}
 	port, rest, _ := strings.Cut(after, ":")
+	// A dot or bracket shows that the colon introduces another host, not a port.
 	if strings.ContainsAny(port, ".[") {
 		h.MayBeTransport = h.MX
 		return h, after, nil

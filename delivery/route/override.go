@@ -113,13 +113,13 @@ type normalRoute struct {
 // they may be what the operator is working around. If a condition or lookup fails, every router's requirements apply.
 func (w *walk) findNormalRoute(ctx context.Context) *normalRoute {
 	n := &normalRoute{tls: TLSTry, mxDomains: map[string]*router{}}
-	unknown := false
+	unresolved := false
 	p := new(preview)
 	p.onFinal = func(q Request, d Decision) {
 		r := p.decider
 		p.decider = nil
 		if r == nil || r.Name != d.Router || r.Redirect != nil {
-			unknown = unknown || d.IsUnresolved()
+			unresolved = unresolved || d.IsUnresolved()
 			return
 		}
 		n.require(r)
@@ -132,7 +132,7 @@ func (w *walk) findNormalRoute(ctx context.Context) *normalRoute {
 		}
 	}
 	err := p.follow(ctx, w.Table, Request{Input: w.Input, Ancestors: w.Ancestors, Item: w.Item})
-	if err != nil || unknown {
+	if err != nil || unresolved {
 		for i := range w.routers {
 			n.require(&w.routers[i])
 		}

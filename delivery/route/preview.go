@@ -83,12 +83,12 @@ func (p *preview) follow(ctx context.Context, t *Table, q Request) error {
 			continue
 		}
 		p.followed[key] = true
-		f := *q.Input
-		f.Rcpt = c.Address
+		childInput := *q.Input
+		childInput.Rcpt = c.Address
 		if !c.Self && d.Handling.Data != "" {
-			f.Data = d.Handling.Data
+			childInput.Data = d.Handling.Data
 		}
-		if err := p.follow(ctx, t, Request{Input: &f, Ancestors: ancestors}); err != nil {
+		if err := p.follow(ctx, t, Request{Input: &childInput, Ancestors: ancestors}); err != nil {
 			return err
 		}
 	}

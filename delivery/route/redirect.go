@@ -51,8 +51,8 @@ type Lookup struct {
 }
 
 // redirect looks up the recipient's alias entry and turns it into a decision.
-func (w *walk) redirect(ctx context.Context, r *router, f *policy.Input) Decision {
-	entry, err := w.findAliasEntry(ctx, r.Redirect, f)
+func (w *walk) redirect(ctx context.Context, r *router, input *policy.Input) Decision {
+	entry, err := w.findAliasEntry(ctx, r.Redirect, input)
 	source := entry.source
 	if err != nil {
 		enhanced := "4.3.5"
@@ -87,7 +87,7 @@ func (w *walk) redirect(ctx context.Context, r *router, f *policy.Input) Decisio
 			return declineDecision(r.Name, source+": :unknown:")
 		}
 	}
-	return w.expandItems(r, f, items, source)
+	return w.expandItems(r, input, items, source)
 }
 
 // lookupSourcePrefix is the prefix of a source description for lookups. Files are described by their path.
@@ -102,24 +102,25 @@ type aliasEntry struct {
 }
 
 // findAliasEntry returns the recipient's entry. After an error, only its source is valid.
-func (w *walk) findAliasEntry(ctx context.Context, r *Redirect, f *policy.Input) (aliasEntry, error) {
+func (w *walk) findAliasEntry(ctx context.Context, r *Redirect, input *policy.Input) (aliasEntry, error) {
 	if r.Data != nil {
-		list, err := r.Data.EvalMarked(f)
+		list, err := r.Data.EvalMarked(input)
 		return aliasEntry{list: list, source: "data", found: strings.TrimSpace(list) != ""}, err
 	}
 	if r.Key != nil {
-		key, err := r.Key.Eval(f)
+		key, err := r.Key.Eval(input)
 		if err != nil || key == "" {
 			return aliasEntry{}, err
 		}
 		return w.searchTables(ctx, r, []string{aliases.NormalizeKey(key)})
 	}
-	keys := lookupKeys(w.Input.Rcpt, f.Rcpt)
+	keys := lookupKeys(w.Input.Rcpt, input.Rcpt)
 	e, err := w.searchTables(ctx, r, keys)
+	// An entry without a domain applies only to some recipients. For the others, search again without such keys.
 	if err != nil || !e.found || !isBareKey(e.key) || r.TakesBareKeys == nil {
 		return e, err
 	}
-	applies, err := r.TakesBareKeys(ctx, f)
+	applies, err := r.TakesBareKeys(ctx, input)
 	if err != nil || applies {
 		return e, err
 	}
@@ -166,7 +167,7 @@ func lookupKeys(whole, stripped mail.Address) []string {
 func (w *walk) expandItems(r *router, f *policy.Input, items []aliases.Item, source string) Decision {
 	d := Decision{Kind: Expand, Router: r.Name}
 	dropped := false
-	var by []string
+	var rewriteRules []string
 	for _, item := range items {
 		switch item.Kind {
 		case aliases.Address:
@@ -174,7 +175,7 @@ func (w *walk) expandItems(r *router, f *policy.Input, items []aliases.Item, sou
 			if err != nil {
 				return deferDecision(r.Name, "4.3.5", "router "+r.Name+", "+source+": "+err.Error())
 			}
-			by = append(by, rules...)
+			rewriteRules = append(rewriteRules, rules...)
 			d.Children = append(d.Children, Child{Address: a})
 		case aliases.Command:
 			if r.Redirect.Commands == "" {
@@ -197,9 +198,9 @@ func (w *walk) expandItems(r *router, f *policy.Input, items []aliases.Item, sou
 		}
 	}
 	d.Reply.Text = source
-	if len(by) > 0 {
-		slices.Sort(by)
-		d.Reply.Text += ", rewritten by " + strings.Join(slices.Compact(by), ", ")
+	if len(rewriteRules) > 0 {
+		slices.Sort(rewriteRules)
+		d.Reply.Text += ", rewritten by " + strings.Join(slices.Compact(rewriteRules), ", ")
 	}
 	switch {
 	case len(d.Children) == 0 && (!dropped || r.Redirect.Unseen):
@@ -243,9 +244,9 @@ func (w *walk) routeItem() Decision {
 		}
 		if i, ok := w.index[name]; ok && w.routers[i].Redirect != nil {
 			r := w.routers[i].Redirect
-			command, is := strings.CutPrefix(w.Item, "|")
+			command, isCommand := strings.CutPrefix(w.Item, "|")
 			transport := r.Paths
-			if is {
+			if isCommand {
 				transport = r.Commands
 			}
 			if transport != "" {
@@ -260,8 +261,8 @@ func (w *walk) routeItem() Decision {
 // replyCodePattern matches the optional reply code and enhanced code at the start of a :fail: or :defer: text.
 var replyCodePattern = regexp.MustCompile(`^(?:([45][0-9][0-9])[ -])?(?:([45]\.[0-9]{1,3}\.[0-9]{1,3}) )?`)
 
-// parseReply builds a reply from the text of a :fail: or :defer: item. Missing parts, and codes of the wrong
-// class, come from otherwise.
+// parseReply builds a reply from the text of a :fail: or :defer: item. Missing parts, and codes of the wrong class,
+// come from defaultReply.
 func parseReply(text string, defaultReply mail.Reply) mail.Reply {
 	m := replyCodePattern.FindStringSubmatch(text)
 	reply := defaultReply

@@ -22,7 +22,7 @@ var sendmailErrors = map[string]mail.Reply{
 var enhancedCodePattern = regexp.MustCompile(`^([45])\.\d{1,3}\.\d{1,3}( |$)`)
 
 // ParseErrorReply parses the text after "error:" in a table: "5.7.1 text", "5.7.1:550 text", "nohost text", or plain
-// text, which gets the enhanced code otherwise.
+// text, which gets the enhanced code defaultCode.
 func ParseErrorReply(text, defaultCode string) mail.Reply {
 	text = strings.TrimSpace(text)
 	word, rest, _ := strings.Cut(text, " ")

@@ -130,7 +130,7 @@ type router struct {
 	tlsUnset, verifiesNamed bool
 	// nextHops is the result of describeNextHops.
 	nextHops string
-	// passIndex is the index of the router to run after a pass, and first the index at which the results of an
+	// passIndex is the index of the router to run after a pass, and expansionIndex the index at which the results of an
 	// expansion start.
 	passIndex, expansionIndex int
 }

@@ -101,6 +101,7 @@ func (he *hostEval) evalPrimary() error {
 	if err != nil || he.decision != nil {
 		return err
 	}
+	// A template has selected another transport, so evaluate the hosts again with its settings.
 	if he.transport != "" && he.transport != he.Transport {
 		he.Transport = he.transport
 		he.switched = true
@@ -265,8 +266,9 @@ func (he *hostEval) isTransportName(name string) bool {
 	return he.hasTransport(name) || slices.Contains([]string{"smtp", "esmtp", "relay", "lmtp"}, name)
 }
 
-// selectTransport resolves a transport name from a template and returns its default port. "" means the
-// router's transport. If that uses SMTP, it also stands in for undefined names such as "esmtp" and "relay".
+// selectTransport resolves a transport name from a template and returns its default port. "" means the router's
+// transport. If that uses SMTP, it also stands in for undefined names such as "esmtp" and "relay". It records the
+// choice in he.transport, and fails if an earlier host has chosen another.
 func (he *hostEval) selectTransport(name string) (TransportInfo, uint16, error) {
 	own, ok := he.HostOptions.Templates.Transports[he.Transport]
 	if !ok {

@@ -111,18 +111,18 @@ func (s *Site) markUnreachable() {
 // the last failure. A throttling reply takes precedence, and so does the failure of a better tier.
 func (c *connector) tryHosts(ctx context.Context, hosts []candidate) (transport.Conn, *Failure) {
 	var (
-		last      *Failure
-		step      failover.Step
-		throttled []route.Host
+		lastFailure *Failure
+		step        failover.Step
+		throttled   []route.Host
 	)
-	for best := hosts[0].tier; len(hosts) > 0; hosts = filterCandidates(hosts, step) {
-		conn, at, failure := c.tryRace(ctx, c.nextRace(hosts))
+	for bestTier := hosts[0].tier; len(hosts) > 0; hosts = filterCandidates(hosts, step) {
+		conn, host, failure := c.tryRace(ctx, c.nextRace(hosts))
 		switch {
 		case failure == nil:
 			for _, h := range throttled { // later connections start with the family that works
 				c.set.health.markFailed(c.endpointOf(h))
 			}
-			c.set.health.markWorking(c.endpointOf(at))
+			c.set.health.markWorking(c.endpointOf(host))
 			c.markConnected()
 			return conn, nil
 		case failure.Kind == event.ErrorRouting: // a problem of this node
@@ -130,22 +130,22 @@ func (c *connector) tryHosts(ctx context.Context, hosts []candidate) (transport.
 		case failure.Kind == event.ErrorAuth && c.set.diagnostic != nil: // the trial must describe this session
 			return nil, failure
 		case c.isThrottling(failure):
-			throttled = append(throttled, at)
-			last = failure
+			throttled = append(throttled, host)
+			lastFailure = failure
 			failure.OtherHostsUntried = true
-		case len(throttled) == 0 && hosts[0].tier == best:
-			last = failure
+		case len(throttled) == 0 && hosts[0].tier == bestTier:
+			lastFailure = failure
 		}
 		c.history.TimedOut = c.history.TimedOut || failure.Kind == event.ErrorConnectTimeout || failure.Kind == event.ErrorTimeout
 		c.history.Halted = ctx.Err() != nil
 		step = failover.Next(c.history)
 	}
-	if last.Final && (step.Final != failover.AllFinal || len(c.history.Addresses) < len(c.target.Hosts)) {
+	if lastFailure.Final && (step.Final != failover.AllFinal || len(c.history.Addresses) < len(c.target.Hosts)) {
 		// A failure is permanent only if it applied to every host.
-		last.Final = false
-		last.Reply.Enhanced = "4" + strings.TrimPrefix(last.Reply.Enhanced, "5")
+		lastFailure.Final = false
+		lastFailure.Reply.Enhanced = "4" + strings.TrimPrefix(lastFailure.Reply.Enhanced, "5")
 	}
-	return nil, last
+	return nil, lastFailure
 }
 
 // tryRace opens a session with the address of race that connects first, and returns that address.

@@ -99,7 +99,9 @@ func (l *limiter) contendLocked(s *Site, now time.Time) {
 	}
 }
 
-// owesTurn reports whether s should close a connection so that a waiting destination can have it.
+// owesTurn reports whether s should close a connection so that a waiting destination can have it. That is so if s has
+// no mail waiting, or if a contender has waited for backlogWait, has a higher priority, or has the same priority and
+// needs the connection only briefly.
 func (l *limiter) owesTurn(s *Site, now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -54,8 +54,8 @@ func (s *Set) NewDiagnostic(t route.Target) *Diagnostic {
 
 // Connect is like Site.Connect. A session also ends the connection failures of the real destination, unless it has
 // needed a TLS downgrade, for which mail would wait.
-func (t *Diagnostic) Connect(ctx context.Context, policy *tlspolicy.Policy, why limit.Purpose) (transport.Conn, *Failure) {
-	t.set.o.LoginPurpose = why
+func (t *Diagnostic) Connect(ctx context.Context, policy *tlspolicy.Policy, purpose limit.Purpose) (transport.Conn, *Failure) {
+	t.set.o.LoginPurpose = purpose
 	conn, failure := t.Site.Connect(ctx, policy)
 	if failure == nil && !t.Downgraded {
 		t.set.parent.markReachable(t.key, t.LoggedIn)

@@ -14,7 +14,8 @@ const (
 	evictionInterval = 10 * time.Minute
 )
 
-// evictLocked removes the evictable destinations, except the one with the key wanted, if the set is large enough.
+// evictLocked removes the evictable destinations, except the one with the key wanted, if the set is large enough. To
+// limit the cost, it scans only if the set has doubled or evictionInterval has passed.
 func (s *Set) evictLocked(wanted string) {
 	if len(s.sites) < maxSites {
 		return
@@ -53,8 +54,8 @@ func (s *Site) isEvictable(now time.Time) bool {
 	if s.Breaker().IsActive() || s.hasJobs.Load() {
 		return false
 	}
-	before := now.Add(-s.set.o.MaxBackoff)
-	return s.active == 0 && s.backoffEndLocked().Before(before) && (s.limit < s.set.o.InitialConcurrency+busyGrowth || s.lastGrant.Before(before))
+	idleCutoff := now.Add(-s.set.o.MaxBackoff)
+	return s.active == 0 && s.backoffEndLocked().Before(idleCutoff) && (s.limit < s.set.o.InitialConcurrency+busyGrowth || s.lastGrant.Before(idleCutoff))
 }
 
 // hasDeferredMail reports whether the destination is a failing configured hop that has deferred mail.

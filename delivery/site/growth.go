@@ -35,12 +35,14 @@ const (
 func (s *Site) Admit(b Backlog) Admission {
 	s.mu.Lock()
 	active := s.active
-	local := len(s.target.Hosts) == 0
-	first := s.target.Configured && active == 0
+	isLocalTransport := len(s.target.Hosts) == 0
+	isFirstConnection := s.target.Configured && active == 0
 	s.mu.Unlock()
 	switch working := active - int(s.stalled.Load()); {
-	case local, first:
+	// These always get a connection.
+	case isLocalTransport, isFirstConnection:
 	case s.path.IsFull():
+		// On a congested path, only a small message for a destination without a working connection may overtake.
 		if working > 0 || b.SizeBytes > overtakingBytes {
 			return Denied
 		}
@@ -52,7 +54,7 @@ func (s *Site) Admit(b Backlog) Admission {
 	if !s.AcquireSlot() {
 		return Denied
 	}
-	if !local {
+	if !isLocalTransport {
 		s.path.Charge(b.SizeBytes)
 	}
 	return Admitted

@@ -124,42 +124,42 @@ type limiters []*limiter
 // resolveLimitsLocked selects the destination's limiters and provider profile, once per version of the rules.
 // The caller must also hold the Set's lock.
 func (s *Site) resolveLimitsLocked(origin Origin) {
-	now := s.set.rules.Load()
-	if now.generation == s.resolvedFrom {
+	current := s.set.rules.Load()
+	if current.generation == s.resolvedFrom {
 		return
 	}
-	s.resolvedFrom = now.generation
+	s.resolvedFrom = current.generation
 	dest := DestinationOf(s.target, origin)
-	var site, address *limit.Rule
-	if now.findRules != nil {
-		site, address = now.findRules(dest)
+	var siteRule, addressRule *limit.Rule
+	if current.findRules != nil {
+		siteRule, addressRule = current.findRules(dest)
 	}
 	key := "site/" + dest.Key
-	throttle := now.throttleRule(s.key)
-	matcher := &replyMatcher{table: now.profiles, provider: now.profiles.ProviderOf(dest.Hosts...), configured: s.target.Configured && len(s.target.Hosts) > 0}
+	throttle := current.throttleRule(s.key)
+	matcher := &replyMatcher{table: current.profiles, provider: current.profiles.ProviderOf(dest.Hosts...), configured: s.target.Configured && len(s.target.Hosts) > 0}
 	if egressSettings := s.target.Egress; egressSettings != nil && egressSettings.Login != nil {
 		matcher.login = egressSettings.Login.User
 	}
-	if site == nil { // an operator's rule replaces all limits of the provider profile
-		site = ProviderRule(matcher.provider, s.target, throttle.Scale)
-		if site != nil {
+	if siteRule == nil { // an operator's rule replaces all limits of the provider profile
+		siteRule = ProviderRule(matcher.provider, s.target, throttle.Scale)
+		if siteRule != nil {
 			key = providerKey(s.key)
 			matcher.scaled = true
 		}
 	}
 	s.matcher.Store(matcher)
 	if throttle.Connections > 0 || throttle.Factor > 0 {
-		if site == nil {
-			site = &limit.Rule{}
+		if siteRule == nil {
+			siteRule = &limit.Rule{}
 		}
-		site = site.Throttled(throttle.Connections, throttle.Factor, s.maxConcurrencyLocked())
+		siteRule = siteRule.Throttled(throttle.Connections, throttle.Factor, s.maxConcurrencyLocked())
 	}
 	var found limiters
-	if site != nil {
-		found = append(found, s.set.limiterLocked(key, site))
+	if siteRule != nil {
+		found = append(found, s.set.limiterLocked(key, siteRule))
 	}
-	if address != nil && dest.Address != "" {
-		found = append(found, s.set.limiterLocked(addressPrefix+dest.Address, address))
+	if addressRule != nil && dest.Address != "" {
+		found = append(found, s.set.limiterLocked(addressPrefix+dest.Address, addressRule))
 	}
 	s.limiters.Store(&found)
 	if len(found) == 0 {
@@ -271,8 +271,8 @@ func (l *limiter) acquireConnection(s *Site, wanted int, now time.Time) bool {
 
 // takeSlotLocked takes a connection slot if the rule and the permit allow it.
 func (l *limiter) takeSlotLocked(wanted int) bool {
-	t := l.grant.Load()
-	for _, maximum := range []int{t.rule.PerNode, t.rule.Connections} {
+	grant := l.grant.Load()
+	for _, maximum := range []int{grant.rule.PerNode, grant.rule.Connections} {
 		if maximum > 0 && l.active >= maximum {
 			return false
 		}
@@ -280,7 +280,7 @@ func (l *limiter) takeSlotLocked(wanted int) bool {
 			wanted = min(wanted, maximum)
 		}
 	}
-	if t.permit != nil && !t.permit.MayOpenConnection(l.active, wanted) {
+	if grant.permit != nil && !grant.permit.MayOpenConnection(l.active, wanted) {
 		return false
 	}
 	l.active++
@@ -332,9 +332,9 @@ func (t *limitGrant) rateShare() limit.NodeShare {
 	return limit.NodeShare{Share: share, Nodes: max(nodes, 1)}
 }
 
-// ReserveRate reserves rate limit capacity for one message with the given number of recipients and returns how long
-// to wait before sending. It returns false if the wait would exceed maxWait, the destination is throttling us,
-// or the node holds too many connections. The job then keeps waiting without a connection.
+// ReserveRate reserves rate limit capacity for one message with the given number of recipients and returns how long to
+// wait before sending. It returns false if the wait would exceed timeout, the destination is throttling us, or the node
+// holds too many connections. The job then keeps waiting without a connection.
 func (s *Site) ReserveRate(recipients int, timeout time.Duration) (wait time.Duration, ok bool) {
 	if s.isPaused() {
 		return 0, false

@@ -81,8 +81,10 @@ func (c *connector) candidates(step failover.Step) []candidate {
 	}
 	slices.SortStableFunc(list, func(a, b candidate) int {
 		return cmp.Or(a.Group-b.Group, cmp.Compare(order[a.Name], order[b.Name]), egressConfig.CompareAddresses(a.Addr, b.Addr),
+			// Otherwise IPv6 comes first.
 			b.Addr.Unmap().BitLen()-a.Addr.Unmap().BitLen())
 	})
+	// Lower tiers are tried first: 0 is normal, 1 a last resort, 2 backing off, and 3 skipped by this attempt.
 	for i := range list {
 		switch h := list[i].Host; {
 		case i < c.history.Skipped():

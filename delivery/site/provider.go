@@ -54,15 +54,15 @@ func (s *Site) Provider() string { return s.matcher.Load().provider.Name }
 
 // Classify returns the classification of a reply that caused an error of the given kind.
 func (s *Site) Classify(kind event.ErrorKind, reply mail.Reply) providers.Class {
-	r := s.matcher.Load()
-	if last := r.last.Load(); last != nil && last.kind == kind && last.reply == reply {
+	matcher := s.matcher.Load()
+	if last := matcher.last.Load(); last != nil && last.kind == kind && last.reply == reply {
 		return last.class
 	}
-	c := r.table.Classify(providers.Source{Provider: r.provider.Name, Relay: r.configured, Login: r.login, Stage: StageOf(kind)}, reply)
-	if c.Action == providers.Pause && r.configured && c.Rule.Provider != "" {
+	c := matcher.table.Classify(providers.Source{Provider: matcher.provider.Name, Relay: matcher.configured, Login: matcher.login, Stage: StageOf(kind)}, reply)
+	if c.Action == providers.Pause && matcher.configured && c.Rule.Provider != "" {
 		c.Action = providers.Slow // never pause a configured host, since all mail may depend on it
 	}
-	r.last.Store(&cachedMatch{kind, reply, c})
+	matcher.last.Store(&cachedMatch{kind, reply, c})
 	return c
 }
 

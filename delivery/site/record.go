@@ -147,7 +147,8 @@ type outage struct {
 	ongoing, refused bool
 }
 
-// currentOutage returns the record's verdict. Refused transactions take precedence over failed sessions.
+// currentOutage returns the destination's ongoing outage, or the zero value if there is none. Transactions that the
+// circuit breaker blames on the hop take precedence over failed sessions.
 func (s *Site) currentOutage() outage {
 	if r, open := s.Breaker().Refusal(); open {
 		return outage{Refusal: r, ongoing: true, refused: !s.Classify(r.Kind, r.Reply).IsDestinationLimit()}

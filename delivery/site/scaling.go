@@ -63,13 +63,16 @@ func (s *scaling) end(now time.Time) {
 	s.progressAt = now
 }
 
-// record adds a delivery that began as one of so many concurrent transactions. A ceiling is never below floor.
+// record adds the duration of a delivery that began as one of the given number of concurrent transactions. If durations
+// grow with concurrency, the hop is saturated, and record sets a ceiling of at least floor connections. It lifts a
+// ceiling that a retest does not confirm.
 func (s *scaling) record(concurrent, floor int, duration time.Duration, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.duration == 0 {
 		s.duration = duration
 	}
+	// Exponential moving average.
 	s.duration += (duration - s.duration) / 8
 	s.fit.add(math.Log(float64(concurrent)), math.Log(max(duration, minDuration).Seconds()))
 	if now.Before(s.retestAt) {
@@ -96,14 +99,15 @@ func (s *scaling) allows(open, waiting int, now time.Time) bool {
 	defer s.mu.Unlock()
 	ceiling := s.ceiling
 	if !now.Before(s.retestAt) {
+		// A retest allows a quarter more connections, rounded up.
 		ceiling += (ceiling + 3) / 4
 	}
 	if ceiling > 0 && open >= ceiling {
 		return false
 	}
 	// The average lags behind if the hop has just become slow.
-	wait := max(s.duration, now.Sub(s.progressAt)) * time.Duration(waiting) / time.Duration(open)
-	return s.duration == 0 || wait >= backlogTime || waiting >= backlogPerConnection*open
+	drainTime := max(s.duration, now.Sub(s.progressAt)) * time.Duration(waiting) / time.Duration(open)
+	return s.duration == 0 || drainTime >= backlogTime || waiting >= backlogPerConnection*open
 }
 
 // isAtCeiling reports whether the transactions in progress, other than the stalled ones, saturate the hop.

@@ -104,7 +104,7 @@ func (c *connector) openSession(ctx context.Context, rule *tlspolicy.Rule, h rou
 	t := negotiation{connector: c, rule: rule, host: h}
 	t.applyCachedDowngrade()
 	t.applyCachedSmallHello()
-	for again := false; ; {
+	for isRetry := false; ; {
 		conn, failure := t.greet(ctx, nc)
 		if failure == nil {
 			t.cacheDowngrade(conn)
@@ -113,13 +113,13 @@ func (c *connector) openSession(ctx context.Context, rule *tlspolicy.Rule, h rou
 		if t.helloDropped && !t.smallHello && ctx.Err() == nil {
 			t.smallHello = true
 		} else {
-			t.recordFailure(failure, again)
+			t.recordFailure(failure, isRetry)
 			step := failover.Next(c.history)
 			if step.Action != failover.LowerTLS || ctx.Err() != nil {
 				return nil, failure
 			}
 			t.level = step.Level
-			again = true
+			isRetry = true
 		}
 		var err error
 		nc, err = c.dial(ctx, h)
@@ -214,9 +214,9 @@ func (n *negotiation) peer(conn *smtpclient.Conn) transport.Peer {
 // names the user and the reason.
 func (n *negotiation) login(ctx context.Context, conn *smtpclient.Conn, l *egress.Login) *Failure {
 	h := n.host
-	secret := conn.TLS() != nil && conn.TLS().Version >= tls.VersionTLS12
+	encrypted := conn.TLS() != nil && conn.TLS().Version >= tls.VersionTLS12
 	// With an optional login the TLS policy accepts any host, so verify the certificate here.
-	err := l.CheckSecurity(secret, secret && (n.rule.RequiresAuth() || (l.Optional && n.rule.Verify(conn.TLS(), n.baseTLS.RootCAs) == nil)))
+	err := l.CheckSecurity(encrypted, encrypted && (n.rule.RequiresAuth() || (l.Optional && n.rule.Verify(conn.TLS(), n.baseTLS.RootCAs) == nil)))
 	if l.Optional && (err != nil || len(conn.Extensions().Auth) == 0) {
 		return nil
 	}

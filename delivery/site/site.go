@@ -65,6 +65,7 @@ type Options struct {
 	Now func() time.Time
 }
 
+// withDefaults returns o with its unset fields set to the defaults.
 func (o Options) withDefaults() Options {
 	set := func(d *time.Duration, value time.Duration) {
 		if *d == 0 {
@@ -325,6 +326,7 @@ func (s *Site) acquireSlot(probe bool) bool {
 			limit = min(s.active+1, s.set.o.InitialConcurrency) // it is hanging, so allow one more
 		}
 	} else if s.rejectedAtConns == 0 && !now.Before(s.growAfter) {
+		// Stalled connections do not count against the adaptive limit.
 		limit = max(limit, min(limit+int(s.stalled.Load()), s.maxConcurrencyLocked()))
 	}
 	limiters := s.limiters.Load()

@@ -72,36 +72,36 @@ func (l *limiter) usage(now time.Time) Usage {
 func (s *Site) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	x := Status{Key: s.key, BaseKey: DestinationOf(s.target, Origin{}).Key, Hosts: hostNames(s.target.Hosts), Connections: s.active, Limit: s.limit}
-	x.Provider = s.Provider()
-	x.Outcomes = s.history.Outcomes
-	x.Outcomes.Domains = slices.Clone(x.Outcomes.Domains)
-	x.Outcomes.Replies = slices.Clone(x.Outcomes.Replies)
-	x.Outcomes.Times = slices.Clone(x.Outcomes.Times)
+	status := Status{Key: s.key, BaseKey: DestinationOf(s.target, Origin{}).Key, Hosts: hostNames(s.target.Hosts), Connections: s.active, Limit: s.limit}
+	status.Provider = s.Provider()
+	status.Outcomes = s.history.Outcomes
+	status.Outcomes.Domains = slices.Clone(status.Outcomes.Domains)
+	status.Outcomes.Replies = slices.Clone(status.Outcomes.Replies)
+	status.Outcomes.Times = slices.Clone(status.Outcomes.Times)
 	if until := s.backoffEndLocked(); s.set.o.Now().Before(until) {
-		x.BackoffUntil = until
+		status.BackoffUntil = until
 	}
-	if !x.BackoffUntil.IsZero() || s.isFailingLocked() {
-		x.Failure = s.lastFailure
-		x.Since = s.failingSince
+	if !status.BackoffUntil.IsZero() || s.isFailingLocked() {
+		status.Failure = s.lastFailure
+		status.Since = s.failingSince
 	} else if r, open := s.Breaker().Refusal(); open {
-		x.Failure = Failure{Kind: r.Kind, Host: r.Host, Reply: r.Reply}
-		x.Since = r.Since
+		status.Failure = Failure{Kind: r.Kind, Host: r.Host, Reply: r.Reply}
+		status.Since = r.Since
 	}
-	x.Limited = x.Failure.Reply.Code != 0 && s.Classify(x.Failure.Kind, x.Failure.Reply).IsDestinationLimit()
+	status.Limited = status.Failure.Reply.Code != 0 && s.Classify(status.Failure.Kind, status.Failure.Reply).IsDestinationLimit()
 	for _, h := range s.hangs {
-		x.Hangs = append(x.Hangs, *h)
+		status.Hangs = append(status.Hangs, *h)
 	}
 	if l := s.limiters.Load(); l != nil {
 		for _, a := range *l {
-			t := a.grant.Load()
-			x.Rules = append(x.Rules, t.rule.Name)
-			x.Used = append(x.Used, a.usage(s.set.o.Now()))
-			if t.permit != nil && t.rule.HasRateLimit() {
-				x.Shared = true
-				x.Share = t.currentShare().Share
+			grant := a.grant.Load()
+			status.Rules = append(status.Rules, grant.rule.Name)
+			status.Used = append(status.Used, a.usage(s.set.o.Now()))
+			if grant.permit != nil && grant.rule.HasRateLimit() {
+				status.Shared = true
+				status.Share = grant.currentShare().Share
 			}
 		}
 	}
-	return x
+	return status
 }

@@ -100,7 +100,7 @@ func (s *Site) RecordDelivery() {
 // RecordFailure records that the destination has deferred or rejected recipient n of m. It fills in the time
 // and count of u.
 func (s *Site) RecordFailure(m *state.Message, n uint32, u Undelivered) {
-	_, open := s.Breaker().Refusal()
+	_, breakerOpen := s.Breaker().Refusal()
 	u.Limit = u.Failure.Reply.Transient() && s.Classify(u.Failure.Kind, u.Failure.Reply).IsDestinationLimit()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -110,7 +110,7 @@ func (s *Site) RecordFailure(m *state.Message, n uint32, u Undelivered) {
 	u.Count = 1
 	unknownUser := u.Permanent && u.Mailbox
 	common := u.Permanent || u.Mailbox || u.Greylisted
-	u.Ordinary = unknownUser || (common && !open)
+	u.Ordinary = unknownUser || (common && !breakerOpen)
 	if h.Undelivered == 0 {
 		h.Since = u.At
 	}
@@ -173,9 +173,10 @@ func (s *Set) MarkFailuresSuperseded() {
 	}
 }
 
-// IsStale reports whether the destination's last failure is irrelevant, because another node delivers
-// there or no mail is waiting for it. A failure that leaves no mail behind, such as a rejection, matters for failureTTL
-// unless it is superseded. find is called without locks.
+// IsStale reports whether the destination's last failure is irrelevant, because another node delivers there or no mail
+// is waiting for it. A failure that leaves no mail behind, such as a rejection, matters for failureTTL unless it is
+// superseded. find is called without locks. Recipients that have stopped waiting are removed from the destination's
+// history.
 func (s *Site) IsStale(find FindRecipient) bool {
 	if s.causes.IsDelegated() {
 		return true

@@ -32,6 +32,7 @@ func (s *Site) RecordThrottling(f Failure, began time.Time) {
 		return
 	}
 	wait := backoff(s.throttleReplies, s.set.o.InitialBackoff, s.set.o.MaxBackoff)
+	// The first rate limit reply just after a delivery gets only a short pause.
 	if c.IsDestinationLimit() && c.Meaning != providers.Quota && s.throttleReplies == 0 && now.Sub(s.history.Delivered) < s.set.o.InitialBackoff {
 		wait = min(wait, ratePause)
 	}

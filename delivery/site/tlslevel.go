@@ -20,11 +20,11 @@ func (n *negotiation) weakestLevel() failover.TLSLevel {
 	return failover.Plaintext
 }
 
-// recordFailure adds a failed session to the history. again is set if it was not the first with this address.
-func (n *negotiation) recordFailure(f *Failure, again bool) {
+// recordFailure adds a failed session to the history. sameAddress is set if it was not the first with this address.
+func (n *negotiation) recordFailure(f *Failure, sameAddress bool) {
 	try := failover.Try{
 		Address: addressOf(n.host), Level: n.level, Class: n.Classify(f.Kind, f.Reply),
-		Setup: failover.Setup{WeakestLevel: n.weakestLevel(), SameTurn: again, FailsRequireTLS: f.Final},
+		Setup: failover.Setup{WeakestLevel: n.weakestLevel(), SameTurn: sameAddress, FailsRequireTLS: f.Final},
 	}
 	switch {
 	case f.Kind != event.ErrorTLS:
@@ -60,17 +60,18 @@ func (n *negotiation) applyCachedDowngrade() {
 	}
 }
 
-// cacheDowngrade saves later sessions a wait, once this one has delivered a message: the timeout of a host
-// that ignores modern handshakes, or PlaintextAfter. A working handshake ends the latter.
+// cacheDowngrade arranges for the session's lowered TLS level to be cached for the host once s has delivered a message.
+// Later sessions then need not wait for a handshake timeout or for PlaintextAfter. If s has negotiated TLS, it clears a
+// cached downgrade to plaintext.
 func (n *negotiation) cacheDowngrade(s *session) {
 	health := n.set.health
-	at := n.endpointOf(n.host)
+	endpoint := n.endpointOf(n.host)
 	level := n.level
 	if s.TLS() != nil && n.recentLevel == failover.Plaintext {
-		health.markDowngraded(at, failover.Best)
+		health.markDowngraded(endpoint, failover.Best)
 	}
 	if (level == failover.Legacy && n.timedOut) || (level == failover.Plaintext && n.handshakeFailed) {
-		s.onDelivery = func() { health.markDowngraded(at, level) }
+		s.onDelivery = func() { health.markDowngraded(endpoint, level) }
 	}
 }
 

@@ -21,17 +21,17 @@ func (w *Watcher) observerFor(s *site.Site, c providers.Class) string {
 func applicableThrottles(throttles []Throttle, node string) []Throttle {
 	has := func(match func(Throttle) bool) bool { return slices.ContainsFunc(throttles, match) }
 	var list []Throttle
-	for _, l := range throttles {
-		overridden := has(func(own Throttle) bool { return own.Node == node && own.Kind() == l.Kind() })
+	for _, throttle := range throttles {
+		overridden := has(func(own Throttle) bool { return own.Node == node && own.Kind() == throttle.Kind() })
 		confirmed := has(func(other Throttle) bool {
-			return other.Node != "" && other.Node != l.Node && other.Kind() == l.Kind() && other.Reply != ""
+			return other.Node != "" && other.Node != throttle.Node && other.Kind() == throttle.Kind() && other.Reply != ""
 		})
-		if l.Node == "" || l.Node == node || (l.Reply != "" && confirmed && !overridden) {
-			list = append(list, l)
+		if throttle.Node == "" || throttle.Node == node || (throttle.Reply != "" && confirmed && !overridden) {
+			list = append(list, throttle)
 		}
 	}
 	if slices.ContainsFunc(list, isNodeScale) {
-		return slices.DeleteFunc(list, func(l Throttle) bool { return l.Node == "" && l.Scale > 0 && l.Reply == "" })
+		return slices.DeleteFunc(list, func(throttle Throttle) bool { return throttle.Node == "" && throttle.Scale > 0 && throttle.Reply == "" })
 	}
 	return list
 }

@@ -170,43 +170,43 @@ type List struct {
 // Set replaces the contents of the list with entries. It returns the earliest expiry, or the zero time if none
 // expires.
 func (ls *List) Set(entries []Entry) (nextExpiry time.Time) {
-	o := &table{expiries: map[Subject]map[string]time.Time{}, throttles: map[string][]Throttle{}, reroutes: map[string]Entry{}, addresses: map[string][]time.Time{}}
-	for _, n := range entries {
-		switch s, name, ok := ParseKey(n.Key); {
+	updated := &table{expiries: map[Subject]map[string]time.Time{}, throttles: map[string][]Throttle{}, reroutes: map[string]Entry{}, addresses: map[string][]time.Time{}}
+	for _, entry := range entries {
+		switch s, name, ok := ParseKey(entry.Key); {
 		case ok:
-			if o.expiries[s] == nil {
-				o.expiries[s] = map[string]time.Time{}
+			if updated.expiries[s] == nil {
+				updated.expiries[s] = map[string]time.Time{}
 			}
-			o.expiries[s][CanonicalName(s, name)] = n.Until
+			updated.expiries[s][CanonicalName(s, name)] = entry.Until
 			if s == SubjectSite {
-				o.indexAddress(name, n.Until)
+				updated.indexAddress(name, entry.Until)
 			}
-		case strings.HasPrefix(n.Key, ThrottlePrefix):
-			var l Throttle
-			if json.Unmarshal([]byte(n.Value), &l) != nil || l.Site == "" {
+		case strings.HasPrefix(entry.Key, ThrottlePrefix):
+			var throttle Throttle
+			if json.Unmarshal([]byte(entry.Value), &throttle) != nil || throttle.Site == "" {
 				continue // written by another version
 			}
-			l.Until = n.Until
-			o.throttles[l.Site] = append(o.throttles[l.Site], l)
-			if l.Suspend {
-				o.indexAddress(l.Site, n.Until)
+			throttle.Until = entry.Until
+			updated.throttles[throttle.Site] = append(updated.throttles[throttle.Site], throttle)
+			if throttle.Suspend {
+				updated.indexAddress(throttle.Site, entry.Until)
 			}
-		case strings.HasPrefix(n.Key, ReroutePrefix):
-			o.reroutes[strings.TrimPrefix(n.Key, ReroutePrefix)] = n
+		case strings.HasPrefix(entry.Key, ReroutePrefix):
+			updated.reroutes[strings.TrimPrefix(entry.Key, ReroutePrefix)] = entry
 		default:
 			continue
 		}
-		if !n.Until.IsZero() && (nextExpiry.IsZero() || n.Until.Before(nextExpiry)) {
-			nextExpiry = n.Until
+		if !entry.Until.IsZero() && (nextExpiry.IsZero() || entry.Until.Before(nextExpiry)) {
+			nextExpiry = entry.Until
 		}
 	}
-	for key, throttles := range o.throttles {
-		o.throttles[key] = applicableThrottles(throttles, ls.node)
+	for key, throttles := range updated.throttles {
+		updated.throttles[key] = applicableThrottles(throttles, ls.node)
 	}
-	if len(o.expiries)+len(o.throttles)+len(o.reroutes) == 0 {
-		o = nil
+	if len(updated.expiries)+len(updated.throttles)+len(updated.reroutes) == 0 {
+		updated = nil
 	}
-	ls.current.Store(o)
+	ls.current.Store(updated)
 	return nextExpiry
 }
 
@@ -288,13 +288,14 @@ func (ls *List) suspendedLogin(o *table, login string, now time.Time) string {
 			}
 		}
 	}
-	name, at, whole := strings.Cut(CanonicalName(SubjectLogin, login), "@")
+	// In our own domains, "name" and "name@domain" are the same login.
+	name, loginDomain, hasDomain := strings.Cut(CanonicalName(SubjectLogin, login), "@")
 	for _, domain := range ls.domains {
 		other := name
-		if !whole {
+		if !hasDomain {
 			other = name + "@" + domain
 		}
-		if (!whole || at == domain) && o.suspends(SubjectLogin, other, now) {
+		if (!hasDomain || loginDomain == domain) && o.suspends(SubjectLogin, other, now) {
 			return other
 		}
 	}

@@ -67,20 +67,20 @@ func (w *Watcher) applyProviderProfile(s *site.Site, r mail.Reply, c providers.C
 	}
 	base := Throttle{Site: s.Key(), Rule: "known:" + c.Rule.Name, Pattern: c.Rule.Match, Reply: r.String(), Node: w.observerFor(s, c)}
 	if c.Action == providers.Pause {
-		l := base
-		l.Suspend = true
-		w.publishThrottle(l, pauseDuration, pauseDuration/2)
+		throttle := base
+		throttle.Suspend = true
+		w.publishThrottle(throttle, pauseDuration, pauseDuration/2)
 	}
 	if (c.Action.ReducesRate() || c.Action == providers.FewerConnections) && s.MaxGrowthFactor() > 0 {
-		l := base
-		l.Scale = max(w.scale(s)/2, minScale)
-		w.publishThrottle(l, scaleDuration, lowerInterval)
+		throttle := base
+		throttle.Scale = max(w.scale(s)/2, minScale)
+		w.publishThrottle(throttle, scaleDuration, lowerInterval)
 	}
 	if c.Action == providers.OtherAddress && s.Address() != "" {
-		l := base
-		l.Site = s.BaseKey()
-		l.Avoid = s.Address()
-		w.publishThrottle(l, avoidDuration, avoidDuration/2)
+		throttle := base
+		throttle.Site = s.BaseKey()
+		throttle.Avoid = s.Address()
+		w.publishThrottle(throttle, avoidDuration, avoidDuration/2)
 	}
 }
 

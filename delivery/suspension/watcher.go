@@ -101,6 +101,7 @@ func (w *Watcher) Run(ctx context.Context) {
 		if !nextExpiry.IsZero() && loaded {
 			wait = max(nextExpiry.Sub(w.o.Now()), 0)
 		}
+		// The first sleep limits the rate of reloads. The second ends at the next expiry or change.
 		timeutil.SleepOrWake(ctx, minReloadInterval, nil)
 		timeutil.SleepOrWake(ctx, wait, changed)
 	}

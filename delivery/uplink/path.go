@@ -90,7 +90,8 @@ func (p *Path) CanAfford(sizeBytes int64) bool {
 	return max(p.credit, l.credit) >= l.costLocked(sizeBytes)
 }
 
-// Charge records a new connection with a message of the given size.
+// Charge records a new connection with a message of the given size. It takes the cost from the path's own credit if
+// that suffices, and otherwise from the link's.
 func (p *Path) Charge(sizeBytes int64) {
 	l := p.link
 	l.mu.Lock()
@@ -114,7 +115,8 @@ func (p *Path) Refund() {
 	p.charged = 0
 }
 
-// ShouldShed reports whether so many connections are congested that one should be closed. If so, the caller must close one.
+// ShouldShed reports whether so many connections are congested that one should be closed. If so, the caller must close
+// one. The load figures are reduced at once, and it returns true at most once per shedInterval.
 func (p *Path) ShouldShed() bool {
 	l := p.link
 	l.mu.Lock()

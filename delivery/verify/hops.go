@@ -97,18 +97,18 @@ func (h *Verifier) VerifyRecipient(ctx context.Context, input *policy.Input) (bo
 	return h.callout(ctx, d, f)
 }
 
-// VerifySender reports whether the next hop for facts.Sender would accept a DSN to it. If no router matches its
-// domain, the MX hosts are queried. The null sender is always valid.
+// VerifySender reports whether the next hop for input.Sender would accept a DSN to it. If no router matches its domain,
+// the MX hosts are queried. The null sender is always valid.
 func (h *Verifier) VerifySender(ctx context.Context, input *policy.Input) (bool, error) {
 	if input.Sender.IsNull() {
 		return true, nil
 	}
-	to := *input
-	to.Sender = mail.Address{}
-	to.Rcpt = input.Sender
-	d, f, err := resolveRecipient(ctx, h.o.Router(), &to)
+	dsnInput := *input
+	dsnInput.Sender = mail.Address{}
+	dsnInput.Rcpt = input.Sender
+	d, f, err := resolveRecipient(ctx, h.o.Router(), &dsnInput)
 	if err == nil && d.Kind == route.Fail && d.Router == "" && h.o.MXRouter != nil {
-		d, f, err = resolveRecipient(ctx, h.o.MXRouter, &to)
+		d, f, err = resolveRecipient(ctx, h.o.MXRouter, &dsnInput)
 	}
 	if err != nil {
 		return false, err

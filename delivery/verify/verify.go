@@ -25,53 +25,52 @@ func RoutingRejection(ctx context.Context, table *route.Table, input *policy.Inp
 	return d.Reply.String(), nil
 }
 
-// resolveRecipient routes facts.Rcpt, following single-target aliases until an address fails or is
-// deliverable. It returns that decision and that address's variables. The decision is zero if the result
-// cannot be determined this way.
+// resolveRecipient routes input.Rcpt, following single-target aliases until an address fails or is deliverable. It
+// returns that decision and that address's variables. The decision is zero if the result cannot be determined this way.
 func resolveRecipient(ctx context.Context, table *route.Table, input *policy.Input) (route.Decision, *policy.Input, error) {
 	if table == nil {
 		return route.Decision{}, nil, errors.New("cannot verify the address because the routers have not been loaded yet")
 	}
 	usedContent := false // whether a router used the content, which is not available yet
-	f := *input
-	if f.Vars.Get(policy.FilterVar) != "" { // a content filter accepts everyone, so skip to the routers after it
-		f.Vars = f.Vars.With(policy.FilterVar, "")
+	current := *input
+	if current.Vars.Get(policy.FilterVar) != "" { // a content filter accepts everyone, so skip to the routers after it
+		current.Vars = current.Vars.With(policy.FilterVar, "")
 	}
-	f.HeaderField = nil
-	f.Header = func() (map[string]string, error) {
+	current.HeaderField = nil
+	current.Header = func() (map[string]string, error) {
 		usedContent = true
 		return map[string]string{}, nil
 	}
-	f.Author = func() mail.Address {
+	current.Author = func() mail.Address {
 		usedContent = true
 		return mail.Address{}
 	}
-	q := route.Request{Input: &f}
+	q := route.Request{Input: &current}
 	for range maxAliasDepth {
 		d := table.Route(ctx, q)
 		if usedContent {
 			break
 		}
 		if d.Kind == route.Defer {
-			return route.Decision{}, nil, fmt.Errorf("the routing of <%s> was deferred: %s", f.Rcpt, d.Reply)
+			return route.Decision{}, nil, fmt.Errorf("the routing of <%s> was deferred: %s", current.Rcpt, d.Reply)
 		}
 		if d.Kind != route.Expand {
-			return d, &f, nil
+			return d, &current, nil
 		}
 		next := singleTarget(d.Children)
 		if next == nil {
 			break
 		}
-		q.Ancestors = append([]route.Ancestor{{Address: f.Rcpt, Router: d.Router}}, q.Ancestors...)
+		q.Ancestors = append([]route.Ancestor{{Address: current.Rcpt, Router: d.Router}}, q.Ancestors...)
 		if next.Self {
 			continue
 		}
-		f.Rcpt = next.Address
-		if slices.ContainsFunc(q.Ancestors, func(a route.Ancestor) bool { return a.Address.Key() == f.Rcpt.Key() }) {
+		current.Rcpt = next.Address
+		if slices.ContainsFunc(q.Ancestors, func(a route.Ancestor) bool { return a.Address.Key() == current.Rcpt.Key() }) {
 			break // an alias loop is not the client's fault
 		}
 	}
-	return route.Decision{}, &f, nil
+	return route.Decision{}, &current, nil
 }
 
 // singleTarget returns the recipient itself if the expansion keeps it, or else the only target address. It

@@ -63,8 +63,8 @@ func isConfirmedByTwoNodes(results []nodeResult) bool {
 // confirms reports whether r lets a permanent failure on another node stand. A node that has not reached the next hop
 // has no vote on its replies.
 func (r *nodeResult) confirms(failed *nodeResult) bool {
-	unheard := r.Stage < delegation.Transaction || r.Verdict.Reply.Code == 0
-	if r.Verdict.Outcome == outcome.Failed || (unheard && failed.Stage == delegation.Transaction) {
+	gotNoReply := r.Stage < delegation.Transaction || r.Verdict.Reply.Code == 0
+	if r.Verdict.Outcome == outcome.Failed || (gotNoReply && failed.Stage == delegation.Transaction) {
 		return true
 	}
 	// A node defers a refusal until it has evidence that other mail is accepted, which the other node has.

@@ -28,8 +28,8 @@ func (w *worker) describeTransaction(a *Attempt) breaker.Transaction {
 	return t
 }
 
-// applyBreaker adds the transaction that began at the given time to the record of a configured next hop, and applies
-// its decisions to the verdicts.
+// applyBreaker adds the transaction that began at the given time to the circuit breaker of a configured next hop, and
+// applies its decisions to the verdicts.
 func (w *worker) applyBreaker(ctx context.Context, a *Attempt, x *transaction, began time.Time) {
 	s := w.destQueue.Site
 	if a.unsent || isLocalError(x.err) || !s.UsesBreaker() {

@@ -270,37 +270,38 @@ func (d *delegatedJob) markHelped(helper string, recipient uint32) {
 	}
 }
 
-// recordFailures records an outcome for each recipient that no node has delivered.
+// recordFailures records an outcome for each recipient that no node has delivered. It also updates the cause of the
+// delegation if the usual helper was lost or all nodes failed alike.
 func (d *delegatedJob) recordFailures() {
 	now := d.leader.Now()
-	usual := d.causes(d.ticket.Cause.Key).Helper(d.ticket.Cause.Domain)
-	lost := usual != "" && d.unreachable && len(d.untriedBy(usual)) > 0
-	chosen := map[*Recorder][]outcome.Verdict{}
+	usualHelper := d.causes(d.ticket.Cause.Key).Helper(d.ticket.Cause.Domain)
+	helperLost := usualHelper != "" && d.unreachable && len(d.untriedBy(usualHelper)) > 0
+	byRecorder := map[*Recorder][]outcome.Verdict{}
 	for _, n := range d.pending {
 		failures := d.failures[n]
 		if len(failures) == 0 { // the delegation ends below, so the next attempt is a local one
 			d.recordDueTime(now)
 			continue
 		}
-		alone := len(failures) == 1 && d.unreachable
-		complete := (d.ticket.verdicts != nil || d.ticket.Stage != delegation.Routing) && !d.undecided && !alone
+		onlyOneResult := len(failures) == 1 && d.unreachable
+		complete := (d.ticket.verdicts != nil || d.ticket.Stage != delegation.Routing) && !d.undecided && !onlyOneResult
 		i, v := chooseResult(d.results(n), complete, &d.m.Recipients[n], now)
-		adopted := !d.ticket.Public && len(d.targets) > 0 && d.targets[0].Configured && isRejectionKind(v.Kind)
-		unwatched := failures[i].node != d.o.Process.Node && !adopted
-		if v.Outcome == outcome.Deferred && !rejectsContent(&v) && (lost || d.undecided || unwatched) {
+		watchedByBreaker := !d.ticket.Public && len(d.targets) > 0 && d.targets[0].Configured && isRejectionKind(v.Kind)
+		unwatched := failures[i].node != d.o.Process.Node && !watchedByBreaker
+		if v.Outcome == outcome.Deferred && !rejectsContent(&v) && (helperLost || d.undecided || unwatched) {
 			v.RetrySoon = true // nothing on this node would notice the recovery
 		}
 		if isConfirmedByTwoNodes(d.results(n)) || (len(failures) > 1 && !d.unreachable && !d.undecided) {
 			d.ticket.breaker.RecordTriedEverywhere(breaker.Key{ID: d.job.ID, N: n})
 		}
-		chosen[failures[i].record] = append(chosen[failures[i].record], v)
+		byRecorder[failures[i].record] = append(byRecorder[failures[i].record], v)
 	}
-	if lost && d.ticket.Variant != inDoubtVariant { // only a pause returns such a retry to this node
+	if helperLost && d.ticket.Variant != inDoubtVariant { // only a pause returns such a retry to this node
 		d.causes(d.ticket.Cause.Key).RecordHelperLost(d.ticket.Cause.Domain)
 	} else if d.failedAlike() {
 		d.causes(d.ticket.Cause.Key).RecordFailureEverywhere(d.ticket.Failure)
 	}
-	for record, verdicts := range chosen {
+	for record, verdicts := range byRecorder {
 		d.recordDueTime((*record)(d.m, verdicts))
 	}
 }

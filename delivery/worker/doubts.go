@@ -56,8 +56,9 @@ func (p *Pool) retryRecords(m *state.Message) []state.Record {
 	})
 }
 
-// TicketAfterDoubt returns a ticket if the last attempt for recipient n was broken off after the final dot, and it is a
-// helper's turn to retry it at s. Otherwise it returns nil.
+// TicketAfterDoubt returns a delegation ticket if the last attempt for recipient n was broken off after the final dot,
+// and it is a helper's turn to retry it at s. Otherwise it returns nil. If that attempt was this node's, it also
+// records the failure.
 func (p *Pool) TicketAfterDoubt(s *site.Site, m *state.Message, n uint32) *Ticket {
 	r := &m.Recipients[n]
 	if p.o.Delegation.Send == nil || r.InDoubtCount == 0 || !isTimeoutOrDisconnect(r.Error) || p.isBlockedAt(s) {

@@ -41,23 +41,23 @@ func (a *Attempt) watchSilence(kind event.ErrorKind) (done func() bool) {
 	if a.session != nil || len(a.hosts) == 0 {
 		return func() bool { return false }
 	}
-	silent := &Attempt{Attempt: a.Attempt, pool: a.pool, site: a.site, hosts: a.hosts, recipients: slices.Clone(a.recipients)}
+	snapshot := &Attempt{Attempt: a.Attempt, pool: a.pool, site: a.site, hosts: a.hosts, recipients: slices.Clone(a.recipients)}
 	limit := maxSilence + time.Duration(a.Message.Accepted.Size/slowBytesPerSecond)*time.Second
 	hang := &site.Hang{Since: a.pool.o.Now(), Failure: site.Failure{Kind: kind, Host: a.hosts[0].Name, Reply: mail.Reply{Text: "the host is not responding"}}}
-	var early *time.Timer
+	var setupTimer *time.Timer
 	if kind == event.ErrorConnectTimeout {
-		early = time.AfterFunc(maxSetupTime, func() { silent.site.BeginHang(hang) })
+		setupTimer = time.AfterFunc(maxSetupTime, func() { snapshot.site.BeginHang(hang) })
 	}
-	stopLate := afterUncongested(a.site, limit, func() {
-		if early == nil {
-			silent.site.BeginHang(hang)
+	stopSilenceTimer := afterUncongested(a.site, limit, func() {
+		if setupTimer == nil {
+			snapshot.site.BeginHang(hang)
 		}
-		silent.RecordWaiting(silent.site, silent.recipients, hang.Failure)
+		snapshot.RecordWaiting(snapshot.site, snapshot.recipients, hang.Failure)
 	})
 	return func() bool {
-		inTime := stopLate()
-		if !inTime || (early != nil && !early.Stop()) {
-			silent.site.EndHang(hang)
+		inTime := stopSilenceTimer()
+		if !inTime || (setupTimer != nil && !setupTimer.Stop()) {
+			snapshot.site.EndHang(hang)
 		}
 		return inTime
 	}
@@ -113,26 +113,26 @@ func (a *Attempt) recordFlow(verdicts []outcome.Verdict) {
 			continue
 		}
 		to := &a.Message.Recipients[v.Recipient]
-		x := mailflow.Result{Mail: shared, Message: string(accepted.ID), To: to.Address, FirstTried: cmp.Or(to.FirstFailed, a.startedAt)}
-		x.Router = cmp.Or(v.Router, a.Router)
-		x.Domain = mail.Fold(to.Address.Domain)
-		x.Outside = !breaker.AreRelated(x.Domain, mail.Fold(from.Domain))
-		x.Provider = a.provider()
-		if x.Provider != "" {
-			x.Node = a.pool.o.Process.Node
+		result := mailflow.Result{Mail: shared, Message: string(accepted.ID), To: to.Address, FirstTried: cmp.Or(to.FirstFailed, a.startedAt)}
+		result.Router = cmp.Or(v.Router, a.Router)
+		result.Domain = mail.Fold(to.Address.Domain)
+		result.Outside = !breaker.AreRelated(result.Domain, mail.Fold(from.Domain))
+		result.Provider = a.provider()
+		if result.Provider != "" {
+			result.Node = a.pool.o.Process.Node
 		}
-		if x.Provider != "" && v.Outcome == outcome.Deferred && !v.Expired && mailflow.MayBeGreylisting(v.Reply, v.Class) {
+		if result.Provider != "" && v.Outcome == outcome.Deferred && !v.Expired && mailflow.MayBeGreylisting(v.Reply, v.Class) {
 			switch to.Tries {
 			case 0:
 				continue
 			case 1: // it counts from now, since newer mail may have displaced the results of its first attempt's time
-				x.FirstTried = a.startedAt
+				result.FirstTried = a.startedAt
 			}
 		}
 		if v.Outcome != outcome.Delivered {
-			x.Failure = a.flowFailure(v, &x.Mail)
+			result.Failure = a.flowFailure(v, &result.Mail)
 		}
-		flow.Add(x, time.Now())
+		flow.Add(result, time.Now())
 	}
 }
 

@@ -188,21 +188,22 @@ func (c *helperSession) claim(step *delegation.Step) bool {
 	return true
 }
 
-// permit runs the fencing check for the helper's final dot.
+// permit runs the fencing check for the helper's final dot. The response is OK only if the recipients are claimed and
+// not suspended, and this node may still deliver.
 func (c *helperSession) permit(step *delegation.Step) delegation.Response {
-	held := c.claims[step.Attempt]
-	if held == nil || held.awaitClaim() != nil || !isSubset(step.Recipients, held.recipients) {
+	claimed := c.claims[step.Attempt]
+	if claimed == nil || claimed.awaitClaim() != nil || !isSubset(step.Recipients, claimed.recipients) {
 		return delegation.Response{}
 	}
 	if len(c.o.Suspensions.Unsuspended(c.m, step.Recipients)) < len(step.Recipients) {
 		return delegation.Response{}
 	}
-	held.claim.Recipients = step.Recipients
-	if held.fencingCheck() != nil {
+	claimed.claim.Recipients = step.Recipients
+	if claimed.fencingCheck() != nil {
 		return delegation.Response{}
 	}
-	held.permitted = true
-	return delegation.Response{OK: true, Claim: held.claim.Number}
+	claimed.permitted = true
+	return delegation.Response{OK: true, Claim: claimed.claim.Number}
 }
 
 // record commits the helper's verdicts, except that it keeps back the failures for which other nodes must be asked.

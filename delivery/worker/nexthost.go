@@ -87,8 +87,8 @@ func (w *worker) tryOtherAddress(ctx context.Context, a *Attempt, x *transaction
 	}
 	// A limit that applies to one address family must not pause the destination while the other one works.
 	w.observeReplies(slices.DeleteFunc(deferred, func(v outcome.Verdict) bool { return v.Class.Action.SkipsOtherHosts() && affectsSite(v.Class) }))
-	closed := x.err != nil && !x.try.Class.Scope.IsNarrow()
-	if x.try.Fault != failover.Dropped && (closed || affectsSite(x.try.SiteWideClass)) {
+	sessionClosed := x.err != nil && !x.try.Class.Scope.IsNarrow()
+	if x.try.Fault != failover.Dropped && (sessionClosed || affectsSite(x.try.SiteWideClass)) {
 		w.destQueue.Site.Avoid(from)
 	}
 	if len(done) > 0 {
@@ -97,7 +97,9 @@ func (w *worker) tryOtherAddress(ctx context.Context, a *Attempt, x *transaction
 	a.recipients = rest
 	a.claim.Recipients = rest
 	to, _ := site.HostOf(w.conn)
-	a.singleUse = a.singleUse || (to.Group != from.Group && !closed && x.result.Mail.Code < 400)
+	// A session with a host of another preference is not reused if the first host had accepted MAIL and kept its
+	// session open.
+	a.singleUse = a.singleUse || (to.Group != from.Group && !sessionClosed && x.result.Mail.Code < 400)
 	return true
 }
 

@@ -62,11 +62,11 @@ func (a *Attempt) needsOtherNode(v *outcome.Verdict) bool {
 	if a.site == nil || !a.pool.dependsOnNode(a.site, a.stage, v) {
 		return false
 	}
-	repeated := rejectsContent(v) && breaker.SameCodes(a.Message.Recipients[v.Recipient].Reply, v.Reply)
+	alreadyTried := rejectsContent(v) && breaker.SameCodes(a.Message.Recipients[v.Recipient].Reply, v.Reply)
 	if r := a.breakerResultOf(v); r != nil && r.TriedEverywhere && a.session == nil {
-		repeated = repeated || !a.leader.WasRetried(a.Message.Accepted.ID)
+		alreadyTried = alreadyTried || !a.leader.WasRetried(a.Message.Accepted.ID)
 	}
-	return !repeated || a.pool.causes(a.site.Key()).IsDelegated()
+	return !alreadyTried || a.pool.causes(a.site.Key()).IsDelegated()
 }
 
 // breakerResultOf returns the circuit breaker's result for the recipient of a verdict, or nil.
@@ -269,7 +269,7 @@ func (p *Pool) newConnectionCheck(s *site.Site) func(context.Context) bool {
 }
 
 // NewTicket returns the ticket with which other nodes are asked about failures of the attempt. It returns nil if the
-// verdicts should be recorded as they are.
+// verdicts should be recorded as they are. If delegation is enabled, it records the failure in either case.
 func (a *Attempt) NewTicket(f delegation.Failure, verdicts []outcome.Verdict) *Ticket {
 	p := a.pool
 	if p.o.Delegation.Send == nil {
@@ -308,7 +308,7 @@ func (p *Pool) TicketForKnownFailure(j *activequeue.Job, s *site.Site, sender, r
 	ticket := p.ticketIfDown(j, s)
 	if ticket == nil && !deferred && j.Upstreams == nil && !p.isBlockedAt(s) {
 		for _, c := range causesAt(s, sender, recipient) {
-			if f, held, _ := p.causes(c.Key).ActiveFailure(c.Domain); held {
+			if f, skipLocalAttempt, _ := p.causes(c.Key).ActiveFailure(c.Domain); skipLocalAttempt {
 				ticket = &Ticket{Failure: f}
 			}
 		}
@@ -345,18 +345,18 @@ func (p *Pool) DelegateBacklog() {
 	if p.o.Delegation.Causes.IsEmpty() {
 		return
 	}
-	helped := map[uint16]bool{}
+	hasHelper := map[uint16]bool{}
 	for _, shard := range p.o.Queue.HostedShards() {
-		helped[shard] = p.HasHelper(shard)
+		hasHelper[shard] = p.HasHelper(shard)
 	}
 	for _, dq := range p.o.ActiveQueue.Backlogged() {
-		f, held, active := p.causes(dq.Site.Key()).ActiveFailure("")
-		stalls := held && f.Stage == delegation.Transaction && !p.isBlockedAt(dq.Site)
+		f, skipLocalAttempt, active := p.causes(dq.Site.Key()).ActiveFailure("")
+		stalls := skipLocalAttempt && f.Stage == delegation.Transaction && !p.isBlockedAt(dq.Site)
 		if !active || (!stalls && !p.isUnusable(dq.Site)) {
 			continue
 		}
 		stuck := func(j *activequeue.Job) bool {
-			return j.Session == nil && helped[j.Leadership.Shard] && (j.Upstreams == nil || p.FirstUsable(j.Upstreams.Sites) < 0)
+			return j.Session == nil && hasHelper[j.Leadership.Shard] && (j.Upstreams == nil || p.FirstUsable(j.Upstreams.Sites) < 0)
 		}
 		ticket := &Ticket{Failure: f}
 		for _, j := range p.o.ActiveQueue.TakeWaiting(dq, stuck) {

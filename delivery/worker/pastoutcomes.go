@@ -26,6 +26,7 @@ func (a *Attempt) loadPastOutcomes() (past []breaker.PastOutcome) {
 	q := a.pool.o.Queue
 	now := q.Now()
 	before := query.FirstID(now)
+	// Read the history backward in periods that grow fourfold, so that both recent and old mail is sampled.
 	for age := maxPastOutcomeAge >> 16; age <= maxPastOutcomeAge && len(past) < maxPastOutcomes; age *= 4 {
 		from := query.FirstID(now.Add(-age))
 		for _, shard := range q.HostedShards() {
@@ -52,7 +53,7 @@ func (a *Attempt) outcomesAtHop(history []state.Record, now time.Time) (past []b
 	if !ok {
 		return nil
 	}
-	local := func(t time.Time) time.Time { return a.pool.o.Now().Add(t.Sub(now)) }
+	toLocalTime := func(t time.Time) time.Time { return a.pool.o.Now().Add(t.Sub(now)) }
 	add := func(at time.Time, recipients []uint32, x *event.Attempt, kind event.ErrorKind) {
 		sameHost := slices.ContainsFunc(a.hosts, func(h route.Host) bool { return h.Name == x.Host })
 		repeated := slices.ContainsFunc(past, func(p breaker.PastOutcome) bool { return p.Reply.Positive() == x.Reply.Positive() })
@@ -64,7 +65,7 @@ func (a *Attempt) outcomesAtHop(history []state.Record, now time.Time) (past []b
 		past = append(past, breaker.PastOutcome{
 			Key: breaker.Key{ID: history[0].ID, N: recipients[0]}, QueuedEnvelope: e.Clone(), Application: accepted.Owner(),
 			Kind: kind, Reply: mail.Reply{Code: x.Reply.Code, Enhanced: strings.Clone(x.Reply.Enhanced)},
-			AcceptedAt: local(history[0].At), CompletedAt: local(at),
+			AcceptedAt: toLocalTime(history[0].At), CompletedAt: toLocalTime(at),
 		})
 	}
 	for _, record := range history {

@@ -149,8 +149,8 @@ func (p *Pool) releaseClaimAfterPanic(a *Attempt) {
 	p.o.Recorders.Go(func() { a.Record(uniformVerdicts(a.recipients, kind, cause)) })
 }
 
-// reportResults calls tried for each recipient that was delivered or rejected and had not been rejected before.
-// Host failures and replies about all of our mail are skipped, because they say nothing about the sender.
+// reportResults calls onResult for each recipient that was delivered or rejected and had not been rejected before. Host
+// failures and replies about all of our mail are skipped, because they say nothing about the sender.
 func (a *Attempt) reportResults(onResult func(context.Context, *policy.Input, bool), profiles *providers.Table, verdicts []outcome.Verdict) {
 	for i := range verdicts {
 		v := &verdicts[i]
@@ -158,16 +158,16 @@ func (a *Attempt) reportResults(onResult func(context.Context, *policy.Input, bo
 		if v.Outcome == outcome.Deferred && profiles != nil && breaker.IsAnnotated(v.Reply) {
 			failed = a.faultsSubmitter(profiles, v.Kind, a.Host, v.Reply)
 		}
-		before := &a.Message.Recipients[v.Recipient]
-		if (failed || v.Outcome == outcome.Delivered) && !a.faultsSubmitter(profiles, before.Error, before.Host, before.Reply) {
+		stored := &a.Message.Recipients[v.Recipient]
+		if (failed || v.Outcome == outcome.Delivered) && !a.faultsSubmitter(profiles, stored.Error, stored.Host, stored.Reply) {
 			onResult(a.pool.o.RecordCtx, recipient.PolicyVariables(a.Message, v.Recipient), failed)
 		}
 	}
 }
 
 // faultsSubmitter reports whether a stored reply counts as a failure in reportResults. While the hop rejects other mail
-// too, only a reply that names the sender or the content does: all of that mail may be spam from one account. known may
-// be nil.
+// too, only a reply that names the sender or the content does: all of that mail may be spam from one account. profiles
+// may be nil.
 func (a *Attempt) faultsSubmitter(profiles *providers.Table, kind event.ErrorKind, host string, stored mail.Reply) bool {
 	if !isRejectionKind(kind) || profiles == nil {
 		return isRejectionKind(kind)
@@ -193,14 +193,14 @@ func isRejectionKind(kind event.ErrorKind) bool {
 // DSNMergePeriod is the longest time a DSN waits to be merged with others about the same message.
 const DSNMergePeriod = 10 * time.Second
 
-// Resolve commits f. DSNs about the same message that are generated in the same DSNMergePeriod period get the same
-// due time, so that they can be merged.
-func (a *Attempt) Resolve(f outcome.EventGroup) error {
-	if _, expands := f.Events[0].(*event.Expanded); f.DSN != nil && (expands || len(a.Message.Recipients) > 1) {
-		f.DSN.Due = a.Message.At.Add(max(0, a.leader.Now().Sub(a.Message.At)).Truncate(DSNMergePeriod))
+// Resolve commits the events and the DSN in group. DSNs about the same message that are generated in the same
+// DSNMergePeriod get the same due time, so that they can be merged.
+func (a *Attempt) Resolve(group outcome.EventGroup) error {
+	if _, expands := group.Events[0].(*event.Expanded); group.DSN != nil && (expands || len(a.Message.Recipients) > 1) {
+		group.DSN.Due = a.Message.At.Add(max(0, a.leader.Now().Sub(a.Message.At)).Truncate(DSNMergePeriod))
 	}
-	ctx, end := a.startResolveSpan(a.pool.o.RecordCtx, f.DSN)
-	err := a.pool.o.Queue.CommitOutcome(ctx, queue.Outcome{ID: a.Message.Accepted.ID, Events: f.Events, Report: f.DSN})
+	ctx, end := a.startResolveSpan(a.pool.o.RecordCtx, group.DSN)
+	err := a.pool.o.Queue.CommitOutcome(ctx, queue.Outcome{ID: a.Message.Accepted.ID, Events: group.Events, Report: group.DSN})
 	end(err)
 	return err
 }

@@ -47,8 +47,8 @@ func (w *worker) adjustPace(a *Attempt, x *transaction, began time.Time) {
 	if delivered {
 		s.RecordPace(began)
 	}
-	switch do := refused.Class.Action; {
-	case do.ReducesRate() || do == providers.FewerConnections || do == providers.FewerOrNextHost:
+	switch action := refused.Class.Action; {
+	case action.ReducesRate() || action == providers.FewerConnections || action == providers.FewerOrNextHost:
 		s.RecordThrottling(failure, began)
 	case refused.Class.Scope == providers.ScopeSender && refused.Class.Meaning == providers.TooFast:
 		s.RecordSenderLimit(failure, began)

@@ -46,14 +46,14 @@ func (w *worker) transact(ctx context.Context, a *Attempt, reused bool) (x trans
 		cause = localCause(x.err)
 	}
 	x.verdicts = outcome.JudgeTransaction(a.recipients, x.result, x.err, cause, s.Classify)
-	explained := x.err != nil && x.blameMailbox(s)
+	mailboxAtFault := x.err != nil && x.blameMailbox(s)
 	if a.unsent {
 		w.attributeToNode(a, x.verdicts)
 	}
 	a.repliesAfterContent = x.result.Finals != nil
 	w.applyBreaker(ctx, a, &x, began)
-	var all bool
-	x.widest, all = widestDeferral(x.verdicts)
+	var allDeferred bool
+	x.widest, allDeferred = widestDeferral(x.verdicts)
 	x.try = site.TryOn(w.conn)
 	x.try.Class = x.widest.Class
 	x.try.Transaction = summarize(s, x.verdicts)
@@ -65,7 +65,7 @@ func (w *worker) transact(ctx context.Context, a *Attempt, reused bool) (x trans
 	switch {
 	case a.unsent || isLocalError(x.err):
 		x.try.Fault = failover.Local
-	case explained || (all && x.widest.Class.Action.SkipsOtherHosts()): // not a failure of this host
+	case mailboxAtFault || (allDeferred && x.widest.Class.Action.SkipsOtherHosts()): // not a failure of this host
 	case x.err != nil && blamesHost(s.Classify(cause.Kind, cause.Reply)):
 		x.try.Fault = failover.Dropped
 	}

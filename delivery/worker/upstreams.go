@@ -43,31 +43,31 @@ func (p *Pool) planHandover(a *Attempt, j *activequeue.Job, verdicts []outcome.V
 	if j.Upstreams == nil {
 		return h
 	}
-	var open []*outcome.Verdict
+	var undelivered []*outcome.Verdict
 	refused := false
-	final := false
+	anyPermanent := false
 	for i := range verdicts {
 		if v := &verdicts[i]; v.Outcome == outcome.Deferred || (v.Outcome == outcome.Failed && !v.Class.RejectsRecipient()) {
-			open = append(open, v)
-			final = final || v.Outcome == outcome.Failed
+			undelivered = append(undelivered, v)
+			anyPermanent = anyPermanent || v.Outcome == outcome.Failed
 			refused = refused || v.Outcome == outcome.Failed || retry.ClassOf(v.Kind) != retry.Host
 		}
 	}
-	if len(open) == 0 {
+	if len(undelivered) == 0 {
 		return h
 	}
 	upstreams := *j.Upstreams
-	upstreams.Rejected = upstreams.Rejected || final
+	upstreams.Rejected = upstreams.Rejected || anyPermanent
 	others := slices.DeleteFunc(slices.Clone(upstreams.Sites), func(s *site.Site) bool { return s.Key() == j.Queue.Site.Key() })
 	next := p.FirstUsable(others)
-	if final && next < 0 {
+	if anyPermanent && next < 0 {
 		// Waiting for an upstream that is down is better than bouncing. A suspended upstream
 		// cannot hold the job: it would be routed again and offered to this one at once.
 		next = slices.IndexFunc(others, func(s *site.Site) bool { return !p.o.Suspensions.IsSuspended(s) })
 		upstreams.MayAcceptLater = upstreams.MayAcceptLater || (next < 0 && len(others) > 0)
 	}
 	if next < 0 || (!refused && upstreams.MovesLeft == 0) {
-		for _, v := range open {
+		for _, v := range undelivered {
 			if upstreams.MayAcceptLater {
 				v.Outcome = outcome.Deferred
 			}
@@ -82,8 +82,8 @@ func (p *Pool) planHandover(a *Attempt, j *activequeue.Job, verdicts []outcome.V
 		upstreams.MovesLeft--
 	}
 	p.o.Log.InfoContext(p.o.RecordCtx, "trying the next upstream", "id", a.Message.Accepted.ID, "transport", a.Transport,
-		"host", a.Host, "reply", open[0].Reply.String(), "next", others[next].Key())
-	for _, v := range open {
+		"host", a.Host, "reply", undelivered[0].Reply.String(), "next", others[next].Key())
+	for _, v := range undelivered {
 		upstreams.MayAcceptLater = upstreams.MayAcceptLater || (refused && v.Outcome == outcome.Deferred)
 		h.recipients = append(h.recipients, v.Recipient)
 		v.Outcome = outcome.Returned

@@ -96,6 +96,7 @@ func (w *worker) runTask(t task) (connected bool) {
 		w.releaseClaimAfterPanic(t.attempt)
 	})
 	switch {
+	// A job with a ticket is delivered by another node.
 	case t.job.Ticket != nil:
 		w.awaitDelegated(t.job)
 		return true
@@ -104,6 +105,7 @@ func (w *worker) runTask(t task) (connected bool) {
 		if t.attempt == nil {
 			return true
 		}
+	// The attempt was prepared in advance, so check that it is still valid.
 	case !w.isCurrent(t.job) || !w.awaitMayDeliver(t.attempt.leader) || t.attempt.isOverdue() || !w.stillDeliverable(t):
 		w.requeue(t)
 		return true

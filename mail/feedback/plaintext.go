@@ -33,6 +33,8 @@ var (
 func parsePlainBounce(h message.Header, text string) *Report {
 	subject := h.Get("Subject")
 	bounceText := textWithoutReturnedMessage(text)
+	// Without X-Failed-Recipients, a bounce must come from a mailer daemon, mention a failure and not be a delay
+	// warning.
 	switch listed := h.Has("X-Failed-Recipients"); {
 	case !listed && !daemonPattern.MatchString(h.Get("From")),
 		!listed && !failurePattern.MatchString(subject) && !failurePattern.MatchString(bounceText),

@@ -73,14 +73,15 @@ func parseDSN(status, text string) *Report {
 
 // parseFailure parses the DSN fields of one recipient and reports whether delivery failed. reasons holds the
 // human-readable explanations by address.
-func parseFailure(group, reasons map[string]string) (Recipient, bool) {
-	original := parseAddress(group["original-recipient"])
-	r := Recipient{Address: cmp.Or(parseAddress(group["final-recipient"]), original), Original: original}
-	if r.Address.IsNull() || !strings.HasPrefix(strings.ToLower(group["action"]), "fail") {
+func parseFailure(fields, reasons map[string]string) (Recipient, bool) {
+	original := parseAddress(fields["original-recipient"])
+	r := Recipient{Address: cmp.Or(parseAddress(fields["final-recipient"]), original), Original: original}
+	if r.Address.IsNull() || !strings.HasPrefix(strings.ToLower(fields["action"]), "fail") {
 		return r, false
 	}
-	diagnostic := group["diagnostic-code"]
-	status := group["status"]
+	diagnostic := fields["diagnostic-code"]
+	status := fields["status"]
+	// As in parseReply, a 5.1.x status is not trusted if the server's own reply is available.
 	if kind, reply, _ := strings.Cut(diagnostic, ";"); strings.EqualFold(strings.TrimSpace(kind), "smtp") && strings.TrimSpace(reply) != "" && strings.HasPrefix(status, "5.1.") {
 		status = "" // a reply is quoted, even if it lacks a code
 	}

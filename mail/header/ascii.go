@@ -10,9 +10,9 @@ import (
 	"quorumta/mail"
 )
 
-// ToASCII returns the field downgraded to ToASCII. Text becomes encoded words (RFC 2047), file names use RFC 2231,
-// and domains become A-labels. Addresses and links remain usable. whole is false if an address has no ToASCII
-// form, in which case it survives only as text.
+// ToASCII returns the field downgraded to ASCII. Text becomes encoded words (RFC 2047), file names use RFC 2231, and
+// domains become A-labels. Addresses and links remain usable. lossless is false if an address has no ASCII form, in
+// which case it survives only as text.
 func (f Field) ToASCII() (downgraded Field, lossless bool) {
 	name := f.Name()
 	if textutil.IsASCII(string(f)) || name == "" {
@@ -125,8 +125,8 @@ func downgradeLinks(value string, width int) string {
 	return b.String()
 }
 
-// downgradeAddressList converts an address list to ASCII, encoding the display names. An address without an ASCII
-// form becomes the name of an empty group (RFC 6857, section 3.1.4), and whole is then false.
+// downgradeAddressList converts an address list to ASCII, encoding the display names. An address without an ASCII form
+// becomes the name of an empty group (RFC 6857, section 3.1.4), and lossless is then false.
 func downgradeAddressList(value string, width int) (list string, lossless bool) {
 	var b strings.Builder
 	lossless = true

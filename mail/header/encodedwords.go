@@ -21,7 +21,8 @@ func DecodeWordsJoined(text string) string {
 	return decodeWordRuns(text, wordRun{narrow: true, join: true})
 }
 
-// decodeWordRuns decodes the RFC 2047 encoded words in text, with the options of the empty run r.
+// decodeWordRuns decodes the RFC 2047 encoded words in text. r must be empty, and supplies the decoding options. It
+// collects adjacent words with the same charset, which are decoded together.
 func decodeWordRuns(text string, r wordRun) string {
 	if !strings.Contains(text, "=?") {
 		return text

@@ -15,7 +15,7 @@ func NewFoldedField(name, value string) Field {
 	var b strings.Builder
 	b.Grow(len(name) + len(value) + len(value)/25 + 8)
 	b.WriteString(name + ":")
-	line := len(name) + 1
+	lineLen := len(name) + 1
 	value = strings.TrimRight(value, " \t")
 	for first := true; value != ""; first = false {
 		word := strings.TrimLeft(value, " \t")
@@ -29,17 +29,17 @@ func NewFoldedField(name, value string) Field {
 		}
 		value = word[end:]
 		word = word[:end]
-		if !first && line+len(whitespace)+len(word) > preferredLineLen {
+		if !first && lineLen+len(whitespace)+len(word) > preferredLineLen {
 			b.WriteString("\r\n")
-			line = 0
+			lineLen = 0
 		}
 		b.WriteString(whitespace)
-		for line += len(whitespace); line+len(word) > maxLineLen; line = 1 {
-			b.WriteString(word[:maxLineLen-line] + "\r\n ")
-			word = word[maxLineLen-line:]
+		for lineLen += len(whitespace); lineLen+len(word) > maxLineLen; lineLen = 1 {
+			b.WriteString(word[:maxLineLen-lineLen] + "\r\n ")
+			word = word[maxLineLen-lineLen:]
 		}
 		b.WriteString(word)
-		line += len(word)
+		lineLen += len(word)
 	}
 	b.WriteString("\r\n")
 	return Field(b.String())
@@ -76,23 +76,25 @@ func (f Field) Folded() Field {
 func foldPoint(line string, from int) (offset int, blank string) {
 	const whitespace = " \t"
 	text := strings.TrimRight(line, whitespace+"\r\n")
-	first := len(text) - len(strings.TrimLeft(text[from:], whitespace))
-	offset = strings.LastIndexAny(text[first:min(len(text), max(first, preferredLineLen)+1)], whitespace)
+	wordStart := len(text) - len(strings.TrimLeft(text[from:], whitespace))
+	// Prefer the last white space within the preferred length, and then the first one after it.
+	offset = strings.LastIndexAny(text[wordStart:min(len(text), max(wordStart, preferredLineLen)+1)], whitespace)
 	if offset >= 0 {
-		return len(strings.TrimRight(text[:first+offset], whitespace)), ""
+		return len(strings.TrimRight(text[:wordStart+offset], whitespace)), ""
 	}
-	offset = strings.IndexAny(text[first:], whitespace)
+	offset = strings.IndexAny(text[wordStart:], whitespace)
 	switch {
-	case offset >= 0 && first+offset <= maxLineLen:
-		return first + offset, ""
+	case offset >= 0 && wordStart+offset <= maxLineLen:
+		return wordStart + offset, ""
 	case len(text) <= maxLineLen:
 		return -1, ""
-	case from > 0 && first > from && offset < maxLineLen && (offset >= 0 || len(text)-first < maxLineLen):
+	case from > 0 && wordStart > from && offset < maxLineLen && (offset >= 0 || len(text)-wordStart < maxLineLen):
 		return from, "" // the first word fits on a line of its own
 	}
-	offset = strings.LastIndexAny(text[first:maxLineLen], ",;")
+	// A word must be split, preferably after a comma or semicolon.
+	offset = strings.LastIndexAny(text[wordStart:maxLineLen], ",;")
 	if offset >= 0 {
-		return first + offset + 1, " "
+		return wordStart + offset + 1, " "
 	}
 	return maxLineLen, " "
 }

@@ -31,7 +31,7 @@ func Read(r *bufio.Reader, limit int) (Header, error) {
 	text := make([]byte, 0, typicalSize)
 	var buf [typicalFields]int
 	fieldOffsets := buf[:0]
-	whole := true // the last piece read ended a line
+	atLineStart := true // the last piece read ended a line
 	for size := 0; ; {
 		line, err := r.ReadSlice('\n')
 		size += len(line)
@@ -42,13 +42,13 @@ func Read(r *bufio.Reader, limit int) (Header, error) {
 			return nil, err
 		case size > limit:
 			return nil, ErrTooLong
-		case whole && (string(line) == "\r\n" || string(line) == "\n"):
+		case atLineStart && (string(line) == "\r\n" || string(line) == "\n"):
 			return splitFields(text, fieldOffsets), nil
-		case (whole && line[0] != ' ' && line[0] != '\t') || len(text) == 0:
+		case (atLineStart && line[0] != ' ' && line[0] != '\t') || len(text) == 0:
 			fieldOffsets = append(fieldOffsets, len(text))
 		}
 		text = append(text, line...)
-		whole = err == nil
+		atLineStart = err == nil
 	}
 }
 

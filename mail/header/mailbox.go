@@ -19,7 +19,7 @@ func (m Mailbox) Address(value string) string {
 // members. Anything that it cannot parse is treated as text.
 func Mailboxes(value string) []Mailbox { return scanMailboxes(value, true) }
 
-// scanMailboxes returns the mailboxes in value that have a domain or, if domain is false, those that lack one.
+// scanMailboxes returns the mailboxes in value that have a domain or, if withDomain is false, those that lack one.
 func scanMailboxes(value string, withDomain bool) []Mailbox {
 	s := mailboxScanner{value: value, withDomain: withDomain}
 	for s.offset < len(value) {
@@ -182,7 +182,7 @@ func skipComment(s string, i int) int {
 	return len(s)
 }
 
-// stripComments removes the comments from an address, and replaces unquoted white space with between.
+// stripComments removes the comments from an address, and replaces unquoted white space with replacement.
 func stripComments(s, replacement string) string {
 	if !strings.ContainsAny(s, "( \t\r\n") {
 		return s

@@ -94,6 +94,7 @@ func (s SplitMode) parseUnquoted(value string, at int) (text string, end int) {
 		}
 		return text, end
 	}
+	// The value ends before a semicolon, a comment, or a word that starts another parameter ("name=").
 	for word := at; ; {
 		end = skipUntil(value, word, "; \t\r\n")
 		word = skipWhitespace(value, end)

@@ -10,8 +10,8 @@ import (
 func (f Field) HasAnyName(names []string) bool {
 	name := f.Name()
 	for _, n := range names {
-		start, matches := strings.CutSuffix(n, "*")
-		if name != "" && (strings.EqualFold(n, name) || (matches && len(name) >= len(start) && strings.EqualFold(name[:len(start)], start))) {
+		prefix, isWildcard := strings.CutSuffix(n, "*")
+		if name != "" && (strings.EqualFold(n, name) || (isWildcard && len(name) >= len(prefix) && strings.EqualFold(name[:len(prefix)], prefix))) {
 			return true
 		}
 	}

@@ -27,10 +27,11 @@ func encodeWords(text string, width int) string {
 			escaped++
 		}
 	}
-	begin := "=?" + charset + "?q?"
-	quoted := 3*escaped <= 2*len(text) || charset != "utf-8"
-	if !quoted {
-		begin = "=?" + charset + "?b?"
+	wordPrefix := "=?" + charset + "?q?"
+	// Use the Q encoding unless more than two thirds of the bytes of UTF-8 text would need escaping.
+	useQ := 3*escaped <= 2*len(text) || charset != "utf-8"
+	if !useQ {
+		wordPrefix = "=?" + charset + "?b?"
 	}
 	if width < minWordLen {
 		width = maxWordLen
@@ -38,15 +39,15 @@ func encodeWords(text string, width int) string {
 	var b strings.Builder
 	for maxLen := min(width, maxWordLen); text != ""; maxLen = maxWordLen {
 		n := 0
-		maxLen := maxLen - len(begin) - len("?=")
+		maxLen := maxLen - len(wordPrefix) - len("?=")
 		for n < len(text) {
 			_, size := utf8.DecodeRuneInString(text[n:])
-			if wordLength(text[:n+size], quoted) > maxLen {
+			if wordLength(text[:n+size], useQ) > maxLen {
 				break
 			}
 			n += size
 		}
-		b.WriteString(begin + encodeWordText(text[:n], quoted) + "?=")
+		b.WriteString(wordPrefix + encodeWordText(text[:n], useQ) + "?=")
 		text = text[n:]
 		if text != "" {
 			b.WriteByte(' ')

@@ -26,7 +26,8 @@ type archive struct {
 	size          int64
 }
 
-// write consumes the next bytes of the part.
+// write consumes the next bytes of the part. It keeps only the tail, which holds a ZIP file's directory, and stops if
+// neither the signature nor the name is that of a ZIP file.
 func (a *archive) write(b []byte) {
 	if a.notZip {
 		return

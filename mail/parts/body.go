@@ -51,7 +51,7 @@ func (b *body) write(line []byte) error {
 	return nil
 }
 
-// close finishes the part and records its size. ended is the number of trailing bytes that belong to the
+// close finishes the part and records its size. trailingBytes is the number of trailing bytes that belong to the
 // following boundary.
 func (b *body) close(trailingBytes int) error {
 	if b.info.encoding == "base64" {

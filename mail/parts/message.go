@@ -91,7 +91,7 @@ func (m *messageParser) Close() error {
 	return m.closeLevels(0)
 }
 
-// processLine processes a line or, unless whole is set, part of one, and updates the offsets.
+// processLine processes a line or, unless endsLine is set, part of one, and updates the offsets.
 func (m *messageParser) processLine(piece []byte, endsLine bool) error {
 	first := !m.midLine
 	m.midLine = !endsLine
@@ -119,7 +119,7 @@ func (m *messageParser) recordLineLength() {
 	m.lineLength = 0
 }
 
-// dispatch handles a piece as a boundary, body content or header text. first is set at the start of a line.
+// dispatch handles a piece as a boundary, body content or header text. startsLine is set at the start of a line.
 func (m *messageParser) dispatch(piece []byte, startsLine bool) error {
 	if startsLine && len(piece) > 2 && piece[0] == '-' && piece[1] == '-' {
 		at, last, err := m.matchBoundary(piece)
@@ -172,8 +172,8 @@ func (m *messageParser) matchBoundary(line []byte) (levelIndex int, closing bool
 	return -1, false, nil
 }
 
-// handleBoundary closes everything inside level at, and then starts the next part or, if last is set, closes
-// the level too.
+// handleBoundary closes everything inside the level at levelIndex, and then starts the next part or, if closing is set,
+// closes the level too.
 func (m *messageParser) handleBoundary(levelIndex int, closing bool) error {
 	preamble := m.body != nil && len(m.body.info.boundaries) > 0 && levelIndex == len(m.openLevels)-1
 	if err := m.closeLevels(levelIndex + 1); err != nil {
@@ -218,9 +218,9 @@ func (m *messageParser) closeLevels(firstLevel int) error {
 	return nil
 }
 
-// endHeader parses the completed header and starts the body that it describes. line is the length of the blank
+// endHeader parses the completed header and starts the body that it describes. blankLineLen is the length of the blank
 // line in between.
-func (m *messageParser) endHeader(line int64) error {
+func (m *messageParser) endHeader(blankLineLen int64) error {
 	text := m.headerText
 	m.headerText = nil
 	h, err := parseHeader(text)
@@ -233,40 +233,41 @@ func (m *messageParser) endHeader(line int64) error {
 		}
 		m.summary.Fields = appendFields(m.summary.Fields, h)
 	} else if s := m.summary; m.depth == 0 && len(m.openLevels[len(m.openLevels)-1].boundaries) == 0 {
+		// A level without boundaries is an attached message.
 		s.attachedBytes += len(text)
 		if s.attachedBytes <= maxAttachedHeaderBytes {
 			s.attachedFields = appendFields(s.attachedFields, h)
 		}
 	}
-	k := parsePartInfo(h, len(m.openLevels) > 0 && m.openLevels[len(m.openLevels)-1].isDigest)
+	info := parsePartInfo(h, len(m.openLevels) > 0 && m.openLevels[len(m.openLevels)-1].isDigest)
 	if m.depth+len(m.openLevels) >= maxDepth {
 		return malformedErrorf("MIME parts are nested more than %d levels deep", maxDepth)
 	}
-	if slices.ContainsFunc(k.boundaries, func(b string) bool { return len(b) > maxBoundaryBytes }) {
+	if slices.ContainsFunc(info.boundaries, func(b string) bool { return len(b) > maxBoundaryBytes }) {
 		return malformedErrorf("a MIME boundary is longer than %d bytes", maxBoundaryBytes)
 	}
-	if len(k.boundaries) > maxBoundaryVariants {
+	if len(info.boundaries) > maxBoundaryVariants {
 		return malformedErrorf("a multipart section declares more than %d boundaries", maxBoundaryVariants)
 	}
 	at := len(m.summary.Parts)
-	if len(k.boundaries) > 0 {
-		m.openLevels = append(m.openLevels, nestingLevel{boundaries: k.boundaries, isDigest: k.mediaType == "multipart/digest", partIndex: at})
-		if !k.ambiguous {
+	if len(info.boundaries) > 0 {
+		m.openLevels = append(m.openLevels, nestingLevel{boundaries: info.boundaries, isDigest: info.mediaType == "multipart/digest", partIndex: at})
+		if !info.ambiguous {
 			return nil
 		}
 		// A mail client that finds no boundary offers the multipart as a file, so its preamble is read as one.
 	}
-	for _, name := range k.names {
-		if err := m.summary.add(Part{Name: name, Extension: header.FileExtension(name), Type: k.mediaType}); err != nil {
+	for _, name := range info.names {
+		if err := m.summary.add(Part{Name: name, Extension: header.FileExtension(name), Type: info.mediaType}); err != nil {
 			return err
 		}
 	}
-	if k.isMessage() && k.encoding == "" {
-		m.openLevels = append(m.openLevels, nestingLevel{partIndex: at, start: m.offset + line})
+	if info.isMessage() && info.encoding == "" {
+		m.openLevels = append(m.openLevels, nestingLevel{partIndex: at, start: m.offset + blankLineLen})
 		m.headerText = []byte{}
 		return nil
 	}
-	m.body = newBody(m, k, at)
+	m.body = newBody(m, info, at)
 	return nil
 }
 

@@ -31,28 +31,28 @@ func (p partInfo) isMessage() bool {
 // parsePartInfo extracts the MIME information from a part's header. If Content-Type is repeated, a multipart
 // type wins, and otherwise the first. digest makes message/rfc822 the default type.
 func parsePartInfo(h header.Header, digest bool) partInfo {
-	k := partInfo{mediaType: "text/plain"}
+	info := partInfo{mediaType: "text/plain"}
 	if digest {
-		k.mediaType = "message/rfc822"
+		info.mediaType = "message/rfc822"
 	}
 	for i, f := range h.All("Content-Type") {
 		text := strings.TrimSpace(f.Text())
 		media, list := header.ParseParameters(text)
-		first := len(k.boundaries) == 0
+		hadNoBoundary := len(info.boundaries) == 0
 		if strings.HasPrefix(media, "multipart/") {
-			k.addBoundaries(text, list)
+			info.addBoundaries(text, list)
 		}
-		if (first && len(k.boundaries) > 0) || (i == 0 && strings.Contains(media, "/")) {
-			k.mediaType = media
+		if (hadNoBoundary && len(info.boundaries) > 0) || (i == 0 && strings.Contains(media, "/")) {
+			info.mediaType = media
 		}
 	}
-	k.names = fileNames(h)
+	info.names = fileNames(h)
 	encoding, _ := header.ParseParameters(strings.TrimSpace(h.Get("Content-Transfer-Encoding").Text()))
 	encoding = strings.Trim(encoding, `"`)
 	if encoding == "base64" || encoding == "quoted-printable" {
-		k.encoding = encoding
+		info.encoding = encoding
 	}
-	return k
+	return info
 }
 
 // addBoundaries adds the readings of the boundary in the Content-Type value text, whose parameters are list.

@@ -99,6 +99,7 @@ const (
 func Read(r io.Reader) (*Summary, error) {
 	s := &Summary{}
 	m := newMessageParser(s, 0)
+	// The wrappers hide ReadFrom and WriteTo, so that the buffer is used.
 	if _, err := io.CopyBuffer(struct{ io.Writer }{m}, struct{ io.Reader }{r}, make([]byte, 64<<10)); err != nil {
 		return nil, err
 	}

@@ -123,6 +123,7 @@ func detectWideCharset(sample []byte) string {
 			big++
 		}
 	}
+	// Three quarters of the two-byte code units must have a NUL on the same side.
 	switch threshold := len(sample) / 2 * 3 / 4; {
 	case little >= threshold:
 		return "utf-16le"
@@ -135,6 +136,7 @@ func detectWideCharset(sample []byte) string {
 // looksBinary reports whether sample has many control characters that occur neither in text nor in terminal output.
 // NULs do not count, because a log file may have long runs of them.
 func looksBinary(sample []byte) bool {
+	// A bit set of the harmless control characters, including SO, SI, SUB and ESC.
 	const usual = 1<<0 | 1<<'\a' | 1<<'\b' | 1<<'\t' | 1<<'\n' | 1<<'\v' | 1<<'\f' | 1<<'\r' | 1<<0x0e | 1<<0x0f | 1<<0x1a | 1<<0x1b
 	controls := 0
 	for _, c := range sample {

@@ -30,7 +30,7 @@ func (f contentKind) isDamagedBy(p []byte) bool {
 type bodyMode uint8
 
 const (
-	// sampling and holding keep them, and the header, until one of the others is chosen.
+	// sampling and buffering keep them, and the header, until one of the others is chosen.
 	sampling bodyMode = iota
 	buffering
 	repairing
@@ -42,17 +42,19 @@ type part struct {
 	entity
 	kind contentKind
 	mode bodyMode
-	// topOfMessage is set if its header is that of a message, and fixed if its transfer encoding cannot be changed.
+	// topOfMessage is set if its header is that of a message, and encodingIsFixed if its transfer encoding cannot be
+	// changed.
 	topOfMessage, encodingIsFixed bool
 	// wideCharset is the UTF-16 or UTF-32 charset that it has, or "".
 	wideCharset string
-	// checkedBytes is the number of held bytes that a repair would not damage.
+	// checkedBytes is the number of buffered bytes that a repair would not damage.
 	checkedBytes int
 	// lastFourBytes holds the last four bytes that were encoded.
 	lastFourBytes uint32
 }
 
-// beginLeaf starts a body that has no parts.
+// beginLeaf starts a body that has no parts. It chooses from the header whether the body is text or data that a repair
+// could damage.
 func (r *Reader) beginLeaf(e entity) {
 	p := part{entity: e, topOfMessage: r.topOfMessage, encodingIsFixed: r.signed || e.isEncoded()}
 	if e.hasWideCharset() {
@@ -99,7 +101,7 @@ func (r *Reader) writeBody(p []byte) error {
 	return r.chooseBodyMode(false)
 }
 
-// endBody completes the body. atEndOfMessage is set if the content ends with it.
+// endBody completes the body. atEnd is set if the content ends with it.
 func (r *Reader) endBody(atEnd bool) error {
 	p := &r.part
 	if p.mode == sampling || p.mode == buffering {
@@ -138,7 +140,9 @@ func (p *part) sample(body []byte) {
 	}
 }
 
-// chooseBodyMode starts to repair or to encode the held bytes, unless later ones must decide.
+// chooseBodyMode decides whether the buffered body is repaired as text or encoded as base64, and starts doing so. It
+// keeps buffering if later bytes must decide; complete is set if there are none. It returns ErrBinary if a repair would
+// damage a body whose encoding cannot be changed.
 func (r *Reader) chooseBodyMode(complete bool) error {
 	p := &r.part
 	p.sample(r.bufferedBody)
@@ -159,7 +163,8 @@ func (r *Reader) chooseBodyMode(complete bool) error {
 	return nil
 }
 
-// beginEncoding writes the header with base64 as its transfer encoding, and encodes the held bytes.
+// beginEncoding switches the current part to base64. It writes the part's buffered header to r.out with the new
+// transfer encoding and any MIME fields that this requires, and then starts to encode the buffered body.
 func (r *Reader) beginEncoding() error {
 	p := &r.part
 	p.mode = encoding
@@ -177,6 +182,7 @@ func (r *Reader) beginEncoding() error {
 	r.out = append(r.out, "Content-Transfer-Encoding: base64\r\n\r\n"...)
 	r.head = r.head[:0]
 	r.hasEmptyLine = false
+	// The header ended with a bare LF, which encodeBuffered must see to detect a stuffed dot at the start of the body.
 	if r.text.afterLF {
 		p.lastFourBytes = '\n'
 	}
@@ -186,7 +192,8 @@ func (r *Reader) beginEncoding() error {
 // base64LineBytes is the number of bytes in a base64 line of 76 characters (RFC 2045, section 6.8).
 const base64LineBytes = 57
 
-// encodeBuffered encodes the held bytes, of which added are new, except for those that endBody may need.
+// encodeBuffered writes the buffered body to r.out as whole base64 lines. It keeps the last bytes, because endBody may
+// have to remove a final CRLF. added is the part of the buffer that is new since the last call.
 func (r *Reader) encodeBuffered(added []byte) error {
 	if r.text.StuffedAfterLF {
 		const lfAndDots = '\n'<<16 | '.'<<8 | '.'

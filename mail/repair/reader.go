@@ -42,8 +42,8 @@ type multipart struct {
 // buffers holds the memory of a Reader.
 type buffers struct {
 	in *bufio.Reader
-	// head is the repaired header that has not been written yet, without its empty line. held is the unprocessed
-	// start or rest of its body, and out is the output.
+	// head is the repaired header that has not been written yet, without its empty line. bufferedBody is the
+	// unprocessed start or rest of its body, and out is the output.
 	head, bufferedBody, out []byte
 }
 

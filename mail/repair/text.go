@@ -17,7 +17,8 @@ type textRepairer struct {
 	midLine    bool // the output does not end with CRLF
 }
 
-// appendRepaired appends the repaired form of p to out.
+// appendRepaired appends the repaired form of p to out. The repair drops NULs and stuffed dots and normalizes line
+// endings. Its state carries over to the next call.
 func (t *textRepairer) appendRepaired(out, p []byte) []byte {
 	if len(p) == 0 {
 		return out

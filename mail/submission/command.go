@@ -59,8 +59,8 @@ func (c CommandSettings) Extension() string {
 	return CommandKeyword + parameters
 }
 
-// AdjustSenderField removes and adds the QualifySender field in the completed header h, which it modifies. own is the account's
-// address. In a resent message, Resent-Sender takes its place.
+// AdjustSenderField removes or replaces the Sender field in the completed header h, which it modifies. It adds
+// accountAddress as the sender unless that is the only author. In a resent message, Resent-Sender takes its place.
 func (c CommandSettings) AdjustSenderField(h header.Header, accountAddress mail.Address) header.Header {
 	if !c.RemoveSender && !c.AddSender {
 		return h

@@ -44,7 +44,8 @@ type unqualifiedItem struct {
 // noRecipients matches what programs write in place of an empty group.
 var noRecipients = regexp.MustCompile(`(?i)^(?:undisclosed|unlisted)(?:[-_. ]?recipients?)?$`)
 
-// unqualifiedItems returns the items without a domain in an address list, in order.
+// unqualifiedItems returns the items without a domain in an address list, in order. It classifies each as a local
+// account, a display name or something in between, going backward because that depends on what follows.
 func unqualifiedItems(value string) []unqualifiedItem {
 	value = maskEncodedWords(value)
 	all := header.UnqualifiedMailboxes(value)

@@ -158,7 +158,7 @@ func (r *Rules) defaultAuthor(o Origin) mail.Address {
 }
 
 // insertFields adds Resent- fields at the start of the header, and other fields at the end. They go before any
-// malformed line, which many programs treat as the end of the header.
+// malformed line, which many programs treat as the end of the header. prefix is "Resent-" or "".
 func insertFields(h header.Header, prefix string, added []header.Field) header.Header {
 	if len(added) == 0 {
 		return h

@@ -58,36 +58,36 @@ func fromDomains(h header.Header) (domains []string, problem string, hidden bool
 // strictest policy (RFC 9989, section 11.5).
 func (m *message) checkDMARC(ctx context.Context, r *Results) DMARC {
 	domains, problem, hidden := fromDomains(m.header)
-	otherwise := PermError
+	problemResult := PermError
 	if hidden {
-		otherwise = Fail
+		problemResult = Fail
 	}
 	if len(domains) == 0 {
-		return DMARC{Result: otherwise, Reason: problem}
+		return DMARC{Result: problemResult, Reason: problem}
 	}
-	all := make([]dmarc.Finding, len(domains))
-	by := r.identities()
+	findings := make([]dmarc.Finding, len(domains))
+	authenticated := r.identities()
 	var wg sync.WaitGroup
 	for i, domain := range domains {
 		wg.Go(func() {
 			timeoutCtx, cancel := context.WithTimeout(ctx, m.timeout)
 			defer cancel()
-			all[i] = dmarc.Check(timeoutCtx, m.resolver, domain, by)
+			findings[i] = dmarc.Check(timeoutCtx, m.resolver, domain, authenticated)
 		})
 	}
 	wg.Wait()
 	var worst dmarc.Finding
-	of := ""
+	worstDomain := ""
 	for i, domain := range domains {
-		found := all[i]
-		if of == "" || found.Result > worst.Result || (found.Result == worst.Result && strictness(found.Policy) > strictness(worst.Policy)) {
+		found := findings[i]
+		if worstDomain == "" || found.Result > worst.Result || (found.Result == worst.Result && strictness(found.Policy) > strictness(worst.Policy)) {
 			worst = found
-			of = domain
+			worstDomain = domain
 		}
 	}
-	d := DMARC{Result: dmarcResultNames[worst.Result], Policy: string(worst.Policy), Domain: of, Reason: worst.Reason}
+	d := DMARC{Result: dmarcResultNames[worst.Result], Policy: string(worst.Policy), Domain: worstDomain, Reason: worst.Reason}
 	if problem != "" && worst.Result != dmarc.Fail {
-		d.Result = otherwise
+		d.Result = problemResult
 		d.Reason = problem
 	}
 	return d

@@ -19,8 +19,8 @@ func (l *Limit) Set(limit int) {
 	l.limit = limit
 }
 
-// Acquire admits one more operation for client, or returns false if the client is at its limit. Call leave when
-// the operation ends; repeated calls have no effect.
+// Acquire admits one more operation for client, or returns false if the client is at its limit. Call release when the
+// operation ends; repeated calls have no effect.
 func (l *Limit) Acquire(client string) (release func(), ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

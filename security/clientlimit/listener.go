@@ -88,8 +88,8 @@ func (l *Listener) Accept() (net.Conn, error) {
 	}
 }
 
-// admit registers a new connection if the limits allow it. out is the connection that the caller must close: c
-// itself, one evicted in its favor, or nil. why is the reason label.
+// admit registers a new connection if the limits allow it. evicted is the connection that the caller must close: c
+// itself, one evicted in its favor, or nil. reason is the metric label of the limit.
 func (l *Listener) admit(c *connection) (evicted *connection, reason string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -103,6 +103,7 @@ func (l *Listener) admit(c *connection) (evicted *connection, reason string) {
 				busiest = client
 			}
 		}
+		// Evict the busiest client's oldest connection only if that makes the shares fairer.
 		if own := len(l.clients[c.client]); busiest == c.client || (own > 0 && len(l.clients[busiest]) <= own+1) {
 			return c, "all"
 		}

@@ -156,7 +156,7 @@ func (c *Chain) SealerDomain() string {
 	return strings.ToLower(c.sets[len(c.sets)-1].sealTags["d"])
 }
 
-// CheckStructure returns the chain's status without verifying signatures. Pass means well formed, and why
+// CheckStructure returns the chain's status without verifying signatures. ChainPass means well formed, and reason
 // explains a ChainFail.
 func (c *Chain) CheckStructure() (s ChainStatus, reason error) {
 	switch {
@@ -168,8 +168,8 @@ func (c *Chain) CheckStructure() (s ChainStatus, reason error) {
 	return ChainPass, nil
 }
 
-// Verify validates the chain (RFC 8617, section 5.2), given the header and the body hash in the
-// canonicalization that Body returns. why explains a ChainFail. err is a temporary failure to look up a key.
+// Verify validates the chain (RFC 8617, section 5.2), given the header and the body hash in the canonicalization that
+// Body returns. reason explains a ChainFail. err is a temporary failure to look up a key.
 func (c *Chain) Verify(ctx context.Context, h header.Header, bodyHash []byte, lookup TXTLookup, now time.Time) (s ChainStatus, reason, err error) {
 	s, reason = c.CheckStructure()
 	if s != ChainPass {

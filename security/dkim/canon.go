@@ -135,6 +135,7 @@ func (b *BodyHasher) literalPrefixLen(p []byte) int {
 		}
 		return len(p)
 	}
+	// In relaxed form, only a single space before a visible character stays unchanged.
 	for i := 1; i < len(p); i++ {
 		c := p[i]
 		if c > ' ' {

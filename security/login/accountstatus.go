@@ -21,13 +21,14 @@ func checkAccountStatus(text string, now time.Time) error {
 	if len(fields) < 6 {
 		return nil
 	}
+	// A shadow entry has seven numeric fields after the hash, in days, with -1 for an empty one.
 	if days, ok := parseNumbers(fields); ok && len(fields) == 7 {
 		today := int(now.Unix() / (24 * 60 * 60))
-		changed := days[0]
+		lastChange := days[0]
 		maxAge := days[2]
-		after := days[4]
-		end := days[5]
-		if (end >= 0 && today >= end) || changed == 0 || (changed > 0 && maxAge >= 0 && today > changed+maxAge+max(after, 0)) {
+		inactivityDays := days[4]
+		expiryDay := days[5]
+		if (expiryDay >= 0 && today >= expiryDay) || lastChange == 0 || (lastChange > 0 && maxAge >= 0 && today > lastChange+maxAge+max(inactivityDays, 0)) {
 			return errAccountExpired
 		}
 		return nil
@@ -36,6 +37,7 @@ func checkAccountStatus(text string, now time.Time) error {
 	has := func(name string) bool {
 		return slices.ContainsFunc(extra, func(word string) bool { key, _, _ := strings.Cut(word, "="); return key == name })
 	}
+	// With proxy or host, nologin has a different meaning.
 	if has("nologin") && !has("proxy") && !has("proxy_maybe") && !has("host") {
 		return errLoginDisabled
 	}

@@ -73,6 +73,7 @@ func parseCryptScheme(text string) (PasswordHash, error) {
 // parseMD5Crypt parses the "salt$hash" parts of an MD5-crypt hash.
 func parseMD5Crypt(parts []string) (PasswordHash, error) {
 	const maxSalt = 8
+	// The 128-bit digest takes 22 characters.
 	if len(parts) != 2 || len(parts[1]) != 22 {
 		return PasswordHash{}, ErrUnknownHash
 	}
@@ -97,6 +98,7 @@ func parseSHACrypt(digest func() hash.Hash, parts []string) (PasswordHash, error
 		rounds = max(n, minRounds)
 		parts = parts[1:]
 	}
+	// Each character of the encoded digest holds 6 bits.
 	if len(parts) != 2 || len(parts[1]) != (digest().Size()*8+5)/6 {
 		return PasswordHash{}, ErrUnknownHash
 	}
@@ -126,17 +128,18 @@ func parseBcrypt(text string) (PasswordHash, error) {
 // parseYescrypt parses a yescrypt hash with the parameters that crypt(3) generates. The library limits its
 // memory to 1 GiB.
 func parseYescrypt(text string, parts []string) (PasswordHash, error) {
+	// parts holds "", "y", three characters of parameters, the salt, and a 256-bit digest in 43 characters.
 	if len(parts) != 5 || len(parts[4]) != 43 || len(parts[2]) != 3 {
 		return PasswordHash{}, ErrUnknownHash
 	}
-	flags, n, r, err := yescrypt.DecodeSetting([]byte(parts[2]))
-	if err != nil || flags == 0 || n < 10 || r < 1 || r > 32 || yescrypt.Decode64([]byte(parts[3])) == nil {
+	flags, log2N, r, err := yescrypt.DecodeSetting([]byte(parts[2]))
+	if err != nil || flags == 0 || log2N < 10 || r < 1 || r > 32 || yescrypt.Decode64([]byte(parts[3])) == nil {
 		return PasswordHash{}, ErrUnknownHash
 	}
-	if n > 18 {
+	if log2N > 18 {
 		return PasswordHash{}, ErrHashTooCostly
 	}
-	return PasswordHash{memoryBytes: scryptMemoryBytes(n, r), match: func(password string) bool {
+	return PasswordHash{memoryBytes: scryptMemoryBytes(log2N, r), match: func(password string) bool {
 		got, err := yescrypt.Hash([]byte(password), []byte(text))
 		return err == nil && constantTimeEqual(got, []byte(text))
 	}}, nil
@@ -151,17 +154,18 @@ func parseScrypt(parts []string) (PasswordHash, error) {
 	}
 	setting := parts[0][:digits]
 	salt := []byte(parts[0][digits:])
-	n, ok := decodeCryptInt(setting[:1])
+	log2N, ok := decodeCryptInt(setting[:1])
 	r, ok2 := decodeCryptInt(setting[1:6])
 	p, ok3 := decodeCryptInt(setting[6:])
-	if !ok || !ok2 || !ok3 || n < 1 || r < 1 || p < 1 {
+	if !ok || !ok2 || !ok3 || log2N < 1 || r < 1 || p < 1 {
 		return PasswordHash{}, ErrUnknownHash
 	}
-	if n > 24 || r > 64 || p > 64 || (r<<n)/8 > maxMemoryKiB || p*(r<<n)/8 > 4*maxMemoryKiB {
+	// scrypt needs 128*r*N bytes, or r*N/8 KiB, and p times that much work.
+	if log2N > 24 || r > 64 || p > 64 || (r<<log2N)/8 > maxMemoryKiB || p*(r<<log2N)/8 > 4*maxMemoryKiB {
 		return PasswordHash{}, ErrHashTooCostly
 	}
-	return PasswordHash{memoryBytes: scryptMemoryBytes(n, r), match: func(password string) bool {
-		key, err := scrypt.Key([]byte(password), salt, 1<<n, r, p, 32)
+	return PasswordHash{memoryBytes: scryptMemoryBytes(log2N, r), match: func(password string) bool {
+		key, err := scrypt.Key([]byte(password), salt, 1<<log2N, r, p, 32)
 		return err == nil && constantTimeEqual(yescrypt.Encode64(key), []byte(parts[1]))
 	}}, nil
 }

@@ -83,33 +83,33 @@ func (d *Dovecot) verify(ctx context.Context, a Attempt) (Result, error) {
 // connection returns the open connection or establishes one. If an attempt failed while the caller was
 // waiting, it returns that error, so that a hung server does not delay each waiter in turn.
 func (d *Dovecot) connection(ctx context.Context) (*dovecotConn, error) {
-	var l connState
+	var state connState
 	start := time.Now()
 	select {
-	case l = <-d.state:
+	case state = <-d.state:
 	case <-ctx.Done():
 		return nil, fmt.Errorf("%s: connection timed out", strings.Join(d.servers, " "))
 	}
-	defer func() { d.state <- l }()
-	if l.conn != nil && !l.conn.isClosed() {
-		return l.conn, nil
+	defer func() { d.state <- state }()
+	if state.conn != nil && !state.conn.isClosed() {
+		return state.conn, nil
 	}
-	if l.err != nil && l.failedAt.After(start) {
-		return nil, l.err
+	if state.err != nil && state.failedAt.After(start) {
+		return nil, state.err
 	}
-	l = connState{}
+	state = connState{}
 	var errs []error
 	for _, server := range d.servers {
 		c, err := dialDovecot(ctx, server)
 		if err == nil {
-			l.conn = c
+			state.conn = c
 			return c, nil
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", server, err))
 	}
-	l.err = errors.Join(errs...)
-	l.failedAt = time.Now()
-	return nil, l.err
+	state.err = errors.Join(errs...)
+	state.failedAt = time.Now()
+	return nil, state.err
 }
 
 // formatAuthRequest returns the arguments of an AUTH request that follow its ID. The protocol requires resp,
@@ -123,8 +123,8 @@ func formatAuthRequest(a Attempt) string {
 	return "PLAIN\tservice=smtp\tsecured\tnologin" + client + "\tresp=" + credentials
 }
 
-// parseDovecotReply converts the fields of a Dovecot response (OK or FAIL, the request ID, and parameters) to an
-// Answer or a temporary error.
+// parseDovecotReply converts the fields of a Dovecot response (OK or FAIL, the request ID, and parameters) to a Result
+// or a temporary error.
 func parseDovecotReply(fields []string, a Attempt) (Result, error) {
 	params := map[string]string{}
 	for _, f := range fields[2:] {

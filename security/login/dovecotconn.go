@@ -122,7 +122,7 @@ func (c *dovecotConn) readResponses() {
 	c.closeWithError(errClosedByServer)
 }
 
-// closeWithError closes the connection and fails all pending requests. Later requests return why.
+// closeWithError closes the connection and fails all pending requests. Later requests return reason.
 func (c *dovecotConn) closeWithError(reason error) {
 	_ = c.conn.Close()
 	c.mu.Lock()

@@ -77,6 +77,7 @@ func checkLocked(text string) error {
 		return errNoPassword
 	}
 	rest := strings.TrimLeft(first, "!*")
+	// In a passwd file, "x" means that the hash is stored elsewhere.
 	if rest == "" || first == "x" || (len(rest) < len(first) && (modularCryptPattern.MatchString(rest) || schemePattern.MatchString(rest))) {
 		return errAccountLocked
 	}

@@ -60,6 +60,7 @@ func (l *LDAP) findAccountName(ctx context.Context, login, entry string) (string
 	if l.o.LoginAttribute == "" {
 		return "", nil
 	}
+	// The values are the entry's DN, followed by those of the attribute.
 	values, err := l.source.WithAttributes(lookup.DNAttribute, l.o.LoginAttribute).Lookup(ctx, login)
 	switch {
 	case err != nil:

@@ -130,9 +130,10 @@ func (t *Lockout) RecordResult(client, name string, correct bool) {
 	if t.knownClients == nil {
 		t.knownClients = map[clientAccount]int{}
 	}
+	// A full table evicts an arbitrary entry.
 	if _, known := t.knownClients[clientAccount{client, name}]; !known && len(t.knownClients) >= maxLockoutEntries {
-		for any := range t.knownClients {
-			delete(t.knownClients, any)
+		for victim := range t.knownClients {
+			delete(t.knownClients, victim)
 			break
 		}
 	}

@@ -164,14 +164,14 @@ func (l *Logins) AllAccountNames(login string, domains []string) []string {
 // returns true if the backend is temporarily failing.
 func (l *Logins) IsStillValid(ctx context.Context, names []string, login string, at time.Time) bool {
 	recent := time.Since(at) < loginLifetime
-	by := l.records.find(login, names)
-	for _, x := range by {
-		s := (*l.sources.Load())[x.source]
+	authRecords := l.records.find(login, names)
+	for _, record := range authRecords {
+		s := (*l.sources.Load())[record.source]
 		if s == nil {
 			continue
 		}
 		m, ok := s.Backend.(fingerprinter)
-		if !ok || x.fingerprint == "" {
+		if !ok || record.fingerprint == "" {
 			if recent {
 				return true
 			}
@@ -180,9 +180,9 @@ func (l *Logins) IsStillValid(ctx context.Context, names []string, login string,
 		checkCtx, cancel := context.WithTimeout(ctx, s.Timeout)
 		fingerprint, err := m.Fingerprint(checkCtx, login)
 		cancel()
-		if err != nil || (fingerprint == x.fingerprint && !at.Before(x.since)) {
+		if err != nil || (fingerprint == record.fingerprint && !at.Before(record.since)) {
 			return true
 		}
 	}
-	return len(by) == 0 && recent
+	return len(authRecords) == 0 && recent
 }

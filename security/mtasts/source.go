@@ -155,9 +155,9 @@ func (s *Source) fetchOnce(ctx context.Context, domain, id string, seen CachedPo
 			s.mu.Unlock()
 			return CachedPolicy{}, last.err
 		}
-		if now, ok := s.memory.Load(ctx, domain); ok && now.ID == id && (seen.ID != id || now.Fetched.After(seen.Fetched)) && s.o.Now().Before(now.Until) {
+		if current, ok := s.memory.Load(ctx, domain); ok && current.ID == id && (seen.ID != id || current.Fetched.After(seen.Fetched)) && s.o.Now().Before(current.Until) {
 			s.mu.Unlock()
-			return now, nil // another fetch has finished in the meantime
+			return current, nil // another fetch has finished in the meantime
 		}
 		f := s.flights[domain]
 		if f == nil {

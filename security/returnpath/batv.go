@@ -108,16 +108,17 @@ func (t *BATVTagger) Check(a mail.Address, now time.Time) (mail.Address, error) 
 	if !ok {
 		return a, errBATVForged
 	}
+	// The tag has one digit for the key number, three for the expiry day, the signature and an optional message ID.
 	key, ok := t.Keys[int(val[0]-'0')]
 	val = strings.ToLower(val)
 	if !ok || !hmac.Equal([]byte(val[4:batvTagLength]), []byte(t.signature(key, val[:4], val[batvTagLength:], plain))) {
 		return a, errBATVForged
 	}
-	var end int
-	if _, err := fmt.Sscanf(val[1:4], "%d", &end); err != nil {
+	var expiryDay int
+	if _, err := fmt.Sscanf(val[1:4], "%d", &expiryDay); err != nil {
 		return a, errBATVForged
 	}
-	if daysLeft := (end - unixDay(now)%batvDayModulus + batvDayModulus) % batvDayModulus; daysLeft > t.Days {
+	if daysLeft := (expiryDay - unixDay(now)%batvDayModulus + batvDayModulus) % batvDayModulus; daysLeft > t.Days {
 		return a, errBATVExpired
 	}
 	return plain, nil
@@ -138,6 +139,7 @@ func splitBATVTag(a mail.Address) (val string, plain mail.Address, ok bool) {
 	if _, err := mail.ParseMessageID(val[batvTagLength:]); err != nil && len(val) > batvTagLength {
 		return "", mail.Address{}, false
 	}
+	// The tag has four decimal digits, followed by hex digits in either case.
 	for i := range batvTagLength {
 		c := val[i]
 		digit := c >= '0' && c <= '9'

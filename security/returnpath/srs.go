@@ -117,12 +117,13 @@ func (r *SRSRewriter) Reverse(a mail.Address, now time.Time) (mail.Address, erro
 	if !ok {
 		return a, errSRSForged
 	}
+	// SRS1 wraps the SRS0 address of the first forwarder. SRS0 holds a timestamp, a domain and a local part.
 	if level == 1 {
-		first, opaque, ok := strings.Cut(rest, "=")
-		if !ok || first == "" || opaque == "" || !r.validHash(sum, first, opaque) {
+		firstForwarder, opaque, ok := strings.Cut(rest, "=")
+		if !ok || firstForwarder == "" || opaque == "" || !r.validHash(sum, firstForwarder, opaque) {
 			return a, errSRSForged
 		}
-		return decodedAddress("SRS0"+opaque, first)
+		return decodedAddress("SRS0"+opaque, firstForwarder)
 	}
 	parts := strings.SplitN(rest, "=", 3)
 	if len(parts) != 3 || !r.validHash(sum, parts...) {

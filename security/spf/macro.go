@@ -80,6 +80,8 @@ func parseMacro(s string) (p macroPiece, rest string, err error) {
 	if !ok || s[0] != '{' || found == nil {
 		return macroPiece{}, "", errMacro
 	}
+	// The submatches are the letter, the number of parts to keep, "r" and the delimiters. An uppercase letter requests
+	// URL escaping.
 	p = macroPiece{letter: found[1][0] | 0x20, reversed: found[3] != "", delimiters: found[4]}
 	p.url = p.letter != found[1][0]
 	if p.delimiters == "" {

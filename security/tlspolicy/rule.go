@@ -112,22 +112,22 @@ func (r *Rule) RecordSession(endpoints Endpoints, state *tls.ConnectionState, er
 	if p.checker == nil || p.checker.RecordSession == nil || p.Domain == "" || r.level == plain || p.Sender == TLSOptional {
 		return // RFC 8460, section 5.3: sessions that ignore policies are not counted
 	}
-	none := true
+	noPolicy := true
 	if r.dane.Kind != DANENone {
-		none = false
+		noPolicy = false
 		r.countUnderPolicy(r.tlsaPolicy(), endpoints, err)
 	}
 	if p.stsErr != nil {
-		none = false
+		noPolicy = false
 		r.countUnderPolicy(p.stsPolicy(), endpoints, p.stsErr)
 	}
 	if p.sts != nil {
-		none = false
+		noPolicy = false
 		if !errors.As(err, new(*daneError)) { // after a DANE failure, the MTA-STS outcome is unknown
 			r.countUnderPolicy(p.stsPolicy(), endpoints, r.stsOutcome(state, err, roots))
 		}
 	}
-	if none {
+	if noPolicy {
 		r.countUnderPolicy(tlsrpt.Policy{Type: tlsrpt.NoPolicy, Domain: p.Domain}, endpoints, err)
 	}
 }

@@ -52,7 +52,8 @@ var unknownClients = [][]netip.Addr{
 	{netip.MustParseAddr("2477:77::77"), netip.MustParseAddr("2877:77::77"), netip.MustParseAddr("2c77:77::77")},
 }
 
-// IsOwn reports whether the client in f is ours, whatever mail it sends. f.Queries supplies the results of slow lookups.
+// IsOwn reports whether the client in input is ours, whatever mail it sends. input.Queries supplies the results of slow
+// lookups.
 func (c *Clients) IsOwn(input *policy.Input) bool {
 	if input.Login != "" {
 		return true
@@ -113,7 +114,8 @@ func (c *Clients) isPrivilegedForSamples(input policy.Input) bool {
 	})
 }
 
-// isPrivileged reports whether the rules accept the mail in f, or name its application, because of who its client is.
+// isPrivileged reports whether the rules accept the mail in input, or name its application, because of who its client
+// is. It compares the result with that for unknown clients.
 func (c *Clients) isPrivileged(input policy.Input) bool {
 	own := c.simulate(input)
 	if !own.accepted && own.application == "" {
@@ -128,7 +130,7 @@ func (c *Clients) isPrivileged(input policy.Input) bool {
 	return true
 }
 
-// fromUnknownClient returns the mail in f as a client at addr would send it, without any credentials.
+// fromUnknownClient returns the mail in input as a client at addr would send it, without any credentials.
 func fromUnknownClient(input policy.Input, addr netip.Addr) policy.Input {
 	input.ClientIP = addr
 	input.ClientName = unknownHost
@@ -147,7 +149,7 @@ type simulation struct {
 	guessed bool
 }
 
-// simulate evaluates the rules offline. Content rules only name the application, and only if f has content.
+// simulate evaluates the rules offline. Content rules only name the application, and only if input has content.
 func (c *Clients) simulate(input policy.Input) simulation {
 	input.Queries = policy.NewOfflineCache(input.Queries)
 	input.AssumeClientName(unknownHost)

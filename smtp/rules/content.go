@@ -47,7 +47,7 @@ type DiscardedRecipient struct {
 }
 
 // EvaluateContent evaluates rules separately for each recipient of m, with that recipient's variables. It modifies
-// neither m nor f. explain is as for Decide.
+// neither m nor input. explain is as for Decide.
 //
 // It returns an error if ctx ends, or if a rule fails for some recipient and no rule rejects the message
 // permanently.
@@ -57,7 +57,7 @@ func EvaluateContent(ctx context.Context, rules []Rule, input *policy.Input, m M
 		d.cache = make([]map[string]*ruleResult, len(rules))
 	}
 	var result ContentResult
-	var unknown error
+	var firstErr error
 	outcomes := make([]Outcome, len(m.Recipients))
 	for i := range m.Recipients {
 		if ctx.Err() != nil {
@@ -76,8 +76,8 @@ func EvaluateContent(ctx context.Context, rules []Rule, input *policy.Input, m M
 		result.Delay = max(result.Delay, o.Delay)
 		result.LogEntries = append(result.LogEntries, o.LogEntries...)
 		switch {
-		case err != nil && unknown == nil:
-			unknown = err
+		case err != nil && firstErr == nil:
+			firstErr = err
 		case o.Verdict == policy.Reject:
 			result.Decision = o.Decision
 			return result, nil // regardless of the other recipients
@@ -85,8 +85,8 @@ func EvaluateContent(ctx context.Context, rules []Rule, input *policy.Input, m M
 			result.Decision = o.Decision
 		}
 	}
-	if unknown != nil || result.Verdict != "" {
-		return result, unknown
+	if firstErr != nil || result.Verdict != "" {
+		return result, firstErr
 	}
 	result.applyOutcomes(m, outcomes)
 	return result, nil
@@ -203,7 +203,7 @@ func (result *ContentResult) addRule(rule string) {
 	}
 }
 
-// reindexPolicyActions maps the recipient indexes in list through places, and drops policy actions whose recipients
+// reindexPolicyActions maps the recipient indexes in list through newIndexes, and drops policy actions whose recipients
 // are all gone.
 func reindexPolicyActions(list []event.PolicyAction, newIndexes [][]uint32) []event.PolicyAction {
 	var kept []event.PolicyAction

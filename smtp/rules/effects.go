@@ -47,7 +47,7 @@ type HeaderField struct {
 	Expression *policy.Text
 }
 
-// eval evaluates the effects for the mail in f.
+// eval evaluates the effects for the mail in input.
 func (e *Effects) eval(input *policy.Input) (effects EvaluatedEffects, delay time.Duration, err error) {
 	h := &effects.Handling
 	for _, s := range e.Set {

@@ -44,8 +44,8 @@ func decideEmbedded(rules []Rule, input *policy.Input, explain func(Step)) (Outc
 	return o, nil
 }
 
-// checkEmbedded returns the refusal of a destination in the local part of f.Rcpt, or the zero Decision if the client
-// may send to all of them.
+// checkEmbedded returns the refusal of a destination in the local part of input.Rcpt, or the zero Decision if the
+// client may send to all of them.
 func checkEmbedded(rules []Rule, input policy.Input) (policy.Decision, error) {
 	denied := policy.Decision{Rule: embeddedRule, Verdict: policy.Reject, Reply: mail.Reply{
 		Code: 550, Enhanced: "5.7.1", Text: "Relaying denied: the local part names another destination with %, ! or @",

@@ -51,34 +51,34 @@ func (r *ruleResult) displayDecision() policy.Decision {
 	return r.decision
 }
 
-// decide implements Decide for the recipient in f.
+// decide implements Decide for the recipient in input.
 func (e *evaluator) decide(input *policy.Input) (Outcome, error) {
 	o := Outcome{Vars: input.Vars}
 	cacheKey := e.cacheKey(input)
 	for i := range e.rules {
 		r := &e.rules[i]
-		a, cached := e.evaluate(i, input, cacheKey)
+		result, cached := e.evaluate(i, input, cacheKey)
 		switch {
-		case a == nil:
+		case result == nil:
 			continue
-		case a.err != nil && !r.skipsOnError(a.err):
-			return Outcome{}, fmt.Errorf("rule %s: %w", r.Name, a.err)
-		case !cached && a.err != nil:
-			o.LogEntries = append(o.LogEntries, LogEntry{Rule: r.Name, Err: a.err})
-		case !cached && a.matched && r.DryRun:
-			o.LogEntries = append(o.LogEntries, LogEntry{Rule: r.Name, DryRunDecision: a.displayDecision()})
-		case !cached && a.logText != "":
-			o.LogEntries = append(o.LogEntries, LogEntry{Rule: r.Name, Text: a.logText, Warn: a.warn})
+		case result.err != nil && !r.skipsOnError(result.err):
+			return Outcome{}, fmt.Errorf("rule %s: %w", r.Name, result.err)
+		case !cached && result.err != nil:
+			o.LogEntries = append(o.LogEntries, LogEntry{Rule: r.Name, Err: result.err})
+		case !cached && result.matched && r.DryRun:
+			o.LogEntries = append(o.LogEntries, LogEntry{Rule: r.Name, DryRunDecision: result.displayDecision()})
+		case !cached && result.logText != "":
+			o.LogEntries = append(o.LogEntries, LogEntry{Rule: r.Name, Text: result.logText, Warn: result.warn})
 		}
-		if a.err != nil || !a.matched || r.DryRun {
+		if result.err != nil || !result.matched || r.DryRun {
 			continue // such a rule has no effects
 		}
-		o.merge(a)
-		if input.AssignApplication(a.effects.Application) || len(a.effects.Handling.Vars) > 0 {
+		o.merge(result)
+		if input.AssignApplication(result.effects.Application) || len(result.effects.Handling.Vars) > 0 {
 			input.Vars = o.Vars
 			cacheKey = e.cacheKey(input)
 		}
-		if a.decision.Verdict != "" {
+		if result.decision.Verdict != "" {
 			break
 		}
 	}
@@ -132,8 +132,8 @@ func (e *evaluator) evaluate(i int, input *policy.Input, cacheKey string) (resul
 	if e.hypothetical && r.Greylist != nil {
 		return nil, false
 	}
-	once := e.cache != nil && !r.PerRecipient
-	if once {
+	cacheable := e.cache != nil && !r.PerRecipient
+	if cacheable {
 		result, cached = e.cache[i][cacheKey]
 		if cached {
 			return result, true
@@ -147,8 +147,9 @@ func (e *evaluator) evaluate(i int, input *policy.Input, cacheKey string) (resul
 		result.decision = policy.Decision{}
 		result.ifAccepted = policy.Decision{}
 	}
-	if once {
+	if cacheable {
 		if result != nil {
+			// The result points to e.last, which the next call overwrites.
 			result = new(*result)
 		}
 		if e.cache[i] == nil {

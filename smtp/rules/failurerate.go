@@ -33,6 +33,7 @@ func (t *RateTable) failureRateExceeded(ctx context.Context, r *Rate, x counterL
 	if x.Max < 0 {
 		return false, nil
 	}
+	// Adding 0 reads a counter. x.Max is a percentage, which applies from x.MinCount attempts.
 	failed, err := t.add(ctx, rateIncrement{x.set, x.key, 0, x.Window}, -1)
 	if err != nil || failed.Used == 0 || failed.Used*100 <= x.Max*x.MinCount {
 		return false, err

@@ -59,8 +59,8 @@ func (g *Greylist) decide(input *policy.Input) (policy.Decision, error) {
 // digitsPattern matches digits, which vary per message in the senders of many mailing lists.
 var digitsPattern = regexp.MustCompile(`[0-9]+`)
 
-// greylistKey returns the key for the mail in f: the client's network (large senders retry from other hosts),
-// the sender without its varying parts, and the recipient.
+// greylistKey returns the key for the mail in input: the client's network (large senders retry from other hosts), the
+// sender without its varying parts, and the recipient.
 func greylistKey(input *policy.Input) string {
 	x := normalizeForCounting(input)
 	client := x.ClientIP.String()

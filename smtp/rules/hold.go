@@ -8,8 +8,8 @@ import (
 	"quorumta/policy"
 )
 
-// decideRecipient evaluates the rules for f.Rcpt. A hold is final, but releasing the mail would relay it. It therefore
-// applies only if the other rules permit that; otherwise their decision stands.
+// decideRecipient evaluates the rules for input.Rcpt. A hold is final, but releasing the mail would relay it. It
+// therefore applies only if the other rules permit that; otherwise their decision stands.
 func (e *evaluator) decideRecipient(input *policy.Input) (Outcome, error) {
 	before := *input
 	o, err := e.decide(input)
@@ -19,7 +19,7 @@ func (e *evaluator) decideRecipient(input *policy.Input) (Outcome, error) {
 	return checkHold(e.rules, before, o, e.explain)
 }
 
-// checkHold returns held if the client may send the mail in f, and otherwise the outcome without any holds.
+// checkHold returns held if the client may send the mail in input, and otherwise the outcome without any holds.
 func checkHold(rules []Rule, input policy.Input, held Outcome, explain func(Step)) (Outcome, error) {
 	// mayReach tries other addresses, but a broader entry counts only for this very mail.
 	if (&Clients{Rcpt: rules, keepsHeldEntries: true}).mayReach(input) {
@@ -77,8 +77,8 @@ func (c *Clients) decidePermission(input *policy.Input) (Outcome, error) {
 	return o, cmp.Or(err, broaderErr)
 }
 
-// mayReach reports whether it is certain, without I/O, that the client in f may relay or that anyone may write to the
-// recipient. A rule that refuses such mail has another reason than relaying.
+// mayReach reports whether it is certain, without I/O, that the client in input may relay or that anyone may write to
+// the recipient. A rule that refuses such mail has another reason than relaying.
 func (c *Clients) mayReach(input policy.Input) bool {
 	inbound := hypotheticalMail(unknownClients[0][0], input.Listener, nil)
 	inbound.Rcpt = input.Rcpt

@@ -9,7 +9,7 @@ import (
 )
 
 // AcceptsInbound reports whether the rules accept mail for rcpt from unknown clients because of its domain. An open
-// relay, or a rule for a local part in any domain, does not count. known supplies the results of slow lookups.
+// relay, or a rule for a local part in any domain, does not count. queries supplies the results of slow lookups.
 func (c *Clients) AcceptsInbound(rcpt mail.Address, listener string, queries *policy.QueryCache) bool {
 	return slices.ContainsFunc(unknownClients, func(family []netip.Addr) bool {
 		return slices.ContainsFunc(family[:2], func(client netip.Addr) bool { // one of them might be blocked

@@ -7,9 +7,9 @@ import (
 	"quorumta/policy"
 )
 
-// normalizeForCounting returns a copy of f normalized for rate limits and greylisting, so that a different spelling does
-// not get a fresh count. Addresses and logins are lowercased and lose their +detail, and an IPv6 address
-// becomes its /64.
+// normalizeForCounting returns a copy of input normalized for rate limits and greylisting, so that a different spelling
+// does not get a fresh count. Addresses and logins are lowercased and lose their +detail, and an IPv6 address becomes
+// its /64.
 func normalizeForCounting(input *policy.Input) *policy.Input {
 	x := *input
 	if len(x.Logins) > 0 {

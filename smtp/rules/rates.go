@@ -95,10 +95,10 @@ type rateIncrement struct {
 	window   time.Duration
 }
 
-// Count adds n of what to every matching rate. If a limit is exceeded, it rolls back and returns that rate's
+// Count adds n units of quantity to every matching rate. If a limit is exceeded, it rolls back and returns that rate's
 // decision. An error is a temporary failure.
 func (t *RateTable) Count(ctx context.Context, quantity Quantity, n int64, f *policy.Input) (policy.Decision, RateReceipt, []LogEntry, error) {
-	var done RateReceipt
+	var receipt RateReceipt
 	var logEntries []LogEntry
 	for i := range t.rates() {
 		r := &t.Rates[i]
@@ -107,18 +107,18 @@ func (t *RateTable) Count(ctx context.Context, quantity Quantity, n int64, f *po
 		case err != nil && r.SkipOnError && !policy.IsNotRecorded(err):
 			logEntries = append(logEntries, LogEntry{Rule: r.Name, Err: err})
 		case err != nil:
-			t.Correct(ctx, done, 0)
+			t.Correct(ctx, receipt, 0)
 			return d, nil, logEntries, fmt.Errorf("rate limit %s: %w", r.Name, err)
 		case d.Verdict == "":
-			done = append(done, x...)
+			receipt = append(receipt, x...)
 		case r.DryRun:
 			logEntries = append(logEntries, LogEntry{Rule: r.Name, DryRunDecision: d})
 		default:
-			t.Correct(ctx, done, 0)
+			t.Correct(ctx, receipt, 0)
 			return d, nil, logEntries, nil
 		}
 	}
-	return policy.Decision{}, done, logEntries, nil
+	return policy.Decision{}, receipt, logEntries, nil
 }
 
 // CountMessage checks the failure limits, then counts one message and its size. The receipt covers the size and is
@@ -167,7 +167,7 @@ type counterLimit struct {
 	RateBound
 }
 
-// limitFor returns the rate's limit on what for the mail in f. ok is false if none applies.
+// limitFor returns the rate's limit on quantity for the mail in f. ok is false if none applies.
 func (r *Rate) limitFor(quantity Quantity, f *policy.Input) (x counterLimit, ok bool, err error) {
 	for _, l := range r.Limits {
 		if l.Quantity != quantity || f.Resubmitted {

@@ -106,9 +106,10 @@ type Step struct {
 	Err      error
 }
 
-// Decide evaluates rules until one ends the stage, updating f.Vars and f.Application as it goes. explain, if not
-// nil, receives the result of each rule. An error names the failing rule. A recipient that embeds another destination
-// is accepted only if the rules accept that destination too. A recipient is held only if the client may send to it.
+// Decide evaluates rules until one ends the stage, updating input.Vars and input.Application as it goes. explain, if
+// not nil, receives the result of each rule. An error names the failing rule. A recipient that embeds another
+// destination is accepted only if the rules accept that destination too. A recipient is held only if the client may
+// send to it.
 func Decide(rules []Rule, input *policy.Input, explain func(Step)) (Outcome, error) {
 	if HasEmbeddedDestination(input.Rcpt) {
 		return decideEmbedded(rules, input, explain)
@@ -119,8 +120,8 @@ func Decide(rules []Rule, input *policy.Input, explain func(Step)) (Outcome, err
 	return (&evaluator{rules: rules, explain: explain}).decideRecipient(input)
 }
 
-// evaluate stores the rule's result in a and returns a, or returns nil if the rule does not match. It leaves f
-// unchanged.
+// evaluate stores the rule's outcome in result and returns result, or returns nil if the rule does not match. It leaves
+// input unchanged.
 func (r *Rule) evaluate(input *policy.Input, result *ruleResult) *ruleResult {
 	matches, err := r.If.Eval(input)
 	if err == nil && !matches {

@@ -62,6 +62,7 @@ func (x *xoauth2) Next(response []byte) (challenge []byte, done bool, err error)
 	return nil, true, nil
 }
 
+// checkToken passes the user and token of an XOAUTH2 response to OnToken, and logs the session in if they are accepted.
 func (s *nextHopSession) checkToken(response string) error {
 	fields := xoauth2Response.FindStringSubmatch(response)
 	if fields == nil {

@@ -138,6 +138,7 @@ func (c *Conn) readCredentials(initial string) (name, password string, ok bool) 
 			return "", "", false
 		}
 		if parts[0] != "" && !strings.EqualFold(parts[0], parts[1]) {
+			// The empty password makes the login fail.
 			return parts[1], "", true
 		}
 		return parts[1], parts[2], true

@@ -27,7 +27,8 @@ func (c *Conn) AllowBareLF() {
 // allowsBareLF reports whether AllowBareLF has been called.
 func (c *Conn) allowsBareLF() bool { return c.in.endings != onlyCRLF }
 
-// cutLineEnding returns a command line without its line ending, or errBareLF.
+// cutLineEnding returns a command line without its line ending, or errBareLF. If bare LFs are allowed, the first line
+// decides which ending the client is expected to use.
 func (r *reader) cutLineEnding(line []byte) ([]byte, error) {
 	line, crlf := bytes.CutSuffix(line[:len(line)-1], []byte("\r"))
 	switch {

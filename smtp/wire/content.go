@@ -267,7 +267,7 @@ func (d *dotReader) decode(p []byte) (int, error) {
 
 // handleDot handles a dot at the start of a line. It reports whether the content ended or an error occurred.
 func (d *dotReader) handleDot() bool {
-	at := d.validator.lineStart
+	lineStart := d.validator.lineStart
 	d.validator.lineStart = midLine
 	b := d.in.buffered()
 	if b[0] != '.' {
@@ -286,21 +286,24 @@ func (d *dotReader) handleDot() bool {
 		}
 	}
 	b = d.in.buffered()
-	strict := end > 1 && b[end] == '\n'
+	endsWithCRLF := end > 1 && b[end] == '\n'
 	switch {
-	case strict && at == afterCRLF, d.in.endings == mostlyLF && b[end] == '\n':
+	// The dot is the end of the content.
+	case endsWithCRLF && lineStart == afterCRLF, d.in.endings == mostlyLF && b[end] == '\n':
 		d.in.advance(end + 1)
 		d.in.releaseLargeBuffer() // the session now waits for its commit
 		d.done = true
 		d.validator.checkEnd()
 		return true
-	case d.in.endings == mostlyCRLF && (at == afterLF || b[1] == '\n'):
+	case d.in.endings == mostlyCRLF && (lineStart == afterLF || b[1] == '\n'):
 		// The repair removes a stuffed dot after a bare LF, because that is a line ending only in text.
-	case strict || b[1] == '\n':
+	// A lone dot with mixed line endings may be SMTP smuggling.
+	case endsWithCRLF || b[1] == '\n':
 		d.validator.fail(smuggled)
 		d.err = smuggled.reply()
 		return true
-	case at == afterCRLF, d.in.endings == mostlyLF:
+	// Remove the stuffed dot (RFC 5321, section 4.5.2).
+	case lineStart == afterCRLF, d.in.endings == mostlyLF:
 		d.in.advance(1)
 	}
 	return false

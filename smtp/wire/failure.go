@@ -73,7 +73,7 @@ func (c *Conn) trackReply(code int, enhanced gosmtp.EnhancedCode, text string) {
 	}
 }
 
-// reportEnd passes the failure of a connection that has ended, if any, to Options.Failed and the transcript.
+// reportEnd passes the failure of a connection that has ended, if any, to Options.OnFailed and the transcript.
 func (c *Conn) reportEnd() {
 	c.in.detectClientHello()
 	if c.in.clientHello && c.tls == nil {

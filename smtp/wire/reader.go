@@ -89,6 +89,7 @@ func (r *reader) fill() error {
 	if err := r.beforeRead(); err != nil {
 		return err
 	}
+	// As in bufio, give up after many empty reads.
 	for range 100 {
 		n, err := r.src.Read(r.buf[r.w:])
 		r.w += n

@@ -118,6 +118,7 @@ func repairPath(s string) (mailbox, rest string, ok bool) {
 	}
 	name := mask[:start]
 	tail := mask[end:]
+	// Text before or after the brackets may hold another address.
 	if strings.Contains(name, ">") || (strings.Contains(name, "@") && strings.ContainsAny(name, ",;")) || strings.Trim(tail, ">,; ") != "" {
 		return "", "", false
 	}

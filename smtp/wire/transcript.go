@@ -35,6 +35,7 @@ func (c *Conn) transcribeCommand(cmd *command) {
 	t := &c.transcript
 	t.shown = false
 	if verbLabel(cmd.verb) == "?" && !isUnsupportedVerb(cmd.verb) {
+		// Such a line may be message content, so later arguments are withheld too until a lone dot ends it.
 		t.desynchronized = cmd.verb != "." || cmd.arg != ""
 		t.Add(transcript.Client, "[not a valid command; withheld]")
 		return

@@ -122,15 +122,15 @@ func (f *Files) Table(path string) (*Table, error) {
 func (f *Files) ChangedSince(since time.Time) bool {
 	f.mu.Lock()
 	used := map[string]file{}
-	for u, x := range f.cache {
-		if !u.list && !x.lastUsed.Before(since) {
-			used[u.path] = *x
+	for key, cached := range f.cache {
+		if !key.list && !cached.lastUsed.Before(since) {
+			used[key.path] = *cached
 		}
 	}
 	f.mu.Unlock()
-	for path, x := range used {
+	for path, cached := range used {
 		stamp, err := fileutil.ReadStamp(path)
-		if (!x.replacedAt.IsZero() && !x.replacedAt.Before(since)) || (err == nil && stamp != x.stamp && stamp != x.rejected) {
+		if (!cached.replacedAt.IsZero() && !cached.replacedAt.Before(since)) || (err == nil && stamp != cached.stamp && stamp != cached.rejected) {
 			return true
 		}
 	}
@@ -144,11 +144,11 @@ func (f *Files) Include(items []Item) ([]Item, error) {
 		return items, nil
 	}
 	in := inclusion{Files: f}
-	all, err := in.include(items, 0)
-	if len(all) == 1 && all[0].overridesList() {
-		return all, err
+	expanded, err := in.include(items, 0)
+	if len(expanded) == 1 && expanded[0].overridesList() {
+		return expanded, err
 	}
-	return slices.DeleteFunc(all, func(i Item) bool { return i.Kind == Unknown && len(all) > 1 }), err
+	return slices.DeleteFunc(expanded, func(i Item) bool { return i.Kind == Unknown && len(expanded) > 1 }), err
 }
 
 // inclusion counts the files and items included for one address.
@@ -198,13 +198,13 @@ func (in *inclusion) include(items []Item, depth int) ([]Item, error) {
 
 // get returns the current version of a file. While the file is being changed or reloaded, which takes seconds
 // for a large one, it returns the previous version if there is one.
-func (f *Files) get(u fileKey) (*file, error) {
-	x, r, err := f.refresh(u)
-	if r == nil || (x != nil && !r.waitBriefly()) {
-		return x, err
+func (f *Files) get(key fileKey) (*file, error) {
+	cached, reload, err := f.refresh(key)
+	if reload == nil || (cached != nil && !reload.waitBriefly()) {
+		return cached, err
 	}
-	<-r.done
-	return r.file, r.err
+	<-reload.done
+	return reload.file, reload.err
 }
 
 // refresh returns the cached version of a file, or nil, and the load in progress. It starts a load if the file
@@ -283,21 +283,22 @@ func (f *Files) startLoadLocked(u fileKey, info os.FileInfo, previous *file) *fi
 }
 
 // storeLocked caches a file and evicts those that have been unused for unusedTTL.
-func (f *Files) storeLocked(u fileKey, x *file) {
+func (f *Files) storeLocked(key fileKey, loaded *file) {
 	now := f.Now()
-	x.lastUsed = now
-	if old := f.cache[u]; old != nil && old != x {
-		x.replacedAt = now
+	loaded.lastUsed = now
+	if old := f.cache[key]; old != nil && old != loaded {
+		loaded.replacedAt = now
 	}
 	for other, known := range f.cache {
 		if now.Sub(known.lastUsed) > unusedTTL && (other.list || f.Admit == nil) {
 			delete(f.cache, other)
 		}
 	}
-	f.cache[u] = x
+	f.cache[key] = loaded
 }
 
-// read loads and parses a file. before is the previous version, or nil.
+// read loads and parses a file. previous is the previous version, or nil. It returns previous if the file is being
+// changed, or if Admit rejects the new version.
 func (f *Files) read(u fileKey, info os.FileInfo, previous *file) (*file, error) {
 	if previous != nil && !u.list && f.Admit != nil && f.Admit(u.path) != nil {
 		f.mu.Lock()

@@ -5,8 +5,8 @@ import "strings"
 // maxErrors limits how many invalid items of a list are reported.
 const maxErrors = 20
 
-// ParseFile parses an included list. Invalid items are skipped and returned as faults, so the other members
-// still get mail. An unclosed quote affects only its own line.
+// ParseFile parses an included list. Invalid items are skipped and returned as problems, so the other members still get
+// mail. An unclosed quote affects only its own line.
 //
 // It returns a *SyntaxError if almost no item is valid, or for an invalid directive, which might have applied to
 // the whole list.

@@ -72,15 +72,16 @@ func parseNamed(words []string) (items []Item, err error) {
 		if err != nil {
 			return nil, err
 		}
-		name := i
-		for name > next && isNameWord(words[name-1]) {
-			name--
+		nameStart := i
+		for nameStart > next && isNameWord(words[nameStart-1]) {
+			nameStart--
 		}
-		before, err := parseWords(words[next:name])
+		before, err := parseWords(words[next:nameStart])
 		if err != nil {
 			return nil, err
 		}
-		if n := len(before) - 1; n >= 0 && name == i {
+		// An address directly before the brackets is a display name only if it repeats the bracketed address.
+		if n := len(before) - 1; n >= 0 && nameStart == i {
 			if !strings.EqualFold(before[n].Address.String(), a.String()) {
 				return nil, fmt.Errorf("%s could be a recipient or a display name; add a comma after a recipient, or quote a name", shorten(words[i-1]))
 			}

@@ -146,6 +146,7 @@ func (t *Table) All(yield func(key string, e Entry) bool) {
 	for i, p := range t.index {
 		key, e := t.entryAt(p)
 		first := e
+		// Duplicate keys have the same hash, and only the entry that Find returns counts.
 		if i > 0 && t.index[i-1].hash == p.hash {
 			first, _ = t.Find(key)
 		}

@@ -16,7 +16,8 @@ func (t *Table) Warnings(owned bool) []LineProblem {
 	return memo.Derive(&t.derived, key{owned}, func() []LineProblem { return t.findWarnings(owned) })
 }
 
-// findWarnings implements Warnings.
+// findWarnings implements Warnings. It reports aliases in which :fail: or :defer: hides other addresses and, unless
+// owned is set, lists that have an owner- alias.
 func (t *Table) findWarnings(owned bool) []LineProblem {
 	var warnings []LineProblem
 	var owners []LineProblem

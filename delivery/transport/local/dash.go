@@ -16,7 +16,7 @@ var errLeadingDash = errors.New("the address begins with a dash, so the command 
 var optionLiteral = regexp.MustCompile(`"(--?[A-Za-z0-9][^"]*)"|'(--?[A-Za-z0-9][^']*)'`)
 
 // expandArgument expands an argument template for a recipient. It returns errLeadingDash if the argument would start
-// with a dash that the operator did not write, unless free is set.
+// with a dash that the operator did not write, unless allowDash is set.
 func expandArgument(t *policy.Template, f *policy.Input, allowDash bool) (string, error) {
 	return t.EvalEscaped(f, func(before, expr, value string) (string, error) {
 		if !allowDash && before == "" && strings.HasPrefix(value, "-") && !isOptionFromLiteral(expr, value) {

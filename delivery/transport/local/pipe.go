@@ -80,6 +80,7 @@ func NewPipe(o PipeOptions) *Pipe {
 		o.MaxOutputBytes = 4000
 	}
 	if o.TemporaryStatuses == nil {
+		// EX_OSERR to EX_TEMPFAIL in sysexits.h.
 		o.TemporaryStatuses = []int{71, 72, 73, 74, 75}
 	}
 	if o.MaxProcesses == 0 {

@@ -69,6 +69,7 @@ func (q Quota) checkSpace(root *os.Root, size int64, now time.Time) error {
 		return nil
 	}
 	u, lines, age, ok := q.readSizeFile(root, now)
+	// Before refusing mail, recount unless the file is recent and has only its definition and one total.
 	if !ok || (q.exceededBy(u, size) && (lines > 2 || age > sizeFileStaleAfter)) {
 		var err error
 		u, err = q.recount(root)
@@ -169,11 +170,11 @@ func (u *mailboxUsage) addFolder(files fs.FS, folder string) {
 }
 
 // messageSize returns a message's size from its file name if that has one, and otherwise from the file system.
-func messageSize(name fs.DirEntry) (int64, error) {
-	if m := sizeInName.FindStringSubmatch(name.Name()); m != nil {
+func messageSize(entry fs.DirEntry) (int64, error) {
+	if m := sizeInName.FindStringSubmatch(entry.Name()); m != nil {
 		return strconv.ParseInt(m[1], 10, 64)
 	}
-	info, err := name.Info()
+	info, err := entry.Info()
 	if err != nil {
 		return 0, err
 	}

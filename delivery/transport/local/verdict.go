@@ -29,16 +29,16 @@ func (t *Pipe) exitReply(state *os.ProcessState, output string) mail.Reply {
 	if status == 0 {
 		return mail.Reply{Code: 250, Enhanced: "2.0.0", Text: "delivered to command"}
 	}
-	word, ok := sysexits[status]
+	sysexit, ok := sysexits[status]
 	if ok {
-		msg += " (" + word.name + ")"
+		msg += " (" + sysexit.name + ")"
 	} else {
-		word.code = "3.0"
+		sysexit.code = "3.0"
 	}
-	r := mail.Reply{Code: 554, Enhanced: "5." + word.code, Text: withOutput(msg, output)}
+	r := mail.Reply{Code: 554, Enhanced: "5." + sysexit.code, Text: withOutput(msg, output)}
 	if status == 126 || status == 127 || slices.Contains(t.o.TemporaryStatuses, status) {
 		r.Code = 451
-		r.Enhanced = "4." + word.code
+		r.Enhanced = "4." + sysexit.code
 	}
 	return r
 }

@@ -42,10 +42,10 @@ func (c *Conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 		return res, nil
 	}
 	chunked := c.useBDAT(m)
-	first := !c.used
+	isFirstTransaction := !c.used
 	c.used = true
 	if err := c.sendEnvelope(m, chunked, &res); err != nil {
-		if first && c.rejectedBeforeClose(&res, err) {
+		if isFirstTransaction && c.rejectedBeforeClose(&res, err) {
 			return res, nil
 		}
 		return res, err
@@ -56,7 +56,7 @@ func (c *Conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 		c.Close()
 		return res, nil
 	case !res.Mail.Positive():
-		return res, c.abortTransaction(&res, first)
+		return res, c.abortTransaction(&res, isFirstTransaction)
 	case chunked && res.AnyRcptAccepted():
 		return res, c.sendBDAT(m, content, &res)
 	case res.Data.Code == 354 && res.AnyRcptAccepted():
@@ -72,7 +72,7 @@ func (c *Conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 	case res.Data.Positive():
 		return res, c.fail(transport.PhaseData, res.Data, fmt.Errorf("%w: it replied to DATA with %d", transport.ErrProtocol, res.Data.Code))
 	}
-	return res, c.abortTransaction(&res, first)
+	return res, c.abortTransaction(&res, isFirstTransaction)
 }
 
 // rejectedBeforeClose reports whether the server rejected the sender or all recipients before closing the
@@ -205,9 +205,9 @@ func (c *Conn) envelopeSteps(m *transport.Message, chunked bool, res *transport.
 
 // sendEnvelope sends the envelope commands, pipelined if possible, and stores their replies in res.
 func (c *Conn) sendEnvelope(m *transport.Message, chunked bool, res *transport.Result) error {
-	size := 1
+	batchSize := 1
 	if c.ext.Pipelining {
-		size = pipelineDepth
+		batchSize = pipelineDepth
 	}
 	steps := c.envelopeSteps(m, chunked, res)
 	for len(steps) > 0 && !shouldSkip(steps[0], res) {
@@ -215,7 +215,7 @@ func (c *Conn) sendEnvelope(m *transport.Message, chunked bool, res *transport.R
 			reply, err := c.readUnsolicited()
 			return c.fail(steps[0].phase, reply, err)
 		}
-		n := min(size, len(steps))
+		n := min(batchSize, len(steps))
 		for _, s := range steps[:n] {
 			c.writeCommand(s.line)
 		}
@@ -283,7 +283,7 @@ func (c *Conn) sendData(m *transport.Message, content io.Reader, res *transport.
 	return c.handleInterruption(res, err)
 }
 
-// endMessage calls BeforeDot, sends word (the dot or BDAT 0 LAST) and reads the final replies.
+// endMessage calls BeforeDot, sends terminator (the dot or BDAT 0 LAST) and reads the final replies.
 func (c *Conn) endMessage(m *transport.Message, res *transport.Result, terminator string) error {
 	if m.BeforeDot != nil {
 		if err := m.BeforeDot(); err != nil {

@@ -54,7 +54,7 @@ func describeSASLLine(line string) string {
 	return transcript.Withheld
 }
 
-// reply records the lines of a reply.
+// reply records the lines of a reply. It removes secrets, and masks text that may quote confidential data.
 func (t *transcriber) reply(code int, lines []string) {
 	if !t.Active() {
 		return

@@ -123,6 +123,7 @@ func (c *Conn) checkNoExtraReplies(res *transport.Result) error {
 		reply, _, err := c.readReplyWithin(c.o.Timeouts.Quit)
 		var ne net.Error
 		switch {
+		// The session has ended normally, with a closing reply or a closed connection.
 		case err == nil && (reply.Code == 221 || reply.Code == 421),
 			err != nil && !errors.Is(err, transport.ErrProtocol) && !(errors.As(err, &ne) && ne.Timeout()):
 			c.Close()
