@@ -67,16 +67,16 @@ func (s *Server) grantAccess(ctx context.Context, q *api.AccessRequest) (*api.Ac
 		Name: q.Name, Role: api.StoredRole(q.Role), Applications: applications, Allow: allow, Kind: kind, By: actorName(ctx, q.By),
 		Issued: api.Time{Time: now}, Expires: api.Time{Time: now.Add(lifetime)},
 	}
-	a := control.Access{Name: q.Name, Role: control.Role(out.Role), Allow: allow, Expires: out.Expires.Unix(), By: out.By}
+	grant := control.Access{Name: q.Name, Role: control.Role(out.Role), Allow: allow, Expires: out.Expires.Unix(), By: out.By}
 	if len(applications) > 0 {
-		a.Role = a.Role.Limited()
-		a.Applications = applications
+		grant.Role = grant.Role.Limited()
+		grant.Applications = applications
 	}
 	if kind == "token" {
 		secret, text := api.NewAccessToken()
 		hash := sha256.Sum256(secret)
-		a.Hash = hash[:]
-		a.Token = true
+		grant.Hash = hash[:]
+		grant.Token = true
 		out.Token = text
 		if s.authority.CA != nil {
 			out.CA = s.authority.CA()
@@ -86,7 +86,7 @@ func (s *Server) grantAccess(ctx context.Context, q *api.AccessRequest) (*api.Ac
 			return nil, invalidArgumentf("cannot parse the public key: %v", err)
 		}
 		hash := sha256.Sum256(q.Key)
-		a.Hash = hash[:]
+		grant.Hash = hash[:]
 		if s.authority.Sign == nil {
 			return nil, connect.NewError(connect.CodeFailedPrecondition, errNoAuthority)
 		}
@@ -95,7 +95,7 @@ func (s *Server) grantAccess(ctx context.Context, q *api.AccessRequest) (*api.Ac
 			return nil, err
 		}
 	}
-	if err := s.node.Grant(ctx, a); err != nil {
+	if err := s.node.Grant(ctx, grant); err != nil {
 		return nil, asPreconditionError(err)
 	}
 	s.confirmAccess(ctx) // a node that lags only refuses the new credentials for a while

@@ -184,33 +184,36 @@ func (s *Server) wasInFlight(ctx context.Context, e queue.Effect) bool {
 
 // applyAction holds, releases, retries, removes or resumes one message or the selected messages.
 func (s *Server) applyAction(ctx context.Context, q *api.ActionRequest) (*api.Result, error) {
-	c := queue.Change{Action: queue.Action(q.Action), By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun, Retry: q.Retry}
-	if q.Retry && (c.Action != queue.ActionRelease || q.ID == "" || len(q.Recipients) > 0) {
+	change := queue.Change{Action: queue.Action(q.Action), By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun, Retry: q.Retry}
+	if q.Retry && (change.Action != queue.ActionRelease || q.ID == "" || len(q.Recipients) > 0) {
 		return nil, invalidArgumentf("\"retry\" requires the release of a message by its ID, without recipients")
 	}
-	if !slices.Contains([]queue.Action{queue.ActionHold, queue.ActionRelease, queue.ActionRetry, queue.ActionRemove, queue.ActionResume}, c.Action) {
+	if !slices.Contains([]queue.Action{queue.ActionHold, queue.ActionRelease, queue.ActionRetry, queue.ActionRemove, queue.ActionResume}, change.Action) {
 		return nil, invalidArgumentf("unknown action %q; use hold, release, retry, remove or resume", q.Action)
 	}
+	// Retrying or holding too much mail does no harm, so these actions skip parseTarget's check of the query's
+	// exclusions.
 	visit := s.visitQueued
-	if c.Action == queue.ActionRetry || c.Action == queue.ActionHold {
+	if change.Action == queue.ActionRetry || change.Action == queue.ActionHold {
 		visit = nil
 	}
-	to, err := s.parseTarget(ctx, c.By, q.ID, q.Selection, q.All, visit)
+	target, err := s.parseTarget(ctx, change.By, q.ID, q.Selection, q.All, visit)
 	if err == nil {
-		to, err = s.restrictTarget(ctx, to, q.RecipientMatch)
+		target, err = s.restrictTarget(ctx, target, q.RecipientMatch)
 	}
 	switch {
 	case err != nil:
 		return nil, err
 	case len(q.Recipients) == 0:
-		if c.Action == queue.ActionRetry && !c.DryRun && s.sites.RetryPastCutoff != nil {
+		// Also retry the hosts whose mail bounces without an attempt, since no queued mail may name them.
+		if change.Action == queue.ActionRetry && !change.DryRun && s.sites.RetryPastCutoff != nil {
 			s.sites.RetryPastCutoff()
 		}
-		return s.applyChange(ctx, c, to)
-	case to.id == "":
+		return s.applyChange(ctx, change, target)
+	case target.id == "":
 		return nil, invalidArgumentf("a message ID is required when recipients are specified")
 	}
-	return s.releaseRecipients(ctx, c, to.id, q.Recipients)
+	return s.releaseRecipients(ctx, change, target.id, q.Recipients)
 }
 
 // rerouteMessages overrides the next hops of one message or of the selected messages.

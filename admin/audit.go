@@ -32,6 +32,7 @@ const (
 
 // auditRequest logs a request and its outcome and adds it to the audit log, as far as its procedure requires.
 func (s *Server) auditRequest(ctx context.Context, p *procedure, request, response any, err error) {
+	// A procedure without a class is not audited. The caller can also exempt reads and dry runs.
 	if (!p.logged && p.class == "") || s.log == nil || ((p.class == audit.Read || isDryRun(request)) && api.IsUnaudited(ctx)) {
 		return
 	}
@@ -41,16 +42,16 @@ func (s *Server) auditRequest(ctx context.Context, p *procedure, request, respon
 		request = redactable.Redacted()
 	}
 	text, _ := json.Marshal(request) // on failure the request is left out of the record
-	a := describeRequest(p, text)
-	a.By = actorName(ctx, a.By)
-	attributes := []any{"method", p.path(), "by", a.By, "request", string(text[:min(len(text), maxLoggedRequestBytes)])}
+	record := describeRequest(p, text)
+	record.By = actorName(ctx, record.By)
+	attributes := []any{"method", p.path(), "by", record.By, "request", string(text[:min(len(text), maxLoggedRequestBytes)])}
 	if err != nil {
 		attributes = append(attributes, "error", err.Error())
-		a.Error = errorText(err)
-		a.OutcomeUnknown = outcomeUnknown
+		record.Error = errorText(err)
+		record.OutcomeUnknown = outcomeUnknown
 	}
-	done, _ := response.(*api.Result)
-	if outcomeUnknown || (done != nil && done.OutcomeUnknown) {
+	result, _ := response.(*api.Result)
+	if outcomeUnknown || (result != nil && result.OutcomeUnknown) {
 		attributes = append(attributes, "outcome", "unknown")
 	}
 	if p.logged {
@@ -58,20 +59,20 @@ func (s *Server) auditRequest(ctx context.Context, p *procedure, request, respon
 	}
 	switch {
 	case isDryRun(request): // it lists the messages that it would change
-		a.Class = audit.Read
-		a.Action = "preview " + a.Action
-	case p.class == "", p.isChange && !changesState, a.Action == countCommand && a.Arguments == "": // the total reveals no message
+		record.Class = audit.Read
+		record.Action = "preview " + record.Action
+	case p.class == "", p.isChange && !changesState, record.Action == countCommand && record.Arguments == "": // the total reveals no message
 		return
-	case err == nil || done != nil:
-		addResult(&a, response)
+	case err == nil || result != nil:
+		addResult(&record, response)
 	}
 	if connect.CodeOf(err) == connect.CodePermissionDenied {
-		a.Class = audit.Denied
-	} else if a.Error != "" && mayReadSecrets(request) {
-		a.Error = "the request failed; the error is omitted because the filter expression may have put a secret into it"
+		record.Class = audit.Denied
+	} else if record.Error != "" && mayReadSecrets(request) {
+		record.Error = "the request failed; the error is omitted because the filter expression may have put a secret into it"
 	}
-	a.Applications = s.confiningApplications(ctx, request)
-	s.Audit(ctx, a)
+	record.Applications = s.confiningApplications(ctx, request)
+	s.Audit(ctx, record)
 }
 
 // auditCredentials records that a certificate or token is in use on the admin port.
@@ -315,6 +316,7 @@ func addResult(a *audit.Record, response any) {
 		a.Affected = []string{"configuration " + strconv.FormatUint(response.Number, 10)}
 		a.Arguments = ""
 		if response.RollbackReason != "" {
+			// The stored name of "cluster config rollback".
 			a.Action = "cluster config back"
 		}
 	case *api.PushResponse:

@@ -31,12 +31,12 @@ func (s *Server) findAuditRecords(ctx context.Context, q *api.AuditRequest, perm
 	if err != nil || s.records.Audit == nil || len(classes) == 0 {
 		return out, err
 	}
-	wanted := strings.Fields(syntax.Normalize(q.Query))
+	searchWords := strings.Fields(syntax.Normalize(q.Query))
 	filter := audit.Filter{Since: timeOrZero(q.Since), Until: timeOrZero(q.Until), Classes: classes}
 	missing := s.records.Audit.Each(ctx, filter, func(a *audit.Record) bool {
 		record := toAPIRecord(a)
 		ok := false
-		if len(wanted) > 0 && !containsWords(&record, wanted) {
+		if len(searchWords) > 0 && !containsWords(&record, searchWords) {
 			return true
 		}
 		ok, err = visible(a)

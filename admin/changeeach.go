@@ -14,7 +14,7 @@ import (
 // maxConcurrentChanges is the number of changes that changeEach lets share log entries.
 const maxConcurrentChanges = 32
 
-// changeEach calls change for each item, several at a time, and counts the results in done. It stops after an
+// changeEach calls change for each item, several at a time, and counts the outcomes in result. It stops after an
 // error, except for an item that does not exist.
 func changeEach[T any](result *api.Result, items []T, change func(T) error) (changeErr error) {
 	for batch := range slices.Chunk(items, maxConcurrentChanges) {

@@ -130,7 +130,7 @@ func (s *Server) rankAll(ctx context.Context, q *api.TopRequest) (*api.TopRespon
 	return s.rankVisible(ctx, q, func(string) bool { return true })
 }
 
-// rankVisible is like top, but ranks only the names that visible accepts.
+// rankVisible ranks the names of the requested kind by their counts in a period, omitting those that visible rejects.
 func (s *Server) rankVisible(ctx context.Context, q *api.TopRequest, visible func(name string) bool) (*api.TopResponse, error) {
 	span, err := s.parseChartSpan(q.Period)
 	kind, ok := stats.ParseKind(q.GroupBy)

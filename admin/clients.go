@@ -73,6 +73,7 @@ func (s *Server) tallyHistory(ctx context.Context, span query.Span, selected *st
 	scanned := 0
 	staleShards, err := s.queue.EachHistory(ctx, span, func(h *query.History) error {
 		scanned++
+		// Pause while commits are slow, so that the scan yields to mail.
 		if scanned%scanBatch == 0 && s.queue.CommitLatency() > scanPause {
 			select {
 			case <-time.After(scanPause):

@@ -47,9 +47,9 @@ func (s *Server) pushConfiguration(ctx context.Context, q *api.PushRequest) (*ap
 	if q.ConfirmSeconds < 0 || q.ConfirmSeconds > maxConfirmSeconds {
 		return nil, invalidArgumentf("the confirmation timeout must be between 0 and 7 days")
 	}
-	by := *q
-	by.By = actorName(ctx, q.By)
-	response, err := s.configurations.Push(ctx, by)
+	attributed := *q
+	attributed.By = actorName(ctx, q.By)
+	response, err := s.configurations.Push(ctx, attributed)
 	return response, asPreconditionError(err)
 }
 

@@ -241,7 +241,7 @@ func formatDigest(a *event.Accepted) string {
 
 // acceptanceDetails converts an Accepted event to its API form.
 func acceptanceDetails(e *event.Accepted) *api.Acceptance {
-	b := &api.Acceptance{
+	details := &api.Acceptance{
 		From: e.Envelope.From.String(), To: envelopeRecipients(e.Envelope), Size: e.Size, Priority: int(e.Envelope.Priority),
 		Digest: formatDigest(e), HeaderID: e.HeaderID, Subject: header.DecodeWords(e.Subject),
 		Client: e.Client.IP, Helo: e.Client.Helo, Protocol: e.Client.Protocol, Login: e.Client.Login,
@@ -250,16 +250,16 @@ func acceptanceDetails(e *event.Accepted) *api.Acceptance {
 		Omitted: toAPIOmitted(e.Omitted), MoreOmitted: int(e.MoreOmitted),
 	}
 	for _, edit := range e.Header {
-		b.Header = append(b.Header, edit.Lines()...)
+		details.Header = append(details.Header, edit.Lines()...)
 	}
-	b.PolicyActions = toAPIPolicyActions(e, b.To)
-	b.Owner = e.Owner().String()
-	b.Application = e.Application.Name
-	b.Tags = MessageTags(e)
+	details.PolicyActions = toAPIPolicyActions(e, details.To)
+	details.Owner = e.Owner().String()
+	details.Application = e.Application.Name
+	details.Tags = MessageTags(e)
 	if e.Trace.TraceID != [16]byte{} {
-		b.Trace = hex.EncodeToString(e.Trace.TraceID[:])
+		details.Trace = hex.EncodeToString(e.Trace.TraceID[:])
 	}
-	return b
+	return details
 }
 
 // envelopeRecipients returns the recipient addresses of e as strings.

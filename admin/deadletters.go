@@ -113,33 +113,33 @@ func (s *Server) listDeadLetters(ctx context.Context, q *api.DeadLetterRequest) 
 // dismissDeadLetters deletes one dead letter or the selected ones.
 func (s *Server) dismissDeadLetters(ctx context.Context, q *api.DismissRequest) (*api.Result, error) {
 	by := actorName(ctx, q.By)
-	to, err := s.parseTarget(ctx, by, q.ID, q.Selection, q.All, s.retainedVisitor(query.DeadLetterRecipients))
+	target, err := s.parseTarget(ctx, by, q.ID, q.Selection, q.All, s.retainedVisitor(query.DeadLetterRecipients))
 	if err != nil {
 		return nil, err
 	}
-	filter, err := to.retainedQuery(query.DeadLetterRecipients)
+	filter, err := target.retainedQuery(query.DeadLetterRecipients)
 	if err != nil {
 		return nil, err
 	}
-	t := s.newResultBuilder(ctx, q.DryRun)
-	t.listIDs = q.ListIDs || !q.DryRun // for the audit record
+	builder := s.newResultBuilder(ctx, q.DryRun)
+	builder.listIDs = q.ListIDs || !q.DryRun // for the audit record
 	excludes := q.ExclusionFunc()
 	// The retention for other recipients, or for bounces that are still queued, does not end.
-	isPartial := func(m query.Retained) bool { return to.id == "" && (m.Partial || m.Undelivered.Waiting > 0) }
-	var mu sync.Mutex // guards t while changeEach runs
+	isPartial := func(m query.Retained) bool { return target.id == "" && (m.Partial || m.Undelivered.Waiting > 0) }
+	var mu sync.Mutex // guards builder while changeEach runs
 	dismiss := func(m query.Retained) error {
-		var only []uint32
+		var recipients []uint32
 		if isPartial(m) {
-			only = m.Recipients
+			recipients = m.Recipients
 		}
-		if err := s.queue.Dismiss(ctx, m.Undelivered.ID, only, by, q.Reason); err != nil {
+		if err := s.queue.Dismiss(ctx, m.Undelivered.ID, recipients, by, q.Reason); err != nil {
 			return err
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		t.listID(&m)
+		builder.listID(&m)
 		if isPartial(m) {
-			t.AddPartial(m.Undelivered.ID, selectedAddresses(&m))
+			builder.AddPartial(m.Undelivered.ID, selectedAddresses(&m))
 		}
 		return nil
 	}
@@ -149,65 +149,66 @@ func (s *Server) dismissDeadLetters(ctx context.Context, q *api.DismissRequest) 
 			switch {
 			case excludes(m.Undelivered.ID):
 			case m.Inseparable:
-				t.add(queue.Effect{ID: m.Undelivered.ID, SkipReason: queue.SkippedInseparable})
+				builder.add(queue.Effect{ID: m.Undelivered.ID, SkipReason: queue.SkippedInseparable})
 			case isPartial(m) && !s.queue.AllowsRecipientActions():
-				t.add(queue.Effect{ID: m.Undelivered.ID, SkipReason: queue.SkippedUntilUpgrade})
+				builder.add(queue.Effect{ID: m.Undelivered.ID, SkipReason: queue.SkippedUntilUpgrade})
 			case q.DryRun:
-				t.addRetained(&m)
+				builder.addRetained(&m)
 			default:
 				dismissed = append(dismissed, m)
 			}
 		}
-		return changeEach(t.Result, dismissed, dismiss)
+		return changeEach(builder.Result, dismissed, dismiss)
 	})
-	if err == nil && to.id != "" && t.Matched == 0 {
-		return nil, fmt.Errorf("%w among the dead letters: %s", leader.ErrNotFound, to.id)
+	if err == nil && target.id != "" && builder.Matched == 0 {
+		return nil, fmt.Errorf("%w among the dead letters: %s", leader.ErrNotFound, target.id)
 	}
-	return partialResult(t.Result, err)
+	return partialResult(builder.Result, err)
 }
 
 // resendAll resends one retained message or the selected ones. A limited caller needs no privilege for it, because
 // it sends only to recipients that have already had a delivery attempt.
 func (s *Server) resendAll(ctx context.Context, q *api.ResendAllRequest) (*api.Result, error) {
-	r := queue.BulkResend{By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun, Excludes: q.ExclusionFunc()}
+	resend := queue.BulkResend{By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun, Excludes: q.ExclusionFunc()}
 	optOuts := func(history []state.Record) (func(mail.Recipient) bool, error) { return s.optOutMatcher(ctx, history) }
-	to, err := s.parseTarget(ctx, r.By, q.ID, q.Selection, q.All, s.retainedVisitor(query.RecipientFilter(q.Only)))
+	target, err := s.parseTarget(ctx, resend.By, q.ID, q.Selection, q.All, s.retainedVisitor(query.RecipientFilter(q.Only)))
 	if err != nil {
 		return nil, err
 	}
-	r.Query, err = to.retainedQuery(query.RecipientFilter(q.Only))
+	resend.Query, err = target.retainedQuery(query.RecipientFilter(q.Only))
 	if err != nil {
 		return nil, err
 	}
-	t := s.newResultBuilder(ctx, q.DryRun)
-	t.listIDs = q.ListIDs || !q.DryRun // for the audit record
+	builder := s.newResultBuilder(ctx, q.DryRun)
+	builder.listIDs = q.ListIDs || !q.DryRun // for the audit record
 	var optedOut optOutList
-	err = s.queue.ResendAll(ctx, r, optOuts, func(e queue.ResendEffect) {
+	err = s.queue.ResendAll(ctx, resend, optOuts, func(e queue.ResendEffect) {
 		optedOut.add(e.OptedOut...)
 		if e.OutcomeUnknown || e.SkipReason != "" {
-			t.add(e.Effect)
+			builder.add(e.Effect)
 		} else {
-			t.addRetained(&e.Original)
+			builder.addRetained(&e.Original)
 		}
 	})
-	optedOut.addWarningTo(t.Result)
+	optedOut.addWarningTo(builder.Result)
 	switch {
-	case err != nil || t.Matched > 0:
-		return partialResult(t.Result, err)
-	case to.id == "" && query.RecipientFilter(q.Only) == query.DeadLetterRecipients:
-		t.Warn("no dead letters match; any that were already resent or dismissed have left the list")
-		return t.Result, nil
-	case to.id == "":
-		t.Warn("no retained message matches; check the selection, and that keep.failed (for failed mail) or keep.content (for all mail) was set at the time")
-		return t.Result, nil
+	case err != nil || builder.Matched > 0:
+		return partialResult(builder.Result, err)
+	case target.id == "" && query.RecipientFilter(q.Only) == query.DeadLetterRecipients:
+		builder.Warn("no dead letters match; any that were already resent or dismissed have left the list")
+		return builder.Result, nil
+	case target.id == "":
+		builder.Warn("no retained message matches; check the selection, and that keep.failed (for failed mail) or keep.content (for all mail) was set at the time")
+		return builder.Result, nil
 	}
-	_, history, err := s.queue.Show(ctx, to.id)
+	// The named message matched nothing. Its history shows whether it has already been resent.
+	_, history, err := s.queue.Show(ctx, target.id)
 	if err != nil {
 		return nil, err
 	}
 	if !slices.ContainsFunc(s.messageView(ctx, history, nil).History, func(r state.Record) bool { return r.Event.Kind() == event.KindResent }) {
-		return nil, fmt.Errorf("%w: %s has no such recipient, or its content was not retained", queue.ErrNotResent, to.id)
+		return nil, fmt.Errorf("%w: %s has no such recipient, or its content was not retained", queue.ErrNotResent, target.id)
 	}
-	t.AddSkipped("already resent, and nothing else is retained", to.id)
-	return t.Result, nil
+	builder.AddSkipped("already resent, and nothing else is retained", target.id)
+	return builder.Result, nil
 }

@@ -20,11 +20,11 @@ type allowedRecipients struct {
 	quarantined bool
 }
 
-// allowedRecipientsOf derives a message's destinations from its history. A recipient is quarantined from the moment that
-// a policy rule holds it until it is released. Dropping or bouncing it does not end that, or a resend or an edit could
-// take the place of the release.
+// allowedRecipientsOf derives from a message's history which of its addresses are clear of quarantine. A recipient is
+// quarantined from the moment that a policy rule holds it until it is released. Dropping or bouncing it does not end
+// that, or a resend or an edit could take the place of the release.
 func allowedRecipientsOf(history []state.Record) *allowedRecipients {
-	d := &allowedRecipients{cleared: map[mail.Address]bool{}}
+	allowed := &allowedRecipients{cleared: map[mail.Address]bool{}}
 	var addresses []mail.Address
 	held := map[uint32]bool{}
 	dropped := map[uint32]bool{}
@@ -38,7 +38,7 @@ func allowedRecipientsOf(history []state.Record) *allowedRecipients {
 			if e.ID != r.ID { // a DSN about the message
 				continue
 			}
-			d.accepted = e
+			allowed.accepted = e
 			for n, to := range e.Envelope.Recipients {
 				add(to.Address, slices.ContainsFunc(e.PolicyActions, func(t event.PolicyAction) bool { return t.Hold && t.AppliesTo(uint32(n)) }))
 			}
@@ -51,6 +51,7 @@ func allowedRecipientsOf(history []state.Record) *allowedRecipients {
 				dropped[n] = true
 			}
 			for _, to := range e.Add {
+				// Replaces is the replaced recipient's index plus 1, or 0. A replacement inherits the quarantine.
 				add(to.Address, to.Replaces > 0 && held[to.Replaces-1])
 				if to.Replaces > 0 {
 					dropped[to.Replaces-1] = true
@@ -66,10 +67,10 @@ func allowedRecipientsOf(history []state.Record) *allowedRecipients {
 		}
 	}
 	for n, a := range addresses {
-		d.cleared[a] = d.cleared[a] || !held[uint32(n)]
-		d.quarantined = d.quarantined || held[uint32(n)]
+		allowed.cleared[a] = allowed.cleared[a] || !held[uint32(n)]
+		allowed.quarantined = allowed.quarantined || held[uint32(n)]
 	}
-	return d
+	return allowed
 }
 
 // privilegesFor returns the privileges that are needed to send the message to an address.

@@ -68,22 +68,23 @@ func (s *Server) parseCursor(q *api.EventPageRequest) (*eventCursor, error) {
 // eventPage returns the events after the request's cursor. If there are none, it waits up to the requested
 // time.
 func (s *Server) eventPage(ctx context.Context, q *api.EventPageRequest) (*api.EventPage, error) {
-	c, err := s.parseCursor(q)
+	cursor, err := s.parseCursor(q)
 	if err != nil {
 		return nil, err
 	}
 	deadline := time.Now().Add(min(time.Duration(q.WaitSeconds)*time.Second, maxEventWait))
 	for {
 		queryTime := s.queue.Now()
-		page, err := s.queue.RecordsAfter(ctx, c.Positions, time.UnixMilli(c.Since), timeOrZero(q.Until))
+		page, err := s.queue.RecordsAfter(ctx, cursor.Positions, time.UnixMilli(cursor.Since), timeOrZero(q.Until))
 		if err != nil {
 			return nil, err
 		}
+		// Every shard has been read to its end, so the cursor is complete up to the replicas' assumed lag.
 		if !page.More && len(page.Unresponsive) == 0 && q.Until == nil {
-			c.CompleteFrom = max(c.CompleteFrom, queryTime.Add(-assumedLag).UnixMilli())
+			cursor.CompleteFrom = max(cursor.CompleteFrom, queryTime.Add(-assumedLag).UnixMilli())
 		}
 		if len(page.Updates) > 0 || !time.Now().Before(deadline) {
-			return &api.EventPage{Events: s.numberedEvents(ctx, page.Updates), Cursor: c.String(), More: page.More, Missing: page.Unresponsive}, nil
+			return &api.EventPage{Events: s.numberedEvents(ctx, page.Updates), Cursor: cursor.String(), More: page.More, Missing: page.Unresponsive}, nil
 		}
 		if page.More && q.Until == nil {
 			continue

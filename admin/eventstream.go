@@ -57,14 +57,15 @@ func (s *Server) streamChronologically(ctx context.Context, id mail.MessageID, r
 	if err := cmp.Or(checkFilter("sender", req.Sender, textutil.CheckLiteralName), checkFilter("recipient", req.Recipient, textutil.CheckLiteralName)); err != nil {
 		return err
 	}
-	c := &eventStream{
+	stream := &eventStream{
 		server: s, request: req, send: send, sent: map[string]bool{}, senders: map[mail.MessageID]mail.Address{}, startedAt: time.Now(),
 		recipients: recipientCache{server: s},
 	}
-	c.rejections = s.newRejectionEvents(ctx, req, send)
+	stream.rejections = s.newRejectionEvents(ctx, req, send)
 	if req.Rejections {
-		return c.rejections.streamRejections(ctx, req.Follow)
+		return stream.rejections.streamRejections(ctx, req.Follow)
 	}
+	// Start following before the history is read, so that no event falls between the two.
 	var follow recordFollower
 	if req.Follow {
 		ctx, cancel := context.WithCancel(ctx)
@@ -74,20 +75,20 @@ func (s *Server) streamChronologically(ctx context.Context, id mail.MessageID, r
 		defer cancel()
 	}
 	if !req.Follow || req.Since != nil {
-		if err := c.sendHistory(ctx, id); err != nil {
+		if err := stream.sendHistory(ctx, id); err != nil {
 			return withConnectCode(err)
 		}
 	}
 	if !req.Follow {
 		return nil
 	}
-	c.caughtUpAt = time.Now().Add(maxClockSkew)
+	stream.caughtUpAt = time.Now().Add(maxClockSkew)
 	for {
 		records, err := follow.next(ctx)
 		if err != nil {
 			return withConnectCode(err)
 		}
-		if err := c.rejections.sendNew(ctx); err != nil && ctx.Err() == nil {
+		if err := stream.rejections.sendNew(ctx); err != nil && ctx.Err() == nil {
 			return err
 		}
 		if ctx.Err() != nil {
@@ -97,7 +98,7 @@ func (s *Server) streamChronologically(ctx context.Context, id mail.MessageID, r
 			if id != "" && r.ID != id {
 				continue
 			}
-			if err := c.sendRecord(ctx, r); err != nil {
+			if err := stream.sendRecord(ctx, r); err != nil {
 				return err
 			}
 		}
@@ -195,6 +196,7 @@ func (s *eventStream) push(ctx context.Context, history []state.Record) {
 	if len(history) == 0 || (s.request.Sender != "" && !s.matchesSender(ctx, history[0])) {
 		return
 	}
+	// Records use the original recipients until an expansion or an edit changes them.
 	to := HistoryRecipients(history[:1])
 	all := HistoryRecipients(history)
 	for _, r := range history {
@@ -267,6 +269,7 @@ func (s *eventStream) sendBefore(ctx context.Context, end time.Time) error {
 		if err := s.rejections.sendBefore(ctx, r.At); err != nil {
 			return err
 		}
+		// Remember recent records, so that sendRecord does not repeat them.
 		if s.request.Follow && r.At.After(s.startedAt.Add(-maxClockSkew)) {
 			s.sent[recordKey(r.Record)] = true
 		}

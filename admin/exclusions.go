@@ -31,6 +31,7 @@ func checkQueryForChange(ctx context.Context, q api.Selection, selected query.Se
 	if visit == nil {
 		return nil
 	}
+	// Check each negated term that could have been meant as a part of a name.
 	for _, t := range query.Terms {
 		excluded := t
 		excluded.Negated = false

@@ -29,7 +29,8 @@ func permissionDeniedf(format string, args ...any) error {
 	return connect.NewError(connect.CodePermissionDenied, fmt.Errorf("permission denied: "+format, args...))
 }
 
-// ownsMessage reports whether a message exists and belongs to one of the caller's applications.
+// ownsMessage reports whether a message exists and belongs to one of the caller's applications. A message that consists
+// only of copies does not count.
 func (s *Server) ownsMessage(ctx context.Context, id mail.MessageID) (bool, error) {
 	m, records, err := s.queue.Show(ctx, id)
 	switch {
@@ -137,8 +138,8 @@ func (s *Server) showOwn(ctx context.Context, q *api.ShowRequest) (*api.ShowResp
 // visibleWaitKinds lists the kinds of wait reasons whose text is about the waiting message alone.
 var visibleWaitKinds = []string{"release", "time", "date", "sweep", "connection"}
 
-// hideSharedReasons removes the text of the other wait reasons, which can quote a reply to another message, and that
-// of a hold by a rule whose name the caller cannot see.
+// hideSharedReasons clears the text of each wait reason whose kind is not in visibleWaitKinds, since it can quote a
+// reply to another message, and that of a hold by a rule whose name the caller cannot see.
 func hideSharedReasons(m *api.Message) {
 	isSecretHold := func(a api.PolicyAction) bool { return a.Hold && a.Rule == "" }
 	for i := range m.Recipients {

@@ -71,7 +71,8 @@ func (s *Server) streamOwnEvents(ctx context.Context, q *connect.Request[api.Eve
 // maxSkipTime is how long one request skips pages that have only other applications' events.
 const maxSkipTime = 10 * time.Second
 
-// eventPageOwn is eventPage for a limited caller.
+// eventPageOwn is eventPage for a limited caller. It returns only the events of the caller's applications, skips pages
+// without any for up to maxSkipTime, and seals the cursor. It modifies q.
 func (s *Server) eventPageOwn(ctx context.Context, q *api.EventPageRequest) (page *api.EventPage, err error) {
 	q.Cursor, err = s.cursors.unseal(q.Cursor)
 	if err != nil {

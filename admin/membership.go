@@ -103,7 +103,7 @@ func (s *Server) upgradeStatus(context.Context, *struct{}) (*api.Upgrade, error)
 // finishUpgrade enables the newest format version that all members support, and returns the resulting upgrade
 // status.
 func (s *Server) finishUpgrade(ctx context.Context, q *struct{}) (*api.FinishUpgradeResponse, error) {
-	current := s.hasCurrentMap(ctx)
+	mapWasCurrent := s.hasCurrentMap(ctx)
 	before, err := s.upgradeStatus(ctx, q)
 	if err != nil {
 		return nil, err
@@ -127,7 +127,8 @@ func (s *Server) finishUpgrade(ctx context.Context, q *struct{}) (*api.FinishUpg
 		return nil, err
 	}
 	out := &api.FinishUpgradeResponse{Upgrade: *after, Changed: 1}
-	if current && before.CommonFormatVersion <= before.FormatVersion && after.FormatVersion == before.FormatVersion {
+	// Report no change only if the map was known to be current and had no newer version to enable.
+	if mapWasCurrent && before.CommonFormatVersion <= before.FormatVersion && after.FormatVersion == before.FormatVersion {
 		out.Changed = 0
 	}
 	return out, nil

@@ -19,8 +19,9 @@ const (
 	nameCheckLimit   = 200
 )
 
-// checkName returns a warning unless the caller can see queued or completed mail that term finds and matches
-// accepts. subject is the kind of name in term, and consequence is a clause that follows if there is no such mail.
+// checkName searches the caller's queued and completed mail for term, and returns "" if a result satisfies matches.
+// Otherwise it returns a warning. subject is the kind of name in term, and consequence a clause to add if there is no
+// such mail.
 func (s *Server) checkName(ctx context.Context, subject string, term syntax.Term, matches func(search.Result) bool, consequence string) string {
 	ctx, cancel := context.WithTimeout(ctx, nameCheckTimeout)
 	defer cancel()

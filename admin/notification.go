@@ -12,7 +12,8 @@ import (
 	"quorumta/queue/state"
 )
 
-// addNotification adds the state of a message's bounces to out, if the history has a failure.
+// addNotification adds the state of a message's bounces to out, if the history has a failure. It also adds whether, and
+// until when, the failed message is retained.
 func (s *Server) addNotification(ctx context.Context, out *api.ShowResponse, history []state.Record) error {
 	if !slices.ContainsFunc(history, func(r state.Record) bool { _, failure := event.BounceLinkOf(r.Event); return failure }) {
 		return nil
@@ -24,17 +25,17 @@ func (s *Server) addNotification(ctx context.Context, out *api.ShowResponse, his
 		out.Bounces = append(out.Bounces, b.ID)
 		n.Bounces = append(n.Bounces, api.Bounce{ID: b.ID, To: b.To.String(), State: api.BounceState(b.State), Reply: b.Reply.Describe()})
 	}
-	u, err := s.queue.Undelivered(ctx, history[0].ID)
+	undelivered, err := s.queue.Undelivered(ctx, history[0].ID)
 	if err != nil {
 		return err
 	}
-	if u == nil {
+	if undelivered == nil {
 		s.confirmRetention(ctx, out, history[0].ID)
 		return nil
 	}
 	n.Retained = true
-	n.DeadLetter = u.IsDeadLetter()
-	if until := s.queue.DeadLetterExpiry(u); out.Message == nil && (out.RetainedUntil == nil || until.After(out.RetainedUntil.Time)) {
+	n.DeadLetter = undelivered.IsDeadLetter()
+	if until := s.queue.DeadLetterExpiry(undelivered); out.Message == nil && (out.RetainedUntil == nil || until.After(out.RetainedUntil.Time)) {
 		out.RetainedUntil = optionalTime(until)
 	}
 	return nil

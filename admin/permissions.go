@@ -104,8 +104,8 @@ func (s *Server) authorize(next http.Handler, conns *connTracker) http.Handler {
 		if r.TLS != nil {
 			s.auditCredentials(r, principal)
 			conns.add(r, principal, func() bool {
-				now := s.authenticate(r)
-				return !now.IsZero() && (principal.Role == "" || now.HasRole(principal.Role))
+				current := s.authenticate(r)
+				return !current.IsZero() && (principal.Role == "" || current.HasRole(principal.Role))
 			})
 		}
 		h.ServeHTTP(w, r.WithContext(ctx))

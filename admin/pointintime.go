@@ -89,6 +89,8 @@ func messageAt(previous query.PastState, at time.Time) api.Message {
 	out := ToAPIMessage(previous.Message, at)
 	for i := range previous.Recipients {
 		r := &previous.Recipients[i]
+		// The kinds are "answer" (being delivered), "date" (scheduled by the sender), "time" (waiting for a retry) and
+		// "sweep" (due, but not yet attempted).
 		w := &api.WaitReason{}
 		switch {
 		case r.Phase == state.InFlight:

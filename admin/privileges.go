@@ -76,21 +76,21 @@ func (s *Server) loadAllowedRecipients(ctx context.Context, requestedID mail.Mes
 }
 
 // applyOwnAction is applyAction for a limited caller. It checks the release of named recipients; any other release is
-// restricted by change.
+// restricted by applyChange.
 func (s *Server) applyOwnAction(ctx context.Context, q *api.ActionRequest) (*api.Result, error) {
 	if q.Action == api.ActionRelease && q.ID != "" && len(q.Recipients) > 0 {
-		m, err := s.loadAllowedRecipients(ctx, q.ID)
+		allowed, err := s.loadAllowedRecipients(ctx, q.ID)
 		if err != nil {
 			return nil, err
 		}
-		if err := s.requirePrivilege(ctx, api.PrivilegeReleaseQuarantine, m.accepted); err != nil && m.quarantined {
+		if err := s.requirePrivilege(ctx, api.PrivilegeReleaseQuarantine, allowed.accepted); err != nil && allowed.quarantined {
 			return nil, err
 		}
 	}
 	return s.applyAction(ctx, q)
 }
 
-// warnOfKeptQuarantine adds a warning to done if c has released a message, but not all of its recipients.
+// warnOfKeptQuarantine adds a warning to result if c has released a message, but not all of its recipients.
 func warnOfKeptQuarantine(result *api.Result, c queue.Change, e queue.Effect) {
 	const warning = `recipients that a policy rule holds stay on hold, because you lack the privilege "` + api.PrivilegeReleaseQuarantine + `"`
 	if c.Action != queue.ActionRelease || e.SkipReason != "" || slices.Contains(result.Warnings, warning) {

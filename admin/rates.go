@@ -43,8 +43,8 @@ func (s *Server) listRates(ctx context.Context, q *api.RatesRequest) (*api.Rates
 // hiddenName replaces a key that only admins may list.
 const hiddenName = "(name hidden)"
 
-// hideTypedNames hides the keys of failed logins, except for IP addresses and networks. Any other key may contain
-// a password that was typed as a name.
+// hideTypedNames hides the keys of failed logins, except for IP addresses and networks. Any other key may contain a
+// password that was typed as a name. It modifies counts in place.
 func hideTypedNames(counts []api.RateCount) {
 	for i, c := range counts {
 		_, addressErr := netip.ParseAddr(c.Key)

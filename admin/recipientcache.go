@@ -58,6 +58,7 @@ func (c *recipientCache) lookup(ctx context.Context, r state.Record) (*visibleRe
 	if e, ok := r.Event.(*event.Expanded); ok && cached && c.extend(ctx, r.ID, e) {
 		return &visibleRecord{r, c.entries[r.ID]}, nil
 	}
+	// c.partial caches the last message whose history is partly hidden from the caller.
 	if known := c.partial.history; len(known) > 0 && known[0].ID == r.ID {
 		if position := indexOfRecord(known, r); position >= 0 {
 			return c.partial.visible(position), nil
@@ -71,6 +72,7 @@ func (c *recipientCache) lookup(ctx context.Context, r state.Record) (*visibleRe
 		var err error
 		_, history, err = c.server.queue.Show(ctx, r.ID)
 		switch {
+		// An unlimited caller may see the record even if its history cannot be read.
 		case err != nil && c.server.callerScope(ctx) == nil:
 			return &visibleRecord{r, to}, nil
 		case errors.Is(err, leader.ErrNotFound):
@@ -95,13 +97,14 @@ func (c *recipientCache) lookup(ctx context.Context, r state.Record) (*visibleRe
 }
 
 // extend makes the cached recipients of a message include those of an expansion, of which a large list has hundreds. It
-// returns false if that takes the history.
+// returns false if the history must be read instead.
 func (c *recipientCache) extend(ctx context.Context, id mail.MessageID, e *event.Expanded) bool {
 	to := c.entries[id]
 	mayHide := slices.ContainsFunc(e.Children, func(child event.Child) bool { return child.Copy || child.SkipHandling })
 	switch {
 	case e.ExpectedCount == 0, mayHide && c.server.callerScope(ctx) != nil:
 		return false
+	// ExpectedCount is the number of recipients before the expansion.
 	case int(e.ExpectedCount) == len(to):
 		for _, child := range e.Children {
 			to = append(to, childName(child))

@@ -64,6 +64,7 @@ func (s *Server) searchRejections(ctx context.Context, q *api.SearchRequest) (*a
 
 // toAPIRejection converts a rejection record to its API form.
 func toAPIRejection(r *rejectlog.Rejection) api.Rejection {
+	// A search returns the records before its cursor, so adding 1 makes it start with this one.
 	return api.Rejection{
 		Cursor: strconv.FormatInt(r.At.UnixMicro()+1, 10),
 		At:     api.Time{Time: r.At}, Node: r.Node, Count: r.Count, Since: optionalTime(r.Since), Stage: r.Stage, From: r.From, To: r.To, Rule: r.Rule, Reply: r.Reply,

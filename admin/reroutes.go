@@ -51,6 +51,7 @@ func (s *Server) warnOfOlderNodes(result *api.Result, hosts []string) {
 func (s *Server) rerouteDomain(ctx context.Context, q *api.Reroute) (*api.Result, error) {
 	by := actorName(ctx, q.By)
 	domain := mail.Fold(q.Domain)
+	// Validate the domain by parsing an address in it.
 	a, err := mail.ParseAddress("postmaster@" + domain)
 	switch {
 	case by == "":
@@ -63,15 +64,15 @@ func (s *Server) rerouteDomain(ctx context.Context, q *api.Reroute) (*api.Result
 	if err := s.checkHosts(q.Hosts); err != nil {
 		return nil, err
 	}
-	n := state.Entry{Key: s.sites.ReroutePrefix + domain, Value: strings.Join(q.Hosts, " "), By: by, Reason: q.Reason, Until: timeOrZero(q.Until)}
+	entry := state.Entry{Key: s.sites.ReroutePrefix + domain, Value: strings.Join(q.Hosts, " "), By: by, Reason: q.Reason, Until: timeOrZero(q.Until)}
 	if len(q.Hosts) > 0 {
-		done, err := s.setEntry(ctx, n)
-		s.warnOfOlderNodes(done, q.Hosts)
-		return done, err
+		result, err := s.setEntry(ctx, entry)
+		s.warnOfOlderNodes(result, q.Hosts)
+		return result, err
 	}
-	done, err := s.removeEntry(ctx, n.Key, by, q.Reason)
-	if err == nil && done.Changed == 0 {
-		done.Warn("the domain " + domain + " has no routing override; quorumta site list shows the overrides")
+	result, err := s.removeEntry(ctx, entry.Key, by, q.Reason)
+	if err == nil && result.Changed == 0 {
+		result.Warn("the domain " + domain + " has no routing override; quorumta site list shows the overrides")
 	}
-	return done, err
+	return result, err
 }

@@ -44,7 +44,8 @@ func (s *Server) resendsOf(ctx context.Context, history []state.Record) (list []
 	return list
 }
 
-// resentRecipients returns the outcome of each recipient of a resent message.
+// resentRecipients returns the outcome of each recipient of a resent message. An alias gets the worst outcome among its
+// members.
 func resentRecipients(v *search.View) []api.ResentRecipient {
 	to := HistoryRecipients(v.History)
 	recipients := search.Recipients(v.History, v.Message, time.Now())
@@ -56,6 +57,7 @@ func resentRecipients(v *search.View) []api.ResentRecipient {
 		if recipient.Outcome == "" || r.State != search.Expanded {
 			recipient.Outcome = resentOutcome(&r)
 		}
+		// Parent is the parent's index plus 1, or 0.
 		if r.Parent == 0 || r.Copy {
 			continue
 		}

@@ -89,7 +89,7 @@ func singleChangeResult(err error) (*api.Result, error) {
 	return api.ChangedResult(1), nil
 }
 
-// partialResult returns the response to a command that ended with err after it had counted done. If it has changed
+// partialResult returns the response to a command that ended with err after it had produced result. If it has changed
 // something, the error is part of the result, because older clients would not see the count otherwise.
 func partialResult(result *api.Result, err error) (*api.Result, error) {
 	if err == nil || result.Changed == 0 || result.DryRun {

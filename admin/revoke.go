@@ -107,6 +107,7 @@ func (s *Server) findWebUser(ctx context.Context, name string) (user WebUser) {
 	if s.ui.users != nil && !blocked {
 		user = s.ui.users(ctx, name)
 	}
+	// A recent login in the audit log, after any revocation, means that a session may still exist.
 	if user != KnownWebUser && s.records.Audit != nil {
 		recent := audit.Filter{Since: s.node.Now().Add(-maxSessionOverrun), Classes: []audit.Class{audit.Login}}
 		s.records.Audit.Each(ctx, recent, func(r *audit.Record) bool {
@@ -127,39 +128,39 @@ func (s *Server) revokeAccess(ctx context.Context, q *api.RevokeRequest) (*api.R
 	if err := s.syncMap(ctx); err != nil {
 		return nil, err
 	}
-	m := s.node.Map()
+	clusterMap := s.node.Map()
 	by := actorName(ctx, q.By)
-	done := &api.Result{}
+	result := &api.Result{}
 	user := s.findWebUser(ctx, q.Name)
-	canBlock := user != NoWebUser && m.FormatVersion >= formatversion.Revocations
+	canBlock := user != NoWebUser && clusterMap.FormatVersion >= formatversion.Revocations
 	if user != NoWebUser && !canBlock {
-		done.RemainingAccess = []string{"web UI logins and sessions, until the upgrade is finished: remove the name from web.roles and web.teams, or run quorumta cluster upgrade finish and repeat this command"}
+		result.RemainingAccess = []string{"web UI logins and sessions, until the upgrade is finished: remove the name from web.roles and web.teams, or run quorumta cluster upgrade finish and repeat this command"}
 	}
 	switch {
-	case m.HasAccess(q.Name) || (!canBlock && !q.Ensure): // without a certificate or token, this fails
+	case clusterMap.HasAccess(q.Name) || (!canBlock && !q.Ensure): // without a certificate or token, this fails
 		if err := s.node.Revoke(ctx, q.Name, by); err != nil {
-			return nil, asPreconditionError(withRemaining(err, done.RemainingAccess))
+			return nil, asPreconditionError(withRemaining(err, result.RemainingAccess))
 		}
-		kept := slices.DeleteFunc(slices.Clone(m.Access), func(a control.Access) bool { return strings.EqualFold(a.Name, q.Name) })
-		done.AddChanged(max(1, len(m.Access)-len(kept)))
+		kept := slices.DeleteFunc(slices.Clone(clusterMap.Access), func(a control.Access) bool { return strings.EqualFold(a.Name, q.Name) })
+		result.AddChanged(max(1, len(clusterMap.Access)-len(kept)))
 	case !canBlock:
-		done.Add(*api.UnchangedResult("no certificate or token has this name, or all are already revoked"))
+		result.Add(*api.UnchangedResult("no certificate or token has this name, or all are already revoked"))
 	case user == PossibleWebUser:
-		done.Warn("no certificate, token, password file or recent login has the name " + q.Name + "; check its spelling")
+		result.Warn("no certificate, token, password file or recent login has the name " + q.Name + "; check its spelling")
 	}
 	if canBlock {
 		if err := s.storeRevocation(ctx, revocation{Name: mail.FoldLogin(q.Name), At: s.node.Now().UTC()}, by); err != nil {
-			return done, fmt.Errorf("cannot revoke the web UI logins and sessions of %s: %w", q.Name, err)
+			return result, fmt.Errorf("cannot revoke the web UI logins and sessions of %s: %w", q.Name, err)
 		}
-		done.AddChanged(1)
+		result.AddChanged(1)
 	}
 	for _, node := range s.confirmAccess(ctx) {
-		done.RemainingAccess = append(done.RemainingAccess, "access through "+node+", which has not confirmed the revocation and applies it when it catches up; to check again, repeat the command with --ensure")
+		result.RemainingAccess = append(result.RemainingAccess, "access through "+node+", which has not confirmed the revocation and applies it when it catches up; to check again, repeat the command with --ensure")
 	}
-	if done.Changed > 0 {
-		done.RemainingAccess = append(done.RemainingAccess, s.remainingAccess(q.Name)...)
+	if result.Changed > 0 {
+		result.RemainingAccess = append(result.RemainingAccess, s.remainingAccess(q.Name)...)
 	}
-	return done, nil
+	return result, nil
 }
 
 // confirmAccess waits briefly until all nodes enforce the grants, revocations and blocked names that have been committed

@@ -144,7 +144,7 @@ func siteMatchesName(site *api.Site, name string) bool {
 	return netutil.NextHopHasHost(site.Key, name) || slices.ContainsFunc(names, func(candidate string) bool { return strings.EqualFold(candidate, name) })
 }
 
-// isRerouted reports whether all domains that a destination has been rejecting were rerouted after its last
+// isRerouted reports whether all domains that a destination has been rejecting permanently were rerouted after its last
 // rejection.
 func isRerouted(site *api.Site, reroutes []api.Reroute) bool {
 	last := site.LastFailure()
@@ -162,8 +162,8 @@ func (s *Server) warmUps(name string, sites []api.Site) []api.WarmUp {
 		return nil
 	}
 	return slices.DeleteFunc(s.sites.WarmUps(), func(w api.WarmUp) bool {
-		exists := slices.ContainsFunc(sites, func(x api.Site) bool { return x.Provider == w.Provider })
-		return name != "" && !exists && !strings.EqualFold(w.Address, name) && !strings.EqualFold(w.Provider, name)
+		servesSite := slices.ContainsFunc(sites, func(x api.Site) bool { return x.Provider == w.Provider })
+		return name != "" && !servesSite && !strings.EqualFold(w.Address, name) && !strings.EqualFold(w.Provider, name)
 	})
 }
 

@@ -55,6 +55,7 @@ func (s *Server) findSuppressions(f *api.SuppressionFilter) ([]state.Entry, erro
 	for _, a := range addresses {
 		named[a.Key()] = true
 		isSuppressed := func(entry state.Entry) bool { return strings.HasSuffix(entry.Key, "/"+a.Key()) }
+		// An address that looks like a pattern is accepted only if it is suppressed literally.
 		if textutil.CheckLiteralName(a.String()) != nil && !slices.ContainsFunc(s.queue.ListEntries(SuppressionKeyPrefix), isSuppressed) {
 			return nil, invalidArgumentf("%s is not suppressed, and patterns are not supported; give a whole address, or use --domain %s", a, a.Domain)
 		}

@@ -159,26 +159,26 @@ func (s *Server) checkSuspension(ctx context.Context, subject, name string) stri
 // resumeDelivery ends a suspension. For a destination, it also clears its adaptive throttling and retries its hosts. It
 // warns about the suspensions that the operator may have meant.
 func (s *Server) resumeDelivery(ctx context.Context, key, subject, name, by, reason string) (*api.Result, error) {
-	done, err := s.removeEntry(ctx, key, by, reason)
+	result, err := s.removeEntry(ctx, key, by, reason)
 	if err != nil {
 		return nil, err
 	}
 	if subject == "site" {
-		if err := s.resetDestination(ctx, name, by, reason, done); err != nil {
-			return done, err
+		if err := s.resetDestination(ctx, name, by, reason, result); err != nil {
+			return result, err
 		}
 	}
-	if done.Changed == 0 {
-		done.Warn(fmt.Sprintf("the %s %s is not suspended; quorumta site list shows the suspensions", subject, name))
+	if result.Changed == 0 {
+		result.Warn(fmt.Sprintf("the %s %s is not suspended; quorumta site list shows the suspensions", subject, name))
 	}
-	for _, n := range s.queue.ListEntries(s.sites.SuspensionPrefix) {
-		otherSubject, other, ok := s.sites.Parse(n.Key)
+	for _, entry := range s.queue.ListEntries(s.sites.SuspensionPrefix) {
+		otherSubject, other, ok := s.sites.Parse(entry.Key)
 		related := other == name || netutil.NextHopHasHost(other, name) || netutil.NextHopHasHost(name, other) || strings.HasSuffix(name, "@"+other)
-		if ok && related && n.Key != key {
-			done.Warn(fmt.Sprintf("the %s %s is still suspended; to end that, run quorumta site resume %s%q", otherSubject, other, subjectFlag(otherSubject), other))
+		if ok && related && entry.Key != key {
+			result.Warn(fmt.Sprintf("the %s %s is still suspended; to end that, run quorumta site resume %s%q", otherSubject, other, subjectFlag(otherSubject), other))
 		}
 	}
-	return done, nil
+	return result, nil
 }
 
 // subjectFlag returns the flag of "site resume" that selects a subject, followed by a space.
@@ -190,7 +190,7 @@ func subjectFlag(subject string) string {
 }
 
 // resetDestination clears the adaptive throttling and the backoff of the destinations with a name, and counts both
-// in done.
+// in result.
 func (s *Server) resetDestination(ctx context.Context, name, by, reason string, result *api.Result) error {
 	list := s.LocalSites(name)
 	hosts := map[string]bool{name: true}

@@ -90,7 +90,8 @@ func (c *Content) grow(n int) error {
 // textWriter adds text to content. It starts a new segment when one is full, so that growing copies nothing.
 type textWriter struct{ *Content }
 
-// Write implements io.Writer.
+// Write implements io.Writer. It appends to the last text segment, or starts a new one of twice the capacity, up to 256
+// KiB.
 func (w textWriter) Write(text []byte) (int, error) {
 	if err := w.grow(len(text)); err != nil {
 		return 0, err

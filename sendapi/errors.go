@@ -25,7 +25,7 @@ var httpStatuses = map[connect.Code]int{
 	connect.CodeCanceled: 499, // as Connect has it
 }
 
-// rejectRequest sends an error response without reading the whole request. It then discards up to rest bytes of the
+// rejectRequest sends an error response without reading the whole request. It then discards up to maxDrainBytes of the
 // body, because many clients read the response only after sending everything and would otherwise see just a
 // broken connection.
 func (s *Server) rejectRequest(w http.ResponseWriter, r *http.Request, err error, maxDrainBytes int64) {

@@ -30,6 +30,7 @@ func linkEscaping(e escaping, text string) escaping {
 			e = verbatim
 		case c == '=' && e == inURLPath:
 			e = inURLParameter
+		// The host ends at the first slash that is not part of "://". "?" and "&" start a parameter's name.
 		case c == '&' || c == '?' || (c == '/' && e == atURLStart && !strings.HasSuffix(text[:i], ":") && !strings.HasSuffix(text[:i], ":/")):
 			e = inURLPath
 		}
@@ -44,6 +45,7 @@ func (e escaping) length(value string) int {
 	case verbatim:
 		return n
 	case inHTML: // as html.EscapeString does
+		// "&lt;" and "&gt;" add 3 bytes each; "&amp;", "&#39;" and "&#34;" add 4.
 		n += 3*(strings.Count(value, "<")+strings.Count(value, ">")) +
 			4*(strings.Count(value, "&")+strings.Count(value, "'")+strings.Count(value, `"`))
 	default:

@@ -93,6 +93,7 @@ func (s *Server) listEvents(ctx context.Context, q *Follow) (*Events, error) {
 		if err != nil {
 			return nil, err
 		}
+		// The key may have been revoked during the wait.
 		if !callerOf(ctx).keyValid() {
 			return nil, unknownKeyError()
 		}

@@ -72,6 +72,7 @@ type follower struct {
 // run resumes from the saved checkpoint, and reads and handles events until ctx is canceled.
 func (f *follower) run(ctx context.Context) {
 	f.checkpoint = f.server.loadCheckpoint(f.application, f.name)
+	// Discard a checkpoint that was saved for another start time.
 	if !f.Since.Equal(f.since) {
 		f.checkpoint = checkpoint{Since: f.since}
 	}
@@ -84,9 +85,10 @@ func (f *follower) run(ctx context.Context) {
 	// Checkpoint the first events immediately, because this node may not run the follower for long.
 	lastCheckpoint := time.Now().Add(-checkpointInterval)
 	interval := idleCheckpointInterval
-	idle := webhookPollInterval
+	pollInterval := webhookPollInterval
+	// The follower without a webhook name adds suppressions.
 	if f.name == "" {
-		idle = suppressPollInterval
+		pollInterval = suppressPollInterval
 	}
 	for ctx.Err() == nil {
 		hasEvents := f.read(ctx)
@@ -103,7 +105,7 @@ func (f *follower) run(ctx context.Context) {
 			}
 		}
 		if !hasEvents {
-			timeutil.Sleep(ctx, idle)
+			timeutil.Sleep(ctx, pollInterval)
 		} else if f.readPause > 0 {
 			timeutil.Sleep(ctx, f.readPause)
 		}
@@ -301,11 +303,11 @@ func (s *Server) autoSuppress(ctx context.Context, application string, t appEven
 		if e.FeedbackType != "" {
 			reason = admin.ComplaintReason + e.FeedbackType
 		}
-		n := state.Entry{Reason: strings.ToValidUTF8(reason[:min(len(reason), maxReasonLen)], ""), Until: t.Event().At.Add(s.o.SuppressionTime)}
-		if !n.Until.After(s.now()) {
+		entry := state.Entry{Reason: strings.ToValidUTF8(reason[:min(len(reason), maxReasonLen)], ""), Until: t.Event().At.Add(s.o.SuppressionTime)}
+		if !entry.Until.After(s.now()) {
 			continue
 		}
-		_, err = s.suppress(ctx, application, a, n, e.EventID)
+		_, err = s.suppress(ctx, application, a, entry, e.EventID)
 		if errors.Is(err, kv.ErrFull) { // the only cost is another rejection later
 			s.o.Log.WarnContext(ctx, "cannot suppress a recipient because the suppression list is full", "application", application, "id", t.Event().ID, "error", err)
 			continue

@@ -109,51 +109,51 @@ func (f *follower) processQueues(ctx context.Context, queues []*messageQueue, fu
 }
 
 // processQueue handles a queue's events until one fails, and then schedules a retry. It returns the last
-// response. If full is set, newly rejected events are dropped.
-func (f *follower) processQueue(ctx context.Context, l *messageQueue, full bool) (response string) {
-	for len(l.events) > 0 && ctx.Err() == nil {
-		t := &l.events[0]
+// response. If tooManyRejected is set, newly rejected events are dropped.
+func (f *follower) processQueue(ctx context.Context, pending *messageQueue, tooManyRejected bool) (response string) {
+	for len(pending.events) > 0 && ctx.Err() == nil {
+		next := &pending.events[0]
 		lastResponse := ""
-		err := f.reloadHistory(ctx, l)
+		err := f.reloadHistory(ctx, pending)
 		if errors.Is(err, leader.ErrNotFound) { // expired from the history
-			l.events = nil
+			pending.events = nil
 			return response
 		}
 		if err == nil {
-			e := newAppEvent(t, l.visible)
-			l.visible = e.visible
+			e := newAppEvent(next, pending.visible)
+			pending.visible = e.visible
 			lastResponse, err = f.handle(ctx, e)
 		}
 		response = cmp.Or(lastResponse, response)
 		if err == nil {
-			l.removeFirst()
-			l.backoff = 0
-			l.rejected = false
+			pending.removeFirst()
+			pending.backoff = 0
+			pending.rejected = false
 			continue
 		}
 		if ctx.Err() != nil {
 			return response
 		}
-		refused := errors.Is(err, errEventRejected)
-		attrs := []any{"application", f.application, "webhook", f.name, "id", l.id, "error", err}
-		if full && refused && !l.rejected {
+		rejected := errors.Is(err, errEventRejected)
+		attrs := []any{"application", f.application, "webhook", f.name, "id", pending.id, "error", err}
+		if tooManyRejected && rejected && !pending.rejected {
 			f.server.o.Log.WarnContext(ctx, "dropping webhook event because too many rejected events are waiting to be retried", attrs...)
-			l.removeFirst()
+			pending.removeFirst()
 			continue
 		}
-		if t.History != nil && f.server.now().Sub(t.Event().At) > f.server.o.HistoryRetention() {
+		if next.History != nil && f.server.now().Sub(next.Event().At) > f.server.o.HistoryRetention() {
 			f.server.o.Log.WarnContext(ctx, "dropping webhook event because it could not be delivered within the history retention period", attrs...)
-			l.removeFirst()
+			pending.removeFirst()
 			continue
 		}
-		l.failure = cmp.Or(lastResponse, l.failure)
-		l.backoff = min(max(2*l.backoff, minBackoff), maxBackoff)
-		l.nextAttempt = time.Now().Add(l.backoff)
-		l.rejected = l.rejected || refused
-		if l.rejected {
-			l.dropHistory()
+		pending.failure = cmp.Or(lastResponse, pending.failure)
+		pending.backoff = min(max(2*pending.backoff, minBackoff), maxBackoff)
+		pending.nextAttempt = time.Now().Add(pending.backoff)
+		pending.rejected = pending.rejected || rejected
+		if pending.rejected {
+			pending.dropHistory()
 		}
-		f.server.o.Log.InfoContext(ctx, "webhook delivery failed and will be retried", append(attrs, "next", l.backoff.String())...)
+		f.server.o.Log.InfoContext(ctx, "webhook delivery failed and will be retried", append(attrs, "next", pending.backoff.String())...)
 		return response
 	}
 	return response

@@ -123,12 +123,12 @@ func (w *webhookSender) send(ctx context.Context, e *Event) (response string, er
 		return "", err
 	}
 	now := w.server.now()
-	at := strconv.FormatInt(now.Unix(), 10)
+	timestamp := strconv.FormatInt(now.Unix(), 10)
 	r.Header = http.Header{
 		"Content-Type": {"application/json"}, "User-Agent": {"quorumta"},
-		"Webhook-Id": {e.EventID}, "Webhook-Timestamp": {at}, "Webhook-Signature": {w.sign(now, e.EventID+"."+at+".", body)},
+		"Webhook-Id": {e.EventID}, "Webhook-Timestamp": {timestamp}, "Webhook-Signature": {w.sign(now, e.EventID+"."+timestamp+".", body)},
 	}
-	a, err := w.server.client.Do(r)
+	reply, err := w.server.client.Do(r)
 	if err != nil {
 		var urlErr *url.Error // url.Error includes the URL, which may contain a secret
 		if errors.As(err, &urlErr) {
@@ -137,10 +137,10 @@ func (w *webhookSender) send(ctx context.Context, e *Event) (response string, er
 		response = "no answer: " + err.Error()
 		return mail.Printable(response[:min(len(response), maxResponseText)]), err
 	}
-	_, _ = io.CopyN(io.Discard, a.Body, 64<<10) // so that the connection can be reused
-	_ = a.Body.Close()
-	response = mail.Printable(a.Status[:min(len(a.Status), maxResponseText)])
-	if a.StatusCode/100 != 2 {
+	_, _ = io.CopyN(io.Discard, reply.Body, 64<<10) // so that the connection can be reused
+	_ = reply.Body.Close()
+	response = mail.Printable(reply.Status[:min(len(reply.Status), maxResponseText)])
+	if reply.StatusCode/100 != 2 {
 		result = "refused"
 		return response, fmt.Errorf("%w with HTTP status %s", errEventRejected, response)
 	}

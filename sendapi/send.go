@@ -159,7 +159,7 @@ func (s *submission) encodeMessage(l *MIMEMessage, maxSize int64) (err error) {
 	return err
 }
 
-// prepare validates q and returns its envelope and the letter to encode. Only a raw message has its content
+// prepare validates q and returns its envelope and the message to encode. Only a raw message has its content
 // set.
 func (q *Send) prepare(hostname string, now time.Time) (*submission, *MIMEMessage, error) {
 	if n := q.headerSize(); n > maxHeaderBytes && len(q.Raw) == 0 {
@@ -169,25 +169,25 @@ func (q *Send) prepare(hostname string, now time.Time) (*submission, *MIMEMessag
 	if err != nil {
 		return nil, nil, err
 	}
-	l := &MIMEMessage{
+	message := &MIMEMessage{
 		ID: strings.ToLower(rand.Text()) + "@" + hostname, At: now, From: from.header,
 		Subject: q.Subject, Text: q.Text, HTML: q.HTML,
 	}
-	p := &submission{from: from.Address}
-	known := map[mail.Address]bool{}
-	if q.SendAt != nil && q.SendAt.After(l.At) {
-		if q.SendAt.Sub(l.At) > MaxSendDelay {
+	envelope := &submission{from: from.Address}
+	seen := map[mail.Address]bool{}
+	if q.SendAt != nil && q.SendAt.After(message.At) {
+		if q.SendAt.Sub(message.At) > MaxSendDelay {
 			return nil, nil, invalidArgumentf("send_at: must be at most %d days in the future", MaxSendDelay/(24*time.Hour))
 		}
-		l.At = q.SendAt.Time
-		p.sendAt = q.SendAt.Time
+		message.At = q.SendAt.Time
+		envelope.sendAt = q.SendAt.Time
 	}
 	for _, list := range []struct {
 		name     string
 		client   []string
 		to       *[]*netmail.Address
 		receives bool
-	}{{"to", q.To, &l.To, true}, {"cc", q.Cc, &l.Cc, true}, {"bcc", q.Bcc, nil, true}, {"reply_to", q.ReplyTo, &l.ReplyTo, false}} {
+	}{{"to", q.To, &message.To, true}, {"cc", q.Cc, &message.Cc, true}, {"bcc", q.Bcc, nil, true}, {"reply_to", q.ReplyTo, &message.ReplyTo, false}} {
 		for i, text := range list.client {
 			parsed, err := parseMailbox(list.name+"["+strconv.Itoa(i)+"]", text)
 			if err != nil {
@@ -196,21 +196,21 @@ func (q *Send) prepare(hostname string, now time.Time) (*submission, *MIMEMessag
 			if list.to != nil {
 				*list.to = append(*list.to, parsed.header)
 			}
-			if list.receives && !known[parsed.Address] {
-				p.to = append(p.to, parsed.recipient)
-				known[parsed.Address] = true
+			if list.receives && !seen[parsed.Address] {
+				envelope.to = append(envelope.to, parsed.recipient)
+				seen[parsed.Address] = true
 			}
 		}
 	}
-	if len(p.to) == 0 {
+	if len(envelope.to) == 0 {
 		return nil, nil, invalidArgumentf("to: at least one recipient is required")
 	}
-	p.utf8 = slices.ContainsFunc(append([]recipient{from.recipient}, p.to...), func(r recipient) bool { return !r.IsASCII() }) || !allASCII(l.ReplyTo)
+	envelope.utf8 = slices.ContainsFunc(append([]recipient{from.recipient}, envelope.to...), func(r recipient) bool { return !r.IsASCII() }) || !allASCII(message.ReplyTo)
 	if len(q.Raw) > 0 {
-		p.content = Raw(q.Raw)
-		return p, l, q.checkRawOnly()
+		envelope.content = Raw(q.Raw)
+		return envelope, message, q.checkRawOnly()
 	}
-	return p, l, q.addAttachmentsAndHeaders(l)
+	return envelope, message, q.addAttachmentsAndHeaders(message)
 }
 
 // allASCII reports whether all addresses are ASCII. Display names are ignored, because they get encoded.

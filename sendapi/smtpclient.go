@@ -62,6 +62,7 @@ func (r rejection) code() connect.Code {
 	switch {
 	case r.Enhanced == "4.5.3": // too many recipients, which a retry will not fix
 		return connect.CodeInvalidArgument
+	// X.7.Y is a policy status (RFC 3463, section 3.8), such as a rate limit if it is temporary.
 	case r.Code/100 == 4 && strings.HasPrefix(r.Enhanced, "4.7."):
 		return connect.CodeResourceExhausted
 	case r.Code/100 != 5:
@@ -81,7 +82,7 @@ var (
 )
 
 // readReply reads a reply and returns its text. If its class (the first digit) is unexpected, it returns a
-// refusal for the request field path.
+// rejection that blames the request field named by path.
 func (c smtpClient) readReply(path string, class int) (string, error) {
 	code, text, err := c.ReadResponse(0)
 	if err != nil {

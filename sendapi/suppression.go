@@ -110,7 +110,7 @@ func (s *Server) suppress(ctx context.Context, application string, a mail.Addres
 	return &out, nil
 }
 
-// checkSuppressionCount returns an ErrNoteNoRoom if the application may not add another suppression.
+// checkSuppressionCount returns an error that wraps kv.ErrFull if the application may not add another suppression.
 func (s *Server) checkSuppressionCount(application string) error {
 	q := s.o.Queue
 	switch {
@@ -150,19 +150,19 @@ func removeSuppression(ctx context.Context, q *queue.Queue, application, address
 // causesSuppression reports whether an event should cause its recipients to be suppressed: it is a complaint, or shows
 // that the mailbox does not exist.
 func causesSuppression(table *providers.Table, e event.Event) bool {
-	missing := func(host string, stage providers.Stage, r mail.Reply) bool {
+	isUnknownMailbox := func(host string, stage providers.Stage, r mail.Reply) bool {
 		return table.Classify(providers.Source{Provider: table.ProviderOf(host).Name, Relay: true, Stage: stage}, r).Action == providers.Suppress
 	}
 	switch e := e.(type) {
 	case *event.Failed:
-		return e.Error == event.ErrorRecipient && missing(e.Attempt.Host, providers.AtRcpt, e.Attempt.Reply)
+		return e.Error == event.ErrorRecipient && isUnknownMailbox(e.Attempt.Host, providers.AtRcpt, e.Attempt.Reply)
 	case *event.BounceReceived:
 		r := e.Reply
 		if r.Code == 0 && strings.HasPrefix(r.Enhanced, "5.") { // the bounce has a status but quotes no reply
 			r.Code = 550
 		}
 		// A failure for one member of a list says nothing about the list.
-		return e.FinalAddress == "" && missing("", providers.AnyStage, r)
+		return e.FinalAddress == "" && isUnknownMailbox("", providers.AnyStage, r)
 	case *event.ComplaintReceived:
 		return true
 	}

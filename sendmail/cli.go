@@ -111,6 +111,7 @@ func (p *program) dispatch(ctx context.Context, name string, args []string) (err
 	case "forward":
 		return p.forward(ctx)
 	case "postfix":
+		// The first argument is the queue directory, which defaults to postfixQueueDir.
 		return p.importPostfixQueue(ctx, strings.Join(append(args, postfixQueueDir)[:1], ""))
 	}
 	switch c.Mode {

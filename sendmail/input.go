@@ -32,12 +32,13 @@ const maxHeaderLine = submit.MaxHeaderSize
 // HOST".
 var fromLinePattern = regexp.MustCompile(`^>?From (\S+) +(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun) .*?\d\d:\d\d.*?(?: remote from (\S+))?$`)
 
-// readHeader reads header fields up to the first line that is not one. That line starts the body unless it is
-// empty. A carriage return inside a line becomes a space, to prevent header injection.
+// readHeader reads header fields up to the first line that is not one. That line starts the body unless it is empty. A
+// carriage return inside a line becomes a space, to prevent header injection. A leading mbox or UUCP "From " line is
+// consumed, and its sender is stored in in.from.
 func (in *messageReader) readHeader() (header.Header, error) {
 	var h header.Header
 	var last strings.Builder // the current field, which may be continued
-	end := func() header.Header {
+	finishField := func() header.Header {
 		if last.Len() > 0 {
 			h[len(h)-1] = header.Field(last.String())
 		}
@@ -57,29 +58,30 @@ func (in *messageReader) readHeader() (header.Header, error) {
 			continue
 		}
 		folded := line != "" && (line[0] == ' ' || line[0] == '\t') && len(h) > 0
-		field := err != bufio.ErrBufferFull && header.Field(line).Name() != ""
+		startsField := err != bufio.ErrBufferFull && header.Field(line).Name() != ""
 		switch {
 		case len(raw) == 0, line == "" && err == nil:
-			return end(), nil
+			return finishField(), nil
 		case line == "." && !in.ignoreDots:
 			in.done = true
 		case folded:
 			if strings.TrimSpace(line) != "" {
 				last.WriteString(line + "\r\n")
 			}
-		case field:
-			h = append(end(), "")
+		case startsField:
+			h = append(finishField(), "")
 			last.WriteString(line + "\r\n")
 		default:
+			// Put the line back as the start of the body.
 			in.r = bufio.NewReader(io.MultiReader(bytes.NewReader(bytes.Clone(raw)), in.r))
-			return end(), nil
+			return finishField(), nil
 		}
 		size += len(line)
 		if size > submit.MaxHeaderSize/2 {
 			return nil, exitErrorf(exitDataErr, "the header is larger than %d bytes", submit.MaxHeaderSize/2)
 		}
 	}
-	return end(), nil
+	return finishField(), nil
 }
 
 // fromLineSender returns the sender's address from the parts of a "From " line. It converts a UUCP path
@@ -125,6 +127,7 @@ func (in *messageReader) Read(p []byte) (int, error) {
 	if _, err := in.r.Discard(n); err != nil {
 		return 0, err
 	}
+	// readableLen has isolated a dot at the start of a line. It ends the body if the line ends here.
 	if !in.midLine && p[0] == '.' {
 		var err error
 		in.done, err = in.atLineEnd()

@@ -92,7 +92,7 @@ func wrapReadError(err error) error {
 
 // setSender sets the envelope sender from -f, from the UUCP "From " line, or from the calling account, in that
 // order.
-func (c *CommandLine) setSender(m *submit.Message, first string, caller Account) error {
+func (c *CommandLine) setSender(m *submit.Message, fromLine string, caller Account) error {
 	switch {
 	case c.Sender != nil:
 		sender := strings.TrimSpace(*c.Sender)
@@ -104,8 +104,8 @@ func (c *CommandLine) setSender(m *submit.Message, first string, caller Account)
 			return exitErrorf(exitDataErr, "the sender %q given with -f is not a valid address", sender)
 		}
 		m.From = list[0]
-	case c.uucp && first != "":
-		m.From = first
+	case c.uucp && fromLine != "":
+		m.From = fromLine
 	default:
 		m.From = caller.Name
 	}

@@ -41,7 +41,7 @@ func (p *program) importPostfixQueue(ctx context.Context, dir string) error {
 	sent := 0
 	remaining := 0
 	for _, dir := range dirs {
-		receives := slices.Contains([]string{"maildrop", "incoming"}, filepath.Base(dir))
+		mayBeIncomplete := slices.Contains([]string{"maildrop", "incoming"}, filepath.Base(dir))
 		err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 			if err != nil || ctx.Err() != nil || !e.Type().IsRegular() {
 				return errors.Join(err, ctx.Err())
@@ -49,9 +49,10 @@ func (p *program) importPostfixQueue(ctx context.Context, dir string) error {
 			switch info, submitErr := e.Info(); {
 			case submitErr != nil:
 				return submitErr
+			// Postfix marks a complete queue file as executable by its owner.
 			case info.Mode()&0o100 != 0:
 				err = p.submitQueueFile(ctx, path)
-			case receives: // incomplete file, never acknowledged to the client
+			case mayBeIncomplete: // incomplete file, never acknowledged to the client
 				return nil
 			default:
 				err = errQueueFile
@@ -141,6 +142,7 @@ func (f *queueFile) nextRecord() (kind byte, text []byte, err error) {
 		if err != nil {
 			return 0, nil, errQueueFile
 		}
+		// The length has 7 bits per byte, least significant first. The high bit is set if another byte follows.
 		length := 0
 		for shift := 0; ; shift += 7 {
 			b, err := f.in.ReadByte()

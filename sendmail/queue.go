@@ -117,6 +117,7 @@ func (p *program) listQueue(ctx context.Context, c *CommandLine) error {
 	}
 	queryErr := p.forEachQueued(ctx, show)
 	if err := p.forEachSpooled(show); queryErr != nil && (err != nil || p.conf.expectsLocalNode()) {
+		// -bpc prints only the number of messages.
 		if c.Detail != "c" { // print no total, which monitoring would take for the size of the queue
 			_, _ = b.WriteTo(p.stdout)
 		}

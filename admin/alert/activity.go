@@ -254,7 +254,8 @@ func (a *Activity) changesSince(cursor int64) (map[string]activityRecord, int64)
 	return changed, a.version
 }
 
-// prune evicts the least recently used records beyond maxRecords, except those of expected applications.
+// prune evicts the least recently used records if there are more than maxRecords, until 90% of that number remain. It
+// keeps the records of the applications in expected.
 func (a *Activity) prune(expected map[string]time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

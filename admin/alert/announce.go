@@ -27,7 +27,7 @@ const (
 	noMail
 )
 
-// impactScopeOf returns the reach of a problem. It uses the ID, which older versions report too.
+// impactScopeOf returns how much mail a problem affects. It uses the ID, which older versions report too.
 func impactScopeOf(a api.Alert) impactScope {
 	switch {
 	case a.Name == shardWithoutLeader || a.Name == addressUnheld || IsQuorumLoss(a):
@@ -37,6 +37,7 @@ func impactScopeOf(a api.Alert) impactScope {
 	case a.Name != mailFails:
 		return oneRoute
 	}
+	// The ID ends with the scope of the failing mail, which starts with its kind.
 	_, scope, _ := strings.Cut(strings.TrimPrefix(a.ID, mailFails+"/"), "/")
 	switch kind, _, _ := strings.Cut(scope, "/"); mailflow.Kind(kind) {
 	case mailflow.All, mailflow.Outside:

@@ -18,7 +18,8 @@ const (
 	maxFailingRecords = 100
 )
 
-// problems returns the alerts for applications that are over a quota, cannot log in or have fallen silent.
+// problems returns the alerts for applications that are over a quota, cannot log in or have fallen silent. It starts
+// the silence timer of each application in expected, which maps names to the longest permitted silence.
 func (a *Activity) problems(r *evaluation, expected map[string]time.Duration) (found []api.Alert) {
 	type keyed struct {
 		key string
@@ -26,27 +27,29 @@ func (a *Activity) problems(r *evaluation, expected map[string]time.Duration) (f
 	}
 	var failing []keyed
 	a.mu.Lock()
-	for key, x := range a.records {
-		if len(x.Failures) > 0 && x.isFailing(r.now) {
-			failing = append(failing, keyed{key, *x})
+	for key, record := range a.records {
+		if len(record.Failures) > 0 && record.isFailing(r.now) {
+			failing = append(failing, keyed{key, *record})
 		}
 	}
 	for application, maxSilence := range expected {
 		key := applicationKeyPrefix + application
 		a.mergeLocked(key, activityRecord{ExpectedSince: r.now.Round(0)})
-		if x := a.records[key]; x != nil {
-			found = append(found, r.silenceAlerts(application, x, maxSilence)...)
+		if record := a.records[key]; record != nil {
+			found = append(found, r.silenceAlerts(application, record, maxSilence)...)
 		}
 	}
 	a.mu.Unlock()
 
-	slices.SortFunc(failing, func(x, y keyed) int { return cmp.Or(y.Since.Compare(x.Since), cmp.Compare(x.key, y.key)) })
-	for i, x := range failing {
+	slices.SortFunc(failing, func(x, y keyed) int {
+		return cmp.Or(y.Since.Compare(x.Since), cmp.Compare(x.key, y.key))
+	})
+	for i, record := range failing {
 		var alerts []api.Alert
-		if application, ok := strings.CutPrefix(x.key, applicationKeyPrefix); ok {
-			alerts = quotaAlerts(application, &x.activityRecord)
+		if application, ok := strings.CutPrefix(record.key, applicationKeyPrefix); ok {
+			alerts = quotaAlerts(application, &record.activityRecord)
 		} else {
-			alerts = r.loginAlerts(x.key, &x.activityRecord)
+			alerts = r.loginAlerts(record.key, &record.activityRecord)
 		}
 		found = append(found, filterAlerts(alerts, func(a api.Alert) bool { return i < maxFailingRecords || r.open.has(a.ID) })...)
 	}
@@ -71,27 +74,30 @@ func quotaAlerts(application string, x *activityRecord) []api.Alert {
 }
 
 // loginAlerts returns the alert for a failing credential, unless somebody may just have mistyped a password.
-func (r *evaluation) loginAlerts(key string, x *activityRecord) []api.Alert {
+func (r *evaluation) loginAlerts(key string, record *activityRecord) []api.Alert {
 	id := applicationCannotLogIn + "/" + key
 	delay := loneFailureDelay
-	if len(x.Failures) >= minLoginFailures && x.LastSuccess.Before(x.Failures[0]) {
+	// Repeated failures with no success between them raise the alert sooner.
+	if len(record.Failures) >= minLoginFailures && record.LastSuccess.Before(record.Failures[0]) {
 		delay = quietPeriod
 	}
-	if !r.open.has(id) && !mailflow.IsNamedApplication(x.Application) && delay == loneFailureDelay {
+	// Isolated failures matter only for a named application, which may try just once.
+	if !r.open.has(id) && !mailflow.IsNamedApplication(record.Application) && delay == loneFailureDelay {
 		return nil
 	}
-	if !r.open.has(id) && (x.LastSuccess.After(x.lastFailureAt()) || r.now.Sub(x.Since) < delay) {
+	// A new alert requires that the last attempt has failed and that the delay has passed.
+	if !r.open.has(id) && (record.LastSuccess.After(record.lastFailureAt()) || r.now.Sub(record.Since) < delay) {
 		return nil
 	}
-	a := newDerivedAlert(applicationCannotLogIn, id, x.Application, x.Failure.Reply, x.Since)
-	a.Summary += " from " + x.Failure.Client
+	a := newDerivedAlert(applicationCannotLogIn, id, record.Application, record.Failure.Reply, record.Since)
+	a.Summary += " from " + record.Failure.Client
 	return []api.Alert{a}
 }
 
-// silenceAlerts returns the alert for an application if it has sent no mail within the period every.
-func (r *evaluation) silenceAlerts(application string, x *activityRecord, maxSilence time.Duration) []api.Alert {
+// silenceAlerts returns the alert for an application if it has sent no mail for longer than maxSilence.
+func (r *evaluation) silenceAlerts(application string, record *activityRecord, maxSilence time.Duration) []api.Alert {
 	id := applicationSilent + "/" + application
-	last := cmp.Or(x.LastSuccess, x.ExpectedSince)
+	last := cmp.Or(record.LastSuccess, record.ExpectedSince)
 	if r.now.Sub(last) <= maxSilence {
 		return nil
 	}

@@ -22,31 +22,32 @@ const (
 
 // fetchBacklog updates the backlog if mail is deferred, or an alert depends on it.
 func (w *Watcher) fetchBacklog(ctx context.Context) {
-	e := &w.observations
-	needed := e.queued.Deferred > 0 || slices.ContainsFunc(w.list, func(a api.Alert) bool {
+	observed := &w.observations
+	needed := observed.queued.Deferred > 0 || slices.ContainsFunc(w.list, func(a api.Alert) bool {
 		return a.Name == mailFails || (a.Unconfirmed && isSiteAlert(a))
 	})
 	if !needed || w.o.Backlog == nil {
-		e.backlog = nil
+		observed.backlog = nil
 		return
 	}
-	steady := e.backlog != nil && e.queued.Deferred == e.backlogDeferred
-	pause := min(time.Duration(e.queued.Deferred)*pausePerDeferred, slowBacklogInterval)
-	if time.Now().Before(e.nextBacklog) || (steady && time.Since(e.backlogAt) < pause) {
+	// While the number of deferred messages is unchanged, refresh less often the more there are.
+	countUnchanged := observed.backlog != nil && observed.queued.Deferred == observed.backlogDeferred
+	pause := min(time.Duration(observed.queued.Deferred)*pausePerDeferred, slowBacklogInterval)
+	if time.Now().Before(observed.nextBacklog) || (countUnchanged && time.Since(observed.backlogAt) < pause) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	backlog, err := w.o.Backlog(ctx)
-	e.backlog = nil
-	e.nextBacklog = time.Now().Add(backlogInterval)
+	observed.backlog = nil
+	observed.nextBacklog = time.Now().Add(backlogInterval)
 	switch {
 	case err == nil && len(backlog.Missing) == 0:
-		e.backlog = backlog
-		e.backlogAt = time.Now()
-		e.backlogDeferred = e.queued.Deferred
+		observed.backlog = backlog
+		observed.backlogAt = time.Now()
+		observed.backlogDeferred = observed.queued.Deferred
 	case errors.Is(ctx.Err(), context.DeadlineExceeded) && w.retainer.isSettled(time.Now()):
-		e.nextBacklog = time.Now().Add(slowBacklogInterval)
+		observed.nextBacklog = time.Now().Add(slowBacklogInterval)
 	}
 }
 
@@ -71,8 +72,8 @@ func (r *evaluation) backlogProblems() (found []api.Alert) {
 		if slices.ContainsFunc(found, func(a api.Alert) bool { return a.ID == id }) {
 			continue
 		}
-		held := r.conditionDuration(id)
-		a := newDerivedAlert(mailBlocked, id, step, reply, r.now.Add(-held))
+		duration := r.conditionDuration(id)
+		a := newDerivedAlert(mailBlocked, id, step, reply, r.now.Add(-duration))
 		if d.Error == "routing" { // any third party's DNS can cause that
 			a.Name = "QuorumtaRoutingTrouble"
 			a.Summary = "Mail to " + d.Domain + " is deferred because it cannot be routed"
@@ -105,6 +106,7 @@ func (r *evaluation) mayHaveMailTo(domain string) bool {
 	if r.backlog == nil {
 		return r.queued.Due+r.queued.Deferred > 0 || !r.settled
 	}
+	// A truncated list of domains cannot rule the domain out.
 	return r.backlog.Count > len(r.backlog.Domains) || slices.ContainsFunc(r.backlog.Domains, func(d api.DomainBacklog) bool {
 		return strings.EqualFold(d.Domain, domain)
 	})

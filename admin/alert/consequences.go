@@ -44,7 +44,9 @@ func (w *Watcher) isReported(d DeadLetter) bool {
 	return !d.Routine && (d.Since.Before(listedUntil) || d.Since.Before(w.startedAt))
 }
 
-// downgradeBootstrapAlerts turns the lack of a quorum into notices while the nodes of a new cluster are being installed.
+// downgradeBootstrapAlerts turns the lack of a quorum into notices while the nodes of a new cluster are being
+// installed. It modifies observed in place, and keeps doing so for settleTime after the bootstrap. Open alerts are left
+// alone.
 func (w *Watcher) downgradeBootstrapAlerts(r *evaluation, observed []api.Alert) {
 	if r.cluster.Bootstrapping && r.uptime < setupTime {
 		w.bootstrappingAt = r.now
@@ -60,7 +62,8 @@ func (w *Watcher) downgradeBootstrapAlerts(r *evaluation, observed []api.Alert) 
 }
 
 // groupByIncident returns the problems that this node's metrics show, arranged so that one incident is one alert.
-// before is the last list, and outageAt when a list last had an alert about mail that does not get through.
+// before is the last list, and outageAt when a list last had an alert about mail that does not get through. A problem
+// that is probably the consequence of another one, or of a recent outage, becomes a notice.
 func (r *evaluation) groupByIncident(measured, before []api.Alert, outageAt time.Time) []api.Alert {
 	grouped := slices.Clone(measured)
 	for i := range grouped {

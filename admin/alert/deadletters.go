@@ -51,7 +51,7 @@ type deadLetterScan struct {
 
 // scanDeadLetters keeps w.deadLetters current until ctx is done. A scan can take long, so it has its own goroutine.
 func (w *Watcher) scanDeadLetters(ctx context.Context) {
-	var scanned uint64
+	var scannedCount uint64
 	pause := fetchInterval
 	for {
 		select {
@@ -61,7 +61,7 @@ func (w *Watcher) scanDeadLetters(ctx context.Context) {
 		}
 		pause = fetchInterval
 		count := w.deadLetterCount.Load()
-		if last := w.deadLetters.Load(); last != nil && last.complete && count == scanned && time.Since(last.at) < slowBacklogInterval {
+		if last := w.deadLetters.Load(); last != nil && last.complete && count == scannedCount && time.Since(last.at) < slowBacklogInterval {
 			continue
 		}
 		startedAt := time.Now()
@@ -74,13 +74,14 @@ func (w *Watcher) scanDeadLetters(ctx context.Context) {
 			scan.byApplication[application] = append(scan.byApplication[application], d)
 		}
 		w.deadLetters.Store(scan)
-		scanned = uint64(len(letters))
+		scannedCount = uint64(len(letters))
 		pause += min(scanPauseFactor*time.Since(startedAt), time.Minute)
 	}
 }
 
 // deadLetterProblems returns an entry for each application that has dead letters. before is the last list, and
-// isReported selects the dead letters that another alert covers.
+// isReported selects the dead letters that another alert covers. An entry gets a new revision when it is first
+// announced, has grown substantially or needs an expiry warning.
 func (r *evaluation) deadLetterProblems(before []api.Alert, isReported func(DeadLetter) bool) (found []api.Alert) {
 	if r.deadLetters == nil {
 		return nil
@@ -92,6 +93,7 @@ func (r *evaluation) deadLetterProblems(before []api.Alert, isReported func(Dead
 	for application, letters := range r.deadLetters.byApplication {
 		id := deadLetters + "/application/" + application
 		last, open := announced[id]
+		// An incomplete scan must not change an announced alert.
 		if open && !r.deadLetters.complete {
 			found = append(found, last)
 			continue
@@ -143,6 +145,7 @@ func (r *evaluation) deadLetterAlert(id, application string, letters []DeadLette
 	if !expires.IsZero() {
 		a.Summary += "; the first expires at " + expires.UTC().Format(time.RFC3339)
 	}
+	// A few wrong addresses from an unnamed application are not worth a notification.
 	a.Notice = !mailflow.IsNamedApplication(application) && quoted.Routine && len(letters) < manyDeadLetters && !keepsFailing(letters)
 	return a
 }

@@ -57,14 +57,15 @@ func (w *Watcher) restore() {
 	w.restored = filterAlerts(s.Alerts, func(a api.Alert) bool { return !w.isOwn(a) })
 }
 
-// saveLoop writes the file after changes, and for the last time when ctx is done.
+// saveLoop keeps the state file current until ctx is done. Changes to alerts and floating addresses are written within
+// a second, and changes to activity and mail flow every saveInterval and on exit. Without a file it returns at once.
 func (w *Watcher) saveLoop(ctx context.Context) {
 	tick := timeutil.NewAlignedTicker(time.Second)
 	defer tick.Stop()
-	var open alertStarts
-	var version cursors
-	var revisions int
-	var addresses installedAddresses
+	var savedStarts alertStarts
+	var savedCursors cursors
+	var savedRevisions int
+	var savedAddresses installedAddresses
 	var writtenAt time.Time
 	for done := w.o.File == ""; !done; {
 		select {
@@ -81,8 +82,8 @@ func (w *Watcher) saveLoop(ctx context.Context) {
 		w.mu.Unlock()
 		due := done || time.Since(writtenAt) >= saveInterval
 		current := cursors{w.o.Activity.cursor(), w.o.Flow.Cursor()}
-		sameAlerts := maps.EqualFunc(open, alertStartsOf(s.Alerts), time.Time.Equal) && revisions == sumRevisions(s.Alerts)
-		if sameAlerts && maps.Equal(addresses, s.Addresses) && (!due || current == version) {
+		sameAlerts := maps.EqualFunc(savedStarts, alertStartsOf(s.Alerts), time.Time.Equal) && savedRevisions == sumRevisions(s.Alerts)
+		if sameAlerts && maps.Equal(savedAddresses, s.Addresses) && (!due || current == savedCursors) {
 			continue
 		}
 		s.Activity, _ = w.o.Activity.changesSince(0)
@@ -91,10 +92,10 @@ func (w *Watcher) saveLoop(ctx context.Context) {
 			w.o.Log.Debug("failed to save the alerts", "error", err)
 			continue
 		}
-		open = alertStartsOf(s.Alerts)
-		revisions = sumRevisions(s.Alerts)
-		addresses = s.Addresses
-		version = current
+		savedStarts = alertStartsOf(s.Alerts)
+		savedRevisions = sumRevisions(s.Alerts)
+		savedAddresses = s.Addresses
+		savedCursors = current
 		writtenAt = time.Now()
 	}
 }

@@ -87,7 +87,7 @@ type probeResult struct {
 	answered bool
 }
 
-// fetchAddresses adds the floating addresses to the evidence, and probes those whose holder is unknown.
+// fetchAddresses adds the floating addresses to w.observations, and probes those whose holder is unknown.
 func (w *Watcher) fetchAddresses(ctx context.Context) {
 	if w.o.Floating == nil {
 		return
@@ -233,7 +233,8 @@ func (r *evaluation) explainUnheld(f api.FloatingAddress) string {
 	return cmp.Or(strings.Join(text, " "), ruleNamed(addressUnheld).Action)
 }
 
-// contestedProblem returns the alert that several nodes hold an address.
+// contestedProblem returns the alert that several nodes hold an address, and whether it is due. Its advice names the
+// first cause found among the holders.
 func (r *evaluation) contestedProblem(f api.FloatingAddress) (api.Alert, bool) {
 	if len(f.Holders) < 2 {
 		return api.Alert{}, false
@@ -242,14 +243,14 @@ func (r *evaluation) contestedProblem(f api.FloatingAddress) (api.Alert, bool) {
 	a.Summary += ": " + api.JoinNames(f.Holders)
 	a.Impact = "Connections can break: several nodes hold the floating address " + f.Address
 	for _, node := range f.Holders {
-		switch x := r.addressAt(node, f.Address); {
-		case x.State == api.AddressFaulty:
-			a.Action = fmt.Sprintf("On %s, %s. %s", node, x.Obstacle, x.Repair)
+		switch report := r.addressAt(node, f.Address); {
+		case report.State == api.AddressFaulty:
+			a.Action = fmt.Sprintf("On %s, %s. %s", node, report.Obstacle, report.Repair)
 			return a, due
-		case x.State == api.AddressNoFile:
-			a.Action = fmt.Sprintf("On %s, %s. Run systemctl stop keepalived there, or remove the address with ip address del.", node, x.Obstacle)
+		case report.State == api.AddressNoFile:
+			a.Action = fmt.Sprintf("On %s, %s. Run systemctl stop keepalived there, or remove the address with ip address del.", node, report.Obstacle)
 			return a, due
-		case x.Installed && x.RouterID != f.RouterID:
+		case report.Installed && report.RouterID != f.RouterID:
 			a.Action = fmt.Sprintf("The nodes have different router IDs. Run quorumta cluster floating-address %s --router-id %d on every node.", f.Address, r.commonRouterID(f))
 			return a, due
 		}

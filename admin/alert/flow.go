@@ -21,34 +21,34 @@ func flowID(s mailflow.Scope) string { return mailFails + "/" + s.String() }
 // flowProblems returns an entry for each scope whose mail mostly fails, and the entries of sites that remain. Where
 // both describe one incident, only the better description is kept. before is the last list.
 func (r *evaluation) flowProblems(node string, sites, before []api.Alert) (found, remaining []api.Alert) {
-	c := mailflow.IncidentQuery{Now: r.now, AlertedHops: map[string]bool{}, IsQueued: r.mayHaveMailTo}
-	c.HasAlert = func(s mailflow.Scope) bool { return r.open.has(flowID(s)) }
+	query := mailflow.IncidentQuery{Now: r.now, AlertedHops: map[string]bool{}, IsQueued: r.mayHaveMailTo}
+	query.HasAlert = func(s mailflow.Scope) bool { return r.open.has(flowID(s)) }
 	for _, a := range filterAlerts(before, isAlert) {
 		for _, name := range failingSiteNames(a) {
-			c.AlertedHops[name] = true
+			query.AlertedHops[name] = true
 		}
 	}
 	// replaced records whether the flow describes the problem of a next hop better, by its ID.
 	replaced := map[string]bool{}
-	for _, in := range r.flow.Incidents(c) {
-		if !c.HasAlert(in.Scope) && r.isPlanned(&in) {
+	for _, incident := range r.flow.Incidents(query) {
+		if !query.HasAlert(incident.Scope) && r.isPlanned(&incident) {
 			continue
 		}
-		i := slices.IndexFunc(sites, func(a api.Alert) bool { return slices.Contains(failingSiteNames(a), in.Failure.Destination) })
-		if i >= 0 && !in.Last.Before(sites[i].Since.Add(-outageDelay)) { // an earlier incident says nothing about this one
-			hop := sites[i]
-			mayBeNarrower := in.Isolated || (in.Undecided && !isSessionError(in.Failure.Error) && hop.Reply != api.NotResponding)
-			if !c.HasAlert(in.Scope) && !mayBeNarrower {
-				replaced[hop.ID] = false
+		i := slices.IndexFunc(sites, func(a api.Alert) bool { return slices.Contains(failingSiteNames(a), incident.Failure.Destination) })
+		if i >= 0 && !incident.Last.Before(sites[i].Since.Add(-outageDelay)) { // an earlier incident says nothing about this one
+			siteAlert := sites[i]
+			mayBeNarrower := incident.Isolated || (incident.Undecided && !isSessionError(incident.Failure.Error) && siteAlert.Reply != api.NotResponding)
+			if !query.HasAlert(incident.Scope) && !mayBeNarrower {
+				replaced[siteAlert.ID] = false
 				continue
 			}
-			_, decided := replaced[hop.ID]
-			if !decided && mailflow.ReplyCodes(hop.Reply) == mailflow.ReplyCodes(in.Failure.Reply) {
-				replaced[hop.ID] = true
+			_, decided := replaced[siteAlert.ID]
+			if !decided && mailflow.ReplyCodes(siteAlert.Reply) == mailflow.ReplyCodes(incident.Failure.Reply) {
+				replaced[siteAlert.ID] = true
 			}
 		}
-		a := flowAlert(&in)
-		a.Notice = !c.HasAlert(in.Scope) && !r.hasLasted(&in, node)
+		a := flowAlert(&incident)
+		a.Notice = !query.HasAlert(incident.Scope) && !r.hasLasted(&incident, node)
 		found = append(found, a)
 	}
 	return found, filterAlerts(sites, func(a api.Alert) bool { return !replaced[a.ID] || r.open.has(a.ID) })

@@ -35,7 +35,8 @@ type counterSample struct {
 	value float64
 }
 
-// evaluate returns the problems that the metrics show. One that is already open need not wait for its rule's delay.
+// evaluate returns the problems that the metrics show. One that is already open need not wait for its rule's delay. It
+// records since when each condition has been true, for the next call.
 func (e *evaluator) evaluate(families map[string]*dto.MetricFamily, open alertStarts, now time.Time) (found []api.Alert) {
 	trueSince := map[string]time.Time{}
 	for _, r := range slices.Concat(Rules, SecondaryRules) {

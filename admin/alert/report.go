@@ -90,19 +90,20 @@ type observations struct {
 	probes    map[string]probeResult
 }
 
-// fetch collects the reports of the live peers, and updates w.evidence.
+// fetch collects the reports of the live peers, and updates w.observations. It also merges the peers' activity and mail
+// flow into this node's, and refreshes the floating addresses and the backlog.
 func (w *Watcher) fetch(ctx context.Context) {
-	e := &w.observations
-	requestedSites := e.failingSiteKeys
-	e.reports, e.complete = w.fetchReports(ctx, requestedSites)
-	e.localSites = selectSites(w.o.Sites(requestedSites, maxReportedSites), requestedSites)
-	e.queued = w.queued
-	byNode := map[string]*api.Sites{w.o.Node: {Sites: e.localSites}}
-	for node, report := range e.reports {
+	observed := &w.observations
+	requestedSites := observed.failingSiteKeys
+	observed.reports, observed.complete = w.fetchReports(ctx, requestedSites)
+	observed.localSites = selectSites(w.o.Sites(requestedSites, maxReportedSites), requestedSites)
+	observed.queued = w.queued
+	byNode := map[string]*api.Sites{w.o.Node: {Sites: observed.localSites}}
+	for node, report := range observed.reports {
 		byNode[node] = &api.Sites{Sites: report.Sites}
-		e.queued.Due += report.Queued.Due
-		e.queued.Deferred += report.Queued.Deferred
-		e.queued.DeadLetters += report.Queued.DeadLetters
+		observed.queued.Due += report.Queued.Due
+		observed.queued.Deferred += report.Queued.Deferred
+		observed.queued.DeadLetters += report.Queued.DeadLetters
 		w.o.Activity.merge(report.Activity)
 		w.o.Flow.Merge(report.Flow)
 		w.cursors[node] = cursors{report.Cursor, report.FlowCursor}
@@ -112,18 +113,18 @@ func (w *Watcher) fetch(ctx context.Context) {
 		_, member := peers[node]
 		return !member
 	})
-	w.deadLetterCount.Store(e.queued.DeadLetters)
+	w.deadLetterCount.Store(observed.queued.DeadLetters)
 	w.o.Activity.prune(w.o.Expected())
-	e.failingSiteKeys = failingSiteKeys(byNode, w.list)
+	observed.failingSiteKeys = failingSiteKeys(byNode, w.list)
 	// A node that was not asked about a third party may have delivered there.
-	e.sites = slices.DeleteFunc(api.MergeSites(byNode), func(x api.Site) bool {
-		return len(e.reports) > 0 && !isConfigured(&x) && !slices.Contains(requestedSites, x.Key)
+	observed.sites = slices.DeleteFunc(api.MergeSites(byNode), func(x api.Site) bool {
+		return len(observed.reports) > 0 && !isConfigured(&x) && !slices.Contains(requestedSites, x.Key)
 	})
 	w.fetchAddresses(ctx)
 	w.fetchBacklog(ctx)
 }
 
-// fetchReports returns the reports of the live peers that respond, and whether all have sent a full one.
+// fetchReports returns the reports of the live peers that respond, and whether all of them did.
 func (w *Watcher) fetchReports(ctx context.Context, sites []string) (reports map[string]Report, complete bool) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()

@@ -32,7 +32,8 @@ type retainer struct {
 	missingSince map[string]time.Time
 }
 
-// retain returns the alerts from before that are not among the current ones, but have not been shown to be over.
+// retain returns the alerts from before that are not among the current ones, but have not been shown to be over. It
+// marks them as unconfirmed, and records when the leaders or the reporting nodes last changed.
 func (k *retainer) retain(r *evaluation, before, current []api.Alert) (kept []api.Alert) {
 	layout := fmt.Sprint(r.cluster.Leaders, slices.Sorted(maps.Keys(r.reports)))
 	if layout != k.layout || slices.Contains(slices.Collect(maps.Values(r.cluster.Leaders)), "") {
@@ -64,7 +65,8 @@ func (k *retainer) retain(r *evaluation, before, current []api.Alert) (kept []ap
 // isSettled reports whether every shard has had the same leader for long enough to report its problems.
 func (k *retainer) isSettled(now time.Time) bool { return now.Sub(k.stableSince) >= settleTime }
 
-// hasEnded reports whether an alert is over that nobody has observed for the given time.
+// hasEnded reports whether the alert a is over, given that no node has observed it for missingFor. current holds the
+// problems that are observed.
 func (k *retainer) hasEnded(r *evaluation, a api.Alert, current []api.Alert, missingFor time.Duration) bool {
 	switch {
 	case IsNoticeRule(a.Name): // an older version has raised it

@@ -29,12 +29,12 @@ func isSiteAlert(a api.Alert) bool {
 	return slices.Contains([]string{nextHopRefuses, nextHopDefers, nextHopDown, siteFails}, a.Name)
 }
 
-// isConfigured reports whether x is a configured next hop or a local transport, as opposed to a third party.
+// isConfigured reports whether site is a configured next hop or a local transport, as opposed to a third party.
 func isConfigured(site *api.Site) bool {
 	return len(site.Hosts) == 0 || (site.Recent != nil && site.Recent.Configured)
 }
 
-// hasRecentFailure reports whether a node's last attempt at x has failed, and that still matters.
+// hasRecentFailure reports whether a node's last attempt at site has failed, and that still matters.
 func hasRecentFailure(site *api.Site) bool {
 	return site.Hang != nil || ((site.FailingSince != nil || site.LastFailure() != nil) && (site.Recent == nil || !site.Recent.Stale))
 }
@@ -49,7 +49,8 @@ func isSessionError(kind string) bool {
 	return slices.Contains([]string{"connect", "refused", "timeout_connect", "greeting", "tls", "tls_required", "auth_failed"}, kind)
 }
 
-// selectSites returns the destinations for a report, worst first. It reorders all.
+// selectSites returns the destinations for a report, worst first. It reorders all. It selects the requested ones, and
+// up to maxReportedSites each of configured next hops and recently failed third parties.
 func selectSites(all []api.Site, requestedKeys []string) (selected []api.Site) {
 	weight := func(x *api.Site) int {
 		switch {
@@ -61,12 +62,12 @@ func selectSites(all []api.Site, requestedKeys []string) (selected []api.Site) {
 		return 0
 	}
 	slices.SortStableFunc(all, func(a, b api.Site) int { return cmp.Compare(weight(&b), weight(&a)) })
-	count := map[bool]int{}
+	countByConfigured := map[bool]int{}
 	for _, x := range all {
 		configured := isConfigured(&x)
-		unrequested := (configured || hasRecentFailure(&x)) && count[configured] < maxReportedSites
-		if unrequested || slices.Contains(requestedKeys, x.Key) {
-			count[configured]++
+		worthReporting := (configured || hasRecentFailure(&x)) && countByConfigured[configured] < maxReportedSites
+		if worthReporting || slices.Contains(requestedKeys, x.Key) {
+			countByConfigured[configured]++
 			selected = append(selected, x)
 		}
 	}
@@ -94,29 +95,30 @@ func failingSiteKeys(byNode map[string]*api.Sites, list []api.Alert) (keys []str
 // siteProblems returns the entries for the destinations that accept no mail.
 func (r *evaluation) siteProblems() (found []api.Alert) {
 	thirdParties := 0
-	for _, x := range r.sites {
-		suspended := x.MailSuspended
-		x.MailSuspended = false // a suspension repairs nothing
-		if x.State() == api.SiteLimiting && isConfigured(&x) && !suspended {
-			found = append(found, r.newOutage(&x).limitNotice())
+	for _, site := range r.sites {
+		suspended := site.MailSuspended
+		site.MailSuspended = false // a suspension repairs nothing
+		if site.State() == api.SiteLimiting && isConfigured(&site) && !suspended {
+			found = append(found, r.newOutage(&site).limitNotice())
 		}
-		if !x.IsProblem() || (r.isSuspended(x.Key) && !r.open.has(api.SiteProblemID(x.Key))) {
+		if !site.IsProblem() || (r.isSuspended(site.Key) && !r.open.has(api.SiteProblemID(site.Key))) {
 			continue
 		}
-		o := r.newOutage(&x)
-		names := r.alertNames(o)
-		if len(names) > 0 && !isConfigured(&x) {
+		o := r.newOutage(&site)
+		ruleNames := r.alertNames(o)
+		if len(ruleNames) > 0 && !isConfigured(&site) {
 			thirdParties++
 			if thirdParties > maxThirdPartyAlerts {
-				names = nil
+				ruleNames = nil
 			}
 		}
-		for _, name := range names {
+		for _, name := range ruleNames {
 			a := o.alert(name, r.queued)
+			// Rejected content is not critical if it all comes from one sender.
 			a.Critical = a.Critical && (o.last.Error != "content" || !r.flow.RejectsOnlyOneSender(failingSiteNames(a), o.since))
 			found = append(found, a)
 		}
-		if len(names) == 0 && !suspended {
+		if len(ruleNames) == 0 && !suspended {
 			found = append(found, o.notice())
 		}
 	}
@@ -132,7 +134,7 @@ type outage struct {
 	last api.SiteReply
 }
 
-// newOutage describes x, which has a problem.
+// newOutage returns the outage of a destination that has a problem: when it began, and the reply that best explains it.
 func (r *evaluation) newOutage(site *api.Site) *outage {
 	o := &outage{site: site, id: api.SiteProblemID(site.Key), since: r.now}
 	recent := cmp.Or(site.Recent, &api.SiteOutcomes{})
@@ -152,6 +154,7 @@ func (r *evaluation) newOutage(site *api.Site) *outage {
 	isLater := func(s api.SiteReply) bool {
 		return isTransactionError(recent.Error) && !s.Ordinary && s.At.After(o.since)
 	}
+	// Prefer the recorded reply that matches site.Reason, and otherwise the newest unusual one since the outage began.
 	i := slices.IndexFunc(recent.Replies, func(s api.SiteReply) bool {
 		return s.Reply == reply || (isLater(s) && mailflow.ReplyCodes(s.Reply) == mailflow.ReplyCodes(reply))
 	})
@@ -168,22 +171,23 @@ func (r *evaluation) newOutage(site *api.Site) *outage {
 // alertNames returns the rules that an outage matches, the most specific one first. Delivery decides whether the
 // destination as a whole is failing.
 func (r *evaluation) alertNames(o *outage) (names []string) {
-	x := o.site
-	if x.State() != api.SiteFailing {
+	site := o.site
+	if site.State() != api.SiteFailing {
 		return nil
 	}
-	if x.Hang != nil && !isOutage(x) && !r.open.has(o.id) {
+	// A few hanging sessions may be the fault of their messages.
+	if site.Hang != nil && !isOutage(site) && !r.open.has(o.id) {
 		return nil
 	}
 	age := r.now.Sub(o.since)
 	isUncertain := o.isContradicted() && !r.open.has(o.id) && r.conditionDuration(o.id) < outageDelay
-	if isConfigured(x) && !isUncertain {
-		limited := x.Recent != nil && x.Recent.Limited
+	if isConfigured(site) && !isUncertain {
+		limited := site.Recent != nil && site.Recent.Limited
 		defers := (limited || isTransactionError(o.last.Error)) && strings.HasPrefix(o.last.Reply, "4")
 		if defers && age >= outageDelay {
 			names = append(names, nextHopDefers)
 		}
-		if !defers && x.Recent != nil && x.Recent.Refusing && age >= refusalDelay {
+		if !defers && site.Recent != nil && site.Recent.Refusing && age >= refusalDelay {
 			names = append(names, nextHopRefuses)
 		}
 		if age >= outageDelay {
@@ -196,7 +200,7 @@ func (r *evaluation) alertNames(o *outage) (names []string) {
 	return names
 }
 
-// isOutage reports whether the hanging sessions of x cannot be blamed on a few messages.
+// isOutage reports whether the hanging sessions of site cannot be blamed on a few messages.
 func isOutage(site *api.Site) bool {
 	return site.Hang.Sessions+site.Waiting >= api.MinConsecutiveFailures
 }

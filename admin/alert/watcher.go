@@ -281,6 +281,7 @@ func (r *evaluation) conditionDuration(key string) time.Duration {
 
 // lacksReports reports whether a live peer has missed several fetches.
 func (r *evaluation) lacksReports() (lacks bool) {
+	// Do not return early: conditionDuration must be called for each such peer in every round.
 	for node, alive := range r.cluster.Peers {
 		if _, reported := r.reports[node]; alive && !reported && r.conditionDuration("unreported/"+node) >= 2*fetchInterval {
 			lacks = true
@@ -292,7 +293,8 @@ func (r *evaluation) lacksReports() (lacks bool) {
 // StartAdvice is the next step for a member that does not respond.
 const StartAdvice = "Start the node or, if it is running, check the network and firewall."
 
-// memberProblems returns the alerts for the members that are down.
+// memberProblems returns the alerts for the members that are down. A new alert is raised only for an unplanned outage
+// that has lasted for downDelay.
 func (r *evaluation) memberProblems() (found []api.Alert) {
 	for _, a := range r.cluster.Down {
 		a.ID = nodeDown + "/" + a.Subject

@@ -70,14 +70,14 @@ type AuditRecord struct {
 	OutcomeUnknown bool `json:"unknown,omitempty"`
 }
 
-// Command returns the documented name of the command that the record describes. What keeps the former name of a
-// renamed command, and names the request that carried out a rollback.
+// Command returns the documented name of the command that the record describes. It differs from a.Action, which keeps
+// the former name of a renamed command, and records a rollback as the push or confirm request that carried it out.
 func (a *AuditRecord) Command() string {
-	has := func(prefix string) bool {
+	hasArgument := func(prefix string) bool {
 		return slices.ContainsFunc(strings.Split(a.Arguments, "; "), func(field string) bool { return strings.HasPrefix(field, prefix) })
 	}
 	switch {
-	case a.Action == "cluster config back", a.Action == "cluster config push" && has("number "), a.Action == "cluster config confirm" && has("back"):
+	case a.Action == "cluster config back", a.Action == "cluster config push" && hasArgument("number "), a.Action == "cluster config confirm" && hasArgument("back"):
 		return "cluster config rollback"
 	case a.Action == "cluster certificate exchange":
 		return "cluster certificate rotate"
@@ -123,11 +123,12 @@ type AuditFeed struct {
 // ErrTransient is wrapped by the errors of FollowAudit after which the same request may succeed.
 var ErrTransient = errors.New("the node is temporarily unavailable")
 
-// FollowAudit returns the records of the audit log that follow a cursor.
+// FollowAudit returns the records of the audit log that follow a cursor. An error that a retry may fix is marked with
+// ErrTransient.
 func (c *Client) FollowAudit(ctx context.Context, q AuditFollowRequest) (*AuditFeed, error) {
-	a, err := send(ctx, c, ProcAuditFollow, &q)
+	response, err := send(ctx, c, ProcAuditFollow, &q)
 	if err == nil {
-		return decodeResponse[AuditFeed](*a.Msg)
+		return decodeResponse[AuditFeed](*response.Msg)
 	}
 	permanent := []connect.Code{connect.CodeInvalidArgument, connect.CodeFailedPrecondition, connect.CodePermissionDenied, connect.CodeUnimplemented}
 	if slices.Contains(permanent, connect.CodeOf(err)) && (connect.IsWireError(err) || connect.CodeOf(err) == connect.CodeUnimplemented) {

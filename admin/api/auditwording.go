@@ -22,6 +22,7 @@ func (a *AuditRecord) PastTenseAction() string {
 	switch {
 	case a.Action == "site reroute" && a.Arguments == "" && a.Error == "":
 		return "Restored normal routing for"
+	// Command differs from Action if the push was a rollback.
 	case a.Action == "cluster config push" && a.Command() != a.Action && a.Error == "":
 		return "Rolled back to an earlier configuration, now stored as"
 	case a.Count > 0, a.Error == "" && (len(a.Notes()) == 0 || a.Repeats > 0):

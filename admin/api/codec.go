@@ -127,6 +127,7 @@ func CheckUTF8(text []byte) error {
 		}
 		return fmt.Errorf("the request is not valid UTF-8 at byte %d; encode it as UTF-8", at+1)
 	}
+	// Each step skips a backslash and the escaped character. A \uXXXX escape has 6 bytes.
 	for at := 0; at < len(text); at += 2 {
 		i := bytes.IndexByte(text[at:], '\\')
 		if i < 0 {

@@ -35,7 +35,8 @@ const (
 	TestFailed  TestResult = "failed"
 )
 
-// And returns the result of a test whose parts have the results r and other.
+// And returns the result of a test whose parts have the results r and other. Failed takes precedence over unknown, and
+// unknown over OK.
 func (r TestResult) And(other TestResult) TestResult {
 	switch {
 	case r == TestFailed || other == TestFailed:

@@ -68,30 +68,36 @@ func (n *Node) FloatingAddress(address string) NodeAddress {
 	return NodeAddress{}
 }
 
-// SummarizeAddresses combines the reports of the nodes. Nodes in different subnets can have different addresses.
-func SummarizeAddresses(nodes []Node) (all []FloatingAddress) {
+// SummarizeAddresses returns the cluster-wide state of each floating address that any node reports, sorted by address:
+// its VRRP router ID, the nodes that hold it, those that could take it, and those whose state is unknown. There can be
+// several addresses, because nodes in different subnets can have different ones.
+func SummarizeAddresses(nodes []Node) (summaries []FloatingAddress) {
 	routerIDs := map[string]int{}
 	for _, n := range nodes {
-		for _, a := range n.FloatingAddresses {
-			if a.Installed && a.Holds {
-				routerIDs[a.Address] = a.RouterID
+		for _, report := range n.FloatingAddresses {
+			// Nodes can disagree on the router ID. A holder's own keepalived.conf takes precedence; otherwise the first
+			// nonzero ID is used.
+			if report.Installed && report.Holds {
+				routerIDs[report.Address] = report.RouterID
 			}
-			routerIDs[a.Address] = cmp.Or(routerIDs[a.Address], a.RouterID)
+			routerIDs[report.Address] = cmp.Or(routerIDs[report.Address], report.RouterID)
 		}
 	}
-	for address, id := range routerIDs {
-		f := FloatingAddress{Address: address, RouterID: id, Holders: []string{}, Standby: []string{}}
+	for address, routerID := range routerIDs {
+		summary := FloatingAddress{Address: address, RouterID: routerID, Holders: []string{}, Standby: []string{}}
 		for _, n := range nodes {
-			f.add(&n)
+			summary.add(&n)
 		}
-		f.HolderUnknown = f.HolderUnknown && len(f.Holders) == 0
-		all = append(all, f)
+		// add sets HolderUnknown for each node that might hold the address. A known holder overrides that.
+		summary.HolderUnknown = summary.HolderUnknown && len(summary.Holders) == 0
+		summaries = append(summaries, summary)
 	}
-	slices.SortFunc(all, func(a, b FloatingAddress) int { return strings.Compare(a.Address, b.Address) })
-	return all
+	slices.SortFunc(summaries, func(a, b FloatingAddress) int { return strings.Compare(a.Address, b.Address) })
+	return summaries
 }
 
-// add enters a node in the list to which it belongs, if any.
+// add appends a node to Holders, Standby or Unknown, or to none if it cannot take the address. It sets HolderUnknown if
+// the node might be the holder.
 func (f *FloatingAddress) add(n *Node) {
 	switch a := n.FloatingAddress(f.Address); {
 	case n.Witness:
@@ -144,15 +150,15 @@ func (s *Status) AddressLoss(node string, maxAge time.Duration) string {
 	return ""
 }
 
-// takeoverObstacles says for each running node of the subnet why it could not succeed the holder. It returns nil if
-// one can, or may be able to.
+// takeoverObstacles says for each running node of the subnet why it could not succeed the holder. It returns nil if one
+// can, or may be able to. A ready node counts only if keepalived has checked it within maxAge.
 func (s *Status) takeoverObstacles(address, holder string, maxAge time.Duration) (obstacles []string) {
 	for _, n := range s.Nodes {
 		a := n.FloatingAddress(address)
-		isOlder := n.Configuration != nil && n.FloatingAddresses == nil
+		isOlderVersion := n.Configuration != nil && n.FloatingAddresses == nil
 		switch {
 		case n.Name == holder, !n.Alive, n.Witness, a.State == AddressExcluded:
-		case isOlder, a.State == AddressCustom, a.State == AddressReady && a.CheckedMS <= maxAge.Milliseconds():
+		case isOlderVersion, a.State == AddressCustom, a.State == AddressReady && a.CheckedMS <= maxAge.Milliseconds():
 			return nil
 		case a.State == "":
 			obstacles = append(obstacles, n.Name+": it has not reported yet")

@@ -12,10 +12,10 @@ const KeyAdvice = "add the key to the current keys in the key file or key manage
 // This applies even to a cluster's only node, and to one that is not ready.
 func (s *Status) KeyLoss(node string) string {
 	for _, k := range s.neededKeys() {
-		keeps := func(n Node) bool {
+		keepsKey := func(n Node) bool {
 			return n.Name != node && n.Alive && !n.Draining && !n.Leaving && !n.Witness && !slices.Contains(k.Missing, n.Name)
 		}
-		if slices.Contains(k.MemoryOnly, node) && !slices.ContainsFunc(s.Nodes, keeps) {
+		if slices.Contains(k.MemoryOnly, node) && !slices.ContainsFunc(s.Nodes, keepsKey) {
 			return fmt.Sprintf("encryption key %s exists only in its memory, and the mail that the key encrypts would be lost", k.ID)
 		}
 	}
@@ -32,7 +32,8 @@ func (s *Status) RestartWarnings(node string) (warnings []string) {
 	return warnings
 }
 
-// keyImpact is the part of StopImpact that concerns encryption keys. remaining holds the nodes that keep running.
+// keyImpact is the part of StopImpact that concerns encryption keys. remaining holds the nodes that keep running. It
+// returns "" unless stopping node would lose a key, or leave a shard without a caught-up voter that has the keys.
 func (s *Status) keyImpact(node string, remaining map[string]bool) string {
 	if reason := s.KeyLoss(node); reason != "" || !s.hasNeededKeys(node) {
 		return reason

@@ -72,7 +72,7 @@ type ReportRow struct {
 }
 
 // Percentages returns the shares of the accepted recipients that were delivered within 10 s, a minute and an hour,
-// each followed by unit. They are rounded down, so 100.00 means all. Without recipients, each is none.
+// each followed by unit. They are rounded down, so 100.00 means all. Without recipients, each is the placeholder none.
 func (r *ReportRow) Percentages(unit, none string) []string {
 	if r.Accepted <= 0 {
 		return []string{none, none, none}

@@ -29,10 +29,11 @@ const (
 	firstLimitedGap = 2 * time.Minute
 )
 
-// addHangs makes the combined destination x fail if its sessions hang on some nodes while no node delivers there.
+// addHangs makes the combined destination x fail if its sessions hang on some nodes while no node delivers there. views
+// holds each node's view of x. Sessions are ignored if a delivery has followed them, or is more recent than workingGap.
 func (x *Site) addHangs(views []Site) {
 	x.Hang = nil
-	var all *SiteHang
+	var combined *SiteHang
 	for i := range views {
 		h := views[i].Hang
 		if h == nil || views[i].Recent == nil {
@@ -41,23 +42,24 @@ func (x *Site) addHangs(views []Site) {
 		if at := x.Recent.DeliveredAt; at != nil && (at.After(h.NoticedAt.Time) || views[i].Recent.At.Sub(at.Time) < workingGap) {
 			continue
 		}
-		if all == nil {
-			all = &SiteHang{Host: h.Host, Error: h.Error, Since: h.Since, NoticedAt: h.NoticedAt}
+		if combined == nil {
+			combined = &SiteHang{Host: h.Host, Error: h.Error, Since: h.Since, NoticedAt: h.NoticedAt}
 		}
-		all.Sessions += h.Sessions
-		all.Since = *earlier(&all.Since, &h.Since)
+		combined.Sessions += h.Sessions
+		combined.Since = *earlier(&combined.Since, &h.Since)
 	}
-	if all == nil || (x.FailingSince != nil && !x.Recent.Stale) {
+	// A current failure takes precedence over hanging sessions.
+	if combined == nil || (x.FailingSince != nil && !x.Recent.Stale) {
 		return
 	}
-	if at := x.Recent.DeliveredAt; at != nil && at.After(all.Since.Time) {
-		all.Since = *at
+	if at := x.Recent.DeliveredAt; at != nil && at.After(combined.Since.Time) {
+		combined.Since = *at
 	}
-	x.Hang = all
-	x.FailingSince = &all.Since
+	x.Hang = combined
+	x.FailingSince = &combined.Since
 	x.BackoffUntil = nil
-	x.Reason = all.Host + ": " + NotResponding
-	x.Recent.Error = all.Error
+	x.Reason = combined.Host + ": " + NotResponding
+	x.Recent.Error = combined.Error
 	x.Recent.Stale = false
 	x.Recent.Limited = false
 }
@@ -81,6 +83,6 @@ func (x *Site) IsRateLimit(reply string) bool {
 		return false
 	}
 	state := x.State()
-	draining := state == SiteLimiting || (state != SiteFailing && r.DeliveredAt != nil && r.At.Sub(r.DeliveredAt.Time) < LimitedGap)
-	return draining && slices.ContainsFunc(r.Replies, func(s SiteReply) bool { return s.IsRateLimit && similarReplies(s.Reply, reply) })
+	stillAccepting := state == SiteLimiting || (state != SiteFailing && r.DeliveredAt != nil && r.At.Sub(r.DeliveredAt.Time) < LimitedGap)
+	return stillAccepting && slices.ContainsFunc(r.Replies, func(s SiteReply) bool { return s.IsRateLimit && similarReplies(s.Reply, reply) })
 }

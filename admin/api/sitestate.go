@@ -99,6 +99,7 @@ func (x *Site) State() SiteState {
 		return SiteUntried
 	}
 	switch last := x.LastFailure(); {
+	// A few failures shortly after a delivery do not change the state.
 	case last == nil, r.Undelivered < MinConsecutiveFailures && r.DeliveredAt != nil && last.At.Sub(r.DeliveredAt.Time) < deliveryGrace:
 		return SiteHealthy
 	case last.Permanent:
@@ -163,46 +164,48 @@ func MergeSites(nodes map[string]*Sites) []Site {
 	return all
 }
 
-// mergeSite combines the views that several nodes have of one destination.
+// mergeSite combines the views that several nodes have of one destination. It sums the connections, limits and waiting
+// mail, and takes the earliest failure and backoff times and the newest reason.
 func mergeSite(views []Site) Site {
-	all := views[0]
-	all.Connections = 0
-	all.Limit = 0
-	all.Waiting = 0
-	all.BackoffUntil = nil
-	all.FailingSince = nil
-	all.Reason = ""
-	all.Recent = mergeOutcomes(views)
+	merged := views[0]
+	merged.Connections = 0
+	merged.Limit = 0
+	merged.Waiting = 0
+	merged.BackoffUntil = nil
+	merged.FailingSince = nil
+	merged.Reason = ""
+	merged.Recent = mergeOutcomes(views)
 	var reasonAt time.Time
 	for i := range views {
-		x := &views[i]
-		all.Connections += x.Connections
-		all.Limit += x.Limit
-		all.Waiting += x.Waiting
-		all.MailSuspended = all.MailSuspended || x.MailSuspended
-		if (x.BackoffUntil == nil && x.FailingSince == nil) || (x.Recent != nil && x.Recent.Stale && !all.Recent.Stale) {
+		view := &views[i]
+		merged.Connections += view.Connections
+		merged.Limit += view.Limit
+		merged.Waiting += view.Waiting
+		merged.MailSuspended = merged.MailSuspended || view.MailSuspended
+		// Skip a view without a failure, and one whose failure is stale unless the combined outcome is too.
+		if (view.BackoffUntil == nil && view.FailingSince == nil) || (view.Recent != nil && view.Recent.Stale && !merged.Recent.Stale) {
 			continue
 		}
-		if x.Recent == nil && x.BackoffUntil == nil && slices.ContainsFunc(views, isConnected) {
+		if view.Recent == nil && view.BackoffUntil == nil && slices.ContainsFunc(views, isConnected) {
 			continue // an older version, which does not report that its state is stale
 		}
-		all.BackoffUntil = earlier(all.BackoffUntil, x.BackoffUntil)
-		all.FailingSince = earlier(all.FailingSince, x.FailingSince)
-		all.Reason = cmp.Or(all.Reason, x.Reason)
-		if x.Recent != nil {
-			all.Recent.Error = cmp.Or(all.Recent.Error, x.Recent.Error)
-			all.Recent.Refusing = all.Recent.Refusing || x.Recent.Refusing
-			all.Recent.Limited = all.Recent.Limited || x.Recent.Limited
+		merged.BackoffUntil = earlier(merged.BackoffUntil, view.BackoffUntil)
+		merged.FailingSince = earlier(merged.FailingSince, view.FailingSince)
+		merged.Reason = cmp.Or(merged.Reason, view.Reason)
+		if view.Recent != nil {
+			merged.Recent.Error = cmp.Or(merged.Recent.Error, view.Recent.Error)
+			merged.Recent.Refusing = merged.Recent.Refusing || view.Recent.Refusing
+			merged.Recent.Limited = merged.Recent.Limited || view.Recent.Limited
 		}
-		if at := x.reasonTime(); at.After(reasonAt) { // an idle node does not notice that the reply has changed
+		if at := view.reasonTime(); at.After(reasonAt) { // an idle node does not notice that the reply has changed
 			reasonAt = at
-			all.Reason = x.Reason
-			all.Recent.Error = x.Recent.Error
-			all.Recent.Limited = x.Recent.Limited
+			merged.Reason = view.Reason
+			merged.Recent.Error = view.Recent.Error
+			merged.Recent.Limited = view.Recent.Limited
 		}
 	}
-	all.addHangs(views)
-	return all
+	merged.addHangs(views)
+	return merged
 }
 
 // reasonTime returns when a node last had the failure in x.Reason, or the zero time if that is unknown.
@@ -227,48 +230,49 @@ func isConnected(site Site) bool {
 // mergeOutcomes combines the outcomes that several nodes have seen at one destination. It returns nil if none
 // of them reports any.
 func mergeOutcomes(views []Site) *SiteOutcomes {
-	if !slices.ContainsFunc(views, func(x Site) bool { return x.Recent != nil }) {
+	if !slices.ContainsFunc(views, func(view Site) bool { return view.Recent != nil }) {
 		return nil
 	}
-	all := &SiteOutcomes{}
+	merged := &SiteOutcomes{}
 	for i := range views {
-		if r := views[i].Recent; r != nil && r.DeliveredAt != nil && (all.DeliveredAt == nil || r.DeliveredAt.After(all.DeliveredAt.Time)) {
-			all.DeliveredAt = r.DeliveredAt
+		if r := views[i].Recent; r != nil && r.DeliveredAt != nil && (merged.DeliveredAt == nil || r.DeliveredAt.After(merged.DeliveredAt.Time)) {
+			merged.DeliveredAt = r.DeliveredAt
 		}
 	}
-	stale := false
-	current := false
+	// Only failures after the last delivery on any node count. The result is stale if no node has a current one.
+	anyStale := false
+	anyCurrent := false
 	for i := range views {
-		x := &views[i]
+		view := &views[i]
 		last := views[i].LastFailure()
-		latest := last != nil && (all.DeliveredAt == nil || last.At.After(all.DeliveredAt.Time))
-		if x.Recent == nil {
-			current = true
+		failedSinceDelivery := last != nil && (merged.DeliveredAt == nil || last.At.After(merged.DeliveredAt.Time))
+		if view.Recent == nil {
+			anyCurrent = true
 			continue
 		}
-		all.Configured = all.Configured || x.Recent.Configured
-		all.Listed = all.Listed || x.Recent.Listed
-		if x.Recent.At.After(all.At.Time) {
-			all.At = x.Recent.At
+		merged.Configured = merged.Configured || view.Recent.Configured
+		merged.Listed = merged.Listed || view.Recent.Listed
+		if view.Recent.At.After(merged.At.Time) {
+			merged.At = view.Recent.At
 		}
-		all.addReplies(x.Recent.Replies)
+		merged.addReplies(view.Recent.Replies)
 		switch {
-		case x.Recent.Stale:
-			stale = stale || latest || all.DeliveredAt == nil
-		case latest:
-			count, since := x.Recent.undeliveredAfter(all.DeliveredAt)
-			all.Undelivered += count
-			all.Since = earlier(all.Since, since)
-			all.Domains = append(all.Domains, x.Recent.Domains...)
-			current = true
-		case x.BackoffUntil != nil || x.FailingSince != nil:
-			current = true
+		case view.Recent.Stale:
+			anyStale = anyStale || failedSinceDelivery || merged.DeliveredAt == nil
+		case failedSinceDelivery:
+			count, since := view.Recent.undeliveredAfter(merged.DeliveredAt)
+			merged.Undelivered += count
+			merged.Since = earlier(merged.Since, since)
+			merged.Domains = append(merged.Domains, view.Recent.Domains...)
+			anyCurrent = true
+		case view.BackoffUntil != nil || view.FailingSince != nil:
+			anyCurrent = true
 		}
 	}
-	slices.Sort(all.Domains)
-	all.Domains = slices.Compact(all.Domains)
-	all.Stale = stale && !current
-	return all
+	slices.Sort(merged.Domains)
+	merged.Domains = slices.Compact(merged.Domains)
+	merged.Stale = anyStale && !anyCurrent
+	return merged
 }
 
 // undeliveredAfter returns how many of a node's undelivered recipients are known to have followed a delivery on

@@ -26,14 +26,14 @@ const applyDelay = 10 * time.Second
 func (s *Status) RolledBackAt(t time.Time) uint64 {
 	all := s.Configurations
 	for i := len(all) - 1; i > 0; i-- {
-		bad := &all[i-1]
+		rolledBack := &all[i-1]
 		next := &all[i]
-		if RolledBackBy(next.By) == "" || t.Before(bad.At.Time) || t.After(next.At.Add(applyDelay)) {
+		if RolledBackBy(next.By) == "" || t.Before(rolledBack.At.Time) || t.After(next.At.Add(applyDelay)) {
 			continue
 		}
-		runsBad := func(n Node) bool { return n.Configuration != nil && n.Configuration.Digest == bad.Digest }
-		if !slices.ContainsFunc(s.Nodes, runsBad) {
-			return bad.Number
+		stillRunsIt := func(n Node) bool { return n.Configuration != nil && n.Configuration.Digest == rolledBack.Digest }
+		if !slices.ContainsFunc(s.Nodes, stillRunsIt) {
+			return rolledBack.Number
 		}
 	}
 	return 0

@@ -90,7 +90,8 @@ func (w *WaitingMail) Hop(key string) HopBacklog {
 	return HopBacklog{}
 }
 
-// ForHop returns how much mail waits for the next hop of a destination. w may be nil.
+// ForHop returns how much mail waits for the next hop of a destination. w may be nil. The count is a lower bound if a
+// shard did not respond, the hop may have been omitted from the list, or some mail has no known next hop yet.
 func (w *WaitingMail) ForHop(key string) WaitingCount {
 	if w == nil {
 		return WaitingCount{AtLeast: true}
@@ -100,23 +101,24 @@ func (w *WaitingMail) ForHop(key string) WaitingCount {
 	return WaitingCount{Messages: h.Messages, AtLeast: len(w.Missing) > 0 || omitted || w.Unrouted > 0 || (w.Unlocated > 0 && !h.Configured)}
 }
 
-// ForSuspension returns how much mail a suspension stops. w may be nil.
-func (w *WaitingMail) ForSuspension(o SiteSuspension) WaitingCount {
+// ForSuspension returns how much mail a suspension stops. w may be nil. The count is a lower bound if a shard did not
+// respond, it predates the suspension, or mail with an unknown next hop may be affected.
+func (w *WaitingMail) ForSuspension(suspension SiteSuspension) WaitingCount {
 	if w == nil {
 		return WaitingCount{AtLeast: true}
 	}
-	countedBefore := w.AsOf != nil && w.AsOf.Before(o.At.Time)
-	a := WaitingCount{AtLeast: len(w.Missing) > 0 || countedBefore}
-	if o.Subject == "site" {
-		configured := slices.ContainsFunc(w.Hops, func(h HopBacklog) bool { return h.Configured && netutil.NextHopMatches(h.Key, o.Name) })
-		a.AtLeast = a.AtLeast || w.Unrouted > 0 || (w.Unlocated > 0 && !configured)
+	countedBefore := w.AsOf != nil && w.AsOf.Before(suspension.At.Time)
+	count := WaitingCount{AtLeast: len(w.Missing) > 0 || countedBefore}
+	if suspension.Subject == "site" {
+		configured := slices.ContainsFunc(w.Hops, func(h HopBacklog) bool { return h.Configured && netutil.NextHopMatches(h.Key, suspension.Name) })
+		count.AtLeast = count.AtLeast || w.Unrouted > 0 || (w.Unlocated > 0 && !configured)
 	}
 	for _, s := range w.Suspensions {
-		if s.Subject == o.Subject && strings.EqualFold(s.Name, o.Name) {
-			a.Messages += s.Messages
+		if s.Subject == suspension.Subject && strings.EqualFold(s.Name, suspension.Name) {
+			count.Messages += s.Messages
 		}
 	}
-	return a
+	return count
 }
 
 // maxCountAge is the age from which the commands say when the waiting mail was counted.

@@ -115,12 +115,13 @@ func (o *outbox) addToGroupLocked(g *group, r Record) {
 	}
 }
 
-// add adds a request to the outbox. It returns the request's own entry, or nil if it has none.
+// add adds a request to the outbox. It returns the request's own entry, or nil if the request was merged into a group's
+// shared record: as a repetition, as part of a batch, or as the same action on another message within burstWindow.
 func (o *outbox) add(r Record) *entry {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if window, ok := repeatWindows[r.Class]; ok {
-		if g, started := o.groupForLocked(repeatKeyOf(&r), window); !started {
+		if g, isNewGroup := o.groupForLocked(repeatKeyOf(&r), window); !isNewGroup {
 			r.Repeats = 1
 			if r.isRefusal() { // the details differ between the requests
 				r.Arguments = ""
@@ -136,8 +137,8 @@ func (o *outbox) add(r Record) *entry {
 		return nil
 	}
 	if (r.Class == Mail || r.Class == Read) && len(r.Affected) == 1 && len(r.Affected[0]) <= maxItemBytes {
-		g, started := o.groupForLocked(groupKeyOf(&r), burstWindow)
-		if started {
+		g, isNewGroup := o.groupForLocked(groupKeyOf(&r), burstWindow)
+		if isNewGroup {
 			g.firstItem = r.Affected[0]
 		}
 		// A second action on the same message gets its own record, so that the order of actions is kept.

@@ -46,7 +46,8 @@ func (t *Trail) freeKVBytes(c Class) int {
 	return freeBytes
 }
 
-// replicateToKV is replicate for a cluster without the numbered log.
+// replicateToKV is replicate for a cluster without the numbered log. It stores the outbox's records as key-value
+// entries until a write fails, and skips the classes that have no space left.
 func (t *Trail) replicateToKV(ctx context.Context) {
 	freeBytes := map[Class]int{}
 	full := map[Class]bool{}

@@ -37,6 +37,7 @@ const noLeaderText = "the shard with the audit log has no leader that this node 
 // not replicated yet. If some may be missing, it returns the reason.
 func (t *Trail) Each(ctx context.Context, filter Filter, f func(*Record) bool) (missing string) {
 	local := t.unnumberedRecords(&filter) // read first, so that a record that is being replicated is found in either place
+	// Pages are read backward from this position, which starts after every possible record.
 	q := state.AuditQuery{At: time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC), ID: math.MaxUint64}
 	if !filter.Until.IsZero() && filter.Until.Before(q.At) {
 		q.At = filter.Until.Add(time.Millisecond)
@@ -54,6 +55,7 @@ func (t *Trail) Each(ctx context.Context, filter Filter, f func(*Record) bool) (
 		}
 		for i := range page.Entries {
 			r := decodeEntry(&page.Entries[i])
+			// Merge in the newer local records. One that sorts equal to r is the same record, and is dropped.
 			for ; len(local) > 0 && newestFirst(local[0], r) <= 0; local = local[1:] {
 				if newestFirst(local[0], r) < 0 && !f(&local[0]) {
 					return missing
@@ -65,6 +67,7 @@ func (t *Trail) Each(ctx context.Context, filter Filter, f func(*Record) bool) (
 				return missing
 			}
 		}
+		// A record can cover up to maxGroupWindow after its start, so read that far beyond filter.Since.
 		more = err == nil && len(page.Entries) == state.AuditPageSize && !q.At.Add(maxGroupWindow).Before(filter.Since)
 	}
 	for i := range local {

@@ -61,24 +61,24 @@ func (t *Trail) maintain(ctx context.Context) {
 // trim deletes expired records of a class. If there are none and the class is too large, it deletes the oldest
 // tenth and records that in the same event. It reports whether it has deleted anything.
 func (t *Trail) trim(ctx context.Context, class uint8, limits Retention) bool {
-	var old selection
+	var toDelete selection
 	var records []event.AuditRecord
 	now := t.o.Queue.Now()
 	_ = t.o.Queue.ViewAudit(func(r state.Reader, _ bool) { // without a replica, nothing is selected
 		if t.o.Queue.IsClockTrusted() {
-			old = selectOldest(r, class, func(e *state.AuditEntry, _ uint64) bool { return now.Sub(e.AppendedAt) > limits.Period })
+			toDelete = selectOldest(r, class, func(e *state.AuditEntry, _ uint64) bool { return now.Sub(e.AppendedAt) > limits.Period })
 		}
 		for _, c := range state.ReadAuditLog(r).Classes {
-			if c.Class == class && old.Count == 0 && c.Bytes > limits.ClassBytes && int(class) < len(Classes) {
-				old = selectOldest(r, class, func(_ *state.AuditEntry, freedBytes uint64) bool { return c.Bytes-freedBytes > limits.ClassBytes/10*9 })
-				loss := NewLossRecord(int(old.Count), fmt.Sprintf("class %s; numbers %d to %d; until %s", Classes[class], old.First, old.last.Number, old.last.At.Format(time.RFC3339)),
+			if c.Class == class && toDelete.Count == 0 && c.Bytes > limits.ClassBytes && int(class) < len(Classes) {
+				toDelete = selectOldest(r, class, func(_ *state.AuditEntry, freedBytes uint64) bool { return c.Bytes-freedBytes > limits.ClassBytes/10*9 })
+				loss := NewLossRecord(int(toDelete.Count), fmt.Sprintf("class %s; numbers %d to %d; until %s", Classes[class], toDelete.First, toDelete.last.Number, toDelete.last.At.Format(time.RFC3339)),
 					"the class has exceeded keep.audit_size")
 				loss.fillDefaults(t.o.Node, now)
 				records = append(records, loss.toEvent())
 			}
 		}
 	})
-	if old.Count == 0 || t.o.Queue.AppendAudit(ctx, records, old.AuditRange) != nil {
+	if toDelete.Count == 0 || t.o.Queue.AppendAudit(ctx, records, toDelete.AuditRange) != nil {
 		return false
 	}
 	if len(records) > 0 {
@@ -93,8 +93,8 @@ type selection struct {
 	last *state.AuditEntry
 }
 
-// selectOldest selects the oldest records of a class for as long as wanted accepts them. freed is the cost of those
-// selected so far.
+// selectOldest selects the oldest records of a class for as long as wanted accepts them. freedBytes is the size of
+// those selected so far.
 func selectOldest(r state.Reader, class uint8, wanted func(e *state.AuditEntry, freedBytes uint64) bool) (s selection) {
 	var freedBytes uint64
 	state.EachAuditEntry(r, class, 0, func(e *state.AuditEntry) bool {

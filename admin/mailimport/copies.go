@@ -62,6 +62,7 @@ func (r *replica) idsOf(id mail.MessageID) (ids []mail.MessageID) {
 	if id.Shard() == r.shard.ID {
 		ids = append(ids, id)
 	}
+	// A renamed message keeps its time, so scan this shard's IDs with the same time.
 	lo := mail.NewMessageID(id.Time(), r.shard.ID, [5]byte{})
 	hi := mail.NewMessageID(id.Time(), r.shard.ID, [5]byte{0xff, 0xff, 0xff, 0xff, 0xff})
 	found := r.keys(keys.IDKey(keys.Message, lo), keys.After(keys.IDKey(keys.Message, hi)))

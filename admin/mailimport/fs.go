@@ -127,8 +127,10 @@ func intactWALRecords(raw []byte, number uint32) (records [][]byte, intact bool)
 	return records, intact
 }
 
-// parseWALChunk parses the chunk at the start of b. size is 0 unless it is intact and belongs to the WAL.
+// parseWALChunk parses the chunk at the start of b. size is 0 unless it is intact and belongs to the WAL. number is the
+// WAL's file number, and position says whether the chunk is a whole record or its first, middle or last part.
 func parseWALChunk(b []byte, number uint32) (position byte, payload []byte, size int) {
+	// The header starts with the checksum (bytes 0-3), payload length (4-5), type (6) and WAL number (7-10).
 	if len(b) < shortHeader || b[6] < firstShortType || b[6] > lastType || binary.LittleEndian.Uint32(b[7:]) != number {
 		return 0, nil, 0
 	}

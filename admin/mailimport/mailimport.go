@@ -257,18 +257,18 @@ func (im *importer) importAll(ctx context.Context, r *replica, ids []mail.Messag
 // errRejected means that the cluster responded but did not accept a message.
 var errRejected = errors.New("the cluster rejected it")
 
-// importOne imports a message under the ID as, or records why it is incomplete. keys are those of the node
-// that receives it.
+// importOne imports a message under newID, or records why it is incomplete. keys are those of the node that receives
+// it. A message without queued recipients is only recorded as completed.
 func (im *importer) importOne(ctx context.Context, r *replica, id, newID mail.MessageID, keys []encryption.KeyID) error {
-	done := ImportedMessage{ID: newID}
+	imported := ImportedMessage{ID: newID}
 	if newID != id {
-		done.Original = id
+		imported.Original = id
 	}
 	m, err := r.readMessage(id)
 	if m != nil {
 		m.merge(im.copies(id))
-		queued, dead := m.countQueued()
-		done.DeadLetter = dead > 0
+		queued, deadLetterCount := m.countQueued()
+		imported.DeadLetter = deadLetterCount > 0
 		if queued == 0 {
 			im.mu.Lock()
 			defer im.mu.Unlock()
@@ -281,7 +281,7 @@ func (im *importer) importOne(ctx context.Context, r *replica, id, newID mail.Me
 		err = &encryption.MissingKeyError{ID: m.accepted.Encryption.Key}
 	}
 	if err == nil && !im.o.DryRun {
-		err = im.send(ctx, r, m, &done)
+		err = im.send(ctx, r, m, &imported)
 		if err != nil && !errors.Is(err, errRejected) {
 			return fmt.Errorf("message %s: %w", id, err)
 		}
@@ -295,7 +295,7 @@ func (im *importer) importOne(ctx context.Context, r *replica, id, newID mail.Me
 	delete(im.incomplete, id)
 	im.handled[id] = true
 	im.added[id] = true
-	im.result.Imported = append(im.result.Imported, done)
+	im.result.Imported = append(im.result.Imported, imported)
 	return nil
 }
 

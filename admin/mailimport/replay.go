@@ -74,7 +74,8 @@ func replay(shard *storedShard, logOnly bool) *replica {
 	return r
 }
 
-// apply applies an entry with one group, unless the group concerns no message.
+// apply applies an entry with one group, unless the group concerns no message. It notes messages with missing parts in
+// r.partial, and deliveries and removals of unknown messages in r.orphans.
 func (r *replica) apply(term uint64, e event.Entry) (err error) {
 	defer recoverStateError(&err)
 	g := e.Groups[0]

@@ -55,6 +55,7 @@ func newRecipientTree(envelopeCount int, events []event.Event) *recipientTree {
 			}
 			for _, a := range e.Add {
 				parent := &t.root
+				// Replaces is the replaced recipient's index plus 1, or 0.
 				if a.Replaces > 0 {
 					parent = t.at(a.Replaces - 1)
 					parent.completed = true

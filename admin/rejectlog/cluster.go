@@ -150,19 +150,19 @@ func (l *Log) NewReader(q syntax.Query) *Reader {
 // ReadUntil calls f, oldest first, for each unread rejection before end. A zero end means no bound.
 func (r *Reader) ReadUntil(ctx context.Context, end time.Time, f func(*Rejection) error) error {
 	for ctx.Err() == nil {
-		var first *nodeCursor
+		var oldest *nodeCursor
 		for node, alive := range r.members {
-			if p := r.fillCursor(ctx, node, alive); len(p.next) > 0 && (first == nil || p.next[0].At.Before(first.next[0].At)) {
-				first = p
+			if cursor := r.fillCursor(ctx, node, alive); len(cursor.next) > 0 && (oldest == nil || cursor.next[0].At.Before(oldest.next[0].At)) {
+				oldest = cursor
 			}
 		}
-		if first == nil || (!end.IsZero() && !first.next[0].At.Before(end)) {
+		if oldest == nil || (!end.IsZero() && !oldest.next[0].At.Before(end)) {
 			return nil
 		}
-		if err := f(&first.next[0]); err != nil {
+		if err := f(&oldest.next[0]); err != nil {
 			return err
 		}
-		first.next = first.next[1:]
+		oldest.next = oldest.next[1:]
 	}
 	return ctx.Err()
 }

@@ -52,6 +52,8 @@ func (f *fileSet) load() error {
 	entries, err := os.ReadDir(f.dir)
 	var list []logFile
 	for _, e := range entries {
+		// A file is named after the time of its first line, in Unix microseconds. Its modification time bounds that of
+		// its last line.
 		first, parseErr := strconv.ParseInt(e.Name(), 10, 64)
 		if info, statErr := e.Info(); parseErr == nil && statErr == nil {
 			list = append(list, logFile{first, max(first, info.ModTime().Add(time.Second).UnixMicro()), info.Size()})
@@ -74,6 +76,7 @@ func (f *fileSet) all() []logFile {
 // last line.
 func (f *fileSet) write(lines []byte, last int64) error {
 	list := f.all()
+	// Close the current file if it has been pruned, is full or too old, or the clock has gone backward.
 	if n := len(list); f.current != nil && (n == 0 || list[n-1].size >= maxFileBytes || last < list[n-1].last || last-list[n-1].first > maxFileAge.Microseconds()) {
 		f.close()
 	}
@@ -88,6 +91,7 @@ func (f *fileSet) write(lines []byte, last int64) error {
 	}
 	//lint:ignore SA1019 S2 is the stored format, which released versions must still read
 	compressed := s2.Encode(nil, lines)
+	// A block consists of the length and the CRC-32 of the compressed lines, followed by those lines.
 	block := binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(nil, uint32(len(compressed))), crc32.ChecksumIEEE(compressed))
 	n, err := f.current.Write(append(block, compressed...))
 	if err != nil {
@@ -137,6 +141,7 @@ func (f *fileSet) blocks(logged logFile) (blocks [][]byte, err error) {
 		return nil, nil
 	}
 	for len(b) >= blockHeaderBytes {
+		// The header holds the block's length and its CRC-32, in 4 bytes each.
 		end := blockHeaderBytes + int64(binary.BigEndian.Uint32(b))
 		if end == blockHeaderBytes || end > int64(len(b)) || crc32.ChecksumIEEE(b[blockHeaderBytes:end]) != binary.BigEndian.Uint32(b[4:]) {
 			break

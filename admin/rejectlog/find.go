@@ -50,43 +50,43 @@ func (l *Log) searchLocal(ctx context.Context, q searchRequest) (searchResponse,
 	buffered := l.buffered
 	newest := l.newest
 	l.mu.Unlock()
-	list := l.files.all() // the files hold everything that is not in waiting
+	list := l.files.all() // the files hold everything that is not in buffered
 	period, _ := l.o.Retention()
-	a := searchResponse{Since: l.o.Now().Add(-period), Disabled: period <= 0}
-	if total := totalSize(list); total > l.files.maxSize-2*maxFileBytes && list[0].first > a.Since.UnixMicro() {
-		a.Since = time.UnixMicro(list[0].first) // older files were deleted to save space
+	response := searchResponse{Since: l.o.Now().Add(-period), Disabled: period <= 0}
+	if total := totalSize(list); total > l.files.maxSize-2*maxFileBytes && list[0].first > response.Since.UnixMicro() {
+		response.Since = time.UnixMicro(list[0].first) // older files were deleted to save space
 	}
-	f := scanner{searchRequest: q, discards: l.o.Discards, needle: []byte(longestLiteral(q.Query))}
-	f.narrowBounds(a.Since)
+	search := scanner{searchRequest: q, discards: l.o.Discards, needle: []byte(longestLiteral(q.Query))}
+	search.narrowBounds(response.Since)
 	if newest > 0 { // leave newer rejections to the next search
-		f.Before = min(f.Before, newest+1)
+		search.Before = min(search.Before, newest+1)
 	}
-	if a.Disabled || !l.canMatch(q.Query) || (newest > 0 && newest <= f.After) {
-		return a, nil
+	if response.Disabled || !l.canMatch(q.Query) || (newest > 0 && newest <= search.After) {
+		return response, nil
 	}
 	if !q.OldestFirst {
-		f.searchLines(buffered)
+		search.searchLines(buffered)
 		slices.Reverse(list)
 	}
-	for _, logged := range list {
-		if f.isFull() || logged.last <= f.After || logged.first >= f.Before {
+	for _, file := range list {
+		if search.isFull() || file.last <= search.After || file.first >= search.Before {
 			continue
 		}
-		if err := f.searchFile(ctx, &l.files, logged); err != nil {
-			return a, err
+		if err := search.searchFile(ctx, &l.files, file); err != nil {
+			return response, err
 		}
 	}
 	if q.OldestFirst {
-		f.searchLines(buffered)
-		if !f.isFull() {
-			a.Through = newest
+		search.searchLines(buffered)
+		if !search.isFull() {
+			response.Through = newest
 		}
 	}
-	for i := range f.found {
-		f.found[i].Node = l.o.Node
+	for i := range search.found {
+		search.found[i].Node = l.o.Node
 	}
-	a.Rejections = f.found
-	return a, nil
+	response.Rejections = search.found
+	return response, nil
 }
 
 // totalSize returns the total size of the files in bytes.
@@ -179,15 +179,17 @@ func (s *scanner) candidates(lines []byte) (list [][]byte) {
 	return list
 }
 
-// lowerASCII copies text into the buffer into, with A to Z in lowercase. It converts eight bytes at a time,
+// lowerASCII copies text into the buffer dst, with A to Z in lowercase. It converts eight bytes at a time,
 // because a search spends most of its time here.
 func lowerASCII(dst, text []byte) []byte {
-	const each = 0x0101010101010101
+	const eachByte = 0x0101010101010101
+	// The padding lets the loop read the last bytes as a whole word.
 	dst = append(append(dst[:0], text...), "\x00\x00\x00\x00\x00\x00\x00"...)
 	for rest := dst; len(rest) >= 8; rest = rest[8:] {
 		w := binary.LittleEndian.Uint64(rest)
-		low := w & (0x7f * each)
-		capitals := (low + (0x80-'A')*each) &^ (low + (0x7f-'Z')*each) &^ w & (0x80 * each)
+		low := w & (0x7f * eachByte)
+		// Set bit 7 of each ASCII byte from 'A' to 'Z'. Shifted right by 2, that is the lowercase bit, 0x20.
+		capitals := (low + (0x80-'A')*eachByte) &^ (low + (0x7f-'Z')*eachByte) &^ w & (0x80 * eachByte)
 		binary.LittleEndian.PutUint64(rest, w|capitals>>2)
 	}
 	return dst[:len(text)]

@@ -75,9 +75,9 @@ func (r *Rejection) names(kind syntax.Kind) []string {
 // recipients returns the recipients, both as the client gave them and as rewritten.
 func (r *Rejection) recipients() []string { return append(slices.Clip(r.To), r.Rewritten...) }
 
-// matchesTerm reports whether r matches t, ignoring t.Not.
+// matchesTerm reports whether r matches t, ignoring t.Negated.
 func (r *Rejection) matchesTerm(t *syntax.Term) bool {
-	names := func(address string) bool {
+	matchesAddress := func(address string) bool {
 		if address == "<>" || t.Text == "<>" {
 			return address == t.Text
 		}
@@ -85,26 +85,26 @@ func (r *Rejection) matchesTerm(t *syntax.Term) bool {
 		at := strings.LastIndexByte(address, '@')
 		return address == t.Text || (at > 0 && !strings.Contains(t.Text, "@") && (syntax.IsInDomain(address[at+1:], t.Text) || address[:at] == t.Text))
 	}
-	matchesName := func() bool {
+	matchesClient := func() bool {
 		return r.Client == t.Text || syntax.IsInDomain(mail.Fold(r.ClientName), t.Text) || syntax.IsInDomain(mail.Fold(r.Helo), t.Text)
 	}
 	switch t.Kind {
 	case syntax.Accepted:
 		return !r.At.Before(t.From) && (t.Until.IsZero() || r.At.Before(t.Until))
 	case syntax.Address:
-		return names(r.From) || slices.ContainsFunc(r.recipients(), names) || syntax.MatchesLogin(r.Login, t.Text) || syntax.NormalizeMessageID(r.HeaderID) == t.Text
+		return matchesAddress(r.From) || slices.ContainsFunc(r.recipients(), matchesAddress) || syntax.MatchesLogin(r.Login, t.Text) || syntax.NormalizeMessageID(r.HeaderID) == t.Text
 	case syntax.HeaderID:
 		return syntax.NormalizeMessageID(r.HeaderID) == t.Text
 	case syntax.ID:
 		return r.QueueID == t.Text
 	case syntax.DomainOrHost:
-		return names(r.From) || slices.ContainsFunc(r.recipients(), names) || matchesName() || syntax.MatchesLogin(r.Login, t.Text)
+		return matchesAddress(r.From) || slices.ContainsFunc(r.recipients(), matchesAddress) || matchesClient() || syntax.MatchesLogin(r.Login, t.Text)
 	case syntax.From:
-		return names(r.From)
+		return matchesAddress(r.From)
 	case syntax.To:
-		return slices.ContainsFunc(r.recipients(), names)
+		return slices.ContainsFunc(r.recipients(), matchesAddress)
 	case syntax.Client:
-		return matchesName()
+		return matchesClient()
 	case syntax.Login:
 		return syntax.MatchesLogin(r.Login, t.Text)
 	case syntax.App:

@@ -103,17 +103,17 @@ func (r *Rejection) appendLine(b []byte) []byte {
 	b = append(b, '\t')
 	to := r.To[:min(len(r.To), maxRecipients)]
 	b = append(appendList(b, to), '\t')
-	spellings := len(b)
+	spellingsOffset := len(b)
 	for _, text := range r.stringFields() {
 		b = appendText(append(b, '\t'), *text)
 	}
 	b = r.appendOptionalFields(b)
 	if slices.ContainsFunc(b[begin:], func(c byte) bool { return c >= utf8.RuneSelf }) {
-		others := appendText(nil, syntax.Normalize(r.Rule+" "+r.Reply))
+		folded := appendText(nil, syntax.Normalize(r.Rule+" "+r.Reply))
 		for _, text := range slices.Concat(to, r.Rewritten, []string{r.From, r.Login, r.App, r.ClientName, r.Helo, r.HeaderID}) {
-			others = appendText(append(others, ' '), mail.Fold(text))
+			folded = appendText(append(folded, ' '), mail.Fold(text))
 		}
-		b = slices.Insert(b, spellings, others...)
+		b = slices.Insert(b, spellingsOffset, folded...)
 	}
 	return append(b, '\n')
 }

@@ -237,19 +237,21 @@ func decodeBucket(b []byte, wanted func(k Kind, text []byte) bool) (*bucket, err
 		b = b[max(size, 0):]
 		return n
 	}
-	s := &bucket{weight: next(), index: next(), partial: next()}
+	decoded := &bucket{weight: next(), index: next(), partial: next()}
 	for len(b) > 0 && !corrupt {
 		k := next()
 		length := next()
 		if k >= uint64(numKinds) || length > uint64(len(b)) {
 			return nil, errDamaged
 		}
+		// encode stores the rows of Owner as All with a name.
 		if Kind(k) == All && length > 0 {
 			k = uint64(Owner)
 		}
 		text := b[:length]
 		b = b[length:]
 		var r Row
+		// A bitmap lists the nonzero columns. The bits from numColumns on stand for negative values; see Row.appendTo.
 		for present := next(); present != 0; present &= present - 1 {
 			i := bits.TrailingZeros64(present)
 			n := int64(next() & math.MaxInt64)
@@ -261,13 +263,13 @@ func decodeBucket(b []byte, wanted func(k Kind, text []byte) bool) (*bucket, err
 			}
 		}
 		if wanted(Kind(k), text) {
-			*s.row(Name{Kind(k), string(text)}) = r
+			*decoded.row(Name{Kind(k), string(text)}) = r
 		}
 	}
 	if corrupt {
 		return nil, errDamaged
 	}
-	return s, nil
+	return decoded, nil
 }
 
 // allRows is a filter for decode that keeps every row.

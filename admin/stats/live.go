@@ -85,7 +85,8 @@ func newLiveCounter() *liveCounter {
 	return &liveCounter{own: countsBySecond{}, copied: countsBySecond{}, last: map[uint16]position{}, leaders: map[uint16]Leader{}, copiedAt: map[string]int64{}}
 }
 
-// count adds the records of a shard's entries, except for entries that are being applied a second time.
+// count adds the records of a shard's entries, except for entries that are being applied a second time. now is in Unix
+// seconds.
 func (l *liveCounter) count(shard uint16, entries []entry, now int64) {
 	source := sourceMail + strconv.Itoa(int(shard))
 	l.mu.Lock()

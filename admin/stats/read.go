@@ -57,6 +57,7 @@ func (c *Collector) Sum(ctx context.Context, names []Name, span Span) (Series, e
 		sum := &out.Rows[i]
 		for _, n := range names {
 			if r := s.rows[n.Kind][n.Text]; r != nil {
+				// Row.Add keeps the maximum queue length, but the queues of different names add up.
 				queued := sum[Queue] + r[Queue]
 				sum.Add(r)
 				sum[Queue] = queued
@@ -89,7 +90,8 @@ type Totals struct {
 	Partial           bool
 }
 
-// Totals sums the counts over a span for each name of a kind.
+// Totals sums the counts over a span for each name of a kind. If the retention period covers it, it also sums the
+// preceding span of the same length.
 func (c *Collector) Totals(ctx context.Context, kind Kind, span Span) (Totals, error) {
 	now := c.o.Now()
 	if err := c.refresh(ctx); err != nil {
@@ -104,8 +106,8 @@ func (c *Collector) Totals(ctx context.Context, kind Kind, span Span) (Totals, e
 		return all
 	}
 	first := span.firstMinute(now)
-	present := sum(first)
-	out := Totals{Since: time.Unix(60*first, 0), AsOf: now, Current: present.rows[kind], Partial: present.partial&(1<<kind) != 0}
+	current := sum(first)
+	out := Totals{Since: time.Unix(60*first, 0), AsOf: now, Current: current.rows[kind], Partial: current.partial&(1<<kind) != 0}
 	if length := int64(span.Steps) * span.stepMinutes(); 2*length <= hourBucketRetentionMinutes {
 		before := sum(first - length)
 		out.Previous = before.rows[kind]

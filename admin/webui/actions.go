@@ -151,7 +151,7 @@ func actionButtons(m presenter.Message, show *api.ShowResponse) (buttons []prese
 		"bounce": show.Message != nil && (show.Message.From == "" || show.Message.From == "<>"),
 	}
 	for _, name := range actionOrder {
-		d := messageActions[name]
+		action := messageActions[name]
 		if omitted[name] {
 			continue
 		}
@@ -159,7 +159,7 @@ func actionButtons(m presenter.Message, show *api.ShowResponse) (buttons []prese
 			buttons = append(buttons, presenter.Button{Name: "Retry now", To: "/act/retry", ID: string(m.ID)})
 			continue
 		}
-		buttons = append(buttons, presenter.Button{Name: d.label(), Destructive: d.destructive, To: "/act/" + name + "?id=" + url.QueryEscape(string(m.ID))})
+		buttons = append(buttons, presenter.Button{Name: action.label(), Destructive: action.destructive, To: "/act/" + name + "?id=" + url.QueryEscape(string(m.ID))})
 	}
 	return buttons
 }
@@ -197,43 +197,43 @@ func (s *Server) chooseAction(v *pageRequest) (page, error) {
 // previewAction serves the confirmation page of a message action.
 func (s *Server) previewAction(v *pageRequest) (page, error) {
 	name := v.PathValue("act")
-	d, ok := messageActions[name]
+	action, ok := messageActions[name]
 	if !ok {
 		return problemPage(http.StatusNotFound, "Unknown action"), nil
 	}
-	m, err := selectMessages(v, d)
+	selected, err := selectMessages(v, action)
 	if err != nil {
 		return selectionErrorPage(v, err)
 	}
 	query := v.FormValue("q")
 	returnURL := localPath(cmp.Or(v.FormValue("back"), presenter.SearchURL(query)))
 	source := []field{{Name: "q", Value: query}, {Name: "matching", Value: query}}
-	if m.single != nil {
+	if selected.single != nil {
 		returnURL = presenter.MessageURL(v.FormValue("id"))
 		source = []field{{Name: "id", Value: v.FormValue("id")}}
 	}
-	subject := presenter.FormatMessageCount(uint64(len(m.ids)))
+	subject := presenter.FormatMessageCount(uint64(len(selected.ids)))
 	f := form{
-		Question: presenter.NewLine(d.verb, " ", subject, "?"), Effect: d.effect, To: "/act/" + name, Back: returnURL, Destructive: d.destructive,
-		Button: d.verb + " " + subject, Facts: append(selectionFacts(v, &m), m.skippedFacts()...), AuditNote: auditNotice(v),
-		Hidden: append(source, field{Name: "ids", Value: strings.Join(m.ids, " ")}, field{Name: "back", Value: returnURL}),
+		Question: presenter.NewLine(action.verb, " ", subject, "?"), Effect: action.effect, To: "/act/" + name, Back: returnURL, Destructive: action.destructive,
+		Button: action.verb + " " + subject, Facts: append(selectionFacts(v, &selected), selected.skippedFacts()...), AuditNote: auditNotice(v),
+		Hidden: append(source, field{Name: "ids", Value: strings.Join(selected.ids, " ")}, field{Name: "back", Value: returnURL}),
 	}
-	if len(m.ids) == 0 {
-		f.Question = presenter.NewLine("There is nothing to ", strings.ToLower(d.verb))
+	if len(selected.ids) == 0 {
+		f.Question = presenter.NewLine("There is nothing to ", strings.ToLower(action.verb))
 		f.Button = ""
 		f.Effect = "The action would change no matching message."
-		if len(m.missing) > 0 {
-			f.Question = presenter.NewLine("No messages found to ", strings.ToLower(d.verb), ", but the search is incomplete")
+		if len(selected.missing) > 0 {
+			f.Question = presenter.NewLine("No messages found to ", strings.ToLower(action.verb), ", but the search is incomplete")
 			f.Effect = "Some shards did not respond. Try again in a moment."
 		}
-		return s.formPage(v, f, d.verb, "Messages"), nil
+		return s.formPage(v, f, action.verb, "Messages"), nil
 	}
-	if m.inFlight > 0 && (d.destructive || name == "hold") {
-		f.Facts = append(f.Facts, presenter.Fact{Label: "Being sent", Text: presenter.NewLine(presenter.FormatMessageCount(uint64(m.inFlight)), ", which may still arrive")})
+	if selected.inFlight > 0 && (action.destructive || name == "hold") {
+		f.Facts = append(f.Facts, presenter.Fact{Label: "Being sent", Text: presenter.NewLine(presenter.FormatMessageCount(uint64(selected.inFlight)), ", which may still arrive")})
 	}
-	f.Fields = actionFields(name, d, pendingRecipients(m.single))
+	f.Fields = actionFields(name, action, pendingRecipients(selected.single))
 	if name == "edit" { // a returned form keeps the list that its text was edited from
-		f.Hidden = append(f.Hidden, field{Name: "before", Value: cmp.Or(v.PostForm.Get("before"), pendingRecipients(m.single))})
+		f.Hidden = append(f.Hidden, field{Name: "before", Value: cmp.Or(v.PostForm.Get("before"), pendingRecipients(selected.single))})
 	}
 	p := s.formPage(v, f, f.Button, "Messages")
 	p.query = query
@@ -253,7 +253,7 @@ func pendingRecipients(show *api.ShowResponse) string {
 	return strings.Join(all, "\n")
 }
 
-// actionFields returns the input fields of an action's form. open lists the recipients that can be edited.
+// actionFields returns the input fields of an action's form. queuedRecipients lists the recipients that can be edited.
 func actionFields(name string, action messageAction, queuedRecipients string) (all []field) {
 	switch name {
 	case "reroute":

@@ -88,7 +88,7 @@ func (w *bulkJobs) shutdown() {
 	w.running.Wait()
 }
 
-// start runs f in a goroutine and registers work under a new ID, evicting the oldest finished entry if there
+// start runs f in a goroutine and registers progress under a new ID, evicting the oldest finished entry if there
 // are too many. It returns "" if the server is shutting down.
 func (w *bulkJobs) start(progress *BulkProgress, f func()) (id string) {
 	w.mu.Lock()
@@ -195,7 +195,7 @@ func (w *bulkJobs) finish(progress *BulkProgress) {
 	progress.Finished = true
 }
 
-// finishWith marks work as complete, with the result of a single request for all of its messages.
+// finishWith marks progress as finished, with the result of a single request for all of its messages.
 func (w *bulkJobs) finishWith(progress *BulkProgress, result api.Result) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -230,7 +230,7 @@ func (s *Server) BulkProgress(id string) *BulkProgress {
 // continues in the background.
 func (s *Server) submitAction(v *pageRequest) (page, error) {
 	name := v.PathValue("act")
-	d, ok := messageActions[name]
+	action, ok := messageActions[name]
 	if !ok {
 		return problemPage(http.StatusNotFound, "Unknown action"), nil
 	}
@@ -238,11 +238,12 @@ func (s *Server) submitAction(v *pageRequest) (page, error) {
 	if err != nil {
 		return page{}, err
 	}
-	if d.needsReason && reasonOf(v) == "" {
+	if action.needsReason && reasonOf(v) == "" {
 		return page{}, errNoReason
 	}
-	if d.needsInput {
-		if _, err := d.predict(v.Context(), v.api, ids[0], v.PostForm); err != nil && !errors.Is(err, api.ErrNotFound) {
+	// Validate the form's input with a dry run on the first message.
+	if action.needsInput {
+		if _, err := action.predict(v.Context(), v.api, ids[0], v.PostForm); err != nil && !errors.Is(err, api.ErrNotFound) {
 			return page{}, err
 		}
 	}
@@ -250,7 +251,7 @@ func (s *Server) submitAction(v *pageRequest) (page, error) {
 	if len(ids) == 1 {
 		progress.SingleID = string(ids[0])
 	}
-	return s.startBulkJob(progress, func() { s.runAction(v, d, progress, ids) }), nil
+	return s.startBulkJob(progress, func() { s.runAction(v, action, progress, ids) }), nil
 }
 
 // startBulkJob calls run in the background, waits briefly for it, and returns a redirect to its progress or result.
@@ -289,23 +290,24 @@ func (s *Server) runAction(v *pageRequest, action messageAction, progress *BulkP
 	}
 	var workers sync.WaitGroup
 	defer workers.Wait()
-	slots := make(chan struct{}, bulkConcurrency)
+	semaphore := make(chan struct{}, bulkConcurrency)
 	for _, id := range ids {
-		slots <- struct{}{}
+		semaphore <- struct{}{}
 		workers.Go(func() {
-			defer func() { <-slots }()
+			defer func() { <-semaphore }()
 			attemptCtx, cancel := context.WithTimeout(ctx, messageTimeout)
 			defer cancel()
-			done := api.Result{}
+			result := api.Result{}
+			// This error remains if the action panics.
 			err := errInternal
 			_ = goroutine.CatchPanic(s.o.Log, "action "+progress.Action+" on "+string(id), func() {
 				if conflictErr := checkUnchanged(attemptCtx, v, id); conflictErr != nil {
 					err = conflictErr
 					return
 				}
-				done, err = action.apply(attemptCtx, v.api, id, v.PostForm, false)
+				result, err = action.apply(attemptCtx, v.api, id, v.PostForm, false)
 			})
-			s.bulkJobs.recordResult(progress, id, done, err)
+			s.bulkJobs.recordResult(progress, id, result, err)
 		})
 	}
 }
@@ -324,8 +326,8 @@ func (s *Server) progressPage(v *pageRequest) (page, error) {
 	case progress == nil:
 		return problemPage(http.StatusNotFound, "The result of this action is no longer available", "The history of each message shows whether the action was applied."), nil
 	}
-	d := messageActions[progress.Action]
-	d.pastTense = cmp.Or(d.pastTense, retainedActions[progress.Action].pastTense)
+	action := messageActions[progress.Action]
+	action.pastTense = cmp.Or(action.pastTense, retainedActions[progress.Action].pastTense)
 	main := notice{Actions: []presenter.Button{{Name: "Back", To: cmp.Or(progress.ReturnURL, "/"), Main: progress.Finished}, {Name: "Overview", To: "/"}}}
 	if strings.HasPrefix(progress.ReturnURL, "/messages") {
 		main.Actions[0].Name = "Back to the search"
@@ -333,12 +335,12 @@ func (s *Server) progressPage(v *pageRequest) (page, error) {
 	if progress.SingleID != "" {
 		main.Actions[0] = presenter.Button{Name: "View message", To: presenter.MessageURL(progress.SingleID), Main: progress.Finished}
 	}
-	done := progress.Processed
+	changedCount := progress.Processed
 	for _, n := range progress.SkippedByReason {
-		done -= n
+		changedCount -= n
 	}
 	main.Left = describeReasons(progress.SkippedByReason)
-	main.Headline = presenter.NewLine(d.pastTense, ": ", presenter.FormatMessageCount(uint64(done)))
+	main.Headline = presenter.NewLine(action.pastTense, ": ", presenter.FormatMessageCount(uint64(changedCount)))
 	if progress.Unknown > 0 {
 		main.Headline = presenter.NewLine(main.Headline, "; outcome unknown for ", presenter.FormatMessageCount(uint64(progress.Unknown)))
 	}
@@ -347,13 +349,13 @@ func (s *Server) progressPage(v *pageRequest) (page, error) {
 	}
 	main.Notes = append(main.Notes, progress.describeDetails()...)
 	if progress.SingleID == "" && len(progress.Changed) > 0 {
-		main.Notes = append(main.Notes, progress.describeChanged(done))
+		main.Notes = append(main.Notes, progress.describeChanged(changedCount))
 	}
 	if !progress.Finished {
-		main.Headline = presenter.NewLine(d.pastTense, " so far: ", presenter.FormatCount(uint64(done)), " of ", presenter.FormatMessageCount(uint64(progress.Total)))
+		main.Headline = presenter.NewLine(action.pastTense, " so far: ", presenter.FormatCount(uint64(changedCount)), " of ", presenter.FormatMessageCount(uint64(progress.Total)))
 		main.Notes = []presenter.Line{presenter.NewLine("The action continues if you leave this page.")}
 	}
-	return page{name: "done", title: fmt.Sprint(d.pastTense, " ", done), navEntry: "Messages", data: main, live: true, reload: !progress.Finished}, nil
+	return page{name: "done", title: fmt.Sprint(action.pastTense, " ", changedCount), navEntry: "Messages", data: main, live: true, reload: !progress.Finished}, nil
 }
 
 // describeReasons returns a line for each reason and its number of messages, the most frequent first.

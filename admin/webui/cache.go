@@ -123,36 +123,37 @@ const (
 func cachedQuery[A any](s *Server, v *pageRequest, key string, p queryClass, query func(context.Context) (*A, error)) *A {
 	key = fmt.Sprintf("%q %s", v.visibleApplications(), key)
 	s.cache.mu.Lock()
-	r := s.cache.entryLocked(key)
-	before, _ := r.result.(*A)
-	age := time.Since(r.computedAt)
-	if r.refreshed == nil && !time.Now().Before(r.nextRefresh) && !s.cache.closed {
-		r.refreshed = make(chan struct{})
-		r.startedAt = time.Now()
-		s.cache.running.Go(func() { refreshEntry(s, v, key, p, r, query) })
+	entry := s.cache.entryLocked(key)
+	cached, _ := entry.result.(*A)
+	age := time.Since(entry.computedAt)
+	if entry.refreshed == nil && !time.Now().Before(entry.nextRefresh) && !s.cache.closed {
+		entry.refreshed = make(chan struct{})
+		entry.startedAt = time.Now()
+		s.cache.running.Go(func() { refreshEntry(s, v, key, p, entry, query) })
 	}
-	refreshed := r.refreshed
-	t := r.policy(p)
+	refreshed := entry.refreshed
+	policy := entry.policy(p)
 	s.cache.mu.Unlock()
-	staleAfter := t.stale
+	staleAfter := policy.stale
 	if v.isLiveUpdate() {
-		staleAfter = t.fresh // the page is already displayed, so its update can afford to wait
+		staleAfter = policy.fresh // the page is already displayed, so its update can afford to wait
 	}
-	if refreshed != nil && !v.prefetch && (before == nil || age >= staleAfter) {
-		timer := time.NewTimer(t.maxWait)
+	// Wait for the running refresh if there is no result yet, or only a stale one.
+	if refreshed != nil && !v.prefetch && (cached == nil || age >= staleAfter) {
+		timer := time.NewTimer(policy.maxWait)
 		defer timer.Stop()
 		select {
 		case <-refreshed:
 			s.cache.mu.Lock()
-			before, _ = r.result.(*A)
-			age = time.Since(r.computedAt)
+			cached, _ = entry.result.(*A)
+			age = time.Since(entry.computedAt)
 			s.cache.mu.Unlock()
 		case <-timer.C:
 		case <-v.Context().Done():
 		}
 	}
-	if age < t.retention {
-		return before
+	if age < policy.retention {
+		return cached
 	}
 	return nil
 }

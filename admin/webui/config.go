@@ -58,7 +58,7 @@ func (s *Server) changeConfig(v *pageRequest, change func(context.Context, *api.
 	return change(ctx, status)
 }
 
-// confirmConfig confirms or rolls back the configuration on trial.
+// confirmConfig confirms or rolls back the configuration that awaits confirmation.
 func (s *Server) confirmConfig(v *pageRequest) (page, error) {
 	q := api.ConfirmRequest{Rollback: v.PostFormValue("back") != ""}
 	if _, err := fmt.Sscan(v.PostFormValue("number"), &q.Number); err != nil {
@@ -66,12 +66,12 @@ func (s *Server) confirmConfig(v *pageRequest) (page, error) {
 	}
 	return s.changeConfig(v, func(ctx context.Context, status *api.Status) (page, error) {
 		u := status.Unconfirmed
-		onTrial := u != nil && u.Number == q.Number
+		isUnconfirmed := u != nil && u.Number == q.Number
 		switch {
-		case onTrial && u.RollbackReason == "":
+		case isUnconfirmed && u.RollbackReason == "":
 			_, err := v.api.Confirm(ctx, q)
 			return page{redirectTo: "/config"}, err
-		case q.Rollback && onTrial, !q.Rollback && u == nil && status.NewestConfiguration() == q.Number: // it has been done
+		case q.Rollback && isUnconfirmed, !q.Rollback && u == nil && status.NewestConfiguration() == q.Number: // it has been done
 			return page{redirectTo: "/config"}, nil
 		}
 		return page{redirectTo: fmt.Sprint("/config?decided=", q.Number)}, nil
@@ -114,26 +114,26 @@ func showVersion(ctx context.Context, v *pageRequest, status *api.Status, refusa
 // rollBackConfig returns to a stored configuration, unless another has been stored since the page was shown.
 func (s *Server) rollBackConfig(v *pageRequest) (page, error) {
 	number, err := strconv.ParseUint(v.PathValue("number"), 10, 64)
-	after, afterErr := strconv.ParseUint(v.PostFormValue("after"), 10, 64)
+	expectedNewest, afterErr := strconv.ParseUint(v.PostFormValue("after"), 10, 64)
 	if cmp.Or(err, afterErr) != nil || number == 0 {
 		return noSuchPage(), nil
 	}
 	return s.changeConfig(v, func(ctx context.Context, status *api.Status) (page, error) {
-		if newest, _ := status.Configuration(status.NewestConfiguration()); newest.Number != after {
-			if newest.By == api.RollbackAuthor(v.user.Name, after) { // a repeated request
+		if newest, _ := status.Configuration(status.NewestConfiguration()); newest.Number != expectedNewest {
+			if newest.By == api.RollbackAuthor(v.user.Name, expectedNewest) { // a repeated request
 				return page{redirectTo: "/config"}, nil
 			}
 			reason := fmt.Sprintf("Configuration %d was stored after you opened this page. Review the changes again.", newest.Number)
 			return showVersion(ctx, v, status, presenter.Refusal{Reasons: []string{reason}})
 		}
-		done, err := v.api.Push(ctx, api.PushRequest{Number: number, ExpectedNumber: &after, KeepUsers: v.PostFormValue("keep_users") != "", Force: v.PostFormValue("force") != ""})
+		response, err := v.api.Push(ctx, api.PushRequest{Number: number, ExpectedNumber: &expectedNewest, KeepUsers: v.PostFormValue("keep_users") != "", Force: v.PostFormValue("force") != ""})
 		switch {
 		case errors.Is(err, api.ErrNoQuorum) || errors.Is(err, api.ErrOutcomeUnknown):
 			return page{}, err
 		case err != nil:
 			return showVersion(ctx, v, status, presenter.RefusalFromError(err.Error()))
-		case done.Pushed.Number == 0:
-			return showVersion(ctx, v, status, presenter.RefusalOf(done, func(line string) string { return line }))
+		case response.Pushed.Number == 0:
+			return showVersion(ctx, v, status, presenter.RefusalOf(response, func(line string) string { return line }))
 		}
 		return page{redirectTo: "/config"}, nil
 	})

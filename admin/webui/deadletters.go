@@ -41,12 +41,13 @@ var retainedActions = map[string]retainedAction{
 
 // send performs the action on the confirmed messages. Without any, it predicts the result for the whole selection.
 func (a retainedAction) send(ctx context.Context, c *api.Client, sel api.Selection, confirmed []mail.MessageID, reason string) (api.Result, error) {
-	among := api.Confirmation{ListIDs: true, ConfirmedIDs: confirmed}
+	confirmation := api.Confirmation{ListIDs: true, ConfirmedIDs: confirmed}
 	dryRun := len(confirmed) == 0
+	// Only the resend actions have a recipient filter.
 	if a.only == "" {
-		return c.Dismiss(ctx, api.DismissRequest{Selection: sel, Confirmation: among, All: sel.Empty(), DryRun: dryRun, Reason: reason})
+		return c.Dismiss(ctx, api.DismissRequest{Selection: sel, Confirmation: confirmation, All: sel.Empty(), DryRun: dryRun, Reason: reason})
 	}
-	return c.ResendAll(ctx, api.ResendAllRequest{Selection: sel, Confirmation: among, All: sel.Empty(), Only: a.only, DryRun: dryRun, Reason: reason})
+	return c.ResendAll(ctx, api.ResendAllRequest{Selection: sel, Confirmation: confirmation, All: sel.Empty(), Only: a.only, DryRun: dryRun, Reason: reason})
 }
 
 // backURL returns the page that lists the action's messages.

@@ -132,28 +132,28 @@ func contentSecurityPolicyFor(nodes []navLink) string {
 	return strings.NewReplacer("connect-src 'self'", "connect-src "+sources, "form-action 'self'", "form-action "+sources).Replace(contentSecurityPolicy)
 }
 
-// awaitMain is like renderMain, but calls waiting every liveInterval until it returns. A page can thus tell a slow
+// awaitMain is like renderMain, but calls onWait every liveInterval until it returns. A page can thus tell a slow
 // cluster from a dead node.
-func (s *Server) awaitMain(r *http.Request, at *url.URL, onWait func()) (part []byte, known bool) {
+func (s *Server) awaitMain(r *http.Request, at *url.URL, onWait func()) (part []byte, hasSession bool) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		known = true
-		_ = goroutine.CatchPanic(s.o.Log, at.Path, func() { part, known = s.renderMain(r, at) }) // the page is not updated
+		hasSession = true
+		_ = goroutine.CatchPanic(s.o.Log, at.Path, func() { part, hasSession = s.renderMain(r, at) }) // the page is not updated
 	}()
 	for {
 		select {
 		case <-done:
-			return part, known
+			return part, hasSession
 		case <-time.After(liveInterval):
 			onWait()
 		}
 	}
 }
 
-// renderMain renders the main content of the page at the given URL for the user of r. known is false if the
+// renderMain renders the main content of the page at the given URL for the user of r. hasSession is false if the
 // session has ended.
-func (s *Server) renderMain(r *http.Request, at *url.URL) (part []byte, known bool) {
+func (s *Server) renderMain(r *http.Request, at *url.URL) (part []byte, hasSession bool) {
 	if s.o.Auth.Authenticate(r).IsZero() {
 		return nil, false
 	}

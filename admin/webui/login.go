@@ -23,6 +23,7 @@ type loginForm struct {
 // cross-site GET is first reloaded from our own page, because browsers withhold the SameSite=Strict session
 // cookie from it.
 func (s *Server) serveUnauthenticated(w http.ResponseWriter, r *http.Request, user auth.User) {
+	// A live update gets no content instead of the login page.
 	if part, ok := r.Context().Value(mainContentKey{}).(*[]byte); ok {
 		*part = nil
 		return

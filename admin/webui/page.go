@@ -214,13 +214,14 @@ func (s *Server) render(w http.ResponseWriter, a audience, name string, status i
 // to the node's zone.
 func clockOf(r *http.Request) presenter.Clock {
 	c := presenter.Clock{Now: time.Now(), Zone: time.Local}
-	if named, err := r.Cookie("zone"); err == nil {
-		if name, err := url.QueryUnescape(named.Value); err == nil && name != "" && name != "Local" {
+	if cookie, err := r.Cookie("zone"); err == nil {
+		if name, err := url.QueryUnescape(cookie.Value); err == nil && name != "" && name != "Local" {
 			if zone, err := time.LoadLocation(name); err == nil {
 				c.Zone = zone
 			}
 		}
 	}
+	// Use the name UTC for an unnamed local zone with no offset.
 	if c.Zone == time.Local && c.Zone.String() == "Local" {
 		if _, offset := c.Now.Zone(); offset == 0 {
 			c.Zone = time.UTC

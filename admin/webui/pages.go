@@ -166,24 +166,24 @@ func (s *Server) sitesPage(v *pageRequest) (page, error) {
 
 // sitePage shows the state of one destination or recipient domain.
 func (s *Server) sitePage(v *pageRequest) (page, error) {
-	k := presenter.SiteInput{Name: v.PathValue("name")}
-	s.recordRead(v, "view destination", k.Name) // its replies may quote addresses
-	k.Nodes = s.sitesByNode(v, k.Name)
-	k.Backlog = s.backlog(v)
-	if _, err := netip.ParseAddr(k.Name); err != nil && !strings.ContainsAny(k.Name, " :") { // it may be a domain
-		k.Term = presenter.Term("to", k.Name)
-		k.Queued = s.search(v, k.Term+" is:open")
-		k.Latest = s.search(v, k.Term+" since:1d")
-		k.Outcomes = s.outcomes(v, k.Name)
+	input := presenter.SiteInput{Name: v.PathValue("name")}
+	s.recordRead(v, "view destination", input.Name) // its replies may quote addresses
+	input.Nodes = s.sitesByNode(v, input.Name)
+	input.Backlog = s.backlog(v)
+	if _, err := netip.ParseAddr(input.Name); err != nil && !strings.ContainsAny(input.Name, " :") { // it may be a domain
+		input.Term = presenter.Term("to", input.Name)
+		input.Queued = s.search(v, input.Term+" is:open")
+		input.Latest = s.search(v, input.Term+" since:1d")
+		input.Outcomes = s.outcomes(v, input.Name)
 	}
-	if k.Term == "" || (k.IsNextHop() && !hasMessages(k.Queued) && !hasMessages(k.Latest)) {
-		k.UseHost(s.allSites(v))
-		k.Queued = s.search(v, k.QueuedQuery())
-	} else if hasMessages(k.Queued) {
-		s.resolveDomainSite(v, &k)
+	if input.Term == "" || (input.IsNextHop() && !hasMessages(input.Queued) && !hasMessages(input.Latest)) {
+		input.UseHost(s.allSites(v))
+		input.Queued = s.search(v, input.QueuedQuery())
+	} else if hasMessages(input.Queued) {
+		s.resolveDomainSite(v, &input)
 	}
-	k.Day = s.chart(v, k.ChartRequest(), slowQuery)
-	return page{name: "site", title: presenter.RevealHidden(presenter.SiteName(k.Name)), navEntry: "Destinations", data: presenter.NewSitePage(v.clock, &k, v.canOperate()), live: true}, nil
+	input.Day = s.chart(v, input.ChartRequest(), slowQuery)
+	return page{name: "site", title: presenter.RevealHidden(presenter.SiteName(input.Name)), navEntry: "Destinations", data: presenter.NewSitePage(v.clock, &input, v.canOperate()), live: true}, nil
 }
 
 // hasMessages reports whether a search is available and has found anything.

@@ -49,14 +49,15 @@ func audienceOf(p api.Permissions) audience {
 	return audience{role: p.Role}
 }
 
-// mayRequest reports whether the audience may request u, which matches the route with the given pattern.
+// mayRequest reports whether the audience may request u, which matches the route with the given pattern. A role that is
+// limited to applications suffices only for the routes in limitedRoutes.
 func (s *Server) mayRequest(a audience, pattern string, u *url.URL) bool {
 	required := s.routeRoles[pattern]
 	if (api.Permissions{Role: a.role}).HasRole(required) {
 		return true
 	}
-	condition, open := limitedRoutes[pattern]
-	return open && api.Permissions{Role: a.limitedRole}.HasRole(required) && (condition == nil || condition(u))
+	condition, allowsLimited := limitedRoutes[pattern]
+	return allowsLimited && api.Permissions{Role: a.limitedRole}.HasRole(required) && (condition == nil || condition(u))
 }
 
 // mayFollow reports whether the audience may follow a link. Links within the current page are always allowed.

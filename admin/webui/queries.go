@@ -121,7 +121,7 @@ func firstRoute(show *api.ShowResponse, matches func(address string) bool) (addr
 	return "", nil
 }
 
-// resolveDomainSite finds the destination that a domain's mail is routed to, and puts its state into k.Nodes.
+// resolveDomainSite finds the destination that a domain's mail is routed to, and puts its state into input.Nodes.
 func (s *Server) resolveDomainSite(v *pageRequest, input *presenter.SiteInput) {
 	hops := input.NextHops()
 	if len(hops) == 0 { // its mail is held, or it is not among the largest domains
@@ -132,9 +132,9 @@ func (s *Server) resolveDomainSite(v *pageRequest, input *presenter.SiteInput) {
 		}
 		hops = []string{r.Site}
 	}
-	suspensions := input.Nodes
+	domainNodes := input.Nodes
 	input.Nodes = s.sitesByNode(v, hops[0])
-	input.Nodes.MergeOverrides(suspensions)
+	input.Nodes.MergeOverrides(domainNodes)
 }
 
 // nodesTimeout is how long a page waits for data from other nodes.

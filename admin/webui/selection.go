@@ -123,7 +123,8 @@ func ownerOf(show *api.ShowResponse) string {
 }
 
 // add selects those of the queued messages, newest first, that a dry run of the action with the given input does not
-// skip.
+// skip. It counts the skipped ones by reason. A message whose dry run times out or finds no quorum is selected, and
+// counted as unchecked.
 func (m *selection) add(ctx context.Context, v *pageRequest, action messageAction, queued []api.Found, input url.Values) {
 	results := make([]api.Result, len(queued))
 	errs := make([]error, len(queued))

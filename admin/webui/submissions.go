@@ -86,7 +86,8 @@ func (s *Server) UpdateForm(u FormUpdate) FormState {
 	return FormState{}
 }
 
-// claimLocked grants a form to its first submission.
+// claimLocked grants a form to its first submission. A repeated submission gets the first one's result, and a form that
+// predates the log's oldest entry has expired.
 func (l *submissionLog) claimLocked(u FormUpdate, now time.Time) FormState {
 	e := l.byKey[u.Key]
 	hasToken := !u.Issued.IsZero()

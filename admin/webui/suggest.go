@@ -25,8 +25,8 @@ func (s *Server) suggestQueries(v *pageRequest, query string, interpretation []s
 	if found != nil {
 		return found
 	}
-	label := strings.Fields(query)
-	for i, word := range label {
+	words := strings.Fields(query)
+	for i, word := range words {
 		key := ""
 		typed := word
 		if k, rest, ok := strings.Cut(word, ":"); ok && (k == "to" || k == "from") {
@@ -46,8 +46,8 @@ func (s *Server) suggestQueries(v *pageRequest, query string, interpretation []s
 			}
 		}
 		for _, other := range presenter.Suggest(typed, addresses) {
-			label[i] = key + other
-			found = append(found, strings.Join(label, " "))
+			words[i] = key + other
+			found = append(found, strings.Join(words, " "))
 		}
 		break
 	}

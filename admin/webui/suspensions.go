@@ -87,27 +87,27 @@ func (o suspensionTarget) pageURL() string {
 
 // previewSuspension serves the confirmation page for suspending or resuming mail.
 func (s *Server) previewSuspension(v *pageRequest) (page, error) {
-	o, ok := parseSuspensionTarget(v)
+	target, ok := parseSuspensionTarget(v)
 	resume := v.PathValue("order") == "resume"
 	if !ok || (!resume && v.PathValue("order") != "suspend") {
 		return noSuchPage(), nil
 	}
 	f := form{
-		Question: presenter.NewLine("Suspend ", o.describe(), "?"), Effect: "On all nodes, matching mail is still accepted but stays in the queue. This includes mail that arrives later. No delivery attempts are made.",
-		To: v.URL.EscapedPath(), Back: o.pageURL(), Button: "Suspend " + o.describe().String(),
+		Question: presenter.NewLine("Suspend ", target.describe(), "?"), Effect: "On all nodes, matching mail is still accepted but stays in the queue. This includes mail that arrives later. No delivery attempts are made.",
+		To: v.URL.EscapedPath(), Back: target.pageURL(), Button: "Suspend " + target.describe().String(),
 		Fields:    []field{durationField(), reasonField(true)},
 		AuditNote: auditNotice(v),
 	}
-	if choices := []field(nil); o.subject == "site" && !resume {
-		choices = s.scopeChoices(v, o.name)
+	if choices := []field(nil); target.subject == "site" && !resume {
+		choices = s.scopeChoices(v, target.name)
 		if len(choices) > 1 {
 			f.Fields = append([]field{{Name: "of", Label: "Scope", Choices: choices}}, f.Fields...)
 		}
 	}
 	if resume {
-		f.Question = presenter.NewLine("Resume ", o.describe(), "?")
+		f.Question = presenter.NewLine("Resume ", target.describe(), "?")
 		f.Effect = "Delivery of the queued mail starts immediately."
-		f.Button = "Resume " + o.describe().String()
+		f.Button = "Resume " + target.describe().String()
 		f.Fields = []field{reasonField(false)}
 	}
 	return s.formPage(v, f, f.Question.String(), "Destinations"), nil

@@ -67,9 +67,9 @@ type templateSet struct {
 // assetMediaTypes maps the extensions of static assets to their media types.
 var assetMediaTypes = map[string]string{".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml"}
 
-// parseTemplates parses the embedded templates. The pages omit the links and buttons whose URL may rejects.
+// parseTemplates parses the embedded templates. The pages omit the links and buttons whose URL mayFollow rejects.
 func parseTemplates(mayFollow func(url string) bool) (*templateSet, error) {
-	b := &templateSet{pages: map[string]*template.Template{}, assetHashes: map[string]string{}}
+	set := &templateSet{pages: map[string]*template.Template{}, assetHashes: map[string]string{}}
 	entries, err := embeddedFiles.ReadDir(".")
 	if err != nil {
 		return nil, err
@@ -81,13 +81,13 @@ func parseTemplates(mayFollow func(url string) bool) (*templateSet, error) {
 				return nil, err
 			}
 			sum := sha256.Sum256(text)
-			b.assetHashes[e.Name()] = hex.EncodeToString(sum[:4])
+			set.assetHashes[e.Name()] = hex.EncodeToString(sum[:4])
 		}
 	}
 	common, err := template.New("frame.html").Funcs(template.FuncMap{
 		"line": func(l presenter.Line) template.HTML { return renderLine(l, mayFollow) }, "may": mayFollow,
 		"visible": presenter.RevealHidden, "name": withBreakOpportunities, "advice": markCommands, "diagnostic": markDiagnostic,
-		"asset": func(name string) string { return "/look/" + name + "?" + b.assetHashes[name] },
+		"asset": func(name string) string { return "/look/" + name + "?" + set.assetHashes[name] },
 		"stamp": func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
 	}).ParseFS(embeddedFiles, "frame.html", "parts.html")
 	if err != nil {
@@ -105,9 +105,9 @@ func parseTemplates(mayFollow func(url string) bool) (*templateSet, error) {
 		if err != nil {
 			return nil, fmt.Errorf("internal error: cannot parse the web UI page template %s: %w", name, err)
 		}
-		b.pages[name] = page
+		set.pages[name] = page
 	}
-	return b, nil
+	return set, nil
 }
 
 // RenderPage renders a complete page, including its frame.
@@ -155,7 +155,7 @@ var pieceTags = map[presenter.Kind][2]string{
 	presenter.Diagnostic: {"<bdi>", "</bdi>"},
 }
 
-// renderLine renders a line as HTML, escaping all of its text. A link that may rejects becomes plain text.
+// renderLine renders a line as HTML, escaping all of its text. A link that mayFollow rejects becomes plain text.
 func renderLine(l presenter.Line, mayFollow func(url string) bool) template.HTML {
 	var b strings.Builder
 	for _, p := range l {
@@ -190,8 +190,8 @@ const firstRightToLeft = 0x590
 func withBreakOpportunities(name string) template.HTML {
 	var b strings.Builder
 	// Keep the domain on the right in any script, or it could be mistaken for the local part.
-	address := strings.Contains(name, "@") && !strings.Contains(name, " ") && strings.ContainsFunc(name, func(r rune) bool { return r >= firstRightToLeft })
-	if address {
+	isRightToLeftAddress := strings.Contains(name, "@") && !strings.Contains(name, " ") && strings.ContainsFunc(name, func(r rune) bool { return r >= firstRightToLeft })
+	if isRightToLeftAddress {
 		b.WriteString(`<span dir="ltr">`)
 	}
 	for word := range strings.SplitAfterSeq(presenter.RevealHidden(name), " ") {
@@ -203,13 +203,13 @@ func withBreakOpportunities(name string) template.HTML {
 				b.WriteString("<wbr>")
 				run = 1
 			}
-			if address && r == '@' {
+			if isRightToLeftAddress && r == '@' {
 				b.WriteString("</span><span dir=\"ltr\">")
 			}
 			b.WriteString(html.EscapeString(string(r)))
 		}
 	}
-	if address {
+	if isRightToLeftAddress {
 		b.WriteString("</span>")
 	}
 	return template.HTML(b.String()) //nolint:gosec // escaped above

@@ -35,7 +35,8 @@ type apiKeyResult struct {
 	cli.ChangeResult
 }
 
-// Run generates an API key and prints it. Only the key's hash is ever stored.
+// Run generates an API key and prints it. Only the key's hash is ever stored. With --add, it appends the hash to that
+// file, unless the file already has a key for the name.
 func (c *apiKeyCmd) Run(s cli.Streams) error {
 	key, line, err := keys.Generate(c.Name, cli.CurrentUser()+", "+time.Now().UTC().Format(time.DateOnly))
 	if err != nil {

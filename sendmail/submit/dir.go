@@ -180,16 +180,17 @@ func readMessageFile(file *os.File) (*MessageFile, error) {
 	if err != nil && err != io.EOF {
 		return nil, err
 	}
-	var line fileHeader
-	if json.Unmarshal(text, &line) != nil || int64(len(text))+line.Size != info.Size() || line.Size < 0 || len(line.To) == 0 {
+	var header fileHeader
+	if json.Unmarshal(text, &header) != nil || int64(len(text))+header.Size != info.Size() || header.Size < 0 || len(header.To) == 0 {
 		return nil, errNotMessageFile
 	}
-	w := &MessageFile{Message: line.Message, Owner: stat.Uid, file: file}
-	if line.Owner != nil && int(stat.Uid) == os.Geteuid() {
-		w.Owner = *line.Owner
+	message := &MessageFile{Message: header.Message, Owner: stat.Uid, file: file}
+	// Trust the recorded owner only in a file that belongs to this process's user.
+	if header.Owner != nil && int(stat.Uid) == os.Geteuid() {
+		message.Owner = *header.Owner
 	}
-	w.Content = io.NewSectionReader(file, int64(len(text)), line.Size)
-	return w, nil
+	message.Content = io.NewSectionReader(file, int64(len(text)), header.Size)
+	return message, nil
 }
 
 // ownerUID returns the UID of the account that submitted a message. For an invalid file it returns the file's

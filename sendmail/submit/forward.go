@@ -93,7 +93,7 @@ func (f *Forwarder) Run(ctx context.Context) {
 			_ = f.lock.Close()
 		}
 	}()
-	slots := semaphore.NewWeighted(maxConcurrentForwards)
+	concurrency := semaphore.NewWeighted(maxConcurrentForwards)
 	accounts := map[uint32]*accountState{}
 	var forwarders sync.WaitGroup
 	defer forwarders.Wait()
@@ -110,19 +110,19 @@ func (f *Forwarder) Run(ctx context.Context) {
 		waiting, err := f.scanIfLockHeld()
 		remaining := err != nil
 		for owner, names := range waiting {
-			t := accounts[owner]
-			if t == nil {
-				t = &accountState{backoff: dropPollInterval}
-				accounts[owner] = t
+			account := accounts[owner]
+			if account == nil {
+				account = &accountState{backoff: dropPollInterval}
+				accounts[owner] = account
 			}
-			remaining = remaining || t.hasRemaining.Load()
-			if !t.busy.Load() && !time.Now().Before(t.nextAttempt) {
-				t.busy.Store(true)
-				forwarders.Go(func() { f.forwardAccount(ctx, slots, t, names) })
+			remaining = remaining || account.hasRemaining.Load()
+			if !account.busy.Load() && !time.Now().Before(account.nextAttempt) {
+				account.busy.Store(true)
+				forwarders.Go(func() { f.forwardAccount(ctx, concurrency, account, names) })
 			}
 		}
 		f.recordBacklog(remaining, time.Now())
-		maps.DeleteFunc(accounts, func(owner uint32, t *accountState) bool { return waiting[owner] == nil && !t.busy.Load() })
+		maps.DeleteFunc(accounts, func(owner uint32, account *accountState) bool { return waiting[owner] == nil && !account.busy.Load() })
 		select {
 		case <-ctx.Done():
 			return
@@ -132,16 +132,16 @@ func (f *Forwarder) Run(ctx context.Context) {
 }
 
 // forwardAccount submits one account's messages and schedules its next attempt, backing off if any remain.
-func (f *Forwarder) forwardAccount(ctx context.Context, slots *semaphore.Weighted, t *accountState, names []string) {
-	defer t.busy.Store(false)
-	remaining, err := f.forwardBatch(ctx, slots, names)
-	t.hasRemaining.Store(remaining > 0 || err != nil)
-	if t.hasRemaining.Load() {
-		t.backoff = timeutil.Backoff{Min: dropPollInterval, Max: maxForwardBackoff}.Next(t.backoff)
+func (f *Forwarder) forwardAccount(ctx context.Context, concurrency *semaphore.Weighted, account *accountState, names []string) {
+	defer account.busy.Store(false)
+	remaining, err := f.forwardBatch(ctx, concurrency, names)
+	account.hasRemaining.Store(remaining > 0 || err != nil)
+	if account.hasRemaining.Load() {
+		account.backoff = timeutil.Backoff{Min: dropPollInterval, Max: maxForwardBackoff}.Next(account.backoff)
 	} else {
-		t.backoff = dropPollInterval
+		account.backoff = dropPollInterval
 	}
-	t.nextAttempt = time.Now().Add(t.backoff)
+	account.nextAttempt = time.Now().Add(account.backoff)
 }
 
 // scanIfLockHeld tries to take the directory lock and returns the waiting files by account. It returns nothing
@@ -190,7 +190,7 @@ func (f *Forwarder) filesByOwner() (map[uint32][]string, error) {
 
 // forwardBatch submits one account's messages concurrently and stops after an error. It returns how many of
 // the attempted messages remain.
-func (f *Forwarder) forwardBatch(ctx context.Context, slots *semaphore.Weighted, names []string) (remaining int, err error) {
+func (f *Forwarder) forwardBatch(ctx context.Context, concurrency *semaphore.Weighted, names []string) (remaining int, err error) {
 	var g errgroup.Group
 	g.SetLimit(maxPerAccount)
 	var waiting atomic.Int32
@@ -200,10 +200,10 @@ func (f *Forwarder) forwardBatch(ctx context.Context, slots *semaphore.Weighted,
 			break
 		}
 		g.Go(func() error {
-			if slots.Acquire(ctx, 1) != nil {
+			if concurrency.Acquire(ctx, 1) != nil {
 				return nil // ctx was canceled
 			}
-			defer slots.Release(1)
+			defer concurrency.Release(1)
 			// Do not interrupt a submission, because the node may already have the message.
 			remains, err := f.forwardMessage(context.WithoutCancel(ctx), name)
 			if remains {
@@ -219,10 +219,11 @@ func (f *Forwarder) forwardBatch(ctx context.Context, slots *semaphore.Weighted,
 	return int(waiting.Load()), err
 }
 
-// forwardMessage submits one message and reports whether it remains queued for some recipients. An error means
-// that it is pointless to try other messages now.
+// forwardMessage submits one message and reports whether it remains queued for some recipients. An error means that it
+// is pointless to try other messages now. It bounces rejected recipients, and removes the file, rewrites it for the
+// remaining recipients, or sets it aside.
 func (f *Forwarder) forwardMessage(ctx context.Context, name string) (remains bool, err error) {
-	w, err := f.Dir.Open(name)
+	message, err := f.Dir.Open(name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist): // the file's owner has removed it
 		return false, nil
@@ -233,36 +234,37 @@ func (f *Forwarder) forwardMessage(ctx context.Context, name string) (remains bo
 		f.Log.Error("failed to read a message in the drop directory", "folder", f.Dir, "file", name, "error", err)
 		return true, nil
 	}
-	defer w.Close()
-	recipientCount := len(w.To)
-	unconfirmed := len(w.Unconfirmed)
-	w.To = f.pendingRecipients(name, w.To)
-	if len(w.To) > 0 {
-		r, err := f.Sender(w.Owner).Send(ctx, &w.Message)
-		log := f.Log.With("file", name, "account", w.Owner, "from", w.From)
+	defer message.Close()
+	recipientCount := len(message.To)
+	unconfirmedCount := len(message.Unconfirmed)
+	message.To = f.pendingRecipients(name, message.To)
+	if len(message.To) > 0 {
+		result, err := f.Sender(message.Owner).Send(ctx, &message.Message)
+		log := f.Log.With("file", name, "account", message.Owner, "from", message.From)
 		if err != nil && !IsInvalidMessage(err) {
 			log.Error("failed to read a message in the drop directory", "error", err)
 			return true, nil
 		}
-		log.Info("submitted a message from the drop directory", "taken", len(r.Accepted), "refused", len(r.Rejected), "left", len(r.Remaining), "error", r.Err)
-		if r.Unreachable && len(r.Remaining) > 0 {
-			return true, r.Err
+		log.Info("submitted a message from the drop directory", "taken", len(result.Accepted), "refused", len(result.Rejected), "left", len(result.Remaining), "error", result.Err)
+		if result.Unreachable && len(result.Remaining) > 0 {
+			return true, result.Err
 		}
-		f.markDone(name, r.Accepted)
-		w.Unconfirmed = r.Unconfirmed
-		if err != nil || (len(r.Rejected) > 0 && w.From == "" && len(r.Remaining) == 0) {
-			log.Warn("a message from the drop directory was rejected and cannot be bounced; setting its file aside", "refused", fmt.Sprint(r.Rejected), "error", err)
+		f.markDone(name, result.Accepted)
+		message.Unconfirmed = result.Unconfirmed
+		if err != nil || (len(result.Rejected) > 0 && message.From == "" && len(result.Remaining) == 0) {
+			log.Warn("a message from the drop directory was rejected and cannot be bounced; setting its file aside", "refused", fmt.Sprint(result.Rejected), "error", err)
 			return false, f.Dir.setAside(name)
 		}
-		if len(r.Rejected) > 0 && w.From != "" {
-			f.writeBounce(name, w, r.Rejected)
+		if len(result.Rejected) > 0 && message.From != "" {
+			f.writeBounce(name, message, result.Rejected)
 		}
 	}
-	remaining := f.pendingRecipients(name, w.To)
-	if len(remaining) > 0 && len(remaining) == recipientCount && len(w.Unconfirmed) == unconfirmed {
+	remaining := f.pendingRecipients(name, message.To)
+	// Nothing has changed, so the file need not be rewritten.
+	if len(remaining) > 0 && len(remaining) == recipientCount && len(message.Unconfirmed) == unconfirmedCount {
 		return true, nil
 	}
-	return len(remaining) > 0, f.removeSubmitted(name, w, remaining)
+	return len(remaining) > 0, f.removeSubmitted(name, message, remaining)
 }
 
 // writeBounce stores a DSN for the rejected recipients in the drop directory. They count as done only once it

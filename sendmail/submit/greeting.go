@@ -55,7 +55,8 @@ type greetingRace struct {
 	waited time.Duration
 }
 
-// newGreetingRace returns the greetings of all nodes. The caller must call close.
+// newGreetingRace prepares a race for the first greeting among all nodes, with attempts staggered so that all of them
+// start within the greeting timeout. The caller must call close.
 func (s *Sender) newGreetingRace(ctx context.Context) *greetingRace {
 	g := &greetingRace{untried: s.Nodes, results: make(chan greetingResult, len(s.Nodes)), stagger: greetingStagger, limit: s.GreetingTimeout}
 	g.ctx, g.cancel = context.WithCancel(ctx)

@@ -145,7 +145,8 @@ func (s *session) expect(code int) error {
 // enhancedCodePattern matches the enhanced status code at the start of a reply line (RFC 2034).
 var enhancedCodePattern = regexp.MustCompile(`(?m)^([245]\.\d{1,3}\.\d{1,3})(?: |$)`)
 
-// readReply reads one reply and extracts its enhanced status code.
+// readReply reads one reply and extracts its enhanced status code. A 421 reply marks the session as broken, because the
+// server then closes the connection.
 func (s *session) readReply() (mail.Reply, error) {
 	code, text, err := s.text.ReadResponse(0)
 	if err != nil {

@@ -250,6 +250,7 @@ func (t *transfer) runTransaction(s *session, pending []recipient, total *Result
 }
 
 // recordRejections records the recipients that the replies to an incomplete envelope have rejected permanently.
+// replies[0] is the reply to MAIL, whose failure applies to all of pending.
 func (t *transfer) recordRejections(pending []recipient, replies []mail.Reply, total *Result) {
 	if len(replies) == 0 {
 		return

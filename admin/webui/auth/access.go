@@ -83,14 +83,15 @@ const userPrefix, groupPrefix = "user:", "group:"
 // user could take the name of a group. An entry without a prefix therefore matches an OpenID user's name only
 // if that is a verified address or the subject ID. No entry matches an unverified address.
 func (t ticket) matches(entry string) bool {
-	user, named := strings.CutPrefix(entry, userPrefix)
+	user, hasUserPrefix := strings.CutPrefix(entry, userPrefix)
 	group, _ := strings.CutPrefix(entry, groupPrefix)
 	switch {
 	case entry == "*":
 		return !t.GroupsOnly
-	case slices.Contains(t.Groups, entry) || (!named && slices.Contains(t.Groups, group)):
+	case slices.Contains(t.Groups, entry) || (!hasUserPrefix && slices.Contains(t.Groups, group)):
 		return true
-	case t.Unverified, !named && (group != entry || t.SelfAsserted):
+	// No group has matched. The name counts only if it is verified, and the entry has the user prefix or no prefix.
+	case t.Unverified, !hasUserPrefix && (group != entry || t.SelfAsserted):
 		return false
 	}
 	return t.Name != "" && mail.FoldLogin(user) == mail.FoldLogin(t.Name)
@@ -203,7 +204,8 @@ const (
 	linkLifetime = 5 * time.Minute
 )
 
-// Authenticate authenticates r by its client certificate or session cookie. An unknown user has no permissions.
+// Authenticate authenticates r by its client certificate or session cookie. An unknown user has no permissions. A login
+// by certificate is recorded.
 func (a *Authenticator) Authenticate(r *http.Request) User {
 	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 && a.o.PermissionsOf != nil {
 		cert := r.TLS.PeerCertificates[0]
@@ -240,6 +242,7 @@ func (a *Authenticator) userOf(ctx context.Context, t ticket) User {
 	if t.CredentialFingerprint != "" && !a.credentialsValid(ctx, t) {
 		return User{}
 	}
+	// Only a session from a login link has a Role. It ends with the access that the user had when it began.
 	if t.Role != "" && a.o.HasAccess != nil && !a.o.HasAccess(t.Name, t.Until.Add(-sessionLifetime)) {
 		return User{}
 	}
@@ -331,7 +334,8 @@ func (a *Authenticator) LoginLink(name, role string) string {
 	return "/enter?key=" + a.o.Keys.signToken(purposeLink, ticket{Name: name, Role: role, Since: time.Now(), Until: time.Now().Add(linkLifetime)})
 }
 
-// LoginWithLink starts a session from a login link, and reports whether the link was valid.
+// LoginWithLink starts a session from a login link, and reports whether the link was valid. It revokes the link, so
+// that it works only once.
 func (a *Authenticator) LoginWithLink(w http.ResponseWriter, r *http.Request) bool {
 	var t ticket
 	if a.o.Keys.verifyToken(r.Context(), purposeLink, r.FormValue("key"), &t) != nil || time.Now().After(t.Until) {

@@ -99,6 +99,8 @@ func (k *Keys) Merge(remote []Key) []Key {
 func (k *Keys) addKeyLocked(remoteKey Key, now time.Time) {
 	known, ok := k.known[remoteKey.ID]
 	if !ok {
+		// Ignore a key that exceeds the limit, is malformed, has expired, or claims twice the lifetime that a node
+		// gives its keys.
 		if len(k.known) >= maxKeys || len(remoteKey.Public) != ed25519.PublicKeySize || !remoteKey.Until.After(now) || !remoteKey.Until.Before(now.Add(2*(rotationInterval+sessionLifetime))) {
 			return
 		}
@@ -145,6 +147,7 @@ func (k *Keys) exchange(ctx context.Context) {
 
 // signingKeyLocked returns this node's current signing key, generating a new one when rotation is due.
 func (k *Keys) signingKeyLocked(now time.Time) Key {
+	// The key must outlive a session that starts now, and its revocation list must have space.
 	if k.own.Until.Before(now.Add(sessionLifetime)) || len(k.known[k.own.ID].Revoked) >= maxRevoked {
 		public, private, _ := ed25519.GenerateKey(nil) // cannot fail
 		id := sha256.Sum256(append([]byte("id"), public...))
@@ -172,6 +175,7 @@ func signedBytes(purpose, body string) []byte { return []byte(purpose + "\x00" +
 // verifyToken verifies a token sealed by any node and decodes it into v. If its key is unknown, it tries one exchange
 // with the other nodes.
 func (k *Keys) verifyToken(ctx context.Context, purpose, sealed string, v any) error {
+	// A token has the form KEYID.PAYLOAD.SIGNATURE.
 	i := strings.LastIndexByte(sealed, '.')
 	id, _, ok := strings.Cut(sealed, ".")
 	if i < 0 || !ok || i <= len(id) {

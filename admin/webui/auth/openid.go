@@ -99,41 +99,42 @@ func (o *OpenID) groupScope(provider *oidc.Provider) string {
 	return ""
 }
 
-// BeginOpenID redirects the browser to the provider. After the login, Back returns the path to.
+// BeginOpenID redirects the browser to the provider. It stores the login's state in a cookie, including the path to,
+// which FinishOpenID returns.
 func (a *Authenticator) BeginOpenID(w http.ResponseWriter, r *http.Request, to string) error {
 	config, provider, err := a.o.OpenID.config(r.Context())
 	if err != nil {
 		return err
 	}
-	e := authState{State: rand.Text(), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), To: to, Until: time.Now().Add(authStateLifetime)}
+	pending := authState{State: rand.Text(), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), To: to, Until: time.Now().Add(authStateLifetime)}
 	if scope := a.o.OpenID.groupScope(provider); scope != "" && !r.URL.Query().Has(plainParameter) {
 		config.Scopes = append(config.Scopes, scope)
-		e.GroupScope = true
+		pending.GroupScope = true
 	}
 	// The return from the provider is cross-site, so a Strict cookie would be withheld.
-	http.SetCookie(w, a.newCookie(authStateCookie, a.o.Keys.signToken(purposeAuthState, e), authStateLifetime, http.SameSiteLaxMode))
-	http.Redirect(w, r, config.AuthCodeURL(e.State, oidc.Nonce(e.Nonce), oauth2.S256ChallengeOption(e.Verifier)), http.StatusSeeOther)
+	http.SetCookie(w, a.newCookie(authStateCookie, a.o.Keys.signToken(purposeAuthState, pending), authStateLifetime, http.SameSiteLaxMode))
+	http.Redirect(w, r, config.AuthCodeURL(pending.State, oidc.Nonce(pending.Nonce), oauth2.S256ChallengeOption(pending.Verifier)), http.StatusSeeOther)
 	return nil
 }
 
 // FinishOpenID completes an OpenID login, starts the session and returns the page that the user requested. If
 // the provider does not grant this client the scope for groups, it returns a page that starts again without it.
 func (a *Authenticator) FinishOpenID(w http.ResponseWriter, r *http.Request) (to string, err error) {
-	var e authState
+	var pending authState
 	c, err := r.Cookie(authStateCookie)
-	if err != nil || a.o.Keys.verifyToken(r.Context(), purposeAuthState, c.Value, &e) != nil || time.Now().After(e.Until) || e.State != r.FormValue("state") {
+	if err != nil || a.o.Keys.verifyToken(r.Context(), purposeAuthState, c.Value, &pending) != nil || time.Now().After(pending.Until) || pending.State != r.FormValue("state") {
 		return "", errors.New("this login timed out or was started in another browser; log in again")
 	}
 	http.SetCookie(w, a.newCookie(authStateCookie, "", -1, http.SameSiteLaxMode))
-	if e.GroupScope && r.FormValue("error") == "invalid_scope" {
-		return "/login/openid?" + url.Values{"to": {e.To}, plainParameter: {"1"}}.Encode(), nil
+	if pending.GroupScope && r.FormValue("error") == "invalid_scope" {
+		return "/login/openid?" + url.Values{"to": {pending.To}, plainParameter: {"1"}}.Encode(), nil
 	}
-	if received := cmp.Or(r.FormValue("error_description"), r.FormValue("error")); received != "" {
-		return "", fmt.Errorf("OpenID provider %s returned an error: %s", a.o.OpenID.Name(), received)
+	if providerError := cmp.Or(r.FormValue("error_description"), r.FormValue("error")); providerError != "" {
+		return "", fmt.Errorf("OpenID provider %s returned an error: %s", a.o.OpenID.Name(), providerError)
 	}
 	ctx, cancel := context.WithTimeout(oidc.ClientContext(r.Context(), a.o.OpenID.Client), providerTimeout)
 	defer cancel()
-	t, claimsErr, err := a.o.OpenID.identify(ctx, r.FormValue("code"), &e)
+	t, claimsErr, err := a.o.OpenID.identify(ctx, r.FormValue("code"), &pending)
 	t.Groups = a.o.Roles.relevantGroups(t.Groups)
 	method := "OpenID Connect"
 	if t.Unverified {
@@ -149,7 +150,7 @@ func (a *Authenticator) FinishOpenID(w http.ResponseWriter, r *http.Request) (to
 		return "", err
 	}
 	a.startSession(w, r, t, method)
-	return e.To, nil
+	return pending.To, nil
 }
 
 // checkOpenIDUser returns the reason why an OpenID user cannot log in, if there is one. claimsErr is from identify.
@@ -185,42 +186,43 @@ func (o *OpenID) identify(ctx context.Context, code string, e *authState) (t tic
 		return t, nil, fmt.Errorf("cannot exchange the authorization code with OpenID provider %s: %w", o.Name(), err)
 	}
 	raw, _ := token.Extra("id_token").(string)
-	id, err := provider.Verifier(&oidc.Config{ClientID: o.ClientID}).Verify(ctx, raw)
+	idToken, err := provider.Verifier(&oidc.Config{ClientID: o.ClientID}).Verify(ctx, raw)
 	if err != nil {
 		return t, nil, fmt.Errorf("cannot verify the ID token from OpenID provider %s: %w", o.Name(), err)
 	}
-	if id.Nonce != e.Nonce {
+	if idToken.Nonce != e.Nonce {
 		return t, nil, errors.New("the ID token belongs to a different login attempt; log in again")
 	}
 	received := claims{}
-	if err := id.Claims(&received); err != nil {
+	if err := idToken.Claims(&received); err != nil {
 		return t, nil, fmt.Errorf("cannot parse the claims from OpenID provider %s: %w", o.Name(), err)
 	}
-	name := cmp.Or(o.NameClaim, emailClaim)
-	groups := cmp.Or(o.GroupClaim, defaultGroupClaim)
-	if received.isIncomplete(name, groups) && provider.UserInfoEndpoint() != "" {
-		more, err := o.fetchUserInfo(ctx, provider, token, id.Subject)
+	nameClaim := cmp.Or(o.NameClaim, emailClaim)
+	groupClaim := cmp.Or(o.GroupClaim, defaultGroupClaim)
+	if received.isIncomplete(nameClaim, groupClaim) && provider.UserInfoEndpoint() != "" {
+		more, err := o.fetchUserInfo(ctx, provider, token, idToken.Subject)
 		if err != nil {
 			claimsErr = fmt.Errorf("cannot fetch missing user or group claims from OpenID provider %s: %w", o.Name(), err)
 		}
 		received.add(more)
 	}
-	if received.omitsGroups(groups) {
+	if received.omitsGroups(groupClaim) {
 		claimsErr = fmt.Errorf("OpenID provider %s has left out your groups because there are too many; "+
 			"ask an administrator to make it send only the groups that are assigned to this application", o.Name())
 	}
-	t.Name = received.text(name)
-	t.Groups = received.groups(groups)
+	t.Name = received.text(nameClaim)
+	t.Groups = received.groups(groupClaim)
 	address := received.text(emailClaim)
 	switch {
 	case t.Name == "" && claimsErr != nil:
 		return t, nil, claimsErr
 	case t.Name == "":
-		return t, nil, fmt.Errorf("OpenID provider %s did not return the claim %q; set web.openid.name to a claim that it returns", o.Name(), name)
+		return t, nil, fmt.Errorf("OpenID provider %s did not return the claim %q; set web.openid.name to a claim that it returns", o.Name(), nameClaim)
 	}
+	// These flags limit which role entries the name can match; see ticket.matches.
 	t.GroupsOnly = t.Name == address && received.verification() != nil && !received.isVerified()
-	t.Unverified = t.GroupsOnly || (name == emailClaim && !received.isVerified())
-	t.SelfAsserted = name != "sub" && (t.Name != address || !received.isVerified())
+	t.Unverified = t.GroupsOnly || (nameClaim == emailClaim && !received.isVerified())
+	t.SelfAsserted = nameClaim != "sub" && (t.Name != address || !received.isVerified())
 	return t, claimsErr, nil
 }
 

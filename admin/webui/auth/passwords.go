@@ -130,7 +130,8 @@ func (f *PasswordFile) Has(name string) (bool, error) {
 	return hash != "", err
 }
 
-// fingerprint returns a short value that changes with the user's password hash without revealing it.
+// fingerprint returns a short value that changes with the user's password hash without revealing it. It returns "none"
+// if the user has no entry or the file cannot be read.
 func (f *PasswordFile) fingerprint(name string) string {
 	hash, err := f.lookupHash(name)
 	if err != nil || hash == "" {

@@ -63,13 +63,13 @@ func (t *timelineBuilder) addAccepted(e *api.Event) {
 }
 
 // describeClient describes the submitting client by HELO name, address and login.
-func describeClient(b *api.Acceptance) Line {
-	l := NewLine(Untrusted(b.Client))
-	if b.Helo != "" && b.Helo != b.Client && b.Helo != "["+b.Client+"]" {
-		l = NewLine(Untrusted(b.Helo), " [", Untrusted(b.Client), "]")
+func describeClient(acceptance *api.Acceptance) Line {
+	l := NewLine(Untrusted(acceptance.Client))
+	if acceptance.Helo != "" && acceptance.Helo != acceptance.Client && acceptance.Helo != "["+acceptance.Client+"]" {
+		l = NewLine(Untrusted(acceptance.Helo), " [", Untrusted(acceptance.Client), "]")
 	}
-	if b.Login != "" {
-		l = NewLine(l, ", authenticated as ", Untrusted(b.Login))
+	if acceptance.Login != "" {
+		l = NewLine(l, ", authenticated as ", Untrusted(acceptance.Login))
 	}
 	return l
 }

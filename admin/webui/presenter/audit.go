@@ -89,10 +89,12 @@ func auditRow(c Clock, a *api.AuditRecord) AuditRow {
 		affected = append(affected, piece)
 	}
 	switch {
+	// A single resend lists the original and its copy.
 	case a.Action == "queue resend" && len(affected) == 2 && a.Count < 2:
 		row.Action = NewLine(row.Action, " ", affected[0], " as ", affected[1])
 	case a.Class == "loss" && a.Count > 0:
 		row.Action = NewLine("Lost ", strconv.Itoa(a.Count), " audit records")
+	// A bulk action shows its message count, and some of the IDs.
 	case strings.HasPrefix(a.Action, "queue ") && a.Action != "queue release --restored" && (a.Count > 1 || (len(affected) == 0 && a.Error == "" && a.Class != "read")):
 		row.Action = NewLine(row.Action, " ", FormatMessageCount(uint64(a.Count)))
 		if shown := affected[:min(len(affected), maxShownNames)]; len(shown) == a.Count && a.Count > 0 {

@@ -95,6 +95,7 @@ func linearScale(_, highest uint64) scale {
 	for highest > 30*unit {
 		unit *= 10
 	}
+	// Round highest up to an even number of units.
 	top := max(2, (highest+2*unit-1)/(2*unit)*2*unit)
 	return scale{[3]string{FormatCount(top), FormatCount(top / 2), "0"}, func(n uint64) float64 { return float64(n) / float64(top) }, FormatCount}
 }
@@ -102,6 +103,7 @@ func linearScale(_, highest uint64) scale {
 // logScale returns a base-2 logarithmic scale for milliseconds.
 func logScale(lowest, highest uint64) scale {
 	base := max(lowest, 10) / 2
+	// The number of doublings is even, so that the middle label falls on one.
 	steps := max(2, (bits.Len64(highest/base))/2*2)
 	return scale{
 		[3]string{FormatLatency(base << steps), FormatLatency(base << (steps / 2)), FormatLatency(base)},
@@ -190,7 +192,7 @@ func (f *chartFrame) format(t time.Time, otherwise func(time.Time) string) strin
 
 // draw builds a chart with the first series as bars and the second, if any, as a line. Further series must be
 // deferrals and failures.
-func (f *chartFrame) draw(title string, scaled func(lowest, highest uint64) scale, all ...series) *Chart {
+func (f *chartFrame) draw(title string, newScale func(lowest, highest uint64) scale, all ...series) *Chart {
 	var lowest, highest uint64
 	chart := &Chart{Title: title, Axis: f.axis(), Days: f.days, Width: f.slots * stepWidth}
 	for _, s := range all {
@@ -208,13 +210,13 @@ func (f *chartFrame) draw(title string, scaled func(lowest, highest uint64) scal
 	for i := 0; stacked && i < len(f.points); i++ {
 		highest = max(highest, f.points[i].Failed+f.points[i].Deferred)
 	}
-	sc := scaled(lowest, highest)
+	sc := newScale(lowest, highest)
 	if stacked {
 		chart.Failed, chart.Deferred = f.drawUndelivered(sc)
 	}
 	chart.Scale = sc.labels
 	var bars, line strings.Builder
-	for i, drawing := 0, false; i < len(f.points); i++ {
+	for i, lineOpen := 0, false; i < len(f.points); i++ {
 		step := Step{X: i * stepWidth, At: f.format(f.points[i].At.Time, f.clock.At)}
 		if i == len(f.points)-1 && !f.lastStepComplete {
 			step.At = step.At + ", so far"
@@ -231,16 +233,18 @@ func (f *chartFrame) draw(title string, scaled func(lowest, highest uint64) scal
 			}
 			step.Values = append(step.Values, text)
 			step.Tip = step.Tip + "\n" + string(s) + ": " + text
+			// Extend the SVG paths, whose y axis runs from 0 at the top to 100. Series 0 is a bar; series 1 continues
+			// or restarts the line.
 			switch {
 			case k == 0 && n > 0: // keep every nonzero value visible
 				fmt.Fprintf(&bars, "M%d 100V%.1fh%dV100z", step.X+1, min(y, 99), stepWidth-2)
-			case k == 1 && n > 0 && drawing:
+			case k == 1 && n > 0 && lineOpen:
 				fmt.Fprintf(&line, "V%.1fh%d", min(y, 99), stepWidth)
 			case k == 1 && n > 0:
 				fmt.Fprintf(&line, "M%d %.1fh%d", step.X, min(y, 99), stepWidth)
 			}
 			if k == 1 {
-				drawing = n > 0
+				lineOpen = n > 0
 			}
 		}
 		if n := f.points[i].NewLeaders; n > 0 {
@@ -330,7 +334,7 @@ func (f *chartFrame) countChart(title string, all ...series) *Chart {
 // queueChart builds the chart of the queue length. If the queue has tripled, its caption says when the growth
 // began.
 func (f *chartFrame) queueChart() *Chart {
-	const long = 20
+	const minGrowthLength = 20
 	title := "Messages in the queue"
 	if f.step > time.Minute {
 		title += " (hourly maximum)"
@@ -340,10 +344,10 @@ func (f *chartFrame) queueChart() *Chart {
 	if _, highest, at := f.sum(queuedSeries); highest > 0 {
 		chart.Sentence = "Peak: " + FormatCount(highest) + " " + f.clock.In(at) + "."
 	}
-	now, _ := queuedSeries.value(&f.points[len(f.points)-1])
+	latest, _ := queuedSeries.value(&f.points[len(f.points)-1])
 	length := func(i int) (uint64, bool) { return queuedSeries.value(&f.points[i]) }
-	for i := len(f.points) - 2; i >= 0 && now >= long; i-- {
-		if n, known := length(i); known && n <= now/3 {
+	for i := len(f.points) - 2; i >= 0 && latest >= minGrowthLength; i-- {
+		if n, known := length(i); known && n <= latest/3 {
 			for ; i > 0; i-- { // go back to the start of the rise
 				if before, known := length(i - 1); !known || before >= n {
 					break

@@ -45,7 +45,7 @@ func ChartsURL(kind, name, period string) string {
 	return "/charts?" + url.Values{"of": {kind}, "name": {name}, "last": {period}}.Encode()
 }
 
-// NewChartsPage builds the charts page. may is whether the user can perform actions.
+// NewChartsPage builds the charts page. canOperate is whether the user can perform actions.
 func NewChartsPage(c Clock, q api.ChartRequest, data *api.Chart, canOperate bool) Charts {
 	var out Charts
 	var periodPhrase string

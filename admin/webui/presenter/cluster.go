@@ -119,7 +119,7 @@ func stopVerdict(s *api.Status, n api.Node) string {
 // leader.
 func NewClusterPage(c Clock, s *api.Status, canOperate bool) Cluster {
 	out := Cluster{Nodes: NodeRows(c, s), Addresses: s.FloatingAddresses, Drift: describeDrift(s)}
-	var safeToStop, no, down []Piece
+	var safeToStop, required, down []Piece
 	reason := ""
 	for i := range out.Nodes {
 		n := &out.Nodes[i]
@@ -132,18 +132,18 @@ func NewClusterPage(c Clock, s *api.Status, canOperate bool) Cluster {
 				n.StopURL = "/node/" + n.Name + "/stop"
 			}
 		default:
-			no = append(no, Piece{Text: n.Name})
+			required = append(required, Piece{Text: n.Name})
 			reason = strings.TrimPrefix(n.Stop, "No: ")
 		}
 	}
 	switch {
-	case len(no) == 0 && len(safeToStop) > 1:
+	case len(required) == 0 && len(safeToStop) > 1:
 		out.Headline = NewLine("Any one node can be stopped safely")
 		out.Detail = NewLine("The other nodes take over its work. Wait until it has restarted and caught up before you stop the next one.")
 	case len(safeToStop) > 0:
-		out.Headline = NewLine(joinList(9, safeToStop), " can be stopped safely, but ", joinList(9, no), " cannot")
+		out.Headline = NewLine(joinList(9, safeToStop), " can be stopped safely, but ", joinList(9, required), " cannot")
 		out.Detail = NewLine("Stopping a required node would interrupt mail flow: ", reason, ".")
-	case len(no) > 0:
+	case len(required) > 0:
 		out.Headline = NewLine("No node can be stopped safely")
 		out.Detail = NewLine("Stopping a node would interrupt mail flow: ", reason, ".")
 		if len(down) > 0 {
@@ -174,24 +174,24 @@ func NewClusterPage(c Clock, s *api.Status, canOperate bool) Cluster {
 
 // alertIssue converts an alert to an issue.
 func alertIssue(c Clock, s *api.Status, a *api.Alert) Issue {
-	own := strings.TrimSuffix(a.Summary, a.Reply) // a reply is quoted unchanged
-	summary := c.Localize(own) + a.Summary[len(own):]
-	t := Issue{Class: "deferred", Title: NewLine(DiagnosticText(siteKeyPattern.ReplaceAllString(summary, "$1"))), Advice: NewLine(c.Localize(a.Action))}
+	withoutReply := strings.TrimSuffix(a.Summary, a.Reply) // a reply is quoted unchanged
+	summary := c.Localize(withoutReply) + a.Summary[len(withoutReply):]
+	issue := Issue{Class: "deferred", Title: NewLine(DiagnosticText(siteKeyPattern.ReplaceAllString(summary, "$1"))), Advice: NewLine(c.Localize(a.Action))}
 	if a.Critical || a.Name == NodeDownAlert {
-		t.Class = "failed"
+		issue.Class = "failed"
 	}
-	t.Text = NewLine(" (", c.Since(a.Since.Time))
+	issue.Text = NewLine(" (", c.Since(a.Since.Time))
 	if a.Node != "" && a.Name != NodeDownAlert && len(s.Nodes) > 1 {
-		t.Text = NewLine(t.Text, ", reported by ", a.Node)
+		issue.Text = NewLine(issue.Text, ", reported by ", a.Node)
 	}
 	if a.Unconfirmed {
-		t.Text = NewLine(t.Text, ", currently unconfirmed")
+		issue.Text = NewLine(issue.Text, ", currently unconfirmed")
 	}
-	t.Text = NewLine(t.Text, ").")
+	issue.Text = NewLine(issue.Text, ").")
 	if !strings.Contains(a.Summary, a.Reply) {
-		t.Text = NewLine(t.Text, " Last reply: ", Quoted(a.Reply))
+		issue.Text = NewLine(issue.Text, " Last reply: ", Quoted(a.Reply))
 	}
-	return t
+	return issue
 }
 
 // shardRow returns the table row of a shard, naming the replicas that are down or lagging.

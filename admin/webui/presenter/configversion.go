@@ -126,8 +126,8 @@ func RefusalOf(response *api.PushResponse, locate func(string) string) Refusal {
 	var reasons, warnings findings
 	overridable := true
 	for _, n := range response.Nodes {
-		objects := slices.ContainsFunc(n.Output, func(line string) bool { _, found := cutForceAdvice(line); return found })
-		hasErrors := n.Invalid && !objects // a node looks for objections only in a valid configuration
+		hasObjection := slices.ContainsFunc(n.Output, func(line string) bool { _, found := cutForceAdvice(line); return found })
+		hasErrors := n.Invalid && !hasObjection // a node looks for objections only in a valid configuration
 		overridable = overridable && !hasErrors
 		for _, line := range append(slices.Clone(n.Output), n.Error) {
 			switch reason, found := cutForceAdvice(line); {

@@ -171,6 +171,7 @@ func describeRetention(c Clock, id mail.MessageID, show *api.ShowResponse, recip
 		return NewLine(text, "It can be resent until ", c.At(show.RetainedUntil.Time), ".")
 	case show.CanResend():
 		return NewLine(text, "It can be resent until the sender has been notified.")
+	// Say nothing more if the message is still queued, was resent, has not failed, or has no sender to resend it.
 	case show.Message != nil, len(show.Resends) > 0, len(recipients.inState("failed", "expired")) == 0, accepted == nil, accepted.From == "", accepted.From == "<>":
 		return text
 	case dismissal != nil:

@@ -103,6 +103,7 @@ func isHidden(r rune) bool {
 	if r == nonJoiner || r == joiner {
 		return false
 	}
+	// The listed characters are the line and paragraph separators and the Hangul fillers.
 	return unicode.IsControl(r) || unicode.Is(unicode.Cf, r) || unicode.Is(unicode.Co, r) ||
 		r == '\u2028' || r == '\u2029' || r == '\u115f' || r == '\u1160' || r == '\u3164' || r == '\uffa0'
 }

@@ -59,36 +59,36 @@ const maxListed = 50
 
 // NewMessagePage builds a message's page. expandRepeats lists every attempt instead of collapsing repeated ones.
 func NewMessagePage(c Clock, id mail.MessageID, show *api.ShowResponse, expandRepeats bool) Message {
-	f := recipientStatesOf(show)
+	recipients := recipientStatesOf(show)
 	m := Message{ID: id, Open: show.Message != nil, Held: show.Message != nil && (show.Message.Held || show.Message.Restored)}
 	m.Rows = Timeline(c, id, show.History, expandRepeats)
 	if show.Message != nil {
-		m.PartlyHeld = len(f.inState("held")) > 0
+		m.PartlyHeld = len(recipients.inState("held")) > 0
 		m.Next = upcomingRows(c, show.Message)
-		m.Headline, m.Detail = queuedHeadline(c, show.Message, f)
+		m.Headline, m.Detail = queuedHeadline(c, show.Message, recipients)
 		m.Detail = NewLine(recentRetryNote(c, show.History), m.Detail)
 	} else {
-		m.Headline, m.Detail = completedHeadline(c, f, show.History)
-		m.findUnknownRecipient(f, acceptedEvent(id, show))
+		m.Headline, m.Detail = completedHeadline(c, recipients, show.History)
+		m.findUnknownRecipient(recipients, acceptedEvent(id, show))
 	}
-	m.addResends(c, show, f)
+	m.addResends(c, show, recipients)
 	if show.Notification != nil {
 		m.Detail = NewLine(endSentence(m.Detail), describeNotification(show.Notification))
 	}
-	if retention := describeRetention(c, id, show, f); retention != nil {
+	if retention := describeRetention(c, id, show, recipients); retention != nil {
 		m.Detail = NewLine(endSentence(m.Detail), retention)
 	}
 	security := securityByRecipient(show.History)
-	for _, recipient := range f.worstFirst() {
+	for _, recipient := range recipients.worstFirst() {
 		m.Recipients = append(m.Recipients, Recipient{Address: recipient.address, For: recipient.replaces, State: recipient.displayState(), Note: recipient.details.Note(), Security: security[recipient.address]})
 	}
-	if b := acceptedEvent(id, show); b != nil {
-		m.Subject = b.Subject
-		m.Owner = b.Owner
-		m.Facts = messageFacts(id, b)
-		m.addOmitted(b.Acceptance)
+	if accepted := acceptedEvent(id, show); accepted != nil {
+		m.Subject = accepted.Subject
+		m.Owner = accepted.Owner
+		m.Facts = messageFacts(id, accepted)
+		m.addOmitted(accepted.Acceptance)
 	}
-	m.StatusSummary = customerSummary(c, id, show, f)
+	m.StatusSummary = customerSummary(c, id, show, recipients)
 	return m
 }
 
@@ -124,10 +124,11 @@ func (m *Message) ListFrom(first int) {
 	}
 }
 
-// findUnknownRecipient sets m.Failure from the failed recipients, unless the message has a null sender.
-func (m *Message) findUnknownRecipient(recipients *recipientStates, b *api.Event) {
+// findUnknownRecipient sets m.Failure.Unknown to the first failed recipient whose mailbox does not exist (status
+// X.1.1), unless the message has a null sender.
+func (m *Message) findUnknownRecipient(recipients *recipientStates, accepted *api.Event) {
 	failed := recipients.inState("failed", "expired")
-	if len(failed) == 0 || b == nil || b.From == "" || b.From == "<>" {
+	if len(failed) == 0 || accepted == nil || accepted.From == "" || accepted.From == "<>" {
 		return
 	}
 	if i := slices.IndexFunc(failed, func(recipient *recipientState) bool { return recipient.failureReason() == statusReasons["1.1"] }); i >= 0 {
@@ -291,22 +292,22 @@ func reasonSentence(reason string) Line {
 
 // waitHeadline says why a queued recipient has not been delivered yet.
 func waitHeadline(c Clock, r *api.Recipient, recipients Line) Line {
-	description := ""
+	waitKind := ""
 	if r.WaitReason != nil {
-		description = r.WaitReason.Kind
+		waitKind = r.WaitReason.Kind
 	}
 	switch {
 	case r.State == "held":
 		return NewLine("Held by ", Untrusted(cmp.Or(r.HeldBy, "a rule")), " for ", recipients)
 	case r.State == "in_flight":
 		return NewLine("Being sent to ", recipients)
-	case description == "key":
+	case waitKind == "key":
 		return NewLine("Queued for ", recipients, ": the message’s encryption key is missing")
-	case description == "order":
+	case waitKind == "order":
 		return NewLine("Queued for ", recipients, ": delivery is suspended")
-	case description == "date" && r.WaitReason.Until != nil:
+	case waitKind == "date" && r.WaitReason.Until != nil:
 		return NewLine("Scheduled for ", c.At(r.WaitReason.Until.Time), " at the sender’s request")
-	case description == "site":
+	case waitKind == "site":
 		return NewLine("Queued for ", recipients, ": ", backoffReason(r.WaitReason.Reason))
 	case r.Error != "" || r.Reply != "":
 		return NewLine("Deferred for ", recipients, ": ", failureReasonAt(r.Host, r.Error, r.Reply))
@@ -376,14 +377,14 @@ func nextAttemptNote(c Clock, queued []*api.Recipient) Line {
 func completedHeadline(c Clock, recipients *recipientStates, history []api.Event) (headline, more Line) {
 	delivered := recipients.inState("delivered")
 	failed := recipients.inState("failed", "expired")
-	all := recipients.finalCount()
-	var end time.Time
+	total := recipients.finalCount()
+	var lastDelivery time.Time
 	for i := range history {
 		if history[i].Event == "delivered" {
-			end = history[i].At.Time
+			lastDelivery = history[i].At.Time
 		}
 	}
-	switch actions := recipients.inState("removed", "bounced"); {
+	switch stopped := recipients.inState("removed", "bounced"); {
 	case len(history) == 0:
 		return NewLine("Message not found"), nil
 	case len(failed) > 0:
@@ -395,13 +396,13 @@ func completedHeadline(c Clock, recipients *recipientStates, history []api.Event
 	case len(recipients.inState("bounce_received")) > 0:
 		headline, more = bouncedHeadline(recipients.inState("bounce_received"), len(delivered))
 		return headline, NewLine(stoppedNote(recipients), more)
-	case len(actions) > 0:
+	case len(stopped) > 0:
 		return operatorHeadline(recipients, history)
-	case len(delivered) == 1 && all == 1:
+	case len(delivered) == 1 && total == 1:
 		return NewLine("Delivered to ", Untrusted(delivered[0].address), " ", c.In(delivered[0].lastAttempt.At.Time)),
 			NewLine(deliveryHistoryNote(recipients, history), Untrusted(cmp.Or(attemptHost(delivered[0].lastAttempt), "The local mailbox")), " accepted it: ", replyText("", delivered[0].lastAttempt.Reply))
-	case len(delivered) == all && all > 0:
-		return NewLine("Delivered to all ", FormatCount(uint64(all)), " recipients"), NewLine(deliveryHistoryNote(recipients, history), "The last delivery was ", c.In(end), ".")
+	case len(delivered) == total && total > 0:
+		return NewLine("Delivered to all ", FormatCount(uint64(total)), " recipients"), NewLine(deliveryHistoryNote(recipients, history), "The last delivery was ", c.In(lastDelivery), ".")
 	}
 	return NewLine("No longer in the queue"), nil
 }

@@ -79,6 +79,7 @@ func NewOverviewPage(c Clock, input *OverviewInput) Overview {
 	}
 	o.Headline = overviewHeadline(input.Status.Verdict(), len(o.Issues), len(retried) > 0)
 	if verdict := input.Status.Verdict(); verdict != api.VerdictFlowing {
+		// Class selects the headline's color: a suspension or a problem that is not critical looks like a deferral.
 		o.Class = "failed"
 		if input.Status != nil && slices.ContainsFunc(input.Status.Problems, func(a api.Alert) bool { return a.Impact == verdict && !a.Critical }) {
 			o.Class = "deferred"

@@ -13,36 +13,37 @@ import (
 // noticeClass is the Class of an entry that needs no attention.
 const noticeClass = "plain"
 
-// problemIssues presents the cluster's list of problems.
+// problemIssues presents the cluster's list of problems. It lists at most maxShownSites destinations, apart from
+// critical ones. known supplies their details.
 func problemIssues(c Clock, input *OverviewInput, known []api.Site) (all []Issue) {
 	if input.Status == nil {
 		return nil
 	}
-	sites := 0
+	siteCount := 0
 	for _, a := range mergeNodeNotices(input.Status.Problems) {
-		t := alertIssue(c, input.Status, &a)
-		t.Link = NewLine(problemLink(&a))
+		issue := alertIssue(c, input.Status, &a)
+		issue.Link = NewLine(problemLink(&a))
 		switch {
 		case a.IsAboutSite():
-			sites++
-			if sites > maxShownSites && !a.Critical {
+			siteCount++
+			if siteCount > maxShownSites && !a.Critical {
 				continue
 			}
 			if i := slices.IndexFunc(known, func(x api.Site) bool { return x.Key == a.Subject && x.IsProblem() }); i >= 0 {
-				t = listedSiteIssue(c, &a, &known[i], known, input)
+				issue = listedSiteIssue(c, &a, &known[i], known, input)
 			} else if amount := waitingOf(input.Backlog).ForHop(a.Subject); amount.Messages > 0 {
-				t.Text = NewLine(t.Text, " ", describeAmount(amount), ".")
+				issue.Text = NewLine(issue.Text, " ", describeAmount(amount), ".")
 			}
 		case strings.HasPrefix(a.ID, "QuorumtaMailBlocked/") && input.Backlog != nil: // backlogIssues has the details
 			continue
 		}
 		if a.Notice && a.Impact == "" {
-			t.Class = noticeClass
+			issue.Class = noticeClass
 		}
-		all = append(all, t)
+		all = append(all, issue)
 	}
-	if sites > maxShownSites {
-		all = append(all, Issue{Class: noticeClass, Title: NewLine(FormatCount(uint64(sites)), " destinations have problems in all"), Text: NewLine("."), Link: NewLine(TextLink("/sites", "View destinations"))})
+	if siteCount > maxShownSites {
+		all = append(all, Issue{Class: noticeClass, Title: NewLine(FormatCount(uint64(siteCount)), " destinations have problems in all"), Text: NewLine("."), Link: NewLine(TextLink("/sites", "View destinations"))})
 	}
 	return all
 }
@@ -80,21 +81,21 @@ func problemLink(a *api.Alert) Piece {
 	return TextLink("/cluster", "View cluster")
 }
 
-// listedSiteIssue presents the problem a with the details of its destination x.
+// listedSiteIssue presents the problem a with the details of its destination, site.
 func listedSiteIssue(c Clock, a *api.Alert, site *api.Site, known []api.Site, input *OverviewInput) Issue {
-	t := siteIssue(c, site, a.Since.Time, known, input.Backlog)
+	issue := siteIssue(c, site, a.Since.Time, known, input.Backlog)
 	if !a.Notice {
-		t.Advice = NewLine(c.Localize(a.Action))
+		issue.Advice = NewLine(c.Localize(a.Action))
 	}
 	if a.Critical {
-		t.Class = "failed"
+		issue.Class = "failed"
 	}
 	if last := site.LastFailure(); last != nil && !last.Permanent {
 		if number := rolledBackConfig(input.Status, last.Error, &last.At); number != 0 {
-			t.Advice = retryAdvice(number)
+			issue.Advice = retryAdvice(number)
 		}
 	}
-	return t
+	return issue
 }
 
 // problemSites returns the destinations that have a problem.
@@ -113,27 +114,27 @@ func siteIssue(c Clock, site *api.Site, since time.Time, known []api.Site, b *ap
 		name = NewLine(Untrusted(domain))
 		page = SiteURL(domain)
 	}
-	t := Issue{Class: "deferred", Title: NewLine(name, " ", describeProblem(site)), Advice: siteAdvice(site), Link: NewLine(TextLink(page, "View destination"))}
-	t.Text = NewLine(". ")
+	issue := Issue{Class: "deferred", Title: NewLine(name, " ", describeProblem(site)), Advice: siteAdvice(site), Link: NewLine(TextLink(page, "View destination"))}
+	issue.Text = NewLine(". ")
 	if site.FailingSince != nil || site.BackoffUntil == nil {
-		t.Text = NewLine(" (", c.Since(since), "). ")
+		issue.Text = NewLine(" (", c.Since(since), "). ")
 	}
 	if site.State() == api.SiteRejecting {
-		t.Class = "failed"
-		t.Text = NewLine(t.Text, "It has accepted none of its last ", FormatCount(uint64(site.Recent.Undelivered)), " recipients. ")
+		issue.Class = "failed"
+		issue.Text = NewLine(issue.Text, "It has accepted none of its last ", FormatCount(uint64(site.Recent.Undelivered)), " recipients. ")
 	}
 	if amount := waitingOf(b).ForHop(site.Key); amount.MayHaveMail() {
-		t.Text = NewLine(t.Text, describeAmount(amount), ". ")
+		issue.Text = NewLine(issue.Text, describeAmount(amount), ". ")
 	}
 	if site.BackoffUntil != nil {
-		t.Text = NewLine(t.Text, "Next attempt ", c.In(site.BackoffUntil.Time), ". ")
+		issue.Text = NewLine(issue.Text, "Next attempt ", c.In(site.BackoffUntil.Time), ". ")
 	}
 	if _, reply := lastFailure(site); replyCodePattern.MatchString(reply) {
-		t.Text = NewLine(t.Text, "Last reply: ", Quoted(reply))
+		issue.Text = NewLine(issue.Text, "Last reply: ", Quoted(reply))
 	} else if reply != "" {
-		t.Text = NewLine(t.Text, "Last error: ", Quoted(reply))
+		issue.Text = NewLine(issue.Text, "Last error: ", Quoted(reply))
 	}
-	return t
+	return issue
 }
 
 // soleDomain returns the recipient domain that a destination's problem affects, or "" unless there is exactly
@@ -266,7 +267,7 @@ type backlogReason struct {
 	rolledBack uint64
 }
 
-// backlogIssue describes domains whose mail is deferred for the same reason, largest first. may is whether the
+// backlogIssue describes domains whose mail is deferred for the same reason, largest first. canOperate is whether the
 // user can perform actions.
 func backlogIssue(c Clock, reason backlogReason, group []api.DomainBacklog, canOperate bool) Issue {
 	var domains []Piece

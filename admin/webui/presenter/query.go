@@ -29,29 +29,29 @@ var clockPattern = lazyregexp.New(`^\d{1,2}:\d\d$`)
 
 // describeSearch returns the headline wording of a query: the kind of messages and a phrase for the other
 // terms. Terms that it cannot word are quoted as typed.
-func describeSearch(query string) (k statePhrase, subject Line) {
+func describeSearch(query string) (kind statePhrase, subject Line) {
 	if strings.Contains(query, `"`) {
-		return k, NewLine(" matching ", Untrusted(query))
+		return kind, NewLine(" matching ", Untrusted(query))
 	}
 	var rest []string
 	for _, word := range strings.Fields(query) {
 		key, value, _ := strings.Cut(word, ":")
-		before, plain := prepositions[key]
+		preposition, hasWording := prepositions[key]
 		switch phrase, known := statePhrases[value]; {
-		case key == "is" && known && k == statePhrase{}:
-			k = phrase
+		case key == "is" && known && kind == statePhrase{}:
+			kind = phrase
 		case clockPattern.MatchString(word):
 			subject = NewLine(subject, " around ", word)
-		case !plain || value == "":
+		case !hasWording || value == "":
 			rest = append(rest, word)
-		case before != "":
-			subject = NewLine(subject, before, Untrusted(value))
+		case preposition != "":
+			subject = NewLine(subject, preposition, Untrusted(value))
 		}
 	}
 	if len(rest) > 0 {
 		subject = NewLine(" matching ", Untrusted(strings.Join(rest, " ")), subject)
 	}
-	return k, subject
+	return kind, subject
 }
 
 // DescribeQuery returns a phrase for the messages that a query matches, such as "the held messages to example.com".

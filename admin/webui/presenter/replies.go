@@ -116,8 +116,8 @@ var addressPattern = lazyregexp.New(`[^\s<>@"'(\[:;,]+@[^\s<>@"')\]:;,]+`)
 func replyTerms(reply string) (terms string) {
 	parts := strings.Split(reply, "…@…")
 	for _, part := range parts[:min(len(parts), 2)] {
-		description := strings.Fields(part)
-		if first := strings.Join(description[:min(len(description), 6)], " "); strings.ContainsFunc(first, unicode.IsLetter) || replyCodePattern.MatchString(first) {
+		words := strings.Fields(part)
+		if first := strings.Join(words[:min(len(words), 6)], " "); strings.ContainsFunc(first, unicode.IsLetter) || replyCodePattern.MatchString(first) {
 			terms += " " + Term("reply", first)
 		}
 	}

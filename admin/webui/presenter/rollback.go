@@ -35,16 +35,16 @@ func unconfirmedPushIssues(c Clock, s *api.Status) []Issue {
 			Advice: NewLine("The nodes run the previous configuration. Correct the change before you push it again."), Link: NewLine(TextLink("/cluster", "View cluster")),
 		}}
 	}
-	t := Issue{Class: "held", Title: NewLine("Configuration ", FormatCount(u.Number), " is on trial"), Text: NewLine(" until ", c.At(u.Until.Time)), Link: NewLine(TextLink("/cluster", "View cluster"))}
-	t.Advice = NewLine("Unless an administrator confirms it, on the configuration page or with quorumta cluster config confirm, it is then rolled back.")
+	issue := Issue{Class: "held", Title: NewLine("Configuration ", FormatCount(u.Number), " is on trial"), Text: NewLine(" until ", c.At(u.Until.Time)), Link: NewLine(TextLink("/cluster", "View cluster"))}
+	issue.Advice = NewLine("Unless an administrator confirms it, on the configuration page or with quorumta cluster config confirm, it is then rolled back.")
 	if trial.By != "" {
-		t.Text = NewLine(t.Text, ", pushed by ", Untrusted(trial.By))
+		issue.Text = NewLine(issue.Text, ", pushed by ", Untrusted(trial.By))
 	}
 	if trial.Changes != "" {
-		t.Text = NewLine(t.Text, ". Changes: ", DiagnosticText(trial.Changes))
+		issue.Text = NewLine(issue.Text, ". Changes: ", DiagnosticText(trial.Changes))
 	}
-	t.Text = NewLine(t.Text, ".")
-	return []Issue{t}
+	issue.Text = NewLine(issue.Text, ".")
+	return []Issue{issue}
 }
 
 // retryAdvice returns the next step for mail that last failed under a configuration that has been rolled back.

@@ -84,7 +84,7 @@ func resultState(name string) State {
 	return StateOf(name)
 }
 
-// NewSearchPage builds the results page of a search. may is whether the user can perform actions.
+// NewSearchPage builds the results page of a search. canOperate is whether the user can perform actions.
 func NewSearchPage(c Clock, query string, s *api.Search, canOperate bool) SearchPage {
 	n := uint64(len(s.Messages))
 	out := SearchPage{Headline: countPhrase(n, query)}
@@ -214,22 +214,22 @@ func searchExamples() []Hint {
 }
 
 // stateFilters returns a filter for each state in the results. It omits the counts if there are more results.
-func stateFilters(query string, counts map[string]int, all int, more bool) []Filter {
+func stateFilters(query string, counts map[string]int, total int, more bool) []Filter {
 	narrowed := strings.Contains(query, "is:")
 	if len(counts) < 2 && !narrowed {
 		return nil
 	}
-	bare := strings.Join(strings.Fields(withoutStates(query)), " ")
-	list := []Filter{{Name: "All", To: SearchURL(bare), Current: !narrowed}}
+	queryWithoutStates := strings.Join(strings.Fields(withoutStates(query)), " ")
+	list := []Filter{{Name: "All", To: SearchURL(queryWithoutStates), Current: !narrowed}}
 	if !narrowed && !more {
-		list[0].Name = "All " + FormatCount(uint64(all))
+		list[0].Name = "All " + FormatCount(uint64(total))
 	}
 	for _, state := range searchStates {
 		n := counts[state.name]
 		if n == 0 {
 			continue
 		}
-		f := Filter{Name: resultState(state.name).Label(), To: SearchURL(strings.TrimSpace(bare + " is:" + state.is)), Current: narrowed}
+		f := Filter{Name: resultState(state.name).Label(), To: SearchURL(strings.TrimSpace(queryWithoutStates + " is:" + state.is)), Current: narrowed}
 		if !more {
 			f.Name += " " + FormatCount(uint64(n))
 		}

@@ -170,6 +170,7 @@ func idleHeadline(input *SiteInput, name Piece, sites []api.Site) Line {
 	if input.Queued == nil || len(input.Queued.Missing) > 0 {
 		return NewLine("Information about ", name, " is currently incomplete")
 	}
+	// The outcomes of the latest hour that has any.
 	var last api.Outcomes
 	if input.Outcomes != nil {
 		for _, h := range input.Outcomes.Hours {
@@ -179,8 +180,8 @@ func idleHeadline(input *SiteInput, name Piece, sites []api.Site) Line {
 	hostIs := func(state api.SiteState) bool {
 		return input.NameKind() == "host" && slices.ContainsFunc(sites, func(x api.Site) bool { return x.State() == state })
 	}
-	switch run := countConsecutiveFailures(input.Latest); {
-	case hostIs(api.SiteRejecting), run >= api.MinConsecutiveFailures, last.Delivered == 0 && last.Failed+last.Expired+uint64(run) > 0:
+	switch failures := countConsecutiveFailures(input.Latest); {
+	case hostIs(api.SiteRejecting), failures >= api.MinConsecutiveFailures, last.Delivered == 0 && last.Failed+last.Expired+uint64(failures) > 0:
 		return NewLine("Recent mail to ", name, " failed")
 	case hostIs(api.SiteUnknown):
 		return unknownHeadline(NewLine(name))
@@ -215,7 +216,7 @@ func pageProblem(input *SiteInput, sites []api.Site) *api.Site {
 	return nil
 }
 
-// NewSitePage builds a destination's page. may is whether the user can perform actions.
+// NewSitePage builds a destination's page. canOperate is whether the user can perform actions.
 func NewSitePage(c Clock, input *SiteInput, canOperate bool) Site {
 	all := input.Nodes.merged()
 	all.Suspensions = slices.DeleteFunc(slices.Clone(all.Suspensions), func(o api.SiteSuspension) bool { return o.Subject != "site" && o.Subject != "domain" })

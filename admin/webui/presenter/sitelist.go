@@ -27,7 +27,7 @@ type SiteRow struct {
 	Waiting, Connections, Rules string
 }
 
-// NewSitesPage builds the list of destinations, those with problems first. b may be nil. may is whether the user
+// NewSitesPage builds the list of destinations, those with problems first. b may be nil. canOperate is whether the user
 // can perform actions.
 func NewSitesPage(c Clock, all SitesByNode, b *api.Backlog, canOperate bool) Sites {
 	s := all.merged()
@@ -39,14 +39,14 @@ func NewSitesPage(c Clock, all SitesByNode, b *api.Backlog, canOperate bool) Sit
 		out.Headline = unknownHeadline(joinList(maxShownNames, unknown))
 	}
 	waiting := waitingOf(b)
-	queued := map[string]uint64{}
+	queuedByHop := map[string]uint64{}
 	if waiting != nil {
 		for _, h := range waiting.Hops {
-			queued[h.Key] = h.Messages
+			queuedByHop[h.Key] = h.Messages
 		}
 	}
 	sites := slices.DeleteFunc(slices.Clone(api.WithWaitingHops(s.Sites, waiting)), func(x api.Site) bool {
-		return x.State() == api.SiteIdle && queued[netutil.NextHopKey(x.Key)] == 0
+		return x.State() == api.SiteIdle && queuedByHop[netutil.NextHopKey(x.Key)] == 0
 	})
 	slices.SortStableFunc(sites, func(a, b api.Site) int {
 		if a.IsProblem() != b.IsProblem() {
@@ -55,7 +55,7 @@ func NewSitesPage(c Clock, all SitesByNode, b *api.Backlog, canOperate bool) Sit
 			}
 			return 1
 		}
-		return cmp.Compare(queued[netutil.NextHopKey(b.Key)], queued[netutil.NextHopKey(a.Key)])
+		return cmp.Compare(queuedByHop[netutil.NextHopKey(b.Key)], queuedByHop[netutil.NextHopKey(a.Key)])
 	})
 	index := indexSites(sites)
 	if len(sites) > maxSiteRows {

@@ -63,7 +63,7 @@ func indexSites(all []api.Site) siteIndex {
 	return index
 }
 
-// hasOtherKey reports whether keys includes a destination other than x.
+// hasOtherKey reports whether keys includes a destination other than site.
 func hasOtherKey(keys []string, site *api.Site) bool {
 	return slices.ContainsFunc(keys, func(key string) bool { return key != site.Key })
 }
@@ -93,6 +93,7 @@ func SiteName(name string) string {
 
 // hostList formats the first two hosts of a destination.
 func hostList(site *api.Site) string {
+	// A key starts with the hosts, separated by "," or "|", up to the first space.
 	first, _, _ := strings.Cut(site.Key, " ")
 	if first == "accept" { // a transport without hosts
 		return cmp.Or(strings.Join(site.Hosts, ", "), site.Key)
@@ -107,7 +108,7 @@ func hostList(site *api.Site) string {
 	return strings.Join(hosts, ", ")
 }
 
-// sharesHost reports whether another destination has a host in common with x.
+// sharesHost reports whether another destination has a host in common with site.
 func (index siteIndex) sharesHost(site *api.Site) bool {
 	return slices.ContainsFunc(site.Hosts, func(host string) bool { return hasOtherKey(index.byHost[host], site) })
 }

@@ -123,7 +123,7 @@ var resentTexts = map[api.ResentOutcome]string{
 // describeAddress describes the delivery status of an address that the sender used.
 func (s *summary) describeAddress(originalAddress string) string {
 	all := s.finalRecipients[originalAddress]
-	worst := all[0] // the worst
+	worst := all[0] // newSummary sorts them worst first
 	if i := slices.IndexFunc(all, func(other *recipientState) bool { return other.isUndelivered() && !other.details.Resent.MayArrive() }); i >= 0 {
 		worst = all[i]
 	}
@@ -146,6 +146,7 @@ func (s *summary) describeAddress(originalAddress string) string {
 	if worst.state != "delivered" && slices.ContainsFunc(all, func(other *recipientState) bool { return other.state == "delivered" }) {
 		text = "delivered to some of the recipients behind this address; for the others: " + text
 	}
+	// Promise no retry for mail that is held, suspended ("order") or scheduled ("date").
 	if queued := s.queued[worst.address]; queued != nil && queued.Due != nil && queued.Due.After(s.Now) && worst.state == "deferred" && !s.held && !waitsFor(queued, "order", "date") {
 		text += ". We will try again " + s.fullDate(*queued.Due)
 	}

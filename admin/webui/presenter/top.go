@@ -122,19 +122,19 @@ func NewTopPage(c Clock, q api.TopRequest, top *api.TopResponse) Top {
 	if q.GroupBy == "domain" || q.GroupBy == "host" {
 		out.Headline = NewLine("Top destinations in ", periodPhrase)
 	}
-	list := columnsOf(q.GroupBy)
-	for i, col := range list {
-		current := col.order == cmp.Or(q.Order, list[0].order)
+	columns := columnsOf(q.GroupBy)
+	for i, col := range columns {
+		current := col.order == cmp.Or(q.Order, columns[0].order)
 		out.Columns = append(out.Columns, Column{Name: col.name, To: TopURL(api.TopRequest{GroupBy: q.GroupBy, Period: q.Period, Order: col.order}), Current: current, Wide: (i > 0 && !current && !col.compared) || (i > 1 && !current && q.Order != "")})
 	}
 	// If the previous period is empty, the cluster may not have existed then, so do not compare.
-	earlier := slices.ContainsFunc(top.Rows, func(r api.TopRow) bool { return r.Previous != nil && *r.Previous != api.Counts{} })
+	hasPrevious := slices.ContainsFunc(top.Rows, func(r api.TopRow) bool { return r.Previous != nil && *r.Previous != api.Counts{} })
 	for i := range top.Rows[:min(len(top.Rows), maxTopRows)] {
 		r := &top.Rows[i]
 		row := TopRow{Name: NewLine(NameLink(ChartsURL(q.GroupBy, r.Name, q.Period), displayName(r.Name)))}
-		for j, col := range list {
+		for j, col := range columns {
 			cell := Cell{Text: col.text(&r.Counts), Wide: out.Columns[j].Wide}
-			if earlier && col.compared && r.Previous != nil {
+			if hasPrevious && col.compared && r.Previous != nil {
 				cell.Before = col.text(r.Previous)
 			}
 			row.Cells = append(row.Cells, cell)
@@ -142,7 +142,7 @@ func NewTopPage(c Clock, q api.TopRequest, top *api.TopResponse) Top {
 		out.Rows = append(out.Rows, row)
 	}
 	out.Note = NewLine("Counted from ", c.At(top.Since.Time), " to ", c.WithSeconds(top.AsOf.Time), ".")
-	if earlier {
+	if hasPrevious {
 		out.Issues = anomalies(q, top)
 		out.Legend = "The smaller figures are for the previous " + q.Period + "."
 	}
@@ -156,7 +156,7 @@ func NewTopPage(c Clock, q api.TopRequest, top *api.TopResponse) Top {
 // anomalies lists senders whose volume has doubled, or destinations whose latency has quadrupled. It ignores
 // small values.
 func anomalies(q api.TopRequest, top *api.TopResponse) (all []Issue) {
-	const minCount, noticed, maxIssues = 20, 1000, 5
+	const minCount, minLatencyMS, maxIssues = 20, 1000, 5
 	byDestination := q.GroupBy == "domain" || q.GroupBy == "host"
 	total := uint64(0)
 	for i := range top.Rows {
@@ -164,20 +164,20 @@ func anomalies(q api.TopRequest, top *api.TopResponse) (all []Issue) {
 	}
 	for i := range top.Rows {
 		r := &top.Rows[i]
-		t := Issue{Class: "deferred", Link: NewLine(TextLink(ChartsURL(q.GroupBy, r.Name, map[string]string{"hour": "day", "day": "week"}[q.Period]), "View charts"))}
-		switch b := r.Previous; {
-		case b == nil || len(all) == maxIssues:
+		issue := Issue{Class: "deferred", Link: NewLine(TextLink(ChartsURL(q.GroupBy, r.Name, map[string]string{"hour": "day", "day": "week"}[q.Period]), "View charts"))}
+		switch previous := r.Previous; {
+		case previous == nil || len(all) == maxIssues:
 			continue
-		case byDestination && b.MedianMS > 0 && r.MedianMS >= max(4*b.MedianMS, noticed):
-			t.Title = NewLine(Untrusted(displayName(r.Name)), " is slower than in the previous ", q.Period)
-			t.Text = NewLine(": median latency is ", formatLatencyBound(uint64(r.MedianMS)), ", up from ", formatLatencyBound(uint64(b.MedianMS)), ".")
-		case !byDestination && r.Recipients >= 2*b.Recipients+max(minCount, total/100):
-			t.Title = NewLine(Untrusted(displayName(r.Name)), " sent more than in the previous ", q.Period)
-			t.Text = NewLine(": ", FormatCount(r.Recipients), " recipients, up from ", FormatCount(b.Recipients), ".")
+		case byDestination && previous.MedianMS > 0 && r.MedianMS >= max(4*previous.MedianMS, minLatencyMS):
+			issue.Title = NewLine(Untrusted(displayName(r.Name)), " is slower than in the previous ", q.Period)
+			issue.Text = NewLine(": median latency is ", formatLatencyBound(uint64(r.MedianMS)), ", up from ", formatLatencyBound(uint64(previous.MedianMS)), ".")
+		case !byDestination && r.Recipients >= 2*previous.Recipients+max(minCount, total/100):
+			issue.Title = NewLine(Untrusted(displayName(r.Name)), " sent more than in the previous ", q.Period)
+			issue.Text = NewLine(": ", FormatCount(r.Recipients), " recipients, up from ", FormatCount(previous.Recipients), ".")
 		default:
 			continue
 		}
-		all = append(all, t)
+		all = append(all, issue)
 	}
 	return all
 }

@@ -41,14 +41,14 @@ func RunChange(ctx context.Context, t *Target, s Streams, confirmation string, r
 		return err
 	}
 	defer client.Close()
-	done, err := request(client, ctx)
-	if err != nil || (done.Matched == 0 && len(done.Warnings) > 0) {
+	result, err := request(client, ctx)
+	if err != nil || (result.Matched == 0 && len(result.Warnings) > 0) {
 		confirmation = ""
-	} else if done.Matched == 1 && done.Changed == 0 && len(done.Skipped) == 1 && len(done.Skipped[0].IDs) == 0 && !t.JSON {
-		confirmation = UnchangedPrefix + " " + done.Skipped[0].Reason
-		done.Skipped = nil
+	} else if result.Matched == 1 && result.Changed == 0 && len(result.Skipped) == 1 && len(result.Skipped[0].IDs) == 0 && !t.JSON {
+		confirmation = UnchangedPrefix + " " + result.Skipped[0].Reason
+		result.Skipped = nil
 	}
-	return PrintResult(s, t.JSON, done, confirmation, err)
+	return PrintResult(s, t.JSON, result, confirmation, err)
 }
 
 // RejectEmpty returns an error if one of the named flags was given an empty value, as an unset shell variable

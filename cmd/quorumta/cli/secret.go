@@ -52,8 +52,9 @@ func Confirm(ctx context.Context, w io.Writer, question string) (bool, error) {
 func readLine(ctx context.Context) (string, error) {
 	var line []byte
 	for next := make([]byte, 1); ctx.Err() == nil; { // one byte at a time, to leave the following lines unread
+		// Poll for up to 100 ms, so that the loop notices when ctx is done.
 		if ready, err := unix.Poll([]unix.PollFd{{Fd: int32(unix.Stdin), Events: unix.POLLIN}}, 100); ready == 0 || errors.Is(err, unix.EINTR) {
-			continue // a read could not be interrupted
+			continue // a blocking read could not be interrupted
 		}
 		switch _, err := os.Stdin.Read(next); {
 		case errors.Is(err, io.EOF), err == nil && next[0] == '\n':

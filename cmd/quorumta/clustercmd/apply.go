@@ -39,7 +39,8 @@ func (*ApplyCommand) Help() string {
 	return "Edit the files in /etc/quorumta on any node except a witness, then run the command there as root. A node that others cannot join only validates and reloads its files."
 }
 
-// Run applies the edits in the local node's directory to all nodes.
+// Run applies the edits in the local node's directory to all nodes. It prints the diff and an impact preview, and asks
+// for consent if mail would be lost. A standalone node is reloaded instead.
 func (c *ApplyCommand) Run(ctx context.Context, s cli.Streams) error {
 	t := &cli.Target{Config: c.Config, JSON: c.JSON}
 	q := api.PushRequest{CheckOnly: c.Check, Force: c.Force, KeepUsers: c.KeepUsers, By: cli.CurrentUser(), FromNodeDirectory: true, Interactive: true}
@@ -87,9 +88,9 @@ func (c *ApplyCommand) Run(ctx context.Context, s cli.Streams) error {
 		fmt.Fprint(s.Out, d.Diff)
 		sameSettings = sameSettings || (standalone && d.Diff == "")
 	}
-	current := supportsPartialPush(ctx, client, mainPath)
-	reload := api.ReloadRequest{Force: c.Force && current}
-	q.Partial = current && len(c.Files) > 0
+	supportsPartial := supportsPartialPush(ctx, client, mainPath)
+	reload := api.ReloadRequest{Force: c.Force && supportsPartial}
+	q.Partial = supportsPartial && len(c.Files) > 0
 	preview := &briefPreview{client: client, flags: configFlag(mainPath), timeLeft: c.PreviewTime}
 	preview.run(ctx, q, sameSettings)
 	if err := preview.requireConsent(ctx, t, s, &q, shared); err != nil {
@@ -100,11 +101,11 @@ func (c *ApplyCommand) Run(ctx context.Context, s cli.Streams) error {
 			return errors.Join(errors.New("nothing was changed, because the configuration was edited after its preview; run quorumta apply again"), err)
 		}
 	}
-	var done *api.PushResponse
+	var response *api.PushResponse
 	if standalone && !c.Check {
 		err = validateAndReload(ctx, client, &configcmd.ReloadCommand{Target: *t, Force: reload.Force}, s, q, shared, preview)
 	} else {
-		done, err = pushPreviewed(ctx, t, s, q, shared, preview)
+		response, err = pushPreviewed(ctx, t, s, q, shared, preview)
 		if err == nil && !c.Check && len(c.Files) == 0 {
 			err = reloadNodeSettings(ctx, client, s, reload)
 		}
@@ -115,8 +116,8 @@ func (c *ApplyCommand) Run(ctx context.Context, s cli.Streams) error {
 	if !c.JSON {
 		preview.print(s)
 	}
-	if done != nil {
-		err = cmp.Or(err, configcmd.ReportUselessLines(s.Err, done.UselessLines))
+	if response != nil {
+		err = cmp.Or(err, configcmd.ReportUselessLines(s.Err, response.UselessLines))
 	}
 	return err
 }
@@ -209,6 +210,7 @@ func (c *ApplyCommand) restrict(dir *store.Directory, state *config.DirectorySta
 			return err
 		}
 		name, inside := strings.CutPrefix(full, filepath.Dir(mainPath)+"/")
+		// A relative name that does not exist in the working directory is taken as relative to the node's directory.
 		if _, err := os.Stat(full); !inside && (err == nil || !filepath.IsLocal(file)) {
 			return cli.UsageError{Text: fmt.Sprintf("%s is not a file in %s; copy it there first", full, filepath.Dir(mainPath))}
 		}

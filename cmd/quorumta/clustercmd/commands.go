@@ -76,7 +76,7 @@ func (c *statusCmd) Run(ctx context.Context, s cli.Streams) error {
 }
 
 // printStatus prints the verdict, the node and shard tables, and the problems. It returns an error that
-// wraps api.ErrNoMajority if no shard has a leader.
+// wraps api.ErrNoQuorum if no shard has a leader.
 func printStatus(s cli.Streams, status *api.Status) error {
 	printVerdict(s.Out, status)
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
@@ -101,12 +101,12 @@ func printStatus(s cli.Streams, status *api.Status) error {
 	printEncryption(w, status.Encryption)
 	printZones(w, status)
 	printDifferences(w, status)
-	idle := leaderlessShards(status.Shards)
-	// A node that is waiting to bootstrap or join knows no shards, so none of them is idle.
+	leaderless := leaderlessShards(status.Shards)
+	// A node that is waiting to bootstrap or join knows no shards, so none of them is leaderless.
 	isWaiting := len(status.Shards) == 0 && status.Control.Leader == ""
 	if status.Control.Leader == "" && !isWaiting {
 		mailStatus := "mail is still flowing"
-		if len(idle) > 0 {
+		if len(leaderless) > 0 {
 			mailStatus = "this does not itself stop mail"
 		}
 		fmt.Fprintf(w, "\nthe control group (which manages membership) has no leader: %s, but nodes and shards cannot be changed\n", mailStatus)
@@ -115,11 +115,11 @@ func printStatus(s cli.Streams, status *api.Status) error {
 		return err
 	}
 	printProblems(s.Out, problemsOf(status))
-	if len(idle) == 0 && !isWaiting {
+	if len(leaderless) == 0 && !isWaiting {
 		return nil
 	}
-	shards := strings.Trim(fmt.Sprint(idle), "[]")
-	if len(idle) < len(status.Shards) {
+	shards := strings.Trim(fmt.Sprint(leaderless), "[]")
+	if len(leaderless) < len(status.Shards) {
 		fmt.Fprintf(s.Out, "\nno leader for shards %s: their queued mail is delayed, and the other shards accept new mail\n", shards)
 		return nil
 	}
@@ -183,40 +183,40 @@ func printNodes(w io.Writer, status *api.Status, now time.Time) {
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", n.Name, n.Address, alive, leaderOf, n.Version, configLabel(n.LocalStatus), certificateExpiry(n.LocalStatus))
 	}
-	var all []string
+	var notes []string
 	for _, n := range status.Nodes {
 		if n.Refusal != "" {
-			all = append(all, mail.Printable(n.Refusal))
+			notes = append(notes, mail.Printable(n.Refusal))
 		}
 		if n.NotReady.RejectsMail() {
-			all = append(all, n.Name+": not ready: "+mail.Printable(n.NotReady.Detail))
+			notes = append(notes, n.Name+": not ready: "+mail.Printable(n.NotReady.Detail))
 		}
 		if n.FallbackError != "" {
-			all = append(all, n.Name+": "+mail.Printable(n.FallbackError))
+			notes = append(notes, n.Name+": "+mail.Printable(n.FallbackError))
 		}
 		if n.FallbackMessages > 0 {
-			all = append(all, describeFallbackMail(n))
+			notes = append(notes, describeFallbackMail(n))
 		}
 		if len(n.StoppedShards) > 0 {
-			all = append(all, fmt.Sprintf("%s: STOPPED replicas of shards %s, which do not count toward a quorum; run quorumta cluster status on %[1]s for the reason, and keep the other nodes running",
+			notes = append(notes, fmt.Sprintf("%s: STOPPED replicas of shards %s, which do not count toward a quorum; run quorumta cluster status on %[1]s for the reason, and keep the other nodes running",
 				n.Name, strings.Trim(fmt.Sprint(n.StoppedShards), "[]")))
 		}
 		if len(n.LaggingMembers) > 0 {
-			all = append(all, fmt.Sprintf("%s: this witness no longer has the log entries needed by %s; keep the other full nodes running until replication has caught up", n.Name, strings.Join(n.LaggingMembers, " and ")))
+			notes = append(notes, fmt.Sprintf("%s: this witness no longer has the log entries needed by %s; keep the other full nodes running until replication has caught up", n.Name, strings.Join(n.LaggingMembers, " and ")))
 		}
 		for _, warning := range append(certificateWarnings(n.LocalStatus, now), configWarnings(n.LocalStatus, status)...) {
-			all = append(all, n.Name+": "+warning)
+			notes = append(notes, n.Name+": "+warning)
 		}
 	}
 	for _, line := range status.DescribeDefects() {
-		all = append(all, mail.Printable(line))
+		notes = append(notes, mail.Printable(line))
 	}
 	if status.Unconfirmed != nil {
-		all = append(all, describeUnconfirmed(status.Unconfirmed))
+		notes = append(notes, describeUnconfirmed(status.Unconfirmed))
 	}
-	all = append(all, tokenLines(status.Nodes, now)...)
-	if len(all) > 0 {
-		fmt.Fprintln(w, "\n"+strings.Join(all, "\n"))
+	notes = append(notes, tokenLines(status.Nodes, now)...)
+	if len(notes) > 0 {
+		fmt.Fprintln(w, "\n"+strings.Join(notes, "\n"))
 	}
 }
 

@@ -200,7 +200,7 @@ func push(ctx context.Context, t *cli.Target, s cli.Streams, q api.PushRequest, 
 // pushPreviewed is like push, and adds the preview to the JSON output.
 func pushPreviewed(ctx context.Context, t *cli.Target, s cli.Streams, q api.PushRequest, shared config.Part, preview *briefPreview) (*api.PushResponse, error) {
 	var response *api.PushResponse
-	whole := true
+	fullyApplied := true
 	request := func(client *api.Client, ctx context.Context) (*pushResult, error) {
 		before, _ := client.Status(ctx) // only for comparison; the push reports errors
 		done, err := client.Push(ctx, q)
@@ -214,13 +214,13 @@ func pushPreviewed(ctx context.Context, t *cli.Target, s cli.Streams, q api.Push
 		addEdits(ctx, client, done)
 		mapOutputPositions(done, shared)
 		for _, n := range done.Nodes {
-			whole = whole && !n.Invalid && (n.Active || n.Down || q.CheckOnly) && !(q.Interactive && n.Error != "")
+			fullyApplied = fullyApplied && !n.Invalid && (n.Active || n.Down || q.CheckOnly) && !(q.Interactive && n.Error != "")
 		}
-		whole = whole && (done.Unconfirmed == nil || done.Unconfirmed.RollbackReason == "")
+		fullyApplied = fullyApplied && (done.Unconfirmed == nil || done.Unconfirmed.RollbackReason == "")
 		return &pushResult{done, pushEffect(before, done, q), preview.afterPush(ctx, done)}, nil
 	}
 	err := cli.RunChangeQuery(ctx, t, s, request, func(done *pushResult) error { return printPushResult(s, done.PushResponse, q) })
-	if err == nil && !whole {
+	if err == nil && !fullyApplied {
 		return response, cli.ErrReported
 	}
 	return response, err

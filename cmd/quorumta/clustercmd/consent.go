@@ -36,16 +36,16 @@ func (p *briefPreview) requireConsent(ctx context.Context, t *cli.Target, s cli.
 	}
 	check := *q
 	check.CheckOnly = true
-	done, err := p.client.Push(ctx, check)
+	validation, err := p.client.Push(ctx, check)
 	if err != nil {
 		return err
 	}
-	mapOutputPositions(done, shared)
-	objects := slices.ContainsFunc(done.Nodes, func(n api.NodePushResult) bool { return n.Invalid || n.StopsMail != "" })
-	asks := !objects && !t.JSON && cli.StdinIsTerminal()
-	printDiagnostics(s, done)
+	mapOutputPositions(validation, shared)
+	hasObjections := slices.ContainsFunc(validation.Nodes, func(n api.NodePushResult) bool { return n.Invalid || n.StopsMail != "" })
+	canPrompt := !hasObjections && !t.JSON && cli.StdinIsTerminal()
+	printDiagnostics(s, validation)
 	if t.JSON {
-		err := cli.PrintJSON(s.Out, &pushResult{done, cli.SkippedResult("the configuration would lose mail"), impact})
+		err := cli.PrintJSON(s.Out, &pushResult{validation, cli.SkippedResult("the configuration would lose mail"), impact})
 		return errors.Join(errLosesMail, err)
 	}
 	p.printLines(s)
@@ -55,9 +55,9 @@ func (p *briefPreview) requireConsent(ctx context.Context, t *cli.Target, s cli.
 		}
 	}
 	switch {
-	case objects:
+	case hasObjections:
 		return errors.New("nothing was changed because of the objections above, and because " + lossText + "; correct the configuration, or use --force")
-	case !asks:
+	case !canPrompt:
 		return errLosesMail
 	}
 	if agreed, err := cli.Confirm(ctx, s.Err, "With this change, "+lossText+". Apply it anyway?"); err != nil {

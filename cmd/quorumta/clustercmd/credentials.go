@@ -115,6 +115,7 @@ func (c credentials) compare(a *api.Access, kind string, q api.AccessRequest) er
 	if c.kind != kind || a.Name != q.Name || a.Role != q.Role || !slices.Equal(a.Allow, allow) || !slices.Equal(a.Applications, slices.Compact(applications)) {
 		return fmt.Errorf("it has a %s that gives %s the %s role%s", c.kind, a.Name, api.RoleName(a.Role), describeApplicationLimit(a))
 	}
+	// The credentials must belong to the cluster's current CA.
 	block, _ := pem.Decode([]byte(a.CA))
 	if block == nil {
 		return errors.New("the node did not send the cluster's CA certificate")

@@ -89,6 +89,7 @@ func (c *diffCmd) compareConcealed(ctx context.Context, client *api.Client, shar
 	if d.Diff == "" && stored.Pushed.Number != 0 && stored.Pushed.Digest != shared.Digest {
 		d.Diff = "only the secrets differ\n"
 	}
+	// RejectRedacted fails if text has hidden values. Without a pushed digest, they cannot be compared.
 	if c.ExitCode && d.Diff == "" && stored.Pushed.Number == 0 && compile.RejectRedacted(text) != nil {
 		return nil, errors.New("the visible settings are equal, but it is unknown whether the hidden values are: comparing them requires the admin role and an upgraded node")
 	}

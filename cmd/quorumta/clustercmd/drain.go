@@ -22,7 +22,8 @@ type drainCmd struct {
 	Ensure bool          `help:"Succeed without a change if the node is already draining, or if it is down."`
 }
 
-// Run starts draining the node and waits up to --wait for it to exit.
+// Run starts draining the node and waits up to --wait for it to exit. With --ensure, a node that is already draining or
+// down is left as it is.
 func (c *drainCmd) Run(ctx context.Context, s cli.Streams) error {
 	client, err := c.Dial()
 	if err != nil {
@@ -33,33 +34,33 @@ func (c *drainCmd) Run(ctx context.Context, s cli.Streams) error {
 	if c.JSON {
 		progress = io.Discard
 	}
-	var state string
+	var earlierState string
 	if c.Ensure {
-		state, err = c.earlierDrain(ctx, client)
+		earlierState, err = c.earlierDrain(ctx, client)
 	}
-	var done api.Result
-	if state != "" {
-		done = *api.UnchangedResult(state)
+	var result api.Result
+	if earlierState != "" {
+		result = *api.UnchangedResult(earlierState)
 	} else if err == nil {
-		done, err = client.StartDrain(ctx, c.Node, c.Force)
+		result, err = client.StartDrain(ctx, c.Node, c.Force)
 	}
 	if err == nil {
-		if c.Ensure && len(done.Skipped) > 0 {
-			fmt.Fprintln(progress, cli.UnchangedPrefix, c.Node, "is", done.Skipped[0].Reason)
+		if c.Ensure && len(result.Skipped) > 0 {
+			fmt.Fprintln(progress, cli.UnchangedPrefix, c.Node, "is", result.Skipped[0].Reason)
 		} else {
 			fmt.Fprintln(progress, c.Node, "is draining")
 		}
 	}
 	if !c.JSON { // PrintResult prints them
-		for _, warning := range done.Warnings {
+		for _, warning := range result.Warnings {
 			fmt.Fprintln(s.Err, "warning:", mail.Printable(warning))
 		}
 	}
-	if err == nil && c.Wait != 0 && state != nodeDown {
+	if err == nil && c.Wait != 0 && earlierState != nodeDown {
 		err = c.awaitExit(ctx, client, progress)
 	}
 	if c.JSON {
-		return cli.PrintResult(s, true, done, "", err)
+		return cli.PrintResult(s, true, result, "", err)
 	}
 	return err
 }

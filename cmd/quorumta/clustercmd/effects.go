@@ -30,9 +30,9 @@ func describeHopFailures(ctx context.Context, client *api.Client, before *api.St
 
 // describeFailingHops implements describeHopFailures, given the status after the change.
 func describeFailingHops(before, after *api.Status, q api.PushRequest) (notes []string) {
-	quiet := q.Partial
-	nodes := map[string][]string{}
-	worse := false
+	onlyNewFailures := q.Partial
+	nodesByLine := map[string][]string{}
+	hasNewFailure := false
 	for _, n := range after.Nodes {
 		if n.Configuration == nil {
 			continue
@@ -40,24 +40,24 @@ func describeFailingHops(before, after *api.Status, q api.PushRequest) (notes []
 		earlier := failingHops(before, n.Name)
 		for hop, reply := range n.Configuration.FailingHops {
 			line := fmt.Sprintf("The check of the next hop %s FAILS: %s", hop, reply)
-			if earlier[hop] == reply && (quiet || isCheckingHops(n)) {
+			if earlier[hop] == reply && (onlyNewFailures || isCheckingHops(n)) {
 				continue
 			}
-			worse = worse || earlier[hop] != reply
-			nodes[line] = append(nodes[line], n.Name)
+			hasNewFailure = hasNewFailure || earlier[hop] != reply
+			nodesByLine[line] = append(nodesByLine[line], n.Name)
 		}
-		if isCheckingHops(n) && !quiet {
+		if isCheckingHops(n) && !onlyNewFailures {
 			line := "It is unknown whether all next hops accept this configuration, because their check has not finished; run quorumta test delivery"
-			nodes[line] = append(nodes[line], n.Name)
+			nodesByLine[line] = append(nodesByLine[line], n.Name)
 		}
 	}
-	for _, line := range slices.Sorted(maps.Keys(nodes)) {
-		notes = append(notes, line+" ("+strings.Join(nodes[line], ", ")+")")
+	for _, line := range slices.Sorted(maps.Keys(nodesByLine)) {
+		notes = append(notes, line+" ("+strings.Join(nodesByLine[line], ", ")+")")
 	}
 	switch {
-	case worse && q.Number != 0: // the version that a rollback has replaced may be harmful
+	case hasNewFailure && q.Number != 0: // the version that a rollback has replaced may be harmful
 		notes = append(notes, "Mail may be waiting. If this rollback is the cause, correct the settings for that host and run quorumta apply")
-	case worse:
+	case hasNewFailure:
 		notes = append(notes, "Mail may be waiting. If this change is the cause, "+undoAdvice(after))
 	}
 	return notes
@@ -112,22 +112,23 @@ func hasQueuedMail(ctx context.Context, client *api.Client) bool {
 	return err == nil && slices.ContainsFunc(status.Shards, func(s api.Shard) bool { return s.Queued > 0 })
 }
 
-// describeUnsharedCertificates names the certificates of the node with the configuration f that were replaced after its last version.
+// describeUnsharedCertificates returns a note for each node-specific file of f, such as a certificate, that was
+// modified after the node last applied a configuration. Such files are not copied to other nodes.
 func describeUnsharedCertificates(f *config.File) (notes []string) {
-	since, err := os.Stat(config.DirectoryStatePath(f.Path()))
+	lastApplied, err := os.Stat(config.DirectoryStatePath(f.Path()))
 	if err != nil {
 		settings, _ := config.LastGoodPaths(f.Path(), "")
-		since, err = os.Stat(settings)
+		lastApplied, err = os.Stat(settings)
 		if err != nil {
 			return nil
 		}
 	}
-	for _, n := range f.FileRefs() {
-		if !n.NodeSpecific || n.IsNodeIdentity || n.Secret || n.Kind != schema.File {
+	for _, ref := range f.FileRefs() {
+		if !ref.NodeSpecific || ref.IsNodeIdentity || ref.Secret || ref.Kind != schema.File {
 			continue
 		}
-		if info, err := os.Stat(n.Path); err == nil && info.ModTime().After(since.ModTime()) {
-			notes = append(notes, fmt.Sprintf("%s has changed, but is not copied to other nodes because %s is node-specific; replace it on any that still need it.", filepath.Clean(n.ConfiguredPath), n.Key))
+		if info, err := os.Stat(ref.Path); err == nil && info.ModTime().After(lastApplied.ModTime()) {
+			notes = append(notes, fmt.Sprintf("%s has changed, but is not copied to other nodes because %s is node-specific; replace it on any that still need it.", filepath.Clean(ref.ConfiguredPath), ref.Key))
 		}
 	}
 	return notes

@@ -67,7 +67,8 @@ func (p *briefPreview) run(ctx context.Context, q api.PushRequest, sameSettings 
 	}
 }
 
-// afterPush returns the report on a push, given its response, or nil if there is none.
+// afterPush returns the report on a push, given its response, or nil if there is none. If the push is harmful, it also
+// records the advice on how to undo it.
 func (p *briefPreview) afterPush(ctx context.Context, response *api.PushResponse) *api.Impact {
 	p.valid = passedValidation(response)
 	p.irreversible = response.Irreversible

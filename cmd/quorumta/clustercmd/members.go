@@ -234,6 +234,7 @@ type shardsCmd struct {
 
 // Run sets the number of shards.
 func (c *shardsCmd) Run(ctx context.Context, s cli.Streams) error {
+	// A message ID has 12 bits for its shard.
 	if c.Count < 0 || c.Count > 4095 {
 		return cli.UsageError{Text: fmt.Sprintf("cannot use %d shards; the number must be between 0 and 4095", c.Count)}
 	}

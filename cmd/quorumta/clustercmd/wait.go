@@ -102,7 +102,8 @@ func (c *waitCmd) printReady(s cli.Streams, status *api.Status) error {
 	return nil
 }
 
-// obstacle returns what the command is still waiting for, or "".
+// obstacle returns what the command is still waiting for, or "". It records in goal the log index that each shard's
+// replicas must reach. --spare adds the conditions for stopping a node safely.
 func (c *waitCmd) obstacle(status *api.Status, goal api.CatchUpGoal) string {
 	if status.Control.Leader == "" || len(status.Shards) == 0 {
 		return "the cluster has no quorum or has not started yet"

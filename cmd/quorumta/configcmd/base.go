@@ -70,7 +70,8 @@ func (b Base) Check() error {
 	return nil
 }
 
-// Record adds a version that an exported directory has pushed to its list.
+// Record appends the digest of a version that an exported directory has pushed to the directory's file of base
+// versions, which keeps the latest maxBases. It does nothing for a node's own directory, or if no base is recorded.
 func (b Base) Record(digest string) error {
 	all := strings.Fields(b.Digests)
 	if b.Own || len(all) == 0 || slices.Contains(all, digest) {

@@ -140,7 +140,7 @@ func unsignedWarning(f *config.File, rule string) string {
 	isLeftOut := func(name string) bool {
 		return !slices.ContainsFunc(covered, func(whole string) bool { return whole == name || isPartOf(f, name, whole) })
 	}
-	if nets, others := testedNetworks(f); !others && !slices.ContainsFunc(nets, isLeftOut) {
+	if nets, admitsOthers := testedNetworks(f); !admitsOthers && !slices.ContainsFunc(nets, isLeftOut) {
 		return ""
 	}
 	if covered != nil {
@@ -228,7 +228,7 @@ func (c *dkimCreateCmd) Run(ctx context.Context, s cli.Streams) error {
 }
 
 // create adds a new key and its rule to the draft. existing holds the domain's rules, and staged is the default of
-// the flag.
+// --staged.
 func (c *dkimCreateCmd) create(d *draft, domain string, existing []signingRule, staged bool) (r signingRule, err error) {
 	key := setup.SigningKey{Domain: domain, Selector: c.Selector}
 	isTaken := func() bool { // a key without a rule may still be published
@@ -363,8 +363,9 @@ func (c *dkimRemoveCmd) Run(ctx context.Context, s cli.Streams) error {
 	return err
 }
 
-// commitRemoval commits the removal of a key, unless that would interrupt signing in the middle of a rotation. others holds
-// the domain's remaining keys, and hasComputed is set if further rules may sign for it.
+// commitRemoval commits the removal of a key, unless that would interrupt signing in the middle of a rotation. others
+// holds the domain's remaining keys, and hasComputed is set if further rules may sign for it. If the removed key was in
+// use, or no other is, it first activates the staged keys that are published.
 func (c *dkimRemoveCmd) commitRemoval(ctx context.Context, s cli.Streams, d *draft, removed signingRule, others []signingRule, hasComputed bool) error {
 	staged := slices.DeleteFunc(slices.Clone(others), func(r signingRule) bool { return !r.Staged })
 	signed := len(staged) < len(others)

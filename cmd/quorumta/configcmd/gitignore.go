@@ -48,6 +48,7 @@ func ignoreInGit(root *os.Root, name, glob string) error {
 	if text != "" && !strings.HasSuffix(text, "\n") {
 		text += "\n"
 	}
+	// An existing entry suffices unless a later "!" line may override it.
 	if _, after, listed := strings.Cut("\n"+text, "\n"+entry+"\n"); listed && !strings.Contains("\n"+after, "\n!") {
 		return nil
 	}

@@ -91,6 +91,7 @@ func findObstacle(f *config.File, status *api.Status) error {
 	if u := status.Unconfirmed; u != nil && u.RollbackReason == "" {
 		return fmt.Errorf("configuration %d awaits confirmation; first run quorumta cluster config confirm or quorumta cluster config rollback", u.Number)
 	}
+	// A push would overwrite the other nodes' versions of a file that differs between nodes.
 	for i := 0; status.Drift != nil && i < len(status.Drift.Files); i++ {
 		d := status.Drift.Files[i]
 		if len(d.Differing) > 0 && slices.ContainsFunc(f.FileRefs(), func(n config.FileRef) bool {
@@ -117,17 +118,17 @@ func checkSettled(ctx context.Context, client *api.Client, f *config.File, statu
 	if status.FollowsPush(api.LocalStatus{}) {
 		digest = status.Configurations[len(status.Configurations)-1].Digest
 	}
-	u, err := client.UpgradeStatus(ctx)
+	upgrade, err := client.UpgradeStatus(ctx)
 	if err != nil {
 		return err
 	}
-	replaces := policy == replaceEdits && digest != "" && u.FormatVersion >= formatversion.WorkingCopy
+	replacesPeerEdits := policy == replaceEdits && digest != "" && upgrade.FormatVersion >= formatversion.WorkingCopy
 	for _, n := range status.Nodes {
 		c := n.Configuration
 		if c == nil || !n.Alive || n.Witness {
 			continue
 		}
-		if replaces && isEditedPeer(f, n, digest) {
+		if replacesPeerEdits && isEditedPeer(f, n, digest) {
 			continue
 		}
 		if c.ReloadPending {
@@ -138,7 +139,7 @@ func checkSettled(ctx context.Context, client *api.Client, f *config.File, statu
 		}
 		digest = c.Digest
 	}
-	if u.FormatVersion < formatversion.PushedFiles {
+	if upgrade.FormatVersion < formatversion.PushedFiles {
 		return fmt.Errorf("the cluster needs format version %d; upgrade all nodes and run quorumta cluster upgrade finish, or use --dir", formatversion.PushedFiles)
 	}
 	return nil

@@ -37,6 +37,7 @@ func newNextHops() (*nextHops, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Open and close a second port to get an address that refuses connections.
 	closed, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err
@@ -101,8 +102,8 @@ func (s *nextHopSession) Rcpt(to string, _ *smtp.RcptOptions) error {
 	return nil
 }
 
-// Data discards the message and replies with a made-up queue ID, after a delay if a recipient is in the
-// Leisure domain.
+// Data discards the message and replies with a made-up queue ID, after a delay if a recipient is in
+// slowDomain.
 func (s *nextHopSession) Data(r io.Reader) error {
 	if _, err := io.Copy(io.Discard, r); err != nil {
 		return err
@@ -110,6 +111,7 @@ func (s *nextHopSession) Data(r io.Reader) error {
 	if s.slow {
 		time.Sleep(20 * time.Second)
 	}
+	// The server library sends this as the reply, although it is a success.
 	return &smtp.SMTPError{Code: 250, EnhancedCode: smtp.EnhancedCode{2, 0, 0}, Message: fmt.Sprintf("Ok: queued as 4X%03x", rand.IntN(4096))}
 }
 

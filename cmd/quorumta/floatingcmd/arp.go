@@ -27,6 +27,7 @@ func (s *Setup) answersARP(ctx context.Context) bool {
 	if err != nil || len(device.HardwareAddr) != 6 {
 		return false // only Ethernet is supported
 	}
+	// The socket address needs the protocol in network byte order.
 	protocol := binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, syscall.ETH_P_ARP))
 	fd, err := syscall.Socket(syscall.AF_PACKET, syscall.SOCK_DGRAM|syscall.SOCK_CLOEXEC|syscall.SOCK_NONBLOCK, 0)
 	if err != nil {

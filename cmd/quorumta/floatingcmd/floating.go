@@ -190,28 +190,28 @@ func (s *Setup) useConfig(f *config.File) error {
 // Install configures and starts keepalived, and reports whether that has changed anything. It must follow LoadNode.
 func (s *Setup) Install(ctx context.Context, streams cli.Streams) (changed bool, err error) {
 	text := s.Render(s.packagedConfig)
-	written := text != s.installedConfig
-	if !written && (!hasSystemd() || (isEnabled(ctx) && isActive(ctx))) {
+	configDiffers := text != s.installedConfig
+	if !configDiffers && (!hasSystemd() || (isEnabled(ctx) && isActive(ctx))) {
 		_, err := fmt.Fprintf(streams.Out, "%s keepalived is already set up for %s\n", cli.UnchangedPrefix, s.describe())
 		return false, err
 	}
-	done := "kept"
-	if written {
-		done = "wrote"
+	summary := "kept"
+	if configDiffers {
+		summary = "wrote"
 		if err := writeInstalledConfig(text); err != nil {
 			return false, err
 		}
 	}
-	done = fmt.Sprintf("%s %s for %s", done, keepalived.InstalledPath, s.describe())
+	summary = fmt.Sprintf("%s %s for %s", summary, keepalived.InstalledPath, s.describe())
 	if !hasSystemd() {
-		_, err := fmt.Fprintf(streams.Out, "%s; start or reload keepalived\n", done)
+		_, err := fmt.Fprintf(streams.Out, "%s; start or reload keepalived\n", summary)
 		return true, err
 	}
 	heldElsewhere := !s.isLocal() && s.probe(ctx) == probeConnected
-	if err := startKeepalived(ctx, written); err != nil {
-		return true, fmt.Errorf("%s, but keepalived failed to start: %w; %s", done, err, repairAdvice)
+	if err := startKeepalived(ctx, configDiffers); err != nil {
+		return true, fmt.Errorf("%s, but keepalived failed to start: %w; %s", summary, err, repairAdvice)
 	}
-	fmt.Fprintln(streams.Out, done, "and started keepalived")
+	fmt.Fprintln(streams.Out, summary, "and started keepalived")
 	return true, s.reportHolder(ctx, streams, heldElsewhere)
 }
 

@@ -29,9 +29,9 @@ func readsAccounts(f *config.File) bool {
 // makeClusterWide makes the settings mean the same on every node: it writes out the old server's host name wherever
 // that is a mail domain, and shares the listeners.
 func (m *mergedConfig) makeClusterWide() error {
-	shares := m.node.SharesSection("listeners")
+	sharesListeners := m.node.SharesSection("listeners")
 	if len(m.only("shared")) == 0 && m.node.Admin.Socket == config.Defaults().Admin.Socket && m.node.Cluster.ManagedBy != "files" {
-		shares = true // the node has its machine to itself
+		sharesListeners = true // the node has its machine to itself
 		m.sections = append(m.sections, section{key: "shared", text: "shared: [listeners, web, api, certificates]\n", file: m.node.Path(), line: 1})
 	}
 	expressions := map[string]bool{}
@@ -47,7 +47,7 @@ func (m *mergedConfig) makeClusterWide() error {
 		changed := false
 		text, err := config.EditSection([]byte(s.text), s.key, func(value *yaml.Node) error {
 			if s.key == "listeners" {
-				changed = m.adaptListeners(value, shares)
+				changed = m.adaptListeners(value, sharesListeners)
 			} else {
 				changed = pinHostname(value, expressions, m.imported.Hostname)
 			}

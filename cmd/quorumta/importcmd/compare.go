@@ -72,7 +72,8 @@ type differenceGroup struct {
 // exitDiffers is the exit status if some results differ or could not be compared, as with diff(1).
 const exitDiffers cli.Exit = 1
 
-// Run replays the logs or probes against the configuration and prints the differences.
+// Run replays the logs or probes against the configuration and prints the differences. It returns exitDiffers if there
+// are any, or if some records could not be compared.
 func (c *compareCmd) Run(ctx context.Context, s cli.Streams) error {
 	f, err := config.LoadAny(c.Config, c.Node)
 	if err != nil {
@@ -81,25 +82,25 @@ func (c *compareCmd) Run(ctx context.Context, s cli.Streams) error {
 	if len(c.Logs) == 0 {
 		return c.runProbes(ctx, f, s)
 	}
-	j, err := newEvaluator(f, false)
+	eval, err := newEvaluator(f, false)
 	if err != nil {
 		return err
 	}
-	defer j.close()
-	x := comparer{ctx: ctx, evaluator: j, comparison: comparison{MissingInformation: map[string]int{}}, groups: map[string]*differenceGroup{}, cache: map[string]*routingResult{}, usedFiles: map[string]bool{}}
-	v := migrate.LogVisitor{Recipient: x.compareRecipient, Message: x.findExtraRecipients}
-	if err := migrate.ReadLogs(c.Logs, &v); err != nil {
+	defer eval.close()
+	replay := comparer{ctx: ctx, evaluator: eval, comparison: comparison{MissingInformation: map[string]int{}}, groups: map[string]*differenceGroup{}, cache: map[string]*routingResult{}, usedFiles: map[string]bool{}}
+	visitor := migrate.LogVisitor{Recipient: replay.compareRecipient, Message: replay.findExtraRecipients}
+	if err := migrate.ReadLogs(c.Logs, &visitor); err != nil {
 		return err
 	}
-	out := &x.comparison
-	out.NotCovered = x.notCovered(c.Logs)
-	out.UnknownSenders = v.UnknownSender
-	if out.Recipients+out.UnknownSenders == 0 && x.deferred {
+	out := &replay.comparison
+	out.NotCovered = replay.notCovered(c.Logs)
+	out.UnknownSenders = visitor.UnknownSender
+	if out.Recipients+out.UnknownSenders == 0 && replay.deferred {
 		return fmt.Errorf("%s: every delivery was deferred, so there is no result to compare; add later log files", strings.Join(c.Logs, ", "))
 	} else if out.Recipients+out.UnknownSenders == 0 {
 		return fmt.Errorf("%s: no Postfix, Exim or Sendmail mail records found; check that these are mail log files", strings.Join(c.Logs, ", "))
 	}
-	out.Groups = summarizeGroups(slices.Collect(maps.Values(x.groups)))
+	out.Groups = summarizeGroups(slices.Collect(maps.Values(replay.groups)))
 	if c.Ask {
 		for _, g := range out.Groups {
 			g.OldServerReply = queryOldServer(ctx, &g.example)
@@ -176,23 +177,23 @@ func (c *comparer) cachedResult(r *migrate.LogRecipient) (*routingResult, error)
 // resultFor is like cachedResult, but recognizes mail that a content filter has handed back. The log does not
 // name the listener that received such mail, so the first one that accepts it without filtering is assumed.
 func (c *comparer) resultFor(r *migrate.LogRecipient) (*routingResult, error) {
-	now, err := c.cachedResult(r)
-	if err != nil || !now.isFilteredBy(r.IP) {
-		return now, err
+	result, err := c.cachedResult(r)
+	if err != nil || !result.isFilteredBy(r.IP) {
+		return result, err
 	}
-	if before, _ := describeDifference(r, now); before == "" {
-		return now, nil
+	if before, _ := describeDifference(r, result); before == "" {
+		return result, nil
 	}
 	for _, l := range c.evaluator.file.Listeners {
-		reversed := *r
-		reversed.Service = l.Name
-		if other, err := c.cachedResult(&reversed); err == nil && !l.IsUnixSocket() && other.reply == "" && !other.isFilteredBy(r.IP) {
+		viaListener := *r
+		viaListener.Service = l.Name
+		if other, err := c.cachedResult(&viaListener); err == nil && !l.IsUnixSocket() && other.reply == "" && !other.isFilteredBy(r.IP) {
 			assumed := *other
 			assumed.unknowns = append(slices.Clone(other.unknowns), "the listener that took mail back from the content filter")
 			return &assumed, nil
 		}
 	}
-	return now, nil
+	return result, nil
 }
 
 // compareRecipient compares the logged outcome for one recipient with the new result, and updates the counts.

@@ -31,36 +31,37 @@ func sectionOf(key string) string { return key[:strings.IndexAny(key+".", ".[")]
 // copyFiles copies tables, aliases, passwords and signing keys into the node's directory, and refers to the copies by
 // relative paths, so that all nodes receive them. With keepPaths, it copies only the passwords that the import wrote.
 func (m *mergedConfig) copyFiles(w *nodeWriter, keepPaths bool) error {
-	home := filepath.Dir(m.node.Path())
-	for _, n := range m.imported.FileRefs() {
-		name := filepath.Base(n.Path)
-		stem, isPassword := strings.CutSuffix(n.ConfiguredPath, ".password")
-		extracted := isPassword && n.Secret && filepath.Dir(stem) == filepath.Dir(m.imported.Path())
-		if extracted {
+	nodeDir := filepath.Dir(m.node.Path())
+	for _, ref := range m.imported.FileRefs() {
+		name := filepath.Base(ref.Path)
+		stem, isPassword := strings.CutSuffix(ref.ConfiguredPath, ".password")
+		writtenByImport := isPassword && ref.Secret && filepath.Dir(stem) == filepath.Dir(m.imported.Path())
+		if writtenByImport {
 			name = strings.TrimPrefix(name, filepath.Base(m.imported.Path())+".")
 		}
-		i := slices.IndexFunc(m.sections, func(s section) bool { return s.key == sectionOf(n.Key) })
-		if i < 0 || !m.isCopied(n) || (keepPaths && !extracted) {
+		i := slices.IndexFunc(m.sections, func(s section) bool { return s.key == sectionOf(ref.Key) })
+		if i < 0 || !m.isCopied(ref) || (keepPaths && !writtenByImport) {
 			continue
 		}
+		// Match the path only where it is a whole YAML value or, for a directory, the start of one.
 		end := `[\s"',}\]]`
-		if n.Pattern != "" {
+		if ref.Pattern != "" {
 			end = "/"
 		}
-		reference := regexp.MustCompile(`([\s"',\[])` + regexp.QuoteMeta(n.ConfiguredPath) + `(` + end + `)`)
-		contents, err := readNeed(n)
+		reference := regexp.MustCompile(`([\s"',\[])` + regexp.QuoteMeta(ref.ConfiguredPath) + `(` + end + `)`)
+		contents, err := readNeed(ref)
 		if err != nil {
 			return err
 		}
 		if len(contents) == 0 || !reference.MatchString(m.sections[i].text) { // it is missing, or in an included file
 			continue
 		}
-		name = m.chooseName(name, n.Path, contents)
+		name = m.chooseName(name, ref.Path, contents)
 		for relativePath, content := range contents {
-			if _, err := w.add(filepath.Join(home, name, relativePath), content); err != nil {
+			if _, err := w.add(filepath.Join(nodeDir, name, relativePath), content); err != nil {
 				return err
 			}
-			m.copies = append(m.copies, store.ImportedTable{Source: filepath.Join(n.Path, relativePath), Name: filepath.Join(name, relativePath), Sum: store.ImportedTableSum(content)})
+			m.copies = append(m.copies, store.ImportedTable{Source: filepath.Join(ref.Path, relativePath), Name: filepath.Join(name, relativePath), Sum: store.ImportedTableSum(content)})
 		}
 		m.sections[i].text = reference.ReplaceAllString(m.sections[i].text, "${1}"+name+"${2}")
 	}

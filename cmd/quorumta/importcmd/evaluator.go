@@ -167,7 +167,8 @@ func (e *evaluator) close() {
 // servicePorts maps service names in logs to port suffixes of listener addresses.
 var servicePorts = map[string]string{"submission": ":587", "submissions": ":465", "smtps": ":465"}
 
-// listenerFor returns the name of the listener that corresponds to the logged service, or "" if there is none.
+// listenerFor returns the name of the listener that corresponds to the logged service, or "" if there is none. It tries
+// the listener's name, then its port, and for authenticated mail any listener with logins.
 func (e *evaluator) listenerFor(r *migrate.LogRecipient) string {
 	port := servicePorts[r.Service]
 	if port == "" && r.Service != "" && strings.Trim(r.Service, "0123456789") == "" {
@@ -273,31 +274,32 @@ func (e *evaluator) applyPolicy(f *policy.Input, out *routingResult) ([]mail.Rec
 		out.reply = fmt.Sprintf("552 5.3.4 more than %d bytes", limit)
 		return nil, nil
 	}
-	o, err := rules.Decide(e.connect, &policy.Input{ClientIP: f.ClientIP, ClientName: f.ClientName, Listener: f.Listener, Fields: policy.Fields{Queries: f.Queries}}, nil)
-	decisions := [][]rules.EvaluatedEffects{o.Effects}
-	if err == nil && o.Verdict != policy.Reject && o.Verdict != policy.Defer {
+	outcome, err := rules.Decide(e.connect, &policy.Input{ClientIP: f.ClientIP, ClientName: f.ClientName, Listener: f.Listener, Fields: policy.Fields{Queries: f.Queries}}, nil)
+	decisions := [][]rules.EvaluatedEffects{outcome.Effects}
+	if err == nil && outcome.Verdict != policy.Reject && outcome.Verdict != policy.Defer {
 		f.Rcpt = e.rewriteAddress(f, f.Rcpt, rewrite.SMTP)
-		f.Vars = o.Vars
-		o, err = rules.Decide(e.rcpt, f, nil)
-		if o.Verdict == "" {
-			o.Decision = o.IfRejected
-			if o.Verdict == "" {
-				o.Verdict = policy.Reject
+		f.Vars = outcome.Vars
+		outcome, err = rules.Decide(e.rcpt, f, nil)
+		// A recipient that no rule accepts is rejected.
+		if outcome.Verdict == "" {
+			outcome.Decision = outcome.IfRejected
+			if outcome.Verdict == "" {
+				outcome.Verdict = policy.Reject
 			}
 		}
-		decisions[0] = append(decisions[0], o.Effects...)
+		decisions[0] = append(decisions[0], outcome.Effects...)
 	}
 	if err != nil {
 		return nil, err
 	}
-	out.decidedBy = "rule " + o.Rule
-	out.held = o.Verdict == policy.Hold
-	switch o.Verdict {
+	out.decidedBy = "rule " + outcome.Rule
+	out.held = outcome.Verdict == policy.Hold
+	switch outcome.Verdict {
 	case policy.Reject, policy.Defer:
-		if o.Reply.Code == 0 {
-			o.Reply = o.Verdict.Reply()
+		if outcome.Reply.Code == 0 {
+			outcome.Reply = outcome.Verdict.Reply()
 		}
-		out.reply = o.Reply.String()
+		out.reply = outcome.Reply.String()
 		return nil, nil
 	case policy.Discard:
 		return nil, nil
@@ -324,37 +326,37 @@ const maxRouted = 10_000
 // errLoop is returned when alias expansion is too deep or too large.
 var errLoop = errors.New("alias loop detected")
 
-// routeRecipient routes a recipient, expanding aliases recursively, and records the next hops or the failure
-// in out.
+// routeRecipient routes a recipient, expanding aliases recursively, and records the next hops or the failure in out.
+// seen holds the recipients that expansions have produced, so that duplicates are skipped.
 func (e *evaluator) routeRecipient(ctx context.Context, out *routingResult, q route.Request, seen map[string]bool) error {
 	out.routedCount++
 	if len(q.Ancestors) > 30 || out.routedCount > maxRouted {
 		return errLoop
 	}
-	d := e.table.Route(ctx, q)
+	decision := e.table.Route(ctx, q)
 	name := strings.ToLower(q.Input.Rcpt.String())
-	switch d.Kind {
+	switch decision.Kind {
 	case route.Deliver:
-		out.decidedBy = "router " + d.Router
-		for _, h := range d.Target.Hosts {
+		out.decidedBy = "router " + decision.Router
+		for _, h := range decision.Target.Hosts {
 			port := strconv.Itoa(int(h.Port))
 			out.nextHops[name] = append(out.nextHops[name], hop{strings.ToLower(strings.TrimSuffix(h.Name, ".")), port}, hop{h.Addr.String(), port})
-			if e.current.Program != "" && d.Target.Configured { // a log may have the canonical name
+			if e.current.Program != "" && decision.Target.Configured { // a log may have the canonical name
 				out.nextHops[name] = append(out.nextHops[name], hop{e.resolver.canonicalName(ctx, h.Name), port})
 			}
 		}
-		if len(d.Target.Hosts) == 0 {
+		if len(decision.Target.Hosts) == 0 {
 			out.nextHops[name] = append(out.nextHops[name], hop{})
 		}
-		out.usedDNS = out.usedDNS || !d.Target.Configured
-		out.routes = append(out.routes, migrate.ProbeRoute{Address: name, Hop: e.firstHop(d.Target)})
-		if e.message != "" && len(d.Target.Hosts) > 0 {
-			return e.addOutboundForm(ctx, out, q.Input, &d)
+		out.usedDNS = out.usedDNS || !decision.Target.Configured
+		out.routes = append(out.routes, migrate.ProbeRoute{Address: name, Hop: e.firstHop(decision.Target)})
+		if e.message != "" && len(decision.Target.Hosts) > 0 {
+			return e.addOutboundForm(ctx, out, q.Input, &decision)
 		}
 	case route.Expand:
-		out.decidedBy = "router " + d.Router
+		out.decidedBy = "router " + decision.Router
 		delete(seen, recipient.DedupKey(q.Input.Rcpt, q.Item)) // as on a node, an expanded address may appear again
-		for _, c := range d.Children {
+		for _, c := range decision.Children {
 			key := recipient.DedupKey(c.Address, c.Item)
 			if !c.Self && seen[key] {
 				continue
@@ -362,15 +364,15 @@ func (e *evaluator) routeRecipient(ctx context.Context, out *routingResult, q ro
 			seen[key] = true
 			input := *q.Input
 			input.Rcpt = c.Address
-			next := route.Request{Input: &input, Item: c.Item, Ancestors: append([]route.Ancestor{{Address: q.Input.Rcpt, Router: d.Router}}, q.Ancestors...)}
+			next := route.Request{Input: &input, Item: c.Item, Ancestors: append([]route.Ancestor{{Address: q.Input.Rcpt, Router: decision.Router}}, q.Ancestors...)}
 			if err := e.routeRecipient(ctx, out, next, seen); err != nil {
 				return err
 			}
 		}
 	default:
-		out.decidedBy = "router " + d.Router
-		out.failure = d.Reply.String()
-		out.deferred = d.Kind == route.Defer
+		out.decidedBy = "router " + decision.Router
+		out.failure = decision.Reply.String()
+		out.deferred = decision.Kind == route.Defer
 		out.routes = append(out.routes, migrate.ProbeRoute{Hop: map[bool]string{false: migrate.HopBounced, true: migrate.HopDeferred}[out.deferred]})
 	}
 	return nil

@@ -54,6 +54,7 @@ func (m *mergedConfig) inherit(key string, names ...string) error {
 		return fmt.Errorf("%s: %s: %w", own[0].file, key, err)
 	}
 	return m.editSection(key, func(imported *yaml.Node) error {
+		// root.Content[1] is the section's mapping, whose keys and values alternate.
 		for pair := range slices.Chunk(root.Content[1].Content, 2) {
 			if name := pair[0].Value; slices.Contains(names, name) && config.MappingValue(imported, name) == nil {
 				imported.Content = append(imported.Content, pair...)

@@ -82,9 +82,10 @@ func newMergedConfig(imported, node configuration) *mergedConfig {
 		m.keptKeys = append(m.keptKeys, "hostname")
 	}
 	identity := slices.Clone(m.keptKeys)
-	home := filepath.Dir(node.Path())
+	nodeDir := filepath.Dir(node.Path())
+	// A CA file outside the real node's directory shows where the trial node is.
 	for _, n := range imported.FileRefs() {
-		if n.Key == "cluster.tls.ca" && filepath.IsAbs(n.ConfiguredPath) && n.Path != node.Cluster.TLS.CA && !sandbox.IsBelow(home, filepath.Dir(n.Path)) {
+		if n.Key == "cluster.tls.ca" && filepath.IsAbs(n.ConfiguredPath) && n.Path != node.Cluster.TLS.CA && !sandbox.IsBelow(nodeDir, filepath.Dir(n.Path)) {
 			m.trialDir = filepath.Dir(n.Path)
 		}
 	}
@@ -94,6 +95,7 @@ func newMergedConfig(imported, node configuration) *mergedConfig {
 	}
 	importedSections := imported.allSections()
 	nodeSections := node.allSections()
+	// Keep the node's section unless the imported one was edited after it was generated.
 	for _, key := range operatingKeys {
 		if text := strings.TrimSpace(importedSections.only(key).String()); len(nodeSections.only(key)) > 0 && (text == "" || text == strings.TrimSpace(generated.only(key).String())) {
 			m.keptKeys = append(m.keptKeys, key)
@@ -112,13 +114,13 @@ func newMergedConfig(imported, node configuration) *mergedConfig {
 			socket = l.Address
 			drop = l.DropDir()
 		} else if len(node.Cluster.Members) > 1 && strings.HasPrefix(node.Cluster.Listen, "127.") { // the nodes share a machine
-			socket = filepath.Join(home, trialSocket)
-			drop = filepath.Join(home, trialDrop)
+			socket = filepath.Join(nodeDir, trialSocket)
+			drop = filepath.Join(nodeDir, trialDrop)
 		}
 		rest.replacePath(filepath.Join(m.trialDir, trialSocket), socket)
 		rest.replacePath(filepath.Join(m.trialDir, trialDrop), drop)
-		rest.replacePath(filepath.Join(m.trialDir, "mx.pem"), cmp.Or(node.TLS.Cert, filepath.Join(home, "mx.pem")))
-		rest.replacePath(filepath.Join(m.trialDir, "mx.key"), cmp.Or(node.TLS.Key, filepath.Join(home, "mx.key")))
+		rest.replacePath(filepath.Join(m.trialDir, "mx.pem"), cmp.Or(node.TLS.Cert, filepath.Join(nodeDir, "mx.pem")))
+		rest.replacePath(filepath.Join(m.trialDir, "mx.key"), cmp.Or(node.TLS.Key, filepath.Join(nodeDir, "mx.key")))
 	}
 	// These go in the same place whatever their origin, so that a second run changes nothing.
 	last := slices.Concat(certificateKeys, operatingKeys)
@@ -138,8 +140,8 @@ func (m *mergedConfig) problems(f *config.File) (lines []string) {
 	if !reflect.DeepEqual(identity(f), identity(m.node.File)) {
 		return []string{"the node's own settings would change; write " + strings.Join(identityKeys, ", ") + " directly at the top level of " + m.node.Path()}
 	}
-	needs := f.FileRefs()
-	for _, n := range append(slices.Clone(needs), f.IndirectFileRefs()...) {
+	refs := f.FileRefs()
+	for _, n := range append(slices.Clone(refs), f.IndirectFileRefs()...) {
 		if m.trialDir != "" && sandbox.IsBelow(n.Path, m.trialDir) {
 			lines = append(lines, fmt.Sprintf("%s: %s belongs to the trial node; copy it to %s, and change its path in %s", n.Key, n.Path, filepath.Dir(f.Path()), m.imported.Path()))
 		}
@@ -154,11 +156,12 @@ func (m *mergedConfig) problems(f *config.File) (lines []string) {
 			}
 		}
 	}
+	// Files lists the main file first, and then the included ones.
 	tested := m.imported.Files()[1:]
 	moved := slices.DeleteFunc(slices.Clone(tested), func(path string) bool { return slices.Contains(f.Files(), path) })
 	lines = append(lines, missingCopies("include", moved, filepath.Dir(m.imported.Path()), filepath.Dir(f.Path()))...)
-	if now := f.Files()[1:]; len(now) > len(tested) {
-		lines = append(lines, "include: the patterns match more files in the node's directory than they did in the trial: "+strings.Join(now, ", "))
+	if included := f.Files()[1:]; len(included) > len(tested) {
+		lines = append(lines, "include: the patterns match more files in the node's directory than they did in the trial: "+strings.Join(included, ", "))
 	}
 	return slices.Compact(lines)
 }
@@ -181,9 +184,9 @@ func missingCopies(key string, files []string, from, to string) (lines []string)
 // installed configuration.
 func (m *mergedConfig) describeChanges(f *config.File) (text string) {
 	var dropped []string
-	now := append(m.imported.allSections(), m.sections...)
+	current := append(m.imported.allSections(), m.sections...)
 	for _, s := range m.node.allSections() {
-		if len(now.only(s.key)) == 0 && s.key != config.PushedFilesKey {
+		if len(current.only(s.key)) == 0 && s.key != config.PushedFilesKey {
 			dropped = append(dropped, s.key)
 		}
 	}

@@ -95,6 +95,7 @@ func probeRecipient(cmd *exec.Cmd, first string, r *migrate.LogRecipient) string
 			return line
 		}
 	}
+	// A complete dialogue ends with the replies to RCPT and to QUIT (221).
 	if len(replies) < 2 || !strings.HasPrefix(replies[len(replies)-1], "221") {
 		return "no reply; check that the old mail server is running"
 	}

@@ -134,8 +134,8 @@ func (e *evaluator) evaluateProbe(ctx context.Context, p migrate.Probe) (migrate
 	}
 	e.message = strings.Join(p.Header(), "\r\n") + "\r\n\r\n"
 	from := migrate.LogClient{IP: p.Client.String(), Name: p.Name, Helo: p.Helo, Login: p.Login, Service: listener}
-	now, err := e.evaluate(ctx, &migrate.LogRecipient{LogEnvelope: migrate.LogEnvelope{LogClient: from, Sender: p.Sender}, Original: p.Recipient})
-	unknowns := slices.DeleteFunc(now.unknowns, func(unknown string) bool { return unknown == unknownPastDNS || unknown == unknownRates })
+	result, err := e.evaluate(ctx, &migrate.LogRecipient{LogEnvelope: migrate.LogEnvelope{LogClient: from, Sender: p.Sender}, Original: p.Recipient})
+	unknowns := slices.DeleteFunc(result.unknowns, func(unknown string) bool { return unknown == unknownPastDNS || unknown == unknownRates })
 	switch failed := e.resolver.checkAndClearFailed(); {
 	case failed:
 		return migrate.ProbeResult{UnknownReason: "DNS lookups failed"}, ""
@@ -143,12 +143,12 @@ func (e *evaluator) evaluateProbe(ctx context.Context, p migrate.Probe) (migrate
 		return migrate.ProbeResult{UnknownReason: "the result depends on " + strings.Join(unknowns, ", ")}, ""
 	case err != nil: // a node would defer the mail
 		return migrate.ProbeResult{Reply: "451 4.3.0 " + err.Error()}, evaluationFailed
-	case now.held:
-		now.routes = []migrate.ProbeRoute{{Hop: migrate.HopHeld}}
-	case len(now.routes) == 0:
-		now.routes = []migrate.ProbeRoute{{Hop: migrate.HopDiscarded}}
+	case result.held:
+		result.routes = []migrate.ProbeRoute{{Hop: migrate.HopHeld}}
+	case len(result.routes) == 0:
+		result.routes = []migrate.ProbeRoute{{Hop: migrate.HopDiscarded}}
 	}
-	return migrate.ProbeResult{Reply: now.reply, Routes: now.routes, Sender: now.sender, Outbound: now.form}, now.decidedBy
+	return migrate.ProbeResult{Reply: result.reply, Routes: result.routes, Sender: result.sender, Outbound: result.form}, result.decidedBy
 }
 
 // listenerAt returns the name of the listener with the given address or, failing that, the same port. If the
@@ -226,15 +226,15 @@ func summarizeProbes(all []probeResult, path string) *probeComparison {
 	out := &probeComparison{Probes: len(all), NotCompared: map[string]int{}}
 	differences := map[string]*differenceGroup{}
 	expected := map[string]*differenceGroup{}
-	accepted := 0
-	formless := 0
+	acceptedByBoth := 0
+	withoutOldOutbound := 0
 	for _, p := range all {
 		if p.before.Reply == "" && p.after.Reply == "" && p.outcome != migrate.ProbeNotCompared {
-			accepted++
+			acceptedByBoth++
 		}
 		p.before.Reply = addressInReply.ReplaceAllString(p.before.Reply, "") // so that similar rejections form a group
 		before := p.before.String()
-		now := p.after.String()
+		after := p.after.String()
 		switch p.outcome {
 		case migrate.ProbeSame:
 			if p.decidedBy == evaluationFailed {
@@ -243,7 +243,7 @@ func summarizeProbes(all []probeResult, path string) *probeComparison {
 			}
 			out.Same++
 			if p.before.Outbound == nil && p.after.Outbound != nil {
-				formless++
+				withoutOldOutbound++
 			}
 			continue
 		case migrate.ProbeNotCompared:
@@ -251,28 +251,28 @@ func summarizeProbes(all []probeResult, path string) *probeComparison {
 			continue
 		case migrate.SenderDiffers:
 			before = "sent from " + cmp.Or(p.before.Sender, "<>")
-			now = "sent from " + cmp.Or(p.after.Sender, "<>")
+			after = "sent from " + cmp.Or(p.after.Sender, "<>")
 		case migrate.MessageDiffers:
-			before, now = p.before.Outbound.Difference(p.after.Outbound)
+			before, after = p.before.Outbound.Difference(p.after.Outbound)
 			p.decidedBy = "rewrites and header_edits"
 		}
-		name := before + "\x00" + now + "\x00" + p.decidedBy
+		name := before + "\x00" + after + "\x00" + p.decidedBy
 		groups := differences
 		if p.expected {
 			groups = expected
 		}
 		if groups[name] == nil {
-			groups[name] = &differenceGroup{OldResult: before, NewResult: now, DecidedBy: p.decidedBy, File: path, Line: p.String()}
+			groups[name] = &differenceGroup{OldResult: before, NewResult: after, DecidedBy: p.decidedBy, File: path, Line: p.String()}
 		}
 		groups[name].Count++
 	}
 	out.Groups = summarizeGroups(slices.Collect(maps.Values(differences)))
 	out.Expected = summarizeGroups(slices.Collect(maps.Values(expected)))
-	if accepted == 0 {
+	if acceptedByBoth == 0 {
 		out.NotCovered = append(out.NotCovered, "routes, envelopes and headers, because no probe was accepted by both")
 	}
-	if formless > 0 {
-		out.NotCovered = append(out.NotCovered, fmt.Sprintf("the outbound envelope and headers of %d probes", formless))
+	if withoutOldOutbound > 0 {
+		out.NotCovered = append(out.NotCovered, fmt.Sprintf("the outbound envelope and headers of %d probes", withoutOldOutbound))
 	}
 	return out
 }

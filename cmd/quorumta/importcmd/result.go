@@ -115,6 +115,7 @@ func describeRejection(reply string) string {
 func describeDifference(r *migrate.LogRecipient, newResult *routingResult) (before, after string) {
 	switch {
 	case r.Rejection != "" && newResult.reply != "":
+		// Rejections are equivalent if both are 4xx or both are 5xx.
 		if r.Rejection[0] == newResult.reply[0] && newResult.decidedBy != evaluationFailed {
 			return "", ""
 		}

@@ -26,7 +26,8 @@ type section struct {
 // sections is a configuration, or a part of one.
 type sections []section
 
-// readSections splits a configuration file. It reformats one whose keys do not start in the first column.
+// readSections splits a configuration file at its top-level keys. It reformats one whose keys do not start in the first
+// column.
 func readSections(path string) (sections, error) {
 	text, err := textfile.Read(path)
 	if err != nil {
@@ -59,6 +60,7 @@ func readSections(path string) (sections, error) {
 	}
 	for i := 0; i < len(root.Content); i += 2 {
 		end := min(root.Content[i].Line-1, len(lines))
+		// The comments directly above a key belong to its section.
 		for i > 0 && end > begin && strings.HasPrefix(lines[end-1], "#") {
 			end--
 		}

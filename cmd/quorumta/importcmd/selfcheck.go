@@ -54,42 +54,42 @@ func newTempConfig() (*tempConfig, error) {
 func (o *outputFlags) validate(r *migrate.Result, checker Checker, nodeSection string) (migrate.CheckResult, error) {
 	name := cmp.Or(o.Out, "quorumta.yaml")
 	leaveOut := o.LeaveOut
-	s, err := newTempConfig()
+	temp, err := newTempConfig()
 	if err != nil {
 		return migrate.CheckResult{}, err
 	}
-	defer os.RemoveAll(s.dir)
-	r.RemoveUnsupported(nodeSection, leaveOut, s.loadErrors)
+	defer os.RemoveAll(temp.dir)
+	r.RemoveUnsupported(nodeSection, leaveOut, temp.loadErrors)
 	if !leaveOut {
-		r.DropPlaceholders(nodeSection, s.mayBeOpenRelay)
+		r.DropPlaceholders(nodeSection, temp.mayBeOpenRelay)
 	}
-	check, valid := s.check(checker, r.Format("", nodeSection), name)
+	check, valid := temp.check(checker, r.Format("", nodeSection), name)
 	var unusable []string
-	if f, err := config.Load(s.path, ""); err == nil { // the check has reported any error
+	if f, err := config.Load(temp.path, ""); err == nil { // the check has reported any error
 		o.reportSandboxLimits(r, f, name)
 		if len(f.Cluster.Members) > 1 && readsAccounts(f) {
 			r.AddEntry(migrate.ReportEntry{File: name, Line: 1, Option: "local accounts", Outcome: migrate.Rerouted, Reason: accountsAdvice})
 		}
 		for _, warning := range compile.UnusableEntries(f) {
-			unusable = append(unusable, strings.ReplaceAll(warning, s.path, name))
+			unusable = append(unusable, strings.ReplaceAll(warning, temp.path, name))
 		}
 	}
 	r.ReportTableWarnings(check, unusable, name)
-	if valid && s.mayBeOpenRelay(r.Format("", nodeSection)) {
+	if valid && temp.mayBeOpenRelay(r.Format("", nodeSection)) {
 		r.AddEntry(migrate.ReportEntry{File: name, Line: 1, Option: "policy.rcpt", Outcome: migrate.MorePermissive, Reason: "the rules let any client send to any recipient; unless a firewall keeps untrusted clients out, restrict them to trusted networks or authenticated users"})
 	}
-	return check, s.err
+	return check, temp.err
 }
 
 // reportSandboxLimits reports what the systemd unit of the package would keep the node from doing. It ignores the files
 // that "import install" replaces, and temporary ones.
 func (o *outputFlags) reportSandboxLimits(r *migrate.Result, f *config.File, name string) {
-	needs := slices.DeleteFunc(compile.FileRefs(f), func(n config.FileRef) bool {
+	refs := slices.DeleteFunc(compile.FileRefs(f), func(n config.FileRef) bool {
 		return n.Kind == schema.Output || n.NodeSpecific || strings.HasPrefix(n.Path, absolutePath(name)+".") || (o.Node != "" && filepath.Dir(n.Path) == o.nodeDir())
 	})
-	for _, b := range sandbox.PackagedUnit().BlockedPaths(append(needs, f.IndirectFileRefs()...)) {
-		if !sandbox.IsBelow(b.Path, os.TempDir(), "/tmp") || (b.Kind == schema.Socket && filepath.Dir(b.Path) == "/tmp") {
-			r.AddEntry(migrate.ReportEntry{File: b.Path, Line: 1, Option: b.Key, Outcome: migrate.Stricter, Reason: "this path " + b.Reason})
+	for _, blocked := range sandbox.PackagedUnit().BlockedPaths(append(refs, f.IndirectFileRefs()...)) {
+		if !sandbox.IsBelow(blocked.Path, os.TempDir(), "/tmp") || (blocked.Kind == schema.Socket && filepath.Dir(blocked.Path) == "/tmp") {
+			r.AddEntry(migrate.ReportEntry{File: blocked.Path, Line: 1, Option: blocked.Key, Outcome: migrate.Stricter, Reason: "this path " + blocked.Reason})
 		}
 	}
 	for _, t := range f.Transports {

@@ -63,7 +63,8 @@ func (c *Command) prepareFloatingAddress(ctx context.Context) (err error) {
 	return c.keepalived.CheckUnused(ctx)
 }
 
-// startServices starts the node as startService does, and then sets up any floating address.
+// startServices starts the node as startService does, and then sets up any floating address. If the latter fails, it
+// creates failedStartFile, so that the next init resumes.
 func (c *Command) startServices(ctx context.Context, s cli.Streams, config string, written bool) (changed bool, err error) {
 	if c.JSON {
 		s.Out = s.Err

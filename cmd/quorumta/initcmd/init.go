@@ -235,6 +235,7 @@ func (c *Command) planNodes() ([]setup.Node, error) {
 		if c.Nodes < 1 || c.Nodes > 99 {
 			return nil, cli.UsageError{Text: "--nodes must be between 1 and 99"}
 		}
+		// Node i uses the ports up to PORT+300+i (metrics), and PORT+1100+i for submission.
 		if c.Port < 1 || c.Port+300+c.Nodes > 65535 {
 			return nil, cli.UsageError{Text: "--port is out of range: it must be at least 1, and PORT + 300 + the number of nodes must not exceed 65535"}
 		}

@@ -30,6 +30,7 @@ func (c *Command) join(ctx context.Context, s cli.Streams) error {
 	if _, _, err := net.SplitHostPort(c.Join); err != nil {
 		return cli.UsageError{Text: fmt.Sprintf("--join %s: expected HOST:PORT, the cluster port of an existing member (7900 by default)", c.Join)}
 	}
+	// The node's highest port, for metrics, is PORT+300.
 	if c.Port < 1 || c.Port+300 > 65535 {
 		return cli.UsageError{Text: "--port must be between 1 and 65235, because the node's other ports follow it"}
 	}
@@ -44,53 +45,53 @@ func (c *Command) join(ctx context.Context, s cli.Streams) error {
 	if err != nil {
 		return err
 	}
-	t, err := c.joinToken(ctx, s)
+	token, err := c.joinToken(ctx, s)
 	if err != nil {
 		return err
 	}
 	joinCtx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	n := setup.JoinOptions{
-		Cluster: c.Join, Token: t, Dir: c.Dir, Name: c.Name, Host: c.Host, Port: c.Port, Zone: zone, Witness: c.Witness, WantsCAKey: !c.WithoutCAKey,
+	options := setup.JoinOptions{
+		Cluster: c.Join, Token: token, Dir: c.Dir, Name: c.Name, Host: c.Host, Port: c.Port, Zone: zone, Witness: c.Witness, WantsCAKey: !c.WithoutCAKey,
 		Version: version.String(), FormatVersion: formatversion.Newest, Now: time.Now(), RequireFiles: !c.IgnoreMissingFiles, Certificate: certificate,
 	}
 	if c.keepalived != nil {
-		n.Members = c.keepalived
+		options.Members = c.keepalived
 	}
-	a, joined, err := c.joinOnce(joinCtx, n)
+	admission, joined, err := c.joinOnce(joinCtx, options)
 	if err != nil {
 		return explainJoinError(err)
 	}
 	if c.keepalived != nil {
-		c.keepalived.AdoptRouterID(a.FloatingAddresses)
+		c.keepalived.AdoptRouterID(admission.FloatingAddresses)
 	} else {
-		floatingcmd.WarnOfMissingAddress(s.Err, a.FloatingAddresses, c.Dir == "")
+		floatingcmd.WarnOfMissingAddress(s.Err, admission.FloatingAddresses, c.Dir == "")
 	}
-	warnOfGeneratedCertificate(s.Err, a.Config)
-	warnOfMissingClientCAs(s.Err, a.Config)
-	warnOfMissingKeys(ctx, s.Err, a.Config)
+	warnOfGeneratedCertificate(s.Err, admission.Config)
+	warnOfMissingClientCAs(s.Err, admission.Config)
+	warnOfMissingKeys(ctx, s.Err, admission.Config)
 	if joined {
-		c.warnIfRejected(ctx, s.Err, a.Config)
+		c.warnIfRejected(ctx, s.Err, admission.Config)
 	}
 	if c.Dir != "" {
-		if _, err := c.certifyJoinedNode(ctx, s.Err, a.Config); err != nil {
+		if _, err := c.certifyJoinedNode(ctx, s.Err, admission.Config); err != nil {
 			return err
 		}
-		return cli.PrintJoinResult(s, a, joined, c.JSON)
+		return cli.PrintJoinResult(s, admission, joined, c.JSON)
 	}
 	if joined && !c.JSON {
-		fmt.Fprintf(s.Out, "%s is a member of cluster %s now; it has %d members\n", a.Node, a.Cluster, len(a.Members))
-		cli.WarnOfSingleCopy(s.Err, a)
+		fmt.Fprintf(s.Out, "%s is a member of cluster %s now; it has %d members\n", admission.Node, admission.Cluster, len(admission.Members))
+		cli.WarnOfSingleCopy(s.Err, admission)
 	}
-	changed, err := c.startServices(ctx, s, a.Config, joined)
+	changed, err := c.startServices(ctx, s, admission.Config, joined)
 	if err != nil {
 		return err
 	}
-	certified, err := c.certifyJoinedNode(ctx, s.Err, a.Config)
+	certified, err := c.certifyJoinedNode(ctx, s.Err, admission.Config)
 	if err != nil || !c.JSON {
 		return err
 	}
-	return cli.PrintJoinResult(s, a, changed || certified, true)
+	return cli.PrintJoinResult(s, admission, changed || certified, true)
 }
 
 // joinToken returns the token from --token or standard input.
@@ -134,6 +135,7 @@ func (c *Command) joinOnce(ctx context.Context, n setup.JoinOptions) (a *setup.A
 	switch {
 	case c.Ensure && c.Dir != "" && c.Name == "":
 		return nil, false, cli.UsageError{Text: "--ensure with --join and --dir requires --name, which identifies the node's directory"}
+	// RequireAbsent fails if the configuration exists.
 	case c.Ensure && setup.RequireAbsent(existing) != nil:
 		a, err = n.Verify(existing)
 		return a, false, err

@@ -58,6 +58,7 @@ func (c *Command) setUpLocalNode(ctx context.Context, s cli.Streams) error {
 	if err := c.checkHostIsLocal(); err != nil {
 		return err
 	}
+	// If failedStartFile exists, an earlier run has set up the node but could not start it.
 	resumed := setup.RequireAbsent(failedStartFile) != nil
 	c.Ensure = c.Ensure || resumed
 	if err := c.prepareFloatingAddress(ctx); err != nil {
@@ -69,25 +70,25 @@ func (c *Command) setUpLocalNode(ctx context.Context, s cli.Streams) error {
 	if c.Join != "" || c.Token != "" {
 		return c.join(ctx, s)
 	}
-	m, err := c.planLocalNode(ctx, s)
+	plan, err := c.planLocalNode(ctx, s)
 	if err != nil {
 		return err
 	}
-	config := filepath.Join(m.Dir, configFile)
-	err = c.createLocalNode(ctx, s.Err, m)
+	config := filepath.Join(plan.Dir, configFile)
+	err = c.createLocalNode(ctx, s.Err, plan)
 	written := err == nil
 	if c.Ensure && errors.Is(err, setup.ErrExists) {
-		_, err = m.Verify()
+		_, err = plan.Verify()
 	}
 	if err != nil {
 		return err
 	}
-	if !written && setup.RequireAbsent(filepath.Join(m.Dir, setup.FirstStartFile)) != nil { // the earlier run may have been interrupted
-		if err := chownNodeFiles(m); err != nil {
+	if !written && setup.RequireAbsent(filepath.Join(plan.Dir, setup.FirstStartFile)) != nil { // the earlier run may have been interrupted
+		if err := chownNodeFiles(plan); err != nil {
 			return fmt.Errorf("cannot make user %s the owner of the generated files: %w", serviceAccount, err)
 		}
 	}
-	records, err := dkimRecords(m.Plan, written)
+	records, err := dkimRecords(plan.Plan, written)
 	if err != nil {
 		return err
 	}

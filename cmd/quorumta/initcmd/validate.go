@@ -110,7 +110,8 @@ func (c *Command) warnIfRejected(ctx context.Context, w io.Writer, path string) 
 	}
 }
 
-// checkHostIsLocal returns an error if --host gives a new node an IP address that this machine lacks.
+// checkHostIsLocal returns an error if --host gives a new node an IP address that this machine lacks. It skips the
+// check with --force, and if the node is already set up.
 func (c *Command) checkHostIsLocal() error {
 	ip := net.ParseIP(c.Host)
 	if ip == nil || c.Force || setup.RequireAbsent(filepath.Join(settingsDir, configFile)) != nil {

@@ -247,12 +247,13 @@ func (c *checkCmd) createMissing(ctx context.Context, in installation, f *config
 			return err
 		}
 	}
+	// This is an upgrade from version 1 of the chart.
 	if in.oldFirst != "" {
-		trusts, err := r.keepOldConfig(ctx)
+		trustsOldNetwork, err := r.keepOldConfig(ctx)
 		if err != nil {
 			return err
 		}
-		if trusts {
+		if trustsOldNetwork {
 			state[keyTrusted] = oldTrustedNetwork
 		}
 	}

@@ -125,8 +125,8 @@ func (r *release) setState(ctx context.Context, data map[string]string) error {
 // logf writes one line to the log.
 func (r *release) logf(format string, args ...any) { fmt.Fprintf(r.log, format+"\n", args...) }
 
-// retry calls attempt until it succeeds, and logs each new error. If ctx ends, it returns the last error that the
-// end did not cause.
+// retry calls attempt until it succeeds, and logs each new error. If ctx is done first, it returns the last error that
+// the cancellation did not cause.
 func (r *release) retry(ctx context.Context, attempt func() error) error {
 	var last error
 	for {

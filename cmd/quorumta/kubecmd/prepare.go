@@ -139,8 +139,8 @@ func (p *preparation) hasData() bool {
 	return slices.ContainsFunc([]string{"id", "log", "state"}, func(name string) bool { return exists(filepath.Join(p.file.DataDir, name)) })
 }
 
-// keepOldTrust records the trust of a volume from version 1 of the chart. The hook cannot see it if the old release
-// was uninstalled.
+// keepOldTrust records in the state that the volume's configuration is from version 1 of the chart and trusts
+// oldTrustedNetwork, and warns about that. The hook cannot see this if the old release was uninstalled.
 func (p *preparation) keepOldTrust(ctx context.Context) error {
 	previous, _ := os.ReadFile(filepath.Join(p.configDir(), configFile)) // missing on a new volume
 	isOld := p.hasData() && hasOldTrust(string(previous))

@@ -66,15 +66,15 @@ func (c *listCmd) Run(ctx context.Context, s cli.Streams) error {
 		return err
 	}
 	defer client.Close()
-	all := &api.ListResponse{Messages: []api.Message{}, Cursor: c.Cursor}
+	combined := &api.ListResponse{Messages: []api.Message{}, Cursor: c.Cursor}
 	for {
 		limit := 1000
 		if c.Limit > 0 {
-			limit = min(limit, c.Limit-len(all.Messages))
+			limit = min(limit, c.Limit-len(combined.Messages))
 		}
-		q := api.ListRequest{Selection: selected, Cursor: all.Cursor, Limit: limit, WaitReasons: !c.JSON && len(all.Messages) == 0, At: at}
+		q := api.ListRequest{Selection: selected, Cursor: combined.Cursor, Limit: limit, WaitReasons: !c.JSON && len(combined.Messages) == 0, At: at}
 		page, err := retryWhileStale(ctx, func() (*api.ListResponse, error) { return client.List(ctx, q) }, func(l *api.ListResponse) []uint16 {
-			if len(all.Stale) > 0 {
+			if len(combined.Stale) > 0 {
 				return nil // an earlier page has already waited for a leader
 			}
 			return l.Stale
@@ -82,22 +82,22 @@ func (c *listCmd) Run(ctx context.Context, s cli.Streams) error {
 		if err != nil {
 			return err
 		}
-		all.Messages = append(all.Messages, page.Messages...)
-		all.Cursor = page.Cursor
-		all.Stale = page.Stale
-		if page.Cursor == "" || (c.Limit > 0 && len(all.Messages) >= c.Limit) {
+		combined.Messages = append(combined.Messages, page.Messages...)
+		combined.Cursor = page.Cursor
+		combined.Stale = page.Stale
+		if page.Cursor == "" || (c.Limit > 0 && len(combined.Messages) >= c.Limit) {
 			break
 		}
 	}
 	if c.JSON {
-		err = cli.PrintJSON(s.Out, all)
+		err = cli.PrintJSON(s.Out, combined)
 	} else {
-		err = printMessages(s.Out, all.Messages, asOf(client, at))
-		if err == nil && all.Cursor != "" {
-			fmt.Fprintf(s.Err, "more results: repeat the command with --cursor %s\n", all.Cursor)
+		err = printMessages(s.Out, combined.Messages, asOf(client, at))
+		if err == nil && combined.Cursor != "" {
+			fmt.Fprintf(s.Err, "more results: repeat the command with --cursor %s\n", combined.Cursor)
 		}
 	}
-	return errors.Join(err, staleShardsError(all.Stale))
+	return errors.Join(err, staleShardsError(combined.Stale))
 }
 
 // staleShardsError returns an error that warns that the output for these leaderless shards may be out of date,

@@ -19,6 +19,7 @@ import (
 // standard error, so that no pipeline acts on them, and writes nothing for a script that has found its mail.
 func (c *searchCmd) showPartial(ctx context.Context, client *api.Client, s cli.Streams, exact *api.Search, rejections *api.Rejections) error {
 	rejections = cmp.Or(rejections, &api.Rejections{})
+	// Binary is nil if standard output is a terminal.
 	onTerminal := s.Binary == nil
 	if !onTerminal && (c.Cursor != "" || len(exact.Messages)+len(rejections.All()) > 0) {
 		return nil

@@ -70,7 +70,7 @@ func (c *searchCmd) queryText() string {
 	if len(c.Text) == 1 {
 		return c.Text[0]
 	}
-	var all []string
+	var terms []string
 	for _, arg := range c.Text {
 		q, err := syntax.ParseLenient(arg, time.Now())
 		isTime := err == nil && len(q.Terms) == 1 && q.Terms[0].Kind == syntax.Accepted
@@ -81,9 +81,9 @@ func (c *searchCmd) queryText() string {
 				arg = `"` + arg + `"`
 			}
 		}
-		all = append(all, arg)
+		terms = append(terms, arg)
 	}
-	return strings.Join(all, " ")
+	return strings.Join(terms, " ")
 }
 
 // Run searches for messages and rejections and prints the matches.

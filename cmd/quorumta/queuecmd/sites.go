@@ -98,8 +98,8 @@ func printSites(ctx context.Context, s cli.Streams, t cli.Target, name string) e
 
 // printDestinations prints a line for each destination that any node knows. The connections and limits are
 // those of this node, and the state and the waiting mail are those of the cluster. Idle destinations without mail are
-// printed only with idle.
-func printDestinations(w io.Writer, all *api.Sites, idle bool) {
+// printed only if includeIdle is set.
+func printDestinations(w io.Writer, all *api.Sites, includeIdle bool) {
 	list := all.Cluster
 	local := map[string]api.Site{}
 	for _, x := range all.Sites {
@@ -107,7 +107,7 @@ func printDestinations(w io.Writer, all *api.Sites, idle bool) {
 	}
 	for i := range list {
 		x := &list[i]
-		if x.State() == api.SiteIdle && !idle && all.Waiting.ForHop(x.Key).Messages == 0 {
+		if x.State() == api.SiteIdle && !includeIdle && all.Waiting.ForHop(x.Key).Messages == 0 {
 			continue
 		}
 		usage := "not used by this node, " + formatWaiting(all, x)
@@ -205,8 +205,8 @@ type suspensionArgs struct {
 	Reason      string `help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
 
-// sendSuspension fills in the subject of the suspend or resume request q, sends it, and prints done as the
-// confirmation.
+// sendSuspension fills in the subject of the suspend or resume request q and sends it. If anything matched, it prints
+// confirmation with the number of changes.
 func (c *suspensionArgs) sendSuspension(ctx context.Context, s cli.Streams, q api.SuspendRequest, confirmation string) error {
 	q.Subject = "site"
 	q.Name = c.Name

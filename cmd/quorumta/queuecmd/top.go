@@ -57,7 +57,8 @@ func (c *topCmd) Run(ctx context.Context, s cli.Streams) error {
 	return w.Flush()
 }
 
-// formatLatencyClass formats the range of latencies whose upper bound is ms, rounded outward.
+// formatLatencyClass formats the range of latencies whose upper bound is ms, rounded outward. The lower bound is half
+// of ms.
 func formatLatencyClass(ms int64) string {
 	between := func(unitMS int64, unit string) string {
 		return fmt.Sprintf("%d-%d%s", ms/2/unitMS, (ms+unitMS-1)/unitMS, unit)

@@ -13,20 +13,22 @@ import (
 // limitCaveat returns why the named site rule may not apply at a destination with configured hosts, or "". A node
 // chooses the rule for the first message that it routes there, which may have another domain or router.
 func limitCaveat(f *config.File, rule string, dest limit.Destination) string {
-	own := slices.IndexFunc(f.Routers, func(r config.Router) bool { return r.Name == dest.Router })
-	chosen := slices.IndexFunc(f.Sites, func(s value.Site) bool { return s.Name == rule })
-	if own < 0 || chosen < 0 {
+	routerIndex := slices.IndexFunc(f.Routers, func(r config.Router) bool { return r.Name == dest.Router })
+	ruleIndex := slices.IndexFunc(f.Sites, func(s value.Site) bool { return s.Name == rule })
+	if routerIndex < 0 || ruleIndex < 0 {
 		return ""
 	}
-	router := &f.Routers[own]
+	router := &f.Routers[routerIndex]
 	otherRouters := slices.ContainsFunc(f.Routers, func(r config.Router) bool { return r.Name != router.Name && mayShareHosts(router, &r) })
 	otherDomains := otherRouters || !matchesOnlyDomain(router, dest.Domain)
-	z := f.Env().NewAnalyzer()
-	for _, s := range f.Sites[:chosen+1] {
-		if (s.Per == "address") != (f.Sites[chosen].Per == "address") {
+	analyzer := f.Env().NewAnalyzer()
+	// Other mail may select another rule if this rule, or an earlier one of its kind, tests something in which that
+	// mail differs.
+	for _, s := range f.Sites[:ruleIndex+1] {
+		if (s.Per == "address") != (f.Sites[ruleIndex].Per == "address") {
 			continue
 		}
-		condition := z.Analyze(s.If)
+		condition := analyzer.Analyze(s.If)
 		if (otherRouters && condition.Uses("router")) || (otherDomains && condition.Uses("rcpt.domain")) {
 			return "may not apply: other mail can share this destination, and the first message routed to it selects the rule"
 		}

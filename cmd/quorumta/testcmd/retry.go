@@ -107,6 +107,7 @@ func (c *retryCmd) simulateRetries(retryRules *retry.Rules, e retry.Error, now t
 	}
 	for _, step := range first.Steps {
 		out.Steps = append(out.Steps, step.String())
+		// 'H' is the step with a random interval.
 		out.Random = out.Random || step.Letter == 'H'
 	}
 	for p := first; !p.Expired && len(out.Attempts) < c.Limit; p = retryRules.Plan(e) {

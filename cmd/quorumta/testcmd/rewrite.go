@@ -71,7 +71,8 @@ func (c *rewriteCmd) Run(s cli.Streams) error {
 	return printRewrites(s, list)
 }
 
-// rewriteInPlaces applies the rules to a in every header and envelope field, or only in the one named by --in.
+// rewriteInPlaces applies the rules to a in every header and envelope field, or only in the one named by --in. Rare
+// headers that no rule applies to are omitted unless --in names them.
 func (c *rewriteCmd) rewriteInPlaces(rewriteRules rewrite.Rules, a mail.Address) ([]rewriteResult, error) {
 	input, err := c.policyInput(mail.Address{})
 	if err != nil {
