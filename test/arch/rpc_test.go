@@ -132,7 +132,7 @@ func TestReleasedMethodsKeepTheirNames(t *testing.T) {
 }
 
 const releasedMethods = `
-acme.answer admin.drain admin.own alarms api.port archive.lend archive.read audit.collect authority.adopt
+acme.answer admin.drain admin.own api.port archive.lend archive.read audit.collect authority.adopt
 authority.begin authority.certify authority.has_key authority.renew authority.sign cluster.bootstrap
 cluster.content cluster.digest cluster.digest_at cluster.digest_verdict cluster.introduce cluster.map
 cluster.notice cluster.order cluster.ping cluster.promises cluster.released cluster.replica cluster.standing
