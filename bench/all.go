@@ -168,7 +168,8 @@ func (c *peersCmd) shortPlan(kinds []harness.SubjectKind, variant string) throug
 	return p
 }
 
-// builds returns the clusters for --binary and --older. If editConfig is not nil, it edits their configurations.
+// builds returns the clusters for --binary and --older. If editConfig is not nil, it edits their configurations. The
+// second is omitted if --older is not given.
 func (c *peersCmd) builds(editConfig func([]byte) []byte) []harness.SubjectKind {
 	o := c.options(3)
 	if editConfig != nil {

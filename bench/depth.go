@@ -40,7 +40,8 @@ type depthReport struct {
 	scale.DepthReport
 }
 
-// Run fills the queue to each level and measures the throughput of new mail.
+// Run fills the queue to each depth in c.Levels and measures the throughput of new mail. It prints a table and writes
+// the report and a chart to c.Out, even if only some depths were measured.
 func (c *depthCmd) Run(ctx context.Context) error {
 	dir, remove, err := makeWorkDir(c.Dir)
 	if err != nil {
@@ -60,13 +61,13 @@ func (c *depthCmd) Run(ctx context.Context) error {
 	}
 	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(w, "queued\tmethod\tfilled/s\taccept/s\tvs. empty\trelay/s\tvs. empty\tdot p50 ms\tp99\tcount s\tlist s\tmemory MB\tdisk MB\t")
-	empty := result.Levels[0].Result
+	emptyQueueResult := result.Levels[0].Result
 	accept := report.Series{Name: "accepted/s", Dots: true}
 	relay := report.Series{Name: "relayed/s", Dots: true}
 	for _, l := range result.Levels {
 		r := l.Result
 		fmt.Fprintf(w, "%d\t%s\t%.0f\t%.0f\t%.0f %%\t%.0f\t%.0f %%\t%.1f\t%.1f\t%.2f\t%.2f\t%d\t%d\t\n", l.Queued, l.FillMethod, l.FillRate,
-			r.AcceptRate, 100*r.AcceptRate/empty.AcceptRate, r.RelayRate, 100*r.RelayRate/empty.RelayRate,
+			r.AcceptRate, 100*r.AcceptRate/emptyQueueResult.AcceptRate, r.RelayRate, 100*r.RelayRate/emptyQueueResult.RelayRate,
 			r.Latency.P50, r.Latency.P99, l.CountSeconds, l.ListSeconds, l.Memory/megabyte, l.Disk/megabyte)
 		if l.Queued > 0 {
 			accept.Points = append(accept.Points, report.Point{X: float64(l.Queued), Y: r.AcceptRate})

@@ -49,7 +49,8 @@ type faultsReport struct {
 	Summary []faults.SummaryRow `json:"summary"`
 }
 
-// Run injects the selected faults and fails if a delivery guarantee was violated.
+// Run injects the selected faults and fails if a delivery guarantee was violated. With --list or --table, it only
+// prints the faults or a table of earlier reports.
 func (c *faultsCmd) Run(ctx context.Context) error {
 	if c.List {
 		return c.list()
@@ -57,6 +58,7 @@ func (c *faultsCmd) Run(ctx context.Context) error {
 	if c.Table {
 		return c.table(os.Stdout)
 	}
+	// A run needs either --all or a selection of faults, but not both.
 	if c.Binary == "" || c.All == (c.Month || len(c.Fault) > 0) || len(c.Reports) > 0 {
 		return errors.New("specify --binary FILE and one of --all, --month or --fault NAME; use --list to list the faults, or --table REPORT... to print a table")
 	}

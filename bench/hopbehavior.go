@@ -111,7 +111,8 @@ func (c *hopBehaviorCmd) measureAll(ctx context.Context, dir string) (results []
 	return results, nil
 }
 
-// behaviorNamed returns the behavior with the given name.
+// behaviorNamed returns the next hop's behavior for a scenario: scan, connections, rate or greylist. It includes the
+// Postfix settings that suit the scenario and, if the next hop imposes one, the minimum time to deliver all messages.
 func (c *hopBehaviorCmd) behaviorNamed(name string) hopBehavior {
 	h := hopBehavior{
 		mode:     sink.Mode{RoundTrip: sink.Duration(hopRoundTrip), Delay: sink.Duration(limitedHopDelay)},
@@ -172,23 +173,24 @@ func (c *hopBehaviorCmd) subjects(ctx context.Context, h hopBehavior) ([]harness
 	return append(kinds, plain, tuned), err
 }
 
-// measure sends a burst through a new subject to a new next hop with the behavior h.
+// measure starts a server of kind k and a next hop with the behavior h, sends a burst of mail through the server, and
+// returns how long its delivery took.
 func (c *hopBehaviorCmd) measure(ctx context.Context, h hopBehavior, k harness.SubjectKind, dir string) (r hopBehaviorResult, err error) {
 	hop, err := throughput.NewHop(h.mode)
 	if err != nil {
 		return r, err
 	}
 	defer hop.Close()
-	sub, remove, err := k.Create(dir, hop.Address())
+	subject, remove, err := k.Create(dir, hop.Address())
 	if err != nil {
 		return r, err
 	}
 	defer remove()
-	defer func() { err = errors.Join(err, sub.Stop()) }()
-	if err := sub.Start(ctx); err != nil {
+	defer func() { err = errors.Join(err, subject.Stop()) }()
+	if err := subject.Start(ctx); err != nil {
 		return r, err
 	}
-	o := load.Options{Targets: sub.Addresses(), Sessions: 10, Count: int64(h.messages), Duration: c.Timeout, ConnectTimeout: 10 * time.Second}
+	o := load.Options{Targets: subject.Addresses(), Sessions: 10, Count: int64(h.messages), Duration: c.Timeout, ConnectTimeout: 10 * time.Second}
 	if h.mode.Greylist > 0 { // each message needs a recipient of its own
 		for n := range h.messages {
 			o.Domains = append(o.Domains, fmt.Sprintf("d%d.example", n))

@@ -57,10 +57,10 @@ func (l *liveTraffic) run(ctx context.Context, d time.Duration, rate float64) (f
 	return float64(l.hop.Stats().Recipients-before) / time.Since(start).Seconds(), r, err
 }
 
-// measureDelays sends mail at the everyday rate for the duration d, and waits until all of it has arrived. It returns
-// the times from the start of each submission to the arrival, in ascending order.
+// measureDelays sends mail at l.probeRate for the duration d, and waits until all of it has arrived. It returns the
+// times from the start of each submission to the arrival, in ascending order.
 func (l *liveTraffic) measureDelays(ctx context.Context, d time.Duration) ([]time.Duration, error) {
-	var mu sync.Mutex // guards began
+	var mu sync.Mutex // guards startedAt
 	startedAt := map[string]time.Time{}
 	report, err := l.trial.Load(ctx, load.Options{
 		Sessions: l.sessions, Size: l.size, Rate: l.probeRate, Duration: d, Domains: []string{liveDomain},
@@ -91,11 +91,12 @@ func (l *liveTraffic) measureDelays(ctx context.Context, d time.Duration) ([]tim
 	return delays, err
 }
 
-// measureDrain measures how fast a backlog drains, first alone and then alongside new mail. drained returns
-// the number of the backlog's total messages that have been delivered so far.
+// measureDrain measures and prints how fast a backlog drains, first alone and then alongside new mail. drained
+// returns the number of the backlog's total messages that have been delivered so far.
 func (l *liveTraffic) measureDrain(ctx context.Context, d time.Duration, total int64, drained func() int64) error {
-	const inFlight = 1000
-	for drained() < inFlight {
+	// Start measuring only once the drain is under way.
+	const warmUpMessages = 1000
+	for drained() < warmUpMessages {
 		if err := timeutil.SleepErr(ctx, 50*time.Millisecond); err != nil {
 			return err
 		}

@@ -29,7 +29,7 @@ type memoryCmd struct {
 // megabyte is decimal, as in all published results.
 const megabyte = 1_000_000
 
-// Run measures what a large message and idle connections cost.
+// Run starts a three-node cluster and prints how much memory a large message and idle connections use.
 func (c *memoryCmd) Run(ctx context.Context) error {
 	dir, err := os.MkdirTemp("", "memory-")
 	if err != nil {
@@ -45,7 +45,7 @@ func (c *memoryCmd) Run(ctx context.Context) error {
 	if err := c.send(ctx, t, load.Options{Sessions: 20, Size: 100_000, Count: c.WarmUpBytes / 100_000}); err != nil {
 		return err
 	}
-	warm, err := peakMemory(t)
+	peaksAfterWarmUp, err := peakMemory(t)
 	if err != nil {
 		return err
 	}
@@ -53,7 +53,7 @@ func (c *memoryCmd) Run(ctx context.Context) error {
 	if err := c.send(ctx, t, load.Options{Sessions: 1, Size: c.Size, Count: 1}); err != nil {
 		return err
 	}
-	large, err := peakMemory(t)
+	peaksAfterLarge, err := peakMemory(t)
 	if err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func (c *memoryCmd) Run(ctx context.Context) error {
 	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(w, "node\tpeak after warm-up\tpeak after the large message\tincrease\t")
 	for i, n := range t.Cluster.Nodes {
-		fmt.Fprintf(w, "%s\t%d MB\t%d MB\t%d MB\t\n", n.Name, warm[i]/megabyte, large[i]/megabyte, (large[i]-warm[i])/megabyte)
+		fmt.Fprintf(w, "%s\t%d MB\t%d MB\t%d MB\t\n", n.Name, peaksAfterWarmUp[i]/megabyte, peaksAfterLarge[i]/megabyte, (peaksAfterLarge[i]-peaksAfterWarmUp[i])/megabyte)
 	}
 	fmt.Fprintf(w, "\n%d idle connections\t%d MB\t\t\t\n", c.IdleConnections, idle/megabyte)
 	fmt.Fprintf(w, "the node that holds them\t%d MB\t\t\t\n", totalMemory/megabyte)

@@ -128,18 +128,18 @@ func traceSyncs(ctx context.Context, k harness.SubjectKind, dir string) (s measu
 		return s, err
 	}
 	defer hop.Close()
-	sub, remove, err := k.Create(dir, hop.Address())
+	subject, remove, err := k.Create(dir, hop.Address())
 	if err != nil {
 		return s, err
 	}
 	defer remove()
-	defer func() { err = errors.Join(err, sub.Stop()) }()
-	if err := sub.Start(ctx); err != nil {
+	defer func() { err = errors.Join(err, subject.Stop()) }()
+	if err := subject.Start(ctx); err != nil {
 		return s, err
 	}
-	one := func() error {
+	sendOneMessage := func() error {
 		before := hop.Stats().Recipients
-		l, err := load.New(load.Options{Targets: sub.Addresses(), Sessions: 1, Count: 1, ConnectTimeout: 10 * time.Second})
+		l, err := load.New(load.Options{Targets: subject.Addresses(), Sessions: 1, Count: 1, ConnectTimeout: 10 * time.Second})
 		if err != nil {
 			return err
 		}
@@ -157,8 +157,8 @@ func traceSyncs(ctx context.Context, k harness.SubjectKind, dir string) (s measu
 		}
 		return nil
 	}
-	if err := one(); err != nil {
+	if err := sendOneMessage(); err != nil {
 		return s, err
 	}
-	return measure.TraceSyncs(ctx, sub.Groups(), one)
+	return measure.TraceSyncs(ctx, subject.Groups(), sendOneMessage)
 }

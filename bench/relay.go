@@ -110,19 +110,20 @@ func withSetting(o harness.QuorumtaOptions, setting func(node string) string) ha
 	return o
 }
 
-// printEncryptionCost compares each encrypted subject with its plaintext twin. It fails if there is no such pair.
+// printEncryptionCost compares each encrypted cluster with the plaintext cluster that is otherwise the same. It fails
+// if there is no such pair.
 func printEncryptionCost(medians []throughput.Result) error {
 	err := errors.New("the cost of encryption is unknown, because no cluster was measured both with and without it")
-	for _, off := range medians {
+	for _, plaintext := range medians {
 		i := slices.IndexFunc(medians, func(r throughput.Result) bool {
-			return r.Workload == off.Workload && r.Subject == off.Subject+encryptedSuffix
+			return r.Workload == plaintext.Workload && r.Subject == plaintext.Subject+encryptedSuffix
 		})
 		if i < 0 {
 			continue
 		}
-		on := medians[i]
+		encrypted := medians[i]
 		_, err = fmt.Printf("%s, %s: encryption changes throughput by %+.1f%% and CPU time by %+.1f%%; nodes send each other %.2f bytes per byte of mail, and %.2f without it\n",
-			off.Workload, off.Subject, 100*(on.RelayRate/off.RelayRate-1), 100*(on.CPU()/off.CPU()-1), on.Sent, off.Sent)
+			plaintext.Workload, plaintext.Subject, 100*(encrypted.RelayRate/plaintext.RelayRate-1), 100*(encrypted.CPU()/plaintext.CPU()-1), encrypted.Sent, plaintext.Sent)
 	}
 	return err
 }

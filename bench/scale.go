@@ -121,19 +121,20 @@ func printScale(reports []throughput.CostReport) error {
 	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(w, "nodes\tround\taccept/s\tdot p50 ms\tp99\tCPU ms\tbusiest\tsent KB\tbusiest\tsyncs\tbusiest\twritten/byte\tidle % of a core per node\t")
 	for _, r := range reports {
-		var top throughput.NodeCost
+		var busiest throughput.NodeCost
 		for _, n := range r.Nodes {
-			top.CPU = max(top.CPU, n.CPU)
-			top.Sent = max(top.Sent, n.Sent)
-			top.Syncs = max(top.Syncs, n.Syncs)
+			busiest.CPU = max(busiest.CPU, n.CPU)
+			busiest.Sent = max(busiest.Sent, n.Sent)
+			busiest.Syncs = max(busiest.Syncs, n.Syncs)
 		}
 		syncs := "-\t-"
 		kilobytes := float64(r.Result.Workload.Size) / 1000
 		if r.Sum.Syncs > 0 {
-			syncs = fmt.Sprintf("%.2f\t%.2f", r.Sum.Syncs, top.Syncs)
+			syncs = fmt.Sprintf("%.2f\t%.2f", r.Sum.Syncs, busiest.Syncs)
 		}
+		// Idle is in milliseconds per second, so a tenth of it is the percentage of a core.
 		fmt.Fprintf(w, "%d\t%d\t%.0f\t%.1f\t%.1f\t%.2f\t%.2f\t%.1f\t%.1f\t%s\t%.1f\t%.1f\t\n", len(r.Nodes), r.Result.Round, r.Result.AcceptRate,
-			r.Result.Latency.P50, r.Result.Latency.P99, r.Sum.CPU, top.CPU, r.Sum.Sent*kilobytes, top.Sent*kilobytes, syncs,
+			r.Result.Latency.P50, r.Result.Latency.P99, r.Sum.CPU, busiest.CPU, r.Sum.Sent*kilobytes, busiest.Sent*kilobytes, syncs,
 			r.Sum.Written, r.Sum.Idle/10/float64(len(r.Nodes)))
 	}
 	return w.Flush()

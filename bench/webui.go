@@ -83,7 +83,7 @@ func (c *webUICmd) measurePages(ctx context.Context, nodes []*harness.Node) erro
 	for _, page := range c.Pages {
 		var latencies []time.Duration
 		size := 0
-		missing := 0
+		incomplete := 0
 		for n := range c.Rounds {
 			start := time.Now()
 			text, err := browsers[n%len(nodes)].Get(ctx, page)
@@ -92,14 +92,15 @@ func (c *webUICmd) measurePages(ctx context.Context, nodes []*harness.Node) erro
 			}
 			latencies = append(latencies, time.Since(start))
 			size = max(size, len(text))
+			// The page shows this placeholder until the queue has been counted.
 			if strings.Contains(text, "Counting queued mail") {
-				missing++
+				incomplete++
 			}
 			time.Sleep(50 * time.Millisecond) // pause like a human user
 		}
 		slices.Sort(latencies)
 		ms := func(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
-		fmt.Fprintf(w, "%s\t%d\t%d\t%.0f\t%.0f\t%.0f\t\n", page, size, missing, ms(latencies[len(latencies)/2]), ms(latencies[len(latencies)*95/100]), ms(latencies[len(latencies)-1]))
+		fmt.Fprintf(w, "%s\t%d\t%d\t%.0f\t%.0f\t%.0f\t\n", page, size, incomplete, ms(latencies[len(latencies)/2]), ms(latencies[len(latencies)*95/100]), ms(latencies[len(latencies)-1]))
 	}
 	return w.Flush()
 }

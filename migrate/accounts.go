@@ -18,6 +18,7 @@ func Accounts() (all []Account) {
 	text, _ := textfile.Read(passwdPath) // an unreadable file yields no accounts
 	for line := range strings.Lines(string(text)) {
 		if f := strings.Split(line, ":"); len(f) == 7 {
+			// The fields are the name, the user ID and the home directory (passwd(5)).
 			all = append(all, Account{f[0], f[2], f[5]})
 		}
 	}
@@ -50,32 +51,32 @@ var filterOrCommand = lazyregexp.New(`(?im)\A\s*#\s*(exim|sieve)\s+filter|^(?:[^
 // explanation for the report. Mail for an account is deferred if its file is unreadable or contains anything
 // other than addresses.
 func (r *Result) ForwardRouters(name string, cond Expression, domain string, path func(Account) string) (rows []Mapping, outcome Outcome, reason string) {
-	var plain, waiting []string
-	var files []Expression
+	var forwardingUsers, deferredUsers []string
+	var includeEntries []Expression
 	for _, a := range Accounts() {
 		text, err := textfile.Read(path(a))
 		if !FileMayExist(path(a)) || (err == nil && strings.TrimSpace(string(text)) == "") {
 			continue
 		}
 		if err != nil || filterOrCommand.Match(text) {
-			waiting = append(waiting, a.Name)
+			deferredUsers = append(deferredUsers, a.Name)
 		} else {
-			plain = append(plain, a.Name)
-			files = append(files, Member(Text(a.Name).Text+": "+Text(":include:"+path(a)).Text))
+			forwardingUsers = append(forwardingUsers, a.Name)
+			includeEntries = append(includeEntries, Member(Text(a.Name).Text+": "+Text(":include:"+path(a)).Text))
 		}
 	}
 	outcome = Partial
 	reason = "no account currently has a forward file; files created later are not read"
-	if len(plain) > 0 {
-		data := "{" + commaSeparated(files) + "}[rcpt.local.lowerAscii()]"
-		rows = append(rows, Mapping{}.With("name", name).WithCondition(And(cond, LocalPartIn(plain))).With("redirect", Mapping{}.With("data", data).With("qualify_domain", domain)))
-		reason = "the forward files of " + strings.Join(plain, ", ") + " are used; files created later are not read"
+	if len(forwardingUsers) > 0 {
+		data := "{" + commaSeparated(includeEntries) + "}[rcpt.local.lowerAscii()]"
+		rows = append(rows, Mapping{}.With("name", name).WithCondition(And(cond, LocalPartIn(forwardingUsers))).With("redirect", Mapping{}.With("data", data).With("qualify_domain", domain)))
+		reason = "the forward files of " + strings.Join(forwardingUsers, ", ") + " are used; files created later are not read"
 	}
-	if len(waiting) > 0 {
+	if len(deferredUsers) > 0 {
 		data := Text(":defer: 451 4.3.5 The recipient's mail filter has not been migrated yet").Text
-		rows = append(rows, Mapping{}.With("name", name+"_waits").WithCondition(And(cond, LocalPartIn(waiting))).With("redirect", Mapping{}.With("data", data)))
+		rows = append(rows, Mapping{}.With("name", name+"_waits").WithCondition(And(cond, LocalPartIn(deferredUsers))).With("redirect", Mapping{}.With("data", data)))
 		outcome = Stricter
-		reason = "mail for " + strings.Join(waiting, ", ") + " is deferred (451) until you edit the router " + name + "_waits, because their forward files contain filters or commands, or are unreadable"
+		reason = "mail for " + strings.Join(deferredUsers, ", ") + " is deferred (451) until you edit the router " + name + "_waits, because their forward files contain filters or commands, or are unreadable"
 	}
 	return rows, outcome, reason
 }

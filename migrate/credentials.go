@@ -55,13 +55,13 @@ func (r *Result) transportsWithBoundCredentials() []Mapping {
 // them delivers to MX hosts. An entry with expressions can select any transport.
 func (r *Result) nextHops(transport string) (hosts []string, mx bool) {
 	for _, router := range r.Routers {
-		own, _ := router.Get("transport").(string)
-		uses := cmp.Or(own, "smtp") == transport
-		mx = mx || (uses && router.Get("mx") != nil)
+		routerTransport, _ := router.Get("transport").(string)
+		usesTransport := cmp.Or(routerTransport, "smtp") == transport
+		mx = mx || (usesTransport && router.Get("mx") != nil)
 		primary, _ := router.Get("hosts").([]string)
 		fallback, _ := router.Get("fallback").([]string)
 		for _, host := range slices.Concat(primary, fallback) {
-			if (uses || strings.Contains(host, "${")) && !slices.Contains(hosts, host) {
+			if (usesTransport || strings.Contains(host, "${")) && !slices.Contains(hosts, host) {
 				hosts = append(hosts, host)
 			}
 		}

@@ -42,20 +42,22 @@ func parseEximClient(text string) LogClient {
 	return from
 }
 
-// parseExim processes one Exim log line.
+// parseExim processes one Exim log line. It records an arrival (<=), or reports a delivery, a failure (**), a
+// deferral (==) or a rejection to the visitor.
 func (r *logParser) parseExim(text, line string) error {
 	r.mta = "Exim"
 	text = text[len(eximTime.FindString(text)):]
-	x := eximMessage.FindStringSubmatch(text)
-	if x == nil {
+	// The groups are the message ID, the event flag and the rest of the line.
+	match := eximMessage.FindStringSubmatch(text)
+	if match == nil {
 		return r.parseEximRejection(text, line)
 	}
-	if x[2] == "Completed" {
-		return r.finishMessage(x[1])
+	if match[2] == "Completed" {
+		return r.finishMessage(match[1])
 	}
-	m := r.trackMessage(x[1])
-	if x[2] == "<=" {
-		sender, rest, _ := strings.Cut(x[3], " ")
+	m := r.trackMessage(match[1])
+	if match[2] == "<=" {
+		sender, rest, _ := strings.Cut(match[3], " ")
 		m.LogEnvelope = LogEnvelope{LogClient: parseEximClient(rest), Sender: strings.Trim(sender, "<>")}
 		if s := eximSize.FindStringSubmatch(rest); s != nil {
 			m.Size, _ = strconv.ParseInt(s[1], 10, 64)
@@ -64,37 +66,39 @@ func (r *logParser) parseExim(text, line string) error {
 		m.complete = true
 		return nil
 	}
-	to := eximTo.FindStringSubmatch(x[3])
+	to := eximTo.FindStringSubmatch(match[3])
 	if to == nil {
 		return nil
 	}
-	d := LogRecipient{To: strings.TrimSuffix(to[1], ":"), Original: to[3], Failed: x[2] == "**", Deferred: x[2] == "=="}
-	if h := eximHost.FindStringSubmatch(x[3]); h != nil {
-		d.Host = h[1]
-		d.Port = h[4]
-		if d.Host == "" {
-			d.Host = h[3]
+	delivery := LogRecipient{To: strings.TrimSuffix(to[1], ":"), Original: to[3], Failed: match[2] == "**", Deferred: match[2] == "=="}
+	if h := eximHost.FindStringSubmatch(match[3]); h != nil {
+		delivery.Host = h[1]
+		delivery.Port = h[4]
+		if delivery.Host == "" {
+			delivery.Host = h[3]
 		}
 	}
-	d.Discarded = d.To == ":blackhole:"
-	d.Unroutable = d.Failed && !strings.Contains(x[3], " T=")
-	return r.emitDelivery(line, m, d)
+	delivery.Discarded = delivery.To == ":blackhole:"
+	// A failure without a transport (T=) happened during routing.
+	delivery.Unroutable = delivery.Failed && !strings.Contains(match[3], " T=")
+	return r.emitDelivery(line, m, delivery)
 }
 
 // parseEximRejection reports a rejection to the visitor, if the Exim log line describes one.
 func (r *logParser) parseEximRejection(text, line string) error {
-	x := eximRejection.FindStringSubmatch(text)
-	if x == nil || !strings.Contains(text, "H=") || strings.Contains(text, "message too big") { // the message size is not logged
+	// The groups are: 1 sender, 2 "temporarily", 3 rejected command, 4 its address, 5 reason.
+	match := eximRejection.FindStringSubmatch(text)
+	if match == nil || !strings.Contains(text, "H=") || strings.Contains(text, "message too big") { // the message size is not logged
 		return nil
 	}
 	code := "550 "
-	if x[2] != "" {
+	if match[2] != "" {
 		code = "451 "
 	}
-	e := LogEnvelope{LogClient: parseEximClient(text), Sender: x[1]}
-	if x[3] == "MAIL" {
-		e.Sender = x[4]
-		x[4] = ""
+	envelope := LogEnvelope{LogClient: parseEximClient(text), Sender: match[1]}
+	if match[3] == "MAIL" {
+		envelope.Sender = match[4]
+		match[4] = ""
 	}
-	return r.emitRejection(line, e, x[4], strings.TrimSpace(code+x[5]))
+	return r.emitRejection(line, envelope, match[4], strings.TrimSpace(code+match[5]))
 }

@@ -26,8 +26,9 @@ func (r *Result) routersWithExplicitTLS() []Mapping {
 			continue
 		}
 		transport, _ := row.Get("transport").(string)
-		maySwitch := row.Get("upstreams") != nil || (row.Get("hosts") != nil && strings.Contains(formatFlow(row.Get("hosts")), "${"))
-		if maySwitch || slices.Contains(withCA, cmp.Or(transport, "smtp")) {
+		// Upstreams and computed hosts can select another transport, which may have a CA.
+		maySelectTransport := row.Get("upstreams") != nil || (row.Get("hosts") != nil && strings.Contains(formatFlow(row.Get("hosts")), "${"))
+		if maySelectTransport || slices.Contains(withCA, cmp.Or(transport, "smtp")) {
 			routers[i] = slices.Clone(row).With("tls", "try")
 		}
 	}

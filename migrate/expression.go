@@ -258,7 +258,7 @@ func (e Expression) PossibleLiterals() []string {
 	return append(e.conditional[1].PossibleLiterals(), e.conditional[2].PossibleLiterals()...)
 }
 
-// Replace returns e with the literal old replaced by the literal by, in e itself or in its conditional
+// Replace returns e with the literal old replaced by the literal replacement, in e itself or in its conditional
 // branches.
 func (e Expression) Replace(old, replacement string) Expression {
 	if text, ok := e.Constant(); ok && text == old {

@@ -23,13 +23,14 @@ var (
 
 // parseLogFields returns the name=value fields of text. The first occurrence of a name wins.
 func parseLogFields(text string) map[string]string {
-	all := map[string]string{}
+	fields := map[string]string{}
 	for _, m := range logFieldPattern.FindAllStringSubmatch(text, -1) {
-		if _, exists := all[m[1]]; !exists {
-			all[m[1]] = m[2] + m[3]
+		if _, exists := fields[m[1]]; !exists {
+			// The value is in one of two alternative groups.
+			fields[m[1]] = m[2] + m[3]
 		}
 	}
-	return all
+	return fields
 }
 
 // parsePostfix processes one Postfix log line. service is "postfix", optionally followed by a slash and a
@@ -43,6 +44,7 @@ func (r *logParser) parsePostfix(service, program, text, line string) error {
 	if x := postfixRejection.FindStringSubmatch(text); x != nil {
 		return r.parsePostfixRejection(service, x, line)
 	}
+	// The groups are the queue ID and the rest of the line.
 	x := queueIDLine.FindStringSubmatch(text)
 	if x == nil || x[1] == "NOQUEUE" {
 		return nil
@@ -78,12 +80,14 @@ func (r *logParser) parsePostfix(service, program, text, line string) error {
 	return nil
 }
 
-// parsePostfixRejection reports the rejection in x, a match of postfixRejection, to the visitor.
+// parsePostfixRejection reports the rejection in x, a match of postfixRejection, to the visitor. Its groups are the
+// SMTP command, the client's name, its IP address and the reply.
 func (r *logParser) parsePostfixRejection(service string, x []string, line string) error {
 	reply := x[4]
 	rest := ""
-	for _, first := range []string{"; from=<", "; proto=", "; to=<"} {
-		if i := strings.LastIndex(reply, first); i >= 0 {
+	// Split the trailing name=value fields from the reply.
+	for _, fieldStart := range []string{"; from=<", "; proto=", "; to=<"} {
+		if i := strings.LastIndex(reply, fieldStart); i >= 0 {
 			rest = reply[i+2:] + rest
 			reply = reply[:i]
 		}
@@ -92,8 +96,8 @@ func (r *logParser) parsePostfixRejection(service string, x []string, line strin
 		return nil
 	}
 	fields := parseLogFields(rest)
-	from := LogClient{IP: x[3], Name: postfixClientName(x[2]), Helo: fields["helo"], Login: fields["sasl_username"], Service: service}
-	return r.emitRejection(line, LogEnvelope{LogClient: from, Sender: fields["from"]}, fields["to"], reply)
+	client := LogClient{IP: x[3], Name: postfixClientName(x[2]), Helo: fields["helo"], Login: fields["sasl_username"], Service: service}
+	return r.emitRejection(line, LogEnvelope{LogClient: client, Sender: fields["from"]}, fields["to"], reply)
 }
 
 // parsePostfixDelivery fills in the status and next hop of a delivery attempt and reports it to the visitor.

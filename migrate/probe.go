@@ -89,8 +89,9 @@ func UnfoldHeaderFields(header string) (fields []string) {
 	return fields
 }
 
-// Difference describes the first part in which the old server's form f differs from another, or returns two empty
-// strings.
+// Difference compares f, the message as the old server sends it, with other. It describes the first difference in the
+// sender, the recipients or the header from both sides, or returns two empty strings. Unless f.Complete is set, only
+// the parts that f has are compared.
 func (f *OutboundMessage) Difference(other *OutboundMessage) (before, after string) {
 	if f == nil || other == nil {
 		return "", ""
@@ -98,18 +99,18 @@ func (f *OutboundMessage) Difference(other *OutboundMessage) (before, after stri
 	if (f.Sender != "" || f.Complete) && !strings.EqualFold(f.Sender, other.Sender) {
 		return "sent from " + cmp.Or(f.Sender, "<>"), "sent from " + cmp.Or(other.Sender, "<>")
 	}
-	only := missingFrom(other.Recipients, f.Recipients)
-	onlyOther := missingFrom(f.Recipients, other.Recipients)
-	if f.Recipients != nil && only+onlyOther != "" {
-		return "addressed to " + cmp.Or(only, "no other recipient"), "addressed to " + cmp.Or(onlyOther, "no other recipient")
+	onlyBefore := missingFrom(other.Recipients, f.Recipients)
+	onlyAfter := missingFrom(f.Recipients, other.Recipients)
+	if f.Recipients != nil && onlyBefore+onlyAfter != "" {
+		return "addressed to " + cmp.Or(onlyBefore, "no other recipient"), "addressed to " + cmp.Or(onlyAfter, "no other recipient")
 	}
-	only = missingFrom(other.Header, f.Header)
-	onlyOther = missingFrom(f.Header, other.Header)
-	if only != "" || (f.Complete && onlyOther != "") {
-		if name, _, _ := strings.Cut(only, ":"); !f.Complete {
-			onlyOther = missingFrom(f.Header, slices.DeleteFunc(slices.Clone(other.Header), func(field string) bool { return !strings.HasPrefix(field, name+":") }))
+	onlyBefore = missingFrom(other.Header, f.Header)
+	onlyAfter = missingFrom(f.Header, other.Header)
+	if onlyBefore != "" || (f.Complete && onlyAfter != "") {
+		if name, _, _ := strings.Cut(onlyBefore, ":"); !f.Complete {
+			onlyAfter = missingFrom(f.Header, slices.DeleteFunc(slices.Clone(other.Header), func(field string) bool { return !strings.HasPrefix(field, name+":") }))
 		}
-		return "sent with " + cmp.Or(only, "no other header"), "sent with " + cmp.Or(onlyOther, "no such header")
+		return "sent with " + cmp.Or(onlyBefore, "no other header"), "sent with " + cmp.Or(onlyAfter, "no such header")
 	}
 	if f.Complete && len(f.Header) != len(other.Header) { // one of them repeats a field
 		return "sent with " + strings.Join(f.Header, ", "), "sent with " + strings.Join(other.Header, ", ")
@@ -204,6 +205,7 @@ const (
 // CompareProbeResults compares the old server's answer with the new configuration's. A rejection matches an acceptance
 // by the old server that ends in a bounce.
 func CompareProbeResults(before, after ProbeResult) ProbeOutcome {
+	// class returns the first digit of a rejection, or "" if the probe was accepted.
 	class := func(a ProbeResult) string { return a.Reply[:min(1, len(a.Reply))] }
 	switch {
 	case before.UnknownReason != "" || after.UnknownReason != "":

@@ -108,6 +108,7 @@ func shortenMiddle(text string, limit int) string {
 	if len(text) <= limit {
 		return text
 	}
+	// Two thirds of the kept text come from the start, and one third from the end.
 	keep := limit - len(gap)
 	head := text[:keep-keep/3]
 	tail := text[len(text)-keep/3:]

@@ -35,15 +35,16 @@ type Step struct {
 // condition is added to the following rules.
 func StepsToRules(steps []Step, scopeCond Expression, last bool) []Mapping {
 	rows := []Mapping{}
-	open := Always()
+	// undecided is true for mail that no earlier step of the list has decided.
+	undecided := Always()
 	for _, s := range steps {
-		if open.IsNever() {
+		if undecided.IsNever() {
 			break
 		}
 		if s.If.Text == "" {
 			s.If = Always()
 		}
-		cond := And(scopeCond, And(open, s.If))
+		cond := And(scopeCond, And(undecided, s.If))
 		if cond.IsNever() {
 			continue
 		}
@@ -55,20 +56,20 @@ func StepsToRules(steps []Step, scopeCond Expression, last bool) []Mapping {
 			}
 			if ok := And(s.If, verdictIsOK(s.Verdict)); s.OKEndsList && !ok.IsNever() {
 				if last {
-					rows = append(rows, Mapping{{"name", s.Name + " OK"}, {"", s.Source}}.withIf(And(scopeCond, And(open, ok))).With("do", "accept"))
+					rows = append(rows, Mapping{{"name", s.Name + " OK"}, {"", s.Source}}.withIf(And(scopeCond, And(undecided, ok))).With("do", "accept"))
 				} else {
-					open = And(open, Not(ok))
+					undecided = And(undecided, Not(ok))
 				}
 			}
 		case s.Action == "accept" && !last:
 			if len(s.Effects) > 0 {
 				rows = append(rows, append(row, s.Effects...))
 			}
-			open = And(open, Not(s.If))
+			undecided = And(undecided, Not(s.If))
 		default:
 			rows = append(rows, append(row.With("do", s.Action).With("reply", s.Reply), s.Effects...))
 			if s.Action != "" && s.If.IsAlways() && !s.IsPlaceholder && !s.Continues {
-				open = Never()
+				undecided = Never()
 			}
 		}
 	}

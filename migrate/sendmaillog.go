@@ -17,7 +17,8 @@ var (
 	sendmailTo = lazyregexp.New(`^to=(.*?), (?:ctladdr|delay)=`)
 )
 
-// parseSendmail processes one Sendmail log line.
+// parseSendmail processes one Sendmail log line. It records a message's sender, or reports a rejection or a delivery
+// attempt to the visitor.
 func (r *logParser) parseSendmail(text, line string) error {
 	x := queueIDLine.FindStringSubmatch(text)
 	if x == nil {
@@ -25,52 +26,53 @@ func (r *logParser) parseSendmail(text, line string) error {
 	}
 	text = x[2]
 	relay := sendmailRelay.FindStringSubmatch(text)
-	from := LogClient{TLS: true} // TLS is logged on a separate line, so assume it
+	client := LogClient{TLS: true} // TLS is logged on a separate line, so assume it
 	if relay != nil && relay[2] != "" {
-		from.IP = relay[2]
-		from.Name = strings.TrimSuffix(relay[1], ".")
+		client.IP = relay[2]
+		client.Name = strings.TrimSuffix(relay[1], ".")
 	}
 	fields := parseLogFields(text)
-	if no := sendmailRejection.FindStringSubmatch(text); no != nil {
-		e := LogEnvelope{LogClient: from}
+	// The groups are: 1 rule set, 2 checked address, 3 client, 4 reply.
+	if rejection := sendmailRejection.FindStringSubmatch(text); rejection != nil {
+		e := LogEnvelope{LogClient: client}
 		if m := r.inProgress[x[1]]; m != nil {
 			e.Sender = m.Sender
 		}
-		switch no[1] {
+		switch rejection[1] {
 		case "mail":
-			e.Sender = no[2]
-			no[2] = ""
+			e.Sender = rejection[2]
+			rejection[2] = ""
 		case "relay":
-			no[2] = ""
+			rejection[2] = ""
 		}
-		return r.emitRejection(line, e, no[2], no[4])
+		return r.emitRejection(line, e, rejection[2], rejection[4])
 	}
 	if sender, ok := fields["from"]; ok {
 		m := r.trackMessage(x[1])
-		m.LogEnvelope = LogEnvelope{LogClient: from, Sender: sender}
+		m.LogEnvelope = LogEnvelope{LogClient: client, Sender: sender}
 		m.hasSender = true
 		m.Size, _ = strconv.ParseInt(fields["size"], 10, 64)
 		return nil
 	}
 	to := sendmailTo.FindStringSubmatch(text)
-	_, stat, ended := strings.Cut(text, "stat=")
-	if to == nil || !ended {
+	_, stat, hasStatus := strings.Cut(text, "stat=")
+	if to == nil || !hasStatus {
 		return nil
 	}
-	d := LogRecipient{Deferred: strings.HasPrefix(stat, "Deferred") || strings.HasPrefix(stat, "queued")}
-	d.Failed = !d.Deferred && !strings.HasPrefix(stat, "Sent")
-	d.Unroutable = d.Failed && strings.HasPrefix(stat, "User unknown") && fields["mailer"] == "local"
+	delivery := LogRecipient{Deferred: strings.HasPrefix(stat, "Deferred") || strings.HasPrefix(stat, "queued")}
+	delivery.Failed = !delivery.Deferred && !strings.HasPrefix(stat, "Sent")
+	delivery.Unroutable = delivery.Failed && strings.HasPrefix(stat, "User unknown") && fields["mailer"] == "local"
 	if relay != nil && fields["mailer"] != "local" {
-		d.Host = cmp.Or(strings.TrimSuffix(relay[1], "."), relay[2])
+		delivery.Host = cmp.Or(strings.TrimSuffix(relay[1], "."), relay[2])
 	}
 	m := r.trackMessage(x[1])
 	// ctladdr names the alias that led to this recipient, or else a local account that sent the message.
 	if alias := fields["ctladdr"]; strings.Contains(alias, "@") && !strings.EqualFold(alias, m.Sender) {
-		d.Original = alias
+		delivery.Original = alias
 	}
-	for one := range strings.SplitSeq(to[1], ",") {
-		d.To = strings.Trim(one, "<>")
-		if err := r.emitDelivery(line, m, d); err != nil {
+	for recipient := range strings.SplitSeq(to[1], ",") {
+		delivery.To = strings.Trim(recipient, "<>")
+		if err := r.emitDelivery(line, m, delivery); err != nil {
 			return err
 		}
 	}

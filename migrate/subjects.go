@@ -53,6 +53,7 @@ func (s *ProbeSubjects) Scan(text string) {
 
 // addNetwork adds word if it is an IP address or network, and reports whether it is.
 func (s *ProbeSubjects) addNetwork(word string) bool {
+	// Access tables abbreviate networks: 10.1 means 10.1.0.0/16, and 10.1.2 means 10.1.2.0/24.
 	if partialIPv4.MatchString(word) {
 		word += map[int]string{1: ".0.0/16", 2: ".0/24"}[strings.Count(word, ".")]
 	}

@@ -92,21 +92,23 @@ func (r *Result) PrintReport(w io.Writer, check CheckResult) error {
 // tableWarning matches a message of check about a line of a file, and captures the file, line and message.
 var tableWarning = lazyregexp.New(`^([^:]+):(\d+)(?::\d+)?: (.*)$`)
 
-// ReportTableWarnings adds the warnings of check about table entries to the report. Those in unusable are decisions.
-// name is what the warnings call the configuration itself.
+// ReportTableWarnings adds the warnings of check about table entries to the report. Those in unusable are reported as
+// changes that the administrator must decide on. name is the file name that the warnings use for the configuration
+// itself, whose other warnings are skipped.
 func (r *Result) ReportTableWarnings(check CheckResult, unusable []string, name string) {
-	decisions := map[string]bool{}
+	isUnusable := map[string]bool{}
 	for _, text := range unusable {
-		decisions[text] = true
+		isUnusable[text] = true
 	}
 	for _, text := range slices.Concat(unusable, check.Output) {
+		// The groups are the file, the line and the message.
 		m := tableWarning.FindStringSubmatch(text)
-		if m == nil || (m[1] == name && !decisions[text]) {
+		if m == nil || (m[1] == name && !isUnusable[text]) {
 			continue
 		}
 		l := ReportEntry{File: m[1], Option: "entry of " + filepath.Base(m[1]), Outcome: Partial, Reason: m[3]}
 		l.Line, _ = strconv.Atoi(m[2])
-		if decisions[text] {
+		if isUnusable[text] {
 			l.Outcome = Rerouted
 			l.Reason = l.Reason + "; mail that the entry matched may be accepted, rejected or routed differently"
 		}

@@ -41,26 +41,27 @@ func (r *Result) RemoveUnsupported(node string, omit bool, check func(text strin
 	}
 }
 
-// DropPlaceholders removes each placeholder rule that is not needed to prevent open relaying, and updates the
-// report. open reports whether a configuration text is an open relay.
+// DropPlaceholders removes each placeholder rule that is not needed to prevent open relaying, and updates the report.
+// isOpenRelay reports whether a configuration text is an open relay.
 func (r *Result) DropPlaceholders(node string, isOpenRelay func(text string) bool) {
 	for i := len(r.Rcpt) - 1; i >= 0; i-- {
 		row := r.Rcpt[i]
 		if row.Get("reply") != placeholderReply {
 			continue
 		}
-		all := r.Rcpt
-		r.Rcpt = slices.Delete(slices.Clone(all), i, i+1)
+		withPlaceholder := r.Rcpt
+		r.Rcpt = slices.Delete(slices.Clone(withPlaceholder), i, i+1)
 		if isOpenRelay(r.Format("", node)) {
-			r.Rcpt = all
+			r.Rcpt = withPlaceholder
 			continue
 		}
-		line, _ := row.Get("").(ReportEntry)
+		// The key with the empty name holds the rule's position in the old configuration.
+		source, _ := row.Get("").(ReportEntry)
 		for j := range r.Report {
 			l := &r.Report[j]
-			same := l.Line == line.Line && l.Option == line.Option
-			within := l.Line > line.Line && l.Parent != "" && (i+1 == len(all) || l.Line < sourceLine(all[i+1], l.Line+1)) // a later line of its statement
-			if l.PlaceholderCause != "" && l.File == line.File && (same || within) {
+			same := l.Line == source.Line && l.Option == source.Option
+			within := l.Line > source.Line && l.Parent != "" && (i+1 == len(withPlaceholder) || l.Line < sourceLine(withPlaceholder[i+1], l.Line+1)) // a later line of its statement
+			if l.PlaceholderCause != "" && l.File == source.File && (same || within) {
 				l.Outcome = MorePermissive
 				l.Reason = l.PlaceholderCause + OmittedAndAcceptedSuffix
 			}
@@ -110,7 +111,8 @@ func locateRow(text string, line int) rowPosition {
 }
 
 // removeFaultyRow removes the rule, rate limit or section at the given position, or replaces the rule with a
-// placeholder. It reports whether it changed anything.
+// placeholder. It reports whether it changed anything. f is the error at that position. If omit is true, no
+// placeholder is used.
 func (r *Result) removeFaultyRow(at rowPosition, f ValidationError, omit bool) bool {
 	rows := map[string]*[]Mapping{"connect": &r.Connect, "rcpt": &r.Rcpt, "content": &r.Content, "rates": &r.Rates}[at.section]
 	if rows == nil || f.Environment || at.row >= len(*rows) {
@@ -125,28 +127,28 @@ func (r *Result) removeFaultyRow(at rowPosition, f ValidationError, omit bool) b
 		return changed
 	}
 	row := (*rows)[at.row]
-	do := row.Get("do")
+	action := row.Get("do")
 	cause := "this version does not support the converted rule (" + f.Message + ")"
 	switch {
 	case row.Get("reply") == placeholderReply && row.Get("if") == nil:
 		return false
-	case do == "accept":
+	case action == "accept":
 		r.reportRemoved(row, Stricter, cause+"; it is omitted, so later rules decide on the mail that it permitted")
-	case at.section != "rcpt" || omit || (do == nil && row.Get("verdict") == nil):
+	case at.section != "rcpt" || omit || (action == nil && row.Get("verdict") == nil):
 		r.reportRemoved(row, MorePermissive, cause+"; it is omitted, so mail that it blocked may be accepted")
 	default:
-		extended := Mapping{row[0]}
+		placeholder := Mapping{row[0]}
 		if line, ok := row.Get("").(ReportEntry); ok {
-			extended = extended.WithSource(line)
+			placeholder = placeholder.WithSource(line)
 			line.Outcome = Stricter
 			line.Reason = cause + DeferredSuffix + " until you edit the rule"
 			line.PlaceholderCause = cause
 			r.AddEntry(line)
 		}
 		if row.Get("reply") != placeholderReply { // a placeholder that still fails must have an invalid condition
-			extended = extended.With("if", row.Get("if"))
+			placeholder = placeholder.With("if", row.Get("if"))
 		}
-		(*rows)[at.row] = extended.With("do", "defer").With("reply", placeholderReply)
+		(*rows)[at.row] = placeholder.With("do", "defer").With("reply", placeholderReply)
 		return true
 	}
 	*rows = slices.Delete(*rows, at.row, at.row+1)

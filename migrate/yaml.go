@@ -59,7 +59,9 @@ func isEmpty(value any) bool {
 	return false
 }
 
-// writeKey writes a key and its value, in flow style if that is readable and in block style otherwise.
+// writeKey writes a key and its value, in flow style if that is readable and in block style otherwise. prefix starts
+// the first line, and indent is the indentation of the key. A key with an empty name holds a source position and is
+// not written.
 func writeKey(b *strings.Builder, k Key, prefix, indent string) {
 	if k.Name == "" {
 		return

@@ -72,16 +72,17 @@ var enhancedCodePattern = regexp.MustCompile(`^([245]\.\d{1,3}\.\d{1,3})(?:[ :]+
 // parseAccessAction parses a single-line action. An error describes the expected syntax.
 func parseAccessAction(text string) (a Action, err error) {
 	text = strings.TrimSpace(text)
+	// Three digits are a reply code, which is parsed below.
 	if text == "" || text[0] == '#' || (len(text) != 3 && strings.Trim(text, "0123456789") == "") {
 		return a, nil // an all-numeric result means OK; POP-before-SMTP programs write these
 	}
 	word, rest, _ := strings.Cut(text, " ")
 	word = strings.ToLower(strings.TrimSuffix(word, ","))
 	rest = strings.TrimSpace(rest)
-	if do, ok := accessVerdicts[word]; ok {
-		a.Verdict = do
-		if do == "reject" || do == "defer" {
-			a.Reply = newAccessReply(0, replyClassByVerdict[do], rest)
+	if verdict, ok := accessVerdicts[word]; ok {
+		a.Verdict = verdict
+		if verdict == "reject" || verdict == "defer" {
+			a.Reply = newAccessReply(0, replyClassByVerdict[verdict], rest)
 		}
 		return a, nil
 	}
@@ -98,15 +99,16 @@ func parseAccessAction(text string) (a Action, err error) {
 		return a, nil
 	}
 	replyText := text
-	code := ""
+	enhancedCode := ""
+	// Sendmail's access database has the form ERROR:code:text.
 	if len(text) > len("error:") && strings.EqualFold(text[:len("error:")], "error:") {
-		replyText, code = parseSendmailError(text[len("error:"):])
+		replyText, enhancedCode = parseSendmailError(text[len("error:"):])
 	}
-	if do, reply, ok := parseRejection(replyText); ok {
-		if code != "" {
-			reply.Enhanced = replyClassByVerdict[do] + code[1:]
+	if verdict, reply, ok := parseRejection(replyText); ok {
+		if enhancedCode != "" {
+			reply.Enhanced = replyClassByVerdict[verdict] + enhancedCode[1:]
 		}
-		return Action{Verdict: do, Reply: reply}, nil
+		return Action{Verdict: verdict, Reply: reply}, nil
 	}
 	return a, fmt.Errorf("%q is not a valid action: expected REJECT, DEFER, DISCARD, HOLD, RELAY, OK, DUNNO, another access(5) action or a reply such as 550 5.7.1 text", text)
 }
@@ -132,6 +134,7 @@ func parseSendmailError(text string) (replyText, code string) {
 
 // parseRejection parses a 4xx or 5xx reply. ok is false if text is not one.
 func parseRejection(text string) (verdict string, reply mail.Reply, ok bool) {
+	// The groups are the code, the enhanced code and the text.
 	m := rejectionPattern.FindStringSubmatch(text)
 	if m == nil {
 		return "", reply, false

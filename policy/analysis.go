@@ -165,7 +165,7 @@ func (a *Analysis) SelectsBy(variable string) bool {
 	return slices.Contains(a.selectors, variable) && !a.HasNegation()
 }
 
-// usesAny implements Analysis.Uses.
+// usesAny reports whether one of the variables is in names, or is a field or an element of one that is.
 func usesAny(variables, names []string) bool {
 	for _, variable := range variables {
 		for _, name := range names {
@@ -239,6 +239,7 @@ func (a *Analysis) Eval(test func(*Analysis) Truth) Truth {
 		}
 		return result
 	}
+	// One true term decides an ||, and one false term decides an &&. Otherwise Unknown outranks Sometimes.
 	decisive := truthOf(a.operator == operators.LogicalOr)
 	result := truthOf(decisive == Never)
 	for _, term := range a.terms {
@@ -261,7 +262,7 @@ func (a *Analysis) IsFalse() bool { return a.Eval(unknownTest) == Never }
 func unknownTest(*Analysis) Truth { return Unknown }
 
 // EvalSite evaluates a test that reads only inline lists and the known variables of a destination. The result for any
-// other test is Unknown.
+// other test is Unknown. The test is compiled on first use and cached in a.
 func (a *Analysis) EvalSite(input *SiteInput, known ...string) Truth {
 	for _, name := range a.Variables {
 		_, isInline := a.env.inlineList(name)

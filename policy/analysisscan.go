@@ -116,6 +116,7 @@ func (s analysisBuilder) walkCall(e ast.Expr) {
 		s.selectors = append(s.selectors, s.operand(args[0]).Name)
 	}
 	switch {
+	// The arguments of a loop macro are the list, the loop variable and the body.
 	case slices.Contains(loopMacros, function) && len(args) > 2:
 		s.walk(args[0])
 		inner := map[string]ast.Expr{}
@@ -139,9 +140,9 @@ func (s analysisBuilder) walkCall(e ast.Expr) {
 			use.HasDefault = lookupTable(args[2]) == "" && (!isLiteral || text != "")
 		}
 		s.addTableUses(use, args[1])
-		key := s
-		key.inKey = true
-		key.walk(args[1])
+		keyWalker := s
+		keyWalker.inKey = true
+		keyWalker.walk(args[1])
 		args = args[2:]
 	default:
 		s.addCall(function, args[0], args[1])

@@ -172,7 +172,8 @@ func (sizeEstimator) EstimateSize(element cost.AstNode) *cost.SizeEstimate {
 	return &cost.SizeEstimate{Max: assumedStringLen}
 }
 
-// EstimateCallCost implements cost.Estimator.
+// EstimateCallCost implements cost.Estimator. It estimates the cost of membership tests and external queries, and
+// returns nil for other calls, to which CEL's defaults apply.
 func (sizeEstimator) EstimateCallCost(function, overload string, _ *cost.AstNode, _ []cost.AstNode) *cost.CallEstimate {
 	switch {
 	case overload == "ip_in_net" || overload == "text_in_names":

@@ -213,49 +213,50 @@ func (r *resolver) policyService(_ string, args ...ref.Val) ref.Val {
 
 func resultValue(x queryResult) ref.Val { return x.value }
 
-// resolveVariable runs a query about the message, its sender or recipient, a policy service or a rate limit.
+// resolveVariable runs a query about the message, its sender or recipient, a policy service or a rate limit. It
+// returns errNoSource if the data for q is not available.
 func (r *resolver) resolveVariable(ctx context.Context, q query) (ref.Val, error) {
-	s := &r.queries.sources
-	c := r.input.Content
-	if c == nil {
-		c = &Content{}
+	sources := &r.queries.sources
+	content := r.input.Content
+	if content == nil {
+		content = &Content{}
 	}
 	switch {
-	case q.kind == queryFields && c.Fields != nil:
-		return listValueOf(c.Fields())
-	case q.kind == queryAttachedFields && c.AttachedFields != nil:
-		return listValueOf(c.AttachedFields())
-	case q.kind == queryParts && c.Parts != nil:
-		list, err := c.Parts()
+	case q.kind == queryFields && content.Fields != nil:
+		return listValueOf(content.Fields())
+	case q.kind == queryAttachedFields && content.AttachedFields != nil:
+		return listValueOf(content.AttachedFields())
+	case q.kind == queryParts && content.Parts != nil:
+		list, err := content.Parts()
 		return types.NewDynamicList(r.env.conditions.env.CELTypeAdapter(), list), err
-	case q.kind == querySubject && c.Subject != nil:
-		return stringValue(c.Subject())
-	case q.kind == queryLongestLine && c.LongestLine != nil:
-		n, err := c.LongestLine()
+	case q.kind == querySubject && content.Subject != nil:
+		return stringValue(content.Subject())
+	case q.kind == queryLongestLine && content.LongestLine != nil:
+		n, err := content.LongestLine()
 		return types.Int(n), err
-	case q.kind == queryValidAddresses && c.ValidAddresses != nil:
-		valid, err := c.ValidAddresses()
+	case q.kind == queryValidAddresses && content.ValidAddresses != nil:
+		valid, err := content.ValidAddresses()
 		return types.Bool(valid), err
-	case q.kind == querySPF && c.SPF != nil:
-		return stringValue(c.SPF())
-	case q.kind == querySPF && s.SPF != nil:
-		return stringValue(s.SPF(ctx, r.input))
-	case q.kind == queryDKIM && c.DKIM != nil:
-		return listValueOf(c.DKIM())
-	case q.kind == queryDMARC && c.DMARC != nil:
-		return stringValue(c.DMARC())
-	case q.kind == queryDMARCPolicy && c.DMARCPolicy != nil:
-		return stringValue(c.DMARCPolicy())
-	case q.kind == queryRcptVerified && s.RcptVerified != nil:
-		verified, err := s.RcptVerified(ctx, r.input)
+	case q.kind == querySPF && content.SPF != nil:
+		return stringValue(content.SPF())
+	case q.kind == querySPF && sources.SPF != nil:
+		return stringValue(sources.SPF(ctx, r.input))
+	case q.kind == queryDKIM && content.DKIM != nil:
+		return listValueOf(content.DKIM())
+	case q.kind == queryDMARC && content.DMARC != nil:
+		return stringValue(content.DMARC())
+	case q.kind == queryDMARCPolicy && content.DMARCPolicy != nil:
+		return stringValue(content.DMARCPolicy())
+	case q.kind == queryRcptVerified && sources.RcptVerified != nil:
+		verified, err := sources.RcptVerified(ctx, r.input)
 		return types.Bool(verified), err
-	case q.kind == querySenderVerified && s.SenderVerified != nil:
-		verified, err := s.SenderVerified(ctx, r.input)
+	case q.kind == querySenderVerified && sources.SenderVerified != nil:
+		verified, err := sources.SenderVerified(ctx, r.input)
 		return types.Bool(verified), err
-	case q.kind == queryPolicyService && s.PolicyService != nil:
-		return stringValue(s.PolicyService(ctx, q.source, r.input))
-	case q.kind == queryRateUsed && s.RateUsage != nil:
-		n, err := s.RateUsage(ctx, q.source, r.input)
+	case q.kind == queryPolicyService && sources.PolicyService != nil:
+		return stringValue(sources.PolicyService(ctx, q.source, r.input))
+	case q.kind == queryRateUsed && sources.RateUsage != nil:
+		n, err := sources.RateUsage(ctx, q.source, r.input)
 		return types.Int(n), err
 	}
 	return nil, errNoSource

@@ -37,12 +37,12 @@ func (e *Env) compileFastCondition(x ast.Expr) fastBool {
 			}
 		}
 	case operators.Equals, operators.NotEquals:
-		one := e.compileFastText(args[0])
-		other := e.compileFastText(args[1])
-		if one != nil && other != nil {
+		left := e.compileFastText(args[0])
+		right := e.compileFastText(args[1])
+		if left != nil && right != nil {
 			return func(f *Input) (bool, bool) {
-				a, ok1 := one(f)
-				b, ok2 := other(f)
+				a, ok1 := left(f)
+				b, ok2 := right(f)
 				return (a == b) == (name == operators.Equals), ok1 && ok2
 			}
 		}
@@ -140,14 +140,14 @@ func (e *Env) compileFastCompare(operator string, args []ast.Expr) fastBool {
 	if left == nil || right == nil {
 		return nil
 	}
-	matched := map[string][3]bool{ // the result if the first is less, equal, greater
+	resultByOrder := map[string][3]bool{ // the result if the first is less, equal, greater
 		operators.Less: {true, false, false}, operators.LessEquals: {true, true, false}, operators.Equals: {false, true, false},
 		operators.NotEquals: {true, false, true}, operators.GreaterEquals: {false, true, true}, operators.Greater: {false, false, true},
 	}[operator]
 	return func(f *Input) (bool, bool) {
 		a, ok1 := left(f)
 		b, ok2 := right(f)
-		return matched[1+cmp.Compare(a, b)], ok1 && ok2
+		return resultByOrder[1+cmp.Compare(a, b)], ok1 && ok2
 	}
 }
 
@@ -189,7 +189,8 @@ func (e *Env) compileFastSearch(call ast.CallExpr, search func(text, substr stri
 	}
 }
 
-// compileFastIn compiles the operator in for a network, a list or a table.
+// compileFastIn compiles the operator in for a network, a list or a table. It returns nil if the operands are not
+// supported.
 func (e *Env) compileFastIn(member, container ast.Expr) fastBool {
 	if container.Kind() == ast.ListKind {
 		return e.compileFastInList(member, container.AsList().Elements())

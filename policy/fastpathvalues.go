@@ -121,6 +121,7 @@ func (e *Env) compileFastCall(call ast.CallExpr) fastText {
 		if inner := e.compileFastText(call.Target()); inner != nil {
 			return func(f *Input) (string, bool) {
 				text, ok := inner(f)
+				// ToLower differs from lowerAscii for non-ASCII text, which is left to CEL.
 				return strings.ToLower(text), ok && !strings.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf })
 			}
 		}
@@ -129,12 +130,12 @@ func (e *Env) compileFastCall(call ast.CallExpr) fastText {
 		if len(call.Args()) != 1 || target.Kind() != ast.IdentKind {
 			return nil
 		}
-		of := strings.TrimPrefix(target.AsIdent(), "lookups.")
-		table := e.lookups[of]
+		tableName := strings.TrimPrefix(target.AsIdent(), "lookups.")
+		table := e.lookups[tableName]
 		key := e.compileFastText(call.Args()[0])
 		if table != nil && key != nil {
 			return func(f *Input) (string, bool) {
-				x, ok := fastLookup(f, table, query{kind: name, source: of}, key)
+				x, ok := fastLookup(f, table, query{kind: name, source: tableName}, key)
 				return taint.Unmark(x.text), ok
 			}
 		}

@@ -91,7 +91,8 @@ func findHeloTests(e ast.Expr) (tests []heloTest) {
 	return tests
 }
 
-// asTest returns the operands of a call that compares text, or the zero value.
+// asTest returns the operands of a call that compares text, or the zero value. It omits the comparisons that already
+// ignore case, because one of their operands is normalized.
 func (h *heloFinder) asTest(call ast.CallExpr) heloTest {
 	args := call.Args()
 	if call.IsMemberFunction() {
@@ -101,22 +102,22 @@ func (h *heloFinder) asTest(call ast.CallExpr) heloTest {
 		return heloTest{}
 	}
 	isFolded := func(e ast.Expr) bool { return needsNormalizing(e) || isHelo(e) }
-	compares := false
+	isCaseSensitive := false
 	switch call.FunctionName() {
 	case "matches":
 		return heloTest{operands: args[:1], pattern: args[1]}
 	case "startsWith", "endsWith", "contains", "indexOf", "lastIndexOf":
-		compares = true
+		isCaseSensitive = true
 	case operators.Equals, operators.NotEquals:
-		compares = !isFolded(args[0]) && !isFolded(args[1])
+		isCaseSensitive = !isFolded(args[0]) && !isFolded(args[1])
 	case operators.Index:
-		compares = args[0].Kind() == ast.MapKind
+		isCaseSensitive = args[0].Kind() == ast.MapKind
 	case operators.In:
 		isLiteralList := args[1].Kind() == ast.ListKind
 		isComputed := args[1].Kind() == ast.MapKind || args[1].AsCall().FunctionName() == "split" || args[1].AsCall().FunctionName() == operators.Add
-		compares = isComputed || (isLiteralList && !isFolded(args[0]))
+		isCaseSensitive = isComputed || (isLiteralList && !isFolded(args[0]))
 	}
-	if !compares {
+	if !isCaseSensitive {
 		return heloTest{}
 	}
 	return heloTest{operands: args[:2]}

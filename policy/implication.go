@@ -64,23 +64,25 @@ func (a *Analysis) expand(result bool) (cases []assumption) {
 		return a.expandTest(result)
 	case a.operator == operators.LogicalNot:
 		return a.terms[0].expand(!result)
+	// A true || or a false && needs only one term with that result.
 	case (a.operator == operators.LogicalOr) == result:
 		for _, term := range a.terms {
 			cases = append(cases, term.expand(result)...)
 		}
 		return cases
 	}
+	// Otherwise all terms have that result. Dropping or not expanding a term only makes the cases less specific.
 	cases = []assumption{nil}
 	for _, term := range a.terms {
-		more := term.expand(result)
-		isTooMany := len(cases) > 1 && len(more) > 1 && len(cases)*len(more) > maxCombinations
+		termCases := term.expand(result)
+		isTooMany := len(cases) > 1 && len(termCases) > 1 && len(cases)*len(termCases) > maxCombinations
 		if isTooMany && term.operator != "" {
 			continue
 		}
 		if isTooMany {
-			more = []assumption{{{test: term, isTrue: result}}}
+			termCases = []assumption{{{test: term, isTrue: result}}}
 		}
-		cases = combineAssumptions(cases, more)
+		cases = combineAssumptions(cases, termCases)
 	}
 	return cases
 }
@@ -102,6 +104,7 @@ func (a *Analysis) expandTest(result bool) (cases []assumption) {
 	}
 	for _, m := range a.set.members {
 		c := assumption{{a, true, a.set.variable, m, isPlainName(m.text)}}
+		// A known address also determines its domain and local part.
 		if at := strings.LastIndexByte(m.text, '@'); at > 0 && !m.isSuffix && isWholeAddress(a.set.variable) {
 			local := m.text[:at]
 			domain := m.text[at+1:]
@@ -127,23 +130,24 @@ func (c assumption) decide(test *Analysis) Truth {
 
 // decide returns the result of a test if the premise holds.
 func (p *premise) decide(test *Analysis) Truth {
-	own := p.test.set
-	set := test.set
+	premiseSet := p.test.set
+	testSet := test.set
 	switch {
 	case p.test.Text == test.Text:
 		return truthOf(p.isTrue)
-	case set == nil:
+	case testSet == nil:
 		if p.variable == "rcpt.domain" && p.isPlain && !p.member.isSuffix {
 			return test.EvalSite(&SiteInput{Domain: p.member.text}, "rcpt.domain")
 		}
 	case !p.isTrue:
-		if own != nil && test.decides(p.test, Always) {
+		// If test implies the premise's test, which is false, then test is false too.
+		if premiseSet != nil && test.decides(p.test, Always) {
 			return Never
 		}
-	case set.variable == "client.login" && own != nil && own.variable == set.variable:
-		return p.decideLogin(set)
-	case set.variable == p.variable:
-		return set.has(p.member, p.isPlain)
+	case testSet.variable == "client.login" && premiseSet != nil && premiseSet.variable == testSet.variable:
+		return p.decideLogin(testSet)
+	case testSet.variable == p.variable:
+		return testSet.has(p.member, p.isPlain)
 	}
 	return Unknown
 }

@@ -25,20 +25,21 @@ func splitKeyList(ctx *cel.OptimizerContext, a *ast.AST, e ast.Expr, isSlow func
 	last := len(elements) - 1
 	if call.FunctionName() == operators.In {
 		table := args[1].AsIdent()
-		all := ctx.NewCall(operators.In, elements[last], args[1])
+		combined := ctx.NewCall(operators.In, elements[last], args[1])
 		for _, key := range slices.Backward(elements[:last]) {
-			all = ctx.NewCall(operators.LogicalOr, ctx.NewCall(operators.In, key, ctx.NewIdent(table)), all)
+			combined = ctx.NewCall(operators.LogicalOr, ctx.NewCall(operators.In, key, ctx.NewIdent(table)), combined)
 		}
-		e.SetKindCase(all)
+		e.SetKindCase(combined)
 		return
 	}
 	if call.Target().Kind() != ast.IdentKind {
 		return
 	}
 	table := call.Target().AsIdent()
-	all := ctx.NewMemberCall(call.FunctionName(), call.Target(), append([]ast.Expr{elements[last]}, args[1:]...)...)
+	// Each lookup is the default value of the one before it: table.find(a, table.find(b)).
+	combined := ctx.NewMemberCall(call.FunctionName(), call.Target(), append([]ast.Expr{elements[last]}, args[1:]...)...)
 	for _, key := range slices.Backward(elements[:last]) {
-		all = ctx.NewMemberCall(call.FunctionName(), ctx.NewIdent(table), key, all)
+		combined = ctx.NewMemberCall(call.FunctionName(), ctx.NewIdent(table), key, combined)
 	}
-	e.SetKindCase(all)
+	e.SetKindCase(combined)
 }

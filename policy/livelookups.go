@@ -23,7 +23,8 @@ type liveLookups struct {
 	failedSources map[query]bool
 }
 
-// result returns the real result of q, if l is not nil, q has no side effects and its source responds.
+// result returns the real result of q, if l is not nil, q has no side effects and its source responds. It caches the
+// result, and does not query a source again after it has failed.
 func (l *liveLookups) result(q query, r *resolver) (queryResult, bool) {
 	if l == nil || (q.kind != queryFind && q.kind != queryGet && q.kind != queryClientName) {
 		return queryResult{}, false

@@ -77,7 +77,8 @@ func lookupOrDefault(kind string, transform func(string) string, args []ref.Val)
 	return args[2]
 }
 
-// find looks up a key, or each key of a list until one is found.
+// find looks up a key, or each key of a list until one is found. If the table may block and its result is not cached
+// yet, unknown is the CEL value that stands for the pending query.
 func (v *tableValue) find(kind string, key ref.Val) (x queryResult, unknown ref.Val) {
 	if list, ok := key.(traits.Lister); ok {
 		for it := list.Iterator(); it.HasNext() == types.True; {

@@ -11,8 +11,9 @@ import (
 // suggestionPrefix introduces the name that a hint proposes instead of an unknown one.
 const suggestionPrefix = "; did you mean "
 
-// nameHint returns a hint for the unknown dotted name path, such as the closest known name or the members of
-// its group. roots lists the usable first components. standalone reports that the name is the whole expression.
+// nameHint returns a hint for the unknown dotted name path, such as the closest known name or the members of its
+// group. roots lists the usable first components. standalone reports that the name is the whole expression. suggests
+// is true if the hint proposes a specific name.
 func nameHint(path, known, roots []string, standalone bool) (hint string, suggests bool) {
 	name := strings.Join(path[:min(nameDepth(path[0]), len(path))], ".")
 	group := path[0]
@@ -20,6 +21,7 @@ func nameHint(path, known, roots []string, standalone bool) (hint string, sugges
 		return suggestionPrefix + suggestion + "?", true
 	}
 	nearest := ""
+	// Suggest only a name that is at most two edits away.
 	distance := 3
 	var members []string
 	for _, k := range known {
@@ -34,10 +36,10 @@ func nameHint(path, known, roots []string, standalone bool) (hint string, sugges
 			members = append(members, quoteName(member))
 		}
 	}
-	of, member, inside := strings.Cut(nearest, ".")
+	nearestGroup, member, hasGroup := strings.Cut(nearest, ".")
 	switch {
-	case inside:
-		return suggestionPrefix + of + "." + quoteName(member) + "?", true
+	case hasGroup:
+		return suggestionPrefix + nearestGroup + "." + quoteName(member) + "?", true
 	case nearest != "":
 		return suggestionPrefix + nearest + "?", true
 	case len(path) > 1 && (group == "parts" || group == "fields"):

@@ -20,7 +20,8 @@ const foldFunction = "@fold"
 // as equal, as named lists do. Both operands pass through mail.Fold. It also makes has(x.y) agree with "y" in x.
 type normalizer struct{}
 
-// Optimize implements cel.ASTOptimizer.
+// Optimize implements cel.ASTOptimizer. It rewrites comparisons of addresses, host names and logins to use their
+// normalized forms, and prepares the keys of table lookups.
 func (normalizer) Optimize(ctx *cel.OptimizerContext, a *ast.AST) *ast.AST {
 	ignoreHeloCase(ctx, a.Expr())
 	ast.PostOrderVisit(a.Expr(), ast.NewExprVisitor(func(e ast.Expr) {

@@ -50,7 +50,8 @@ func (qc *QueryCache) HasAssumedAnswer() bool {
 // HasAssumedNoMatch is like HasAssumedAnswer, but omits the routers, whose assumed answer favors the mail.
 func (qc *QueryCache) HasAssumedNoMatch() bool { return qc.offline.assumedNoMatch }
 
-// knownResult returns the result of q if it need not be guessed.
+// knownResult returns the result of q if it need not be guessed. The result is cached, fixed by the offline scenario,
+// or taken from one of its other caches.
 func (qc *QueryCache) knownResult(q query) (queryResult, bool) {
 	switch {
 	case qc == nil:

@@ -84,7 +84,7 @@ func (e *Env) parseWithMacros(expr string) (*ast.AST, bool) {
 	return parsed.NativeRep(), true
 }
 
-// evalConditionNode implements Condition for a subtree.
+// evalConditionNode implements Condition for a subtree. Both results are true if the value cannot be determined.
 func (p PartialEvaluator) evalConditionNode(e ast.Expr, info *ast.SourceInfo) (canBeTrue, canBeFalse bool) {
 	function := e.AsCall().FunctionName()
 	args := e.AsCall().Args()
@@ -93,18 +93,18 @@ func (p PartialEvaluator) evalConditionNode(e ast.Expr, info *ast.SourceInfo) (c
 		canBeFalse, canBeTrue = p.evalConditionNode(args[0], info)
 		return canBeTrue, canBeFalse
 	case operators.LogicalAnd, operators.LogicalOr:
-		leftMatch, leftFail := p.evalConditionNode(args[0], info)
-		rightMatch, rightFail := p.evalConditionNode(args[1], info)
+		leftCanBeTrue, leftCanBeFalse := p.evalConditionNode(args[0], info)
+		rightCanBeTrue, rightCanBeFalse := p.evalConditionNode(args[1], info)
 		if function == operators.LogicalAnd {
-			return leftMatch && rightMatch, leftFail || rightFail
+			return leftCanBeTrue && rightCanBeTrue, leftCanBeFalse || rightCanBeFalse
 		}
-		return leftMatch || rightMatch, leftFail && rightFail
+		return leftCanBeTrue || rightCanBeTrue, leftCanBeFalse && rightCanBeFalse
 	case operators.Conditional:
 		if p.Precise {
-			first, second := p.evalConditionNode(args[0], info)
-			firstMatch, firstFail := p.evalConditionNode(args[1], info)
-			secondMatch, secondFail := p.evalConditionNode(args[2], info)
-			return (first && firstMatch) || (second && secondMatch), (first && firstFail) || (second && secondFail)
+			takesThen, takesElse := p.evalConditionNode(args[0], info)
+			thenCanBeTrue, thenCanBeFalse := p.evalConditionNode(args[1], info)
+			elseCanBeTrue, elseCanBeFalse := p.evalConditionNode(args[2], info)
+			return (takesThen && thenCanBeTrue) || (takesElse && elseCanBeTrue), (takesThen && thenCanBeFalse) || (takesElse && elseCanBeFalse)
 		}
 	}
 	if !p.isKnown(e) {
@@ -123,16 +123,16 @@ func (p PartialEvaluator) evalConditionNode(e ast.Expr, info *ast.SourceInfo) (c
 // partialGroups are the groups of variables that can be known.
 var partialGroups = []string{"client", "sender", "rcpt", "message", "from", "spf", "asked"}
 
-// evalTextNode implements Text for a subtree.
+// evalTextNode implements Text for a subtree. It returns the possible values of e, and whether there are no others.
 func (p PartialEvaluator) evalTextNode(e ast.Expr, info *ast.SourceInfo) (values []string, complete bool) {
 	if args := e.AsCall().Args(); e.AsCall().FunctionName() == operators.Conditional {
 		canBeTrue, canBeFalse := p.evalConditionNode(args[0], info)
 		complete = true
 		for i, possible := range []bool{canBeTrue, canBeFalse} {
 			if possible {
-				more, all := p.evalTextNode(args[1+i], info)
-				values = append(values, more...)
-				complete = complete && all
+				branchValues, branchComplete := p.evalTextNode(args[1+i], info)
+				values = append(values, branchValues...)
+				complete = complete && branchComplete
 			}
 		}
 		return values, complete
@@ -176,8 +176,8 @@ func (p PartialEvaluator) lookupText(table string, call ast.CallExpr, info *ast.
 	if len(args) < 2 {
 		return values, false
 	}
-	defaults, all := p.evalTextNode(args[1], info)
-	return slices.Concat(values, defaults), complete && all
+	defaults, defaultsComplete := p.evalTextNode(args[1], info)
+	return slices.Concat(values, defaults), complete && defaultsComplete
 }
 
 // lookupTable returns the name of the table if e calls find or get, and otherwise "".

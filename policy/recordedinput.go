@@ -179,15 +179,15 @@ func (qc *QueryCache) AddResults(in RecordedInput, limit int) RecordedInput {
 	}
 	for _, completed := range all {
 		q := completed.key
-		x := qc.results[q]
-		if x.err != nil || (!q.isExternal() && q.kind != queryRcptRejection) {
+		result := qc.results[q]
+		if result.err != nil || (!q.isExternal() && q.kind != queryRcptRejection) {
 			continue
 		}
-		text := x.text
-		switch value := x.value.(type) {
+		text := result.text
+		switch value := result.value.(type) {
 		case nil:
 			if q.kind == queryAcceptsMail {
-				text = strconv.FormatBool(x.matched)
+				text = strconv.FormatBool(result.matched)
 			}
 		case types.String:
 			text = string(value)

@@ -179,7 +179,8 @@ func resultText(x queryResult) ref.Val    { return types.String(x.text) }
 func resultBool(x queryResult) ref.Val    { return types.Bool(x.matched) }
 func resultIsEmpty(x queryResult) ref.Val { return types.Bool(x.text == "") }
 
-// ResolveName implements interpreter.Activation.
+// ResolveName implements interpreter.Activation. It resolves tables and the variables that need a query, and passes
+// all other names to the embedded activation.
 func (r *resolver) ResolveName(name string) (any, bool) {
 	switch {
 	case strings.HasPrefix(name, "lookups."):
@@ -261,8 +262,8 @@ func keyOf(v ref.Val) string {
 
 // execute runs q against its source or, during replay, reads its recorded result.
 func (r *resolver) execute(ctx context.Context, q query) (x queryResult) {
-	s := &r.queries.sources
-	if s.Replay != nil && q.isExternal() {
+	sources := &r.queries.sources
+	if sources.Replay != nil && q.isExternal() {
 		if x, found := r.recordedResult(q); found {
 			return x
 		}
@@ -271,19 +272,20 @@ func (r *resolver) execute(ctx context.Context, q query) (x queryResult) {
 	switch {
 	case q.kind == queryClientName && r.input.LookupClientName != nil:
 		x.text, x.err = r.input.LookupClientName()
-	case q.kind == queryClientName && s.ClientName != nil:
-		x.text, x.err = s.ClientName(ctx)
-	case q.kind == queryRcptRejection && s.Rejection != nil:
-		x.text, x.err = s.Rejection(ctx, r.input)
-	case q.kind == querySenderKnown && s.Rejection != nil:
+	case q.kind == queryClientName && sources.ClientName != nil:
+		x.text, x.err = sources.ClientName(ctx)
+	case q.kind == queryRcptRejection && sources.Rejection != nil:
+		x.text, x.err = sources.Rejection(ctx, r.input)
+	case q.kind == querySenderKnown && sources.Rejection != nil:
+		// A sender is known if a bounce to it would not be rejected.
 		reversed := *r.input
 		reversed.Sender = mail.Address{}
 		reversed.Rcpt = r.input.Sender
-		x.text, x.err = s.Rejection(ctx, &reversed)
-	case q.kind == queryAcceptsMail && s.AcceptsMail != nil:
-		x.matched, x.err = s.AcceptsMail(ctx, q.key)
-	case q.kind == queryDNSBL && s.DNSBL != nil:
-		x.text, x.err = s.DNSBL(ctx, q.source, q.key)
+		x.text, x.err = sources.Rejection(ctx, &reversed)
+	case q.kind == queryAcceptsMail && sources.AcceptsMail != nil:
+		x.matched, x.err = sources.AcceptsMail(ctx, q.key)
+	case q.kind == queryDNSBL && sources.DNSBL != nil:
+		x.text, x.err = sources.DNSBL(ctx, q.source, q.key)
 	case q.kind == queryFind || q.kind == queryGet:
 		return queryTable(ctx, r.env.lookups[q.source], q)
 	case r.input != nil:

@@ -100,6 +100,7 @@ func (w *nameChecker) checkCall(e ast.Expr, localNames []string) (done bool) {
 	target := e
 	message := ""
 	switch {
+	// A name with a dash, such as lists.a-b, parses as a subtraction.
 	case name == operators.Subtract:
 		var path []string
 		path, target = splitDottedName(call.Args()[0])

@@ -34,6 +34,8 @@ func Shapes(expr string, environment map[string]string) []Shape {
 	return shapesOf(tree.Expr(), environment)
 }
 
+// shapesOf implements Shapes for a subtree. An expression that it cannot analyze has a single shape, which consists
+// of one computed part.
 func shapesOf(e ast.Expr, environment map[string]string) []Shape {
 	computed := Shape{Constants: []string{"", ""}}
 	if e.Kind() == ast.LiteralKind {

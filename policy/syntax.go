@@ -45,7 +45,8 @@ type syntaxChecker struct {
 	inMalformedList bool
 }
 
-// checkToken describes the error in the token with submatch indexes m, or returns "".
+// checkToken describes the error in the token with submatch indexes m, or returns "". It also records the token as
+// s.previousToken.
 func (s *syntaxChecker) checkToken(m []int) string {
 	group := func(n int) string {
 		if m[2*n] < 0 {
@@ -53,28 +54,28 @@ func (s *syntaxChecker) checkToken(m []int) string {
 		}
 		return s.expr[m[2*n]:m[2*n+1]]
 	}
-	before := s.previousToken
+	precedingToken := s.previousToken
 	s.previousToken = s.expr[m[0]:m[1]]
 	switch {
-	case s.previousToken[0] == '`' && len(s.previousToken) > 1 && before != ".":
+	case s.previousToken[0] == '`' && len(s.previousToken) > 1 && precedingToken != ".":
 		return straightQuotesHint
-	case group(1) != "":
+	case group(1) != "": // a string
 		return describeBadEscape(group(1))
-	case group(2) != "":
+	case group(2) != "": // an IPv4 address or network
 		return `write an IP address as ip("` + group(2) + `"), or define a network under nets and test it with client.ip in nets.NAME`
-	case group(3) != "" && s.errorOffset > m[0] && s.errorOffset < m[1]:
+	case group(3) != "" && s.errorOffset > m[0] && s.errorOffset < m[1]: // a number with separators
 		return "numbers cannot contain separators: write " + strings.NewReplacer(",", "", "_", "", "'", "").Replace(group(3))
-	case group(5) != "":
+	case group(5) != "": // a word after the number in group 4
 		if message := unitHint(group(4), group(5)); message != "" {
 			return message
 		}
 		return s.checkWord(group(5), "", m[1])
-	case group(6) != "":
-		return s.checkWord(group(6), before, m[1])
-	case group(7) != "":
+	case group(6) != "": // a word
+		return s.checkWord(group(6), precedingToken, m[1])
+	case group(7) != "": // an operator
 		return operatorHints[group(7)]
-	case group(8) != "":
-		return s.checkPunctuation(group(8), m[0], before)
+	case group(8) != "": // any other character
+		return s.checkPunctuation(group(8), m[0], precedingToken)
 	}
 	return ""
 }
@@ -116,7 +117,8 @@ const straightQuotesHint = `use straight quotes around strings: "…" or '…'`
 
 const negationHint = `use ! for "not", as in !(CONDITION)`
 
-// checkPunctuation tracks brackets and describes the error in the character at offset at, or returns "".
+// checkPunctuation tracks brackets and describes the error in the character at offset at, or returns "". before is
+// the preceding token.
 func (s *syntaxChecker) checkPunctuation(sign string, at int, before string) string {
 	switch sign {
 	case "(", "[", "{":
@@ -154,13 +156,14 @@ func unitHint(number, unit string) string {
 		return ""
 	}
 	lowercase := strings.ToLower(unit)
-	thousand := 1000.0
+	base := 1000.0
 	if strings.HasSuffix(lowercase, "ib") {
-		thousand = 1024
+		base = 1024
 	}
+	// A lowercase "m" means minutes, not megabytes.
 	if power := strings.IndexByte("kmgt", lowercase[0]); power >= 0 && slices.Contains([]string{"", "b", "ib"}, lowercase[1:]) && unit != "m" {
 		for range power + 1 {
-			n *= thousand
+			n *= base
 		}
 		return fmt.Sprintf("numbers cannot have a size unit: write %.0f", n)
 	}

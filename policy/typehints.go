@@ -33,6 +33,7 @@ func describeWrongResultType(actual, wanted string) string {
 
 // explainTypeError rewrites a message from the type checker for administrators, with a suggested fix if there is one.
 func explainTypeError(message string) string {
+	// The groups are the unknown name and the checker's suggestion.
 	if m := undeclaredPattern.FindStringSubmatch(message); m != nil {
 		if strings.EqualFold(m[1], "not") {
 			return negationHint
@@ -55,12 +56,13 @@ func explainTypeError(message string) string {
 	if m == nil {
 		return message
 	}
+	// The groups are the function and its argument types. CEL writes operators as _==_ or @in.
 	name := strings.Trim(strings.TrimPrefix(m[1], "@"), "_")
 	if name == "[_]" {
 		name = "[…]"
 	}
-	target, arguments, method := strings.Cut(m[2], ".(")
-	if !method {
+	target, arguments, isMethod := strings.Cut(m[2], ".(")
+	if !isMethod {
 		return strconv.Quote(name) + " cannot be applied to " + typeNameReplacer.Replace(strings.Trim(m[2], "()")) + typeHint(message)
 	}
 	arguments = strings.TrimSuffix(arguments, ")")

@@ -111,7 +111,8 @@ func literalSet(o Operand, literals []ast.Expr) *valueSet {
 	return s
 }
 
-// addressSet implements literalSet for the client's IP address, or its text.
+// addressSet implements literalSet for the client's IP address, or its text. It returns nil unless every literal is
+// an address in its canonical form.
 func addressSet(literals []ast.Expr) *valueSet {
 	var networks []netip.Prefix
 	for _, literal := range literals {
@@ -120,7 +121,7 @@ func addressSet(literals []ast.Expr) *valueSet {
 			text = argumentOf(literal, "ip")
 		}
 		addr, err := netip.ParseAddr(text)
-		if err != nil || addr.String() != text || addr.Is4In6() || (addr.Is6() && addr.IsLinkLocalUnicast()) { // that may have a zone
+		if err != nil || addr.String() != text || addr.Is4In6() || (addr.Is6() && addr.IsLinkLocalUnicast()) { // a link-local address may have a zone
 			return nil
 		}
 		networks = append(networks, netip.PrefixFrom(addr, addr.BitLen()))
@@ -137,7 +138,8 @@ func networkSet(networks staticNetSet) *valueSet {
 	return s
 }
 
-// namedSet describes a test that an operand is in a named list or network.
+// namedSet describes a test that an operand is in a named list or network. It returns nil if the set cannot be
+// described.
 func (e *Env) namedSet(o Operand, name string) *valueSet {
 	if net, ok := strings.CutPrefix(name, "nets."); ok && o.Name == "client.ip" && e.nets[net] != nil {
 		if set := e.nets[net].value.Load(); set != nil {

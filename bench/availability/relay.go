@@ -143,7 +143,8 @@ func (r *relay) waitForDelivery(ctx context.Context, sent []submission, timeout 
 	deadline := time.Now().Add(r.o.Settle)
 	for {
 		expired := time.Now().After(deadline)
-		done := (expired || r.tally.Lost == 0) && r.queuesAreEmpty(ctx)
+		// The queues are checked before the arrivals are counted, so that the count includes all mail that has left them.
+		queuesEmpty := (expired || r.tally.Lost == 0) && r.queuesAreEmpty(ctx)
 		if err := timeutil.SleepErr(ctx, time.Second); err != nil {
 			return err
 		}
@@ -153,7 +154,7 @@ func (r *relay) waitForDelivery(ctx context.Context, sent []submission, timeout 
 			return nil
 		})
 		r.tally = newTally(sent, arrived, timeout)
-		if err != nil || (done && (expired || r.tally.Lost == 0)) {
+		if err != nil || (queuesEmpty && (expired || r.tally.Lost == 0)) {
 			return err
 		}
 		if expired {

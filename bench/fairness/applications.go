@@ -152,7 +152,8 @@ func (r *sharedRelay) send(ctx context.Context, o load.Options) (map[string]time
 	return acknowledged, err
 }
 
-// fill submits the first application's mail until the backlog has its full size.
+// fill submits the first application's mail until the backlog has its full size. It fails if the relay accepts less
+// than 99% of the missing messages.
 func (r *sharedRelay) fill(ctx context.Context) error {
 	missing := r.Backlog - (r.accepted - r.sink.Stats().Recipients)
 	if missing <= 0 {
@@ -166,13 +167,14 @@ func (r *sharedRelay) fill(ctx context.Context) error {
 	return err
 }
 
-// measure sends the second application's mail, one message a second through each node, while the first replaces
-// what the destination can take.
+// measure sends the second application's mail, one message a second through each node, while the first application
+// refills its backlog as fast as the destination can accept mail. It returns the delays of the second application's
+// messages and the utilization of the destination.
 func (r *sharedRelay) measure(ctx context.Context, name string, connections int) (sharingResult, error) {
 	var bulk map[string]time.Time
 	var bulkErr error
 	var loads sync.WaitGroup
-	before := r.sink.Stats().Busy
+	busyBefore := r.sink.Stats().Busy
 	start := time.Now()
 	nodes := len(r.targets)
 	loads.Go(func() {
@@ -181,7 +183,7 @@ func (r *sharedRelay) measure(ctx context.Context, name string, connections int)
 	})
 	sent, err := r.send(ctx, load.Options{Sessions: nodes, Rate: float64(nodes), Duration: r.Duration, Dial: clientAt(singleClient)})
 	s := sharingResult{name: name, connections: connections, sent: len(sent)}
-	s.utilization = time.Duration(r.sink.Stats().Busy-before).Seconds() / time.Since(start).Seconds() / float64(connections)
+	s.utilization = time.Duration(r.sink.Stats().Busy-busyBefore).Seconds() / time.Since(start).Seconds() / float64(connections)
 	loads.Wait()
 	r.accepted += int64(len(bulk) + len(sent))
 	grace, cancel := context.WithTimeout(ctx, lateGrace)

@@ -165,11 +165,12 @@ func (c *Command) healthyDomains() []string {
 	return all
 }
 
-// measureWithUnhealthy measures throughput to the healthy destinations, without and with mail for the dead and
-// slow ones.
+// measureWithUnhealthy measures throughput to the healthy destinations, without and with mail for the dead and slow
+// ones. It stores both rates in r.
 func (c *Command) measureWithUnhealthy(ctx context.Context, t *harness.Trial, r *StarvationReport) (err error) {
+	// Warm the DNS cache.
 	_, err = c.measureRate(ctx, t, c.Messages/10)
-	if err != nil { // warm the DNS cache
+	if err != nil {
 		return err
 	}
 	r.BaselineRate, err = c.measureRate(ctx, t, c.Messages)
@@ -201,16 +202,17 @@ func (c *Command) measureRate(ctx context.Context, t *harness.Trial, count int64
 	return float64(count) / time.Since(start).Seconds(), err
 }
 
-// measureWithMailing measures the delay of single messages, without and with a bulk mailing.
+// measureWithMailing measures the delay of single messages, without and with a bulk mailing. It stores the results in
+// r.
 func (c *Command) measureWithMailing(ctx context.Context, t *harness.Trial, r *StarvationReport) (err error) {
 	r.BaselineDelay, err = c.maxSingleDelay(ctx, t)
 	if err != nil {
 		return err
 	}
-	const each = 500
+	const recipientsPerMessage = 500
 	before := t.Sink.Stats().Recipients
 	mailing := load.Options{
-		Sessions: 4, Count: int64(max(1, c.MailingRecipients/each)), Recipients: min(each, c.MailingRecipients), Size: 5000,
+		Sessions: 4, Count: int64(max(1, c.MailingRecipients/recipientsPerMessage)), Recipients: min(recipientsPerMessage, c.MailingRecipients), Size: 5000,
 		Domains: []string{"mailing." + zone}, From: "mailing@bench.example",
 	}
 	_, err = t.Load(ctx, mailing)

@@ -68,9 +68,9 @@ func (c *LimitsCommand) measureWithKill(ctx context.Context, node int) (r inboun
 		return r, err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	starting, cancel := context.WithTimeout(ctx, time.Minute)
+	startCtx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	t, err := harness.StartTrial(starting, harness.TrialOptions{
+	t, err := harness.StartTrial(startCtx, harness.TrialOptions{
 		Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Trust: harness.LoopbackNetwork,
 		Edit: func(_ string, config []byte) []byte {
 			return fmt.Appendf(config, "\nrates:\n  - {name: all, per: sender, messages: %d/1h}\n", c.InboundLimit)
@@ -83,23 +83,23 @@ func (c *LimitsCommand) measureWithKill(ctx context.Context, node int) (r inboun
 	victim := t.Cluster.Nodes[node]
 	r.Killed = victim.Name
 	var accepted atomic.Int64
-	half := make(chan struct{})
+	halfAccepted := make(chan struct{})
 	l, err := t.NewLoad(load.Options{Sessions: 12, Count: 2 * c.InboundLimit, Size: 2000, OnRecord: func(x load.Record) {
 		if x.Class == load.Acknowledged && accepted.Add(1) == c.InboundLimit/2 {
-			close(half)
+			close(halfAccepted)
 		}
 	}})
 	if err != nil {
 		return r, err
 	}
-	killing, stop := context.WithCancel(ctx)
+	killCtx, stop := context.WithCancel(ctx)
 	killed := make(chan struct{})
 	go func() {
 		defer close(killed)
 		select {
-		case <-half:
+		case <-halfAccepted:
 			victim.Kill()
-		case <-killing.Done():
+		case <-killCtx.Done():
 		}
 	}()
 	start := time.Now()

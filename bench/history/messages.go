@@ -46,16 +46,16 @@ type messageInfo struct {
 // info returns the attributes of the nth message.
 func (m *messageGenerator) info(n int) messageInfo {
 	number := n*m.Shards + int(m.shard) - 1
-	mixed := uint32(number) * 2654435761 // hash, so that consecutive messages differ
-	s := senders[mixed>>16%uint32(len(senders))]
-	domain := fmt.Sprintf("d%d.example", mixed%5000)
-	if mixed>>8%2 == 0 { // half of all mail goes to five domains
-		domain = fmt.Sprintf("mail%d.example", mixed%5)
+	hash := uint32(number) * 2654435761 // hash, so that consecutive messages differ
+	s := senders[hash>>16%uint32(len(senders))]
+	domain := fmt.Sprintf("d%d.example", hash%5000)
+	if hash>>8%2 == 0 { // half of all mail goes to five domains
+		domain = fmt.Sprintf("mail%d.example", hash%5)
 	}
 	o := messageInfo{
 		number: number, id: mail.NewMessageID(m.acceptedAt(n), m.shard, [5]byte{byte(n >> 24), byte(n >> 16), byte(n >> 8), byte(n), 7}),
-		from: mail.Address{Local: s.local, Domain: fmt.Sprintf("shop%d.example", mixed>>4%300)},
-		to:   mail.Address{Local: fmt.Sprintf("customer%d", mixed%2_000_000), Domain: domain}, subject: s.subject,
+		from: mail.Address{Local: s.local, Domain: fmt.Sprintf("shop%d.example", hash>>4%300)},
+		to:   mail.Address{Local: fmt.Sprintf("customer%d", hash%2_000_000), Domain: domain}, subject: s.subject,
 	}
 	if s.subject == senders[0].subject {
 		o.subject = fmt.Sprintf(s.subject, number, number/3)
@@ -78,43 +78,44 @@ const (
 
 // events returns all events of the nth message, from acceptance to completion.
 func (m *messageGenerator) events(n int) []event.Group {
-	o := m.info(n)
+	info := m.info(n)
 	at := m.acceptedAt(n)
 	node := fmt.Sprintf("n%d", m.shard%3+1)
-	by := event.Process{Node: node, Boot: 0x5eed5eed5eed}
+	process := event.Process{Node: node, Boot: 0x5eed5eed5eed}
 	groupAfter := func(after time.Duration, e event.Event) event.Group {
-		return event.Group{ID: o.id, At: at.Add(after), Events: []event.Event{e}}
+		return event.Group{ID: info.id, At: at.Add(after), Events: []event.Event{e}}
 	}
-	tried := func(number uint32, reply mail.Reply) event.Attempt {
-		host := "mx." + o.to.Domain
-		return event.Attempt{Number: number, Node: node, Router: "mx", Transport: "smtp", Host: host, IP: fmt.Sprintf("192.0.2.%d", len(host)+o.number%200),
+	newAttempt := func(number uint32, reply mail.Reply) event.Attempt {
+		host := "mx." + info.to.Domain
+		return event.Attempt{Number: number, Node: node, Router: "mx", Transport: "smtp", Host: host, IP: fmt.Sprintf("192.0.2.%d", len(host)+info.number%200),
 			TLS: "TLSv1.3 TLS_AES_128_GCM_SHA256 verified", Reply: reply, Duration: 40 * time.Millisecond}
 	}
-	all := []uint32{0}
+	recipients := []uint32{0}
 	groups := []event.Group{
 		groupAfter(0, &event.Accepted{
-			ID: o.id, Submitter: event.Submitter{Process: by, Seq: uint64(n)}, Subject: o.subject,
-			Client: event.Client{IP: fmt.Sprintf("198.51.100.%d", o.number%40), Helo: fmt.Sprintf("app%d.%s", o.number%40, o.from.Domain),
+			ID: info.id, Submitter: event.Submitter{Process: process, Seq: uint64(n)}, Subject: info.subject,
+			Client: event.Client{IP: fmt.Sprintf("198.51.100.%d", info.number%40), Helo: fmt.Sprintf("app%d.%s", info.number%40, info.from.Domain),
 				Listener: "mx", Protocol: "ESMTPS", TLS: "TLSv1.3 TLS_AES_128_GCM_SHA256"},
-			Envelope: mail.Envelope{From: o.from, Recipients: []mail.Recipient{{Address: o.to}}},
-			HeaderID: fmt.Sprintf("<m%d@%s>", o.number, o.from.Domain), Size: 1, Content: []byte("x"), Rules: []string{"trusted"},
-			Inputs: o.inputs(), AssignedApplication: mail.NamedApplication(o.from.Local),
+			Envelope: mail.Envelope{From: info.from, Recipients: []mail.Recipient{{Address: info.to}}},
+			HeaderID: fmt.Sprintf("<m%d@%s>", info.number, info.from.Domain), Size: 1, Content: []byte("x"), Rules: []string{"trusted"},
+			Inputs: info.inputs(), AssignedApplication: mail.NamedApplication(info.from.Local),
 			// Real digests are all different, and do not compress.
-			Digest: event.Digest{Sum: sha256.Sum256([]byte(o.id))},
+			Digest: event.Digest{Sum: sha256.Sum256([]byte(info.id))},
 		}),
-		groupAfter(0, &event.Claimed{Number: 1, Recipients: all, By: by}),
+		groupAfter(0, &event.Claimed{Number: 1, Recipients: recipients, By: process}),
 	}
 	number := uint32(1)
-	if o.number%deferred == 1 {
-		greylisted := mail.Reply{Code: 451, Enhanced: "4.7.1", Text: fmt.Sprintf("Greylisted, see ticket %d", o.number)}
-		groups = append(groups, groupAfter(0, &event.Deferred{Recipients: all, Attempt: tried(1, greylisted), Error: event.ErrorRecipient, Due: at}),
-			groupAfter(0, &event.Claimed{Number: 2, Recipients: all, By: by}))
+	// A fixed fraction of the messages is greylisted once, and another fails permanently.
+	if info.number%deferred == 1 {
+		greylisted := mail.Reply{Code: 451, Enhanced: "4.7.1", Text: fmt.Sprintf("Greylisted, see ticket %d", info.number)}
+		groups = append(groups, groupAfter(0, &event.Deferred{Recipients: recipients, Attempt: newAttempt(1, greylisted), Error: event.ErrorRecipient, Due: at}),
+			groupAfter(0, &event.Claimed{Number: 2, Recipients: recipients, By: process}))
 		number = 2
 	}
-	if o.number%rejected == 2 {
+	if info.number%rejected == 2 {
 		full := mail.Reply{Code: 552, Enhanced: "5.2.2", Text: "The mailbox is full"}
-		return append(groups, groupAfter(0, &event.Failed{Recipients: all, Attempt: tried(number, full), Error: event.ErrorRecipient}))
+		return append(groups, groupAfter(0, &event.Failed{Recipients: recipients, Attempt: newAttempt(number, full), Error: event.ErrorRecipient}))
 	}
-	okReply := mail.Reply{Code: 250, Enhanced: "2.0.0", Text: fmt.Sprintf("Ok: queued as 4X%xyZ", o.number)}
-	return append(groups, groupAfter(0, &event.Delivered{Recipients: all, Attempt: tried(number, okReply), DKIM: "mail._domainkey." + o.from.Domain}))
+	okReply := mail.Reply{Code: 250, Enhanced: "2.0.0", Text: fmt.Sprintf("Ok: queued as 4X%xyZ", info.number)}
+	return append(groups, groupAfter(0, &event.Delivered{Recipients: recipients, Attempt: newAttempt(number, okReply), DKIM: "mail._domainkey." + info.from.Domain}))
 }

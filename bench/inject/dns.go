@@ -52,7 +52,8 @@ func (n *DNSServer) Close() error {
 	return err
 }
 
-// serveDNS responds to MX and A queries, unless StopResponding is in effect.
+// serveDNS responds to MX and A queries, unless StopResponding is in effect. Every domain has the MX host mx.DOMAIN,
+// and every name has the address n.host. The client in n.denied gets NXDOMAIN.
 func (n *DNSServer) serveDNS(w dns.ResponseWriter, q *dns.Msg) {
 	if n.down.Load() || len(q.Question) != 1 {
 		return

@@ -149,7 +149,8 @@ func SweepLabs() error {
 	return errors.Join(errs...)
 }
 
-// isAbandonedLab reports whether name belongs to a lab whose process has exited.
+// isAbandonedLab reports whether name belongs to a lab whose process has exited. Such a name starts with labPrefix
+// and the process ID.
 func isAbandonedLab(name string) bool {
 	rest, ok := strings.CutPrefix(name, labPrefix)
 	digits := strings.IndexFunc(rest, func(r rune) bool { return r < '0' || r > '9' })

@@ -91,6 +91,7 @@ func (q *nfQueue) configure(setting ...netlinkAttribute) error {
 	if err != nil {
 		return fmt.Errorf("read the reply to an NFQUEUE setting: %w", err)
 	}
+	// The acknowledgment is an NLMSG_ERROR message: a 16-byte header with the type at offset 4, then 0 or a negative errno.
 	if n < 20 || binary.NativeEndian.Uint16(b[4:]) != unix.NLMSG_ERROR {
 		return errors.New("cannot parse the reply to an NFQUEUE setting")
 	}
@@ -127,6 +128,7 @@ func (q *nfQueue) readPackets(onPacket func(id uint32, size int)) {
 			return // no more packets, or the socket buffer overflowed
 		}
 		for m := b[:n]; len(m) >= headerSize; {
+			// A netlink message starts with its length (4 bytes) and type (2 bytes), and is padded to a multiple of 4.
 			length := int(binary.NativeEndian.Uint32(m))
 			if length < headerSize || length > len(m) {
 				break
@@ -141,7 +143,8 @@ func (q *nfQueue) readPackets(onPacket func(id uint32, size int)) {
 	}
 }
 
-// parsePacket extracts a packet's ID and length from its attributes.
+// parsePacket extracts a packet's ID and length from its attributes. Each netlink attribute has a length (2 bytes), a
+// type (2 bytes, of which the top two bits are flags) and a value, padded to a multiple of 4 bytes.
 func parsePacket(b []byte) (id uint32, size int, ok bool) {
 	for len(b) >= 4 {
 		length := int(binary.NativeEndian.Uint16(b))
@@ -153,6 +156,7 @@ func parsePacket(b []byte) (id uint32, size int, ok bool) {
 			id = binary.BigEndian.Uint32(b[4:])
 			ok = true
 		case kind == attrPayload && length >= 8:
+			// The total length is at offset 2 of the IPv4 header.
 			size = int(binary.BigEndian.Uint16(b[6:]))
 		}
 		b = b[min((length+3)&^3, len(b)):]

@@ -125,9 +125,10 @@ func (c *conn) sendEnvelope(o *Options, m message) result {
 			return result{stage: stageMail, err: err}
 		}
 	}
-	first := c.command(stageMail, "MAIL FROM:<", from, mailEnd)
-	if first.err != nil || (first.code/100 != 2 && !c.pipelining) {
-		return first
+	// Until a recipient is refused, this holds the reply to MAIL. With pipelining, c.command only reads the reply.
+	firstRefusal := c.command(stageMail, "MAIL FROM:<", from, mailEnd)
+	if firstRefusal.err != nil || (firstRefusal.code/100 != 2 && !c.pipelining) {
+		return firstRefusal
 	}
 	var refused []string
 	for _, a := range to {
@@ -137,22 +138,22 @@ func (c *conn) sendEnvelope(o *Options, m message) result {
 		}
 		if r.code/100 != 2 {
 			refused = append(refused, a)
-			if first.code/100 == 2 {
-				first = r
+			if firstRefusal.code/100 == 2 {
+				firstRefusal = r
 			}
 		}
 	}
 	if len(refused) == len(to) && !c.pipelining {
-		first.rejected = refused
-		return first
+		firstRefusal.rejected = refused
+		return firstRefusal
 	}
 	r := c.command(stageData, "DATA", "", "")
-	if r.err == nil && (len(refused) == len(to) || (first.code/100 != 2 && r.code != 354)) {
+	if r.err == nil && (len(refused) == len(to) || (firstRefusal.code/100 != 2 && r.code != 354)) {
 		// The earlier refusal is more informative than the reply to DATA.
-		r.stage = first.stage
-		r.text = first.text
+		r.stage = firstRefusal.stage
+		r.text = firstRefusal.text
 		if r.code != 354 {
-			r.code = first.code
+			r.code = firstRefusal.code
 		}
 	}
 	r.rejected = refused
@@ -171,7 +172,8 @@ func (c *conn) command(stage, verb, argument, end string) result {
 	return result{stage: stage, code: code, text: text, err: err}
 }
 
-// abortData sends a lone dot when the server accepted DATA but no recipient (RFC 2920, section 3.1).
+// abortData sends a lone dot when the server accepted DATA but no recipient (RFC 2920, section 3.1). The result keeps
+// the rejected recipients of r, and is a failure even if the server accepts the dot.
 func (c *conn) abortData(r result) result {
 	if _, err := c.nc.Write([]byte(".\r\n")); err != nil {
 		return result{stage: stageData, err: err}

@@ -61,6 +61,7 @@ func newContent(o Options) *content {
 	c.text = make([]byte, (o.Size/lineLength+1+spare)*lineLength)
 	var bits uint64
 	for i := range c.text {
+		// Each letter uses 6 random bits.
 		if i%10 == 0 { // 64 bits are ten letters
 			bits = random.Uint64()
 		}
@@ -88,7 +89,8 @@ func (c *content) sign(signer func(from, body string) (string, error)) error {
 	return nil
 }
 
-// message returns message n of a run.
+// message returns message n of a run. Its body is one of the presigned bodies if there are any, and otherwise a slice
+// of the random text that brings it to c.size.
 func (c *content) message(run string, n int64) message {
 	m := message{id: run + "-" + strconv.FormatInt(n, 10), to: c.to[n%int64(len(c.to))]}
 	listed := m.to[:min(len(m.to), 10)]
@@ -102,13 +104,14 @@ func (c *content) message(run string, n int64) message {
 		m.body = s.body
 		return m
 	}
+	// Multiplying by a prime makes consecutive messages start at distant lines of the text.
 	start := int(n*7919%spare) * lineLength
-	rest := max(c.size-len(m.head)-len("\r\n"), 1)
-	if c.text[start+rest-1] == '\r' { // never cut between CR and LF
-		rest--
+	bodyLength := max(c.size-len(m.head)-len("\r\n"), 1)
+	if c.text[start+bodyLength-1] == '\r' { // never cut between CR and LF
+		bodyLength--
 		m.tail = "x\r\n.\r\n"
 	}
-	m.body = c.text[start : start+rest]
+	m.body = c.text[start : start+bodyLength]
 	return m
 }
 

@@ -85,7 +85,8 @@ func (s *session) attempt(ctx context.Context, t *target, m message) result {
 	return r
 }
 
-// applyResult updates rec with an attempt's result and reports whether the outcome is final.
+// applyResult updates rec with an attempt's result and reports whether the outcome is final. It also counts failed
+// attempts, and moves to the next target after a lost or temporary reply to the final dot.
 func (s *session) applyResult(rec *Record, t *target, r result) bool {
 	rec.Refused = r.rejected
 	rec.SentAt = r.sent
@@ -96,6 +97,7 @@ func (s *session) applyResult(rec *Record, t *target, r result) bool {
 		rec.Reply = r.text
 	}
 	switch {
+	// The whole message was sent but no reply came, so it may have been accepted.
 	case r.err != nil && !r.sent.IsZero():
 		rec.Target = t.address
 		rec.Class = Unknown

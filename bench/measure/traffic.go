@@ -27,21 +27,23 @@ func ReadTraffic(ctx context.Context, addresses []string) (Traffic, error) {
 	return parseTraffic(string(text), addresses), nil
 }
 
-// parseTraffic parses ss output, keeping the connections with one end in addresses.
+// parseTraffic parses ss output, keeping the connections with one end in addresses. It returns the bytes sent for
+// each process and connection.
 func parseTraffic(text string, addresses []string) Traffic {
 	t := Traffic{}
 	for line := range strings.Lines(text) {
 		f := strings.Fields(line)
+		// Fields 3 and 4 are the local and peer addresses.
 		if len(f) < 6 || (!slices.Contains(addresses, f[3]) && !slices.Contains(addresses, f[4])) {
 			continue
 		}
 		_, after, _ := strings.Cut(line, "pid=")
-		id, _, _ := strings.Cut(after, ",")
-		pid, _ := strconv.Atoi(id)
+		pidText, _, _ := strings.Cut(after, ",")
+		pid, _ := strconv.Atoi(pidText)
 		_, after, _ = strings.Cut(line, "bytes_sent:")
-		sent, _, _ := strings.Cut(after, " ")
-		n, _ := strconv.ParseInt(sent, 10, 64)
-		t[flow{pid, f[3], f[4]}] += n
+		sentText, _, _ := strings.Cut(after, " ")
+		sentBytes, _ := strconv.ParseInt(sentText, 10, 64)
+		t[flow{pid, f[3], f[4]}] += sentBytes
 	}
 	return t
 }

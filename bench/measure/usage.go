@@ -58,6 +58,7 @@ func (g *Group) Usage() (Usage, error) {
 
 // cgroupCPU returns the CPU time used by the group's cgroup.
 func (g *Group) cgroupCPU() (time.Duration, error) {
+	// cgroup v1 reports nanoseconds in cpuacct.usage, and v2 reports microseconds in cpu.stat.
 	if !g.unified {
 		text, err := os.ReadFile(filepath.Join(g.dir, "cpuacct.usage"))
 		if err != nil {

@@ -21,6 +21,7 @@ func newAxis(values []float64, log bool) axis {
 			high = max(high, v)
 		}
 	}
+	// There is nothing to plot. A logarithmic axis cannot start at 0, so it starts at 0.1.
 	if high == 0 {
 		return axis{from: map[bool]float64{true: 0.1}[log], to: 1, log: log}
 	}
@@ -41,6 +42,7 @@ func tickStep(high float64) float64 {
 	raw := high / 5
 	unit := math.Pow(10, math.Floor(math.Log10(raw)))
 	for _, f := range []float64{1, 2, 5, 10} {
+		// The factor 1.001 tolerates floating-point error.
 		if raw <= f*unit*1.001 {
 			return f * unit
 		}
@@ -73,7 +75,7 @@ func (a axis) ticks() []float64 {
 	return out
 }
 
-// formatNumber formats a label with an SI suffix, such as 10k for 10,000.
+// formatNumber formats a label with an SI suffix, such as 10k for 10,000. Numbers below 10,000 have no suffix.
 func formatNumber(v float64) string {
 	for _, u := range []struct {
 		size float64

@@ -12,17 +12,18 @@ type BarChart struct {
 	Values        [][]float64
 }
 
-// WriteSVG renders the chart.
+// WriteSVG renders the chart. A negative value has no bar.
 func (b BarChart) WriteSVG(w io.Writer) error {
-	var all []float64
+	var values []float64
 	for _, group := range b.Values {
-		all = append(all, group...)
+		values = append(values, group...)
 	}
-	y := newAxis(all, b.LogY)
+	y := newAxis(values, b.LogY)
 	p := newCanvas(b.Title, "", b.YLabel)
 	p.grid(y)
 	groupWidth := float64(frameWidth) / float64(max(1, len(b.Groups)))
-	bar := groupWidth * 0.85 / float64(max(1, len(b.Names)))
+	// The bars fill 85% of a group's width, with equal margins on both sides.
+	barWidth := groupWidth * 0.85 / float64(max(1, len(b.Names)))
 	for g, name := range b.Groups {
 		start := marginLeft + groupWidth*(float64(g)+0.075)
 		p.text(start+groupWidth*0.425, marginTop+frameHeight+20, "middle", "#333333", "", name)
@@ -30,11 +31,12 @@ func (b BarChart) WriteSVG(w io.Writer) error {
 			if v < 0 {
 				continue
 			}
-			high := frameHeight * y.position(v)
-			at := start + bar*float64(i)
-			p.add(`<rect x="%.1f" y="%.1f" width="%.1f" height="%.1f" fill="%s"/>`, at, marginTop+frameHeight-high, bar*0.92, high, seriesColor(i))
-			if bar > 26 {
-				p.text(at+bar*0.46, marginTop+frameHeight-high-4, "middle", "#333333", `font-size="10"`, formatBarValue(v))
+			height := frameHeight * y.position(v)
+			left := start + barWidth*float64(i)
+			p.add(`<rect x="%.1f" y="%.1f" width="%.1f" height="%.1f" fill="%s"/>`, left, marginTop+frameHeight-height, barWidth*0.92, height, seriesColor(i))
+			// Narrower bars have no room for a label.
+			if barWidth > 26 {
+				p.text(left+barWidth*0.46, marginTop+frameHeight-height-4, "middle", "#333333", `font-size="10"`, formatBarValue(v))
 			}
 		}
 	}

@@ -131,6 +131,7 @@ func (r *Reports) faultsSection() string {
 	return joinParagraphs(describeFaultRuns(r.faults), strings.Join(notes, " "))
 }
 
+// faultTable returns a Markdown table of the acceptance gap and the failover time for each of selectedFaults.
 func (r *Reports) faultTable() string {
 	rows := rowsByFault(r.faults)
 	t := newMarkdownTable(2, "Fault", "Description", "Gap", "Failover")
@@ -141,6 +142,8 @@ func (r *Reports) faultTable() string {
 	return t.String()
 }
 
+// oneNodeTable returns a Markdown table of the failover time and the duplicates for each of oneNodeFaults that was
+// run.
 func (r *Reports) oneNodeTable() string {
 	rows := rowsByFault(r.faults)
 	t := newMarkdownTable(2, "Fault", "Description", "Another node delivered after", "Duplicates")

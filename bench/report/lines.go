@@ -33,7 +33,7 @@ type Mark struct {
 	Text string
 }
 
-// WriteSVG renders the chart.
+// WriteSVG writes the chart to w: the axes, a dashed vertical line for each mark, the series and the legend.
 func (l LineChart) WriteSVG(w io.Writer) error {
 	var xs, ys []float64
 	var names []string

@@ -56,30 +56,30 @@ func randomEdits(random *rand.Rand, n int, hops []string) []configEdit {
 	domain := pickRandom(random, testDomains)
 	sender := pickRandom(random, testSenders)
 	hop := pickRandom(random, hops)
-	do := pickRandom(random, []string{"reject", "defer", "hold", "discard"})
+	action := pickRandom(random, []string{"reject", "defer", "hold", "discard"})
 	size := 2000 + random.IntN(6000)
-	row := fmt.Sprintf
+	sprintf := fmt.Sprintf
 	return []configEdit{
-		{"routers", "", row(`{name: own, if: 'rcpt.domain == %q', hosts: [%q]}`, domain, hop)},
-		{"routers", "", row(`{name: bulk, if: 'sender == %q && message.size > %d', hosts: [%q]}`, sender, size, hop)},
-		{"routers", "", row(`{name: gone, if: 'rcpt.domain == %q && rcpt.local.startsWith("r")', redirect: {data: '":fail: closed"'}}`, domain)},
+		{"routers", "", sprintf(`{name: own, if: 'rcpt.domain == %q', hosts: [%q]}`, domain, hop)},
+		{"routers", "", sprintf(`{name: bulk, if: 'sender == %q && message.size > %d', hosts: [%q]}`, sender, size, hop)},
+		{"routers", "", sprintf(`{name: gone, if: 'rcpt.domain == %q && rcpt.local.startsWith("r")', redirect: {data: '":fail: closed"'}}`, domain)},
 		{"routers", "name: teams", `{name: teams, if: 'rcpt.local.startsWith("team-")', redirect: {data: '"c" + rcpt.local.substring(5) + "@campus.example"'}}`},
-		{"lookups", "name: routes", row(`{name: routes, pairs: "%s=%s"}`, domain, hop)},
-		{"lookups", "name: access", row(`{name: access, pairs: "%s=%s"}`, sender, pickRandom(random, []string{"REJECT", "DEFER", "HOLD", "DISCARD"}))},
-		{"rcpt", "", row(`{name: pair, if: 'sender == %q && rcpt.domain != %q', do: %s}`, sender, domain, do)},
-		{"rcpt", "name: closed", row(`{name: closed, if: 'rcpt.domain == %q', do: reject}`, domain)},
-		{"rcpt", "", row(`{name: mark, if: 'rcpt.domain == %q', headers_add: [%q]}`, domain, addedField)},
-		{"content", "", row(`{name: lead, if: 'rcpt.domain == %q', redirect: "d${rcpt.local}@else.example"}`, domain)},
-		{"connect", "", row(`{name: one, if: 'string(client.ip) == "127.0.0.%d"', do: reject}`, 2+random.IntN(5))},
-		{"content", "", row(`{name: words, if: 'header["Subject"] == %q', do: %s}`, pickRandom(random, testSubjects), do)},
-		{"content", "", row(`{name: size, if: 'message.size > %d && from == %q', do: %s}`, size, sender, do)},
+		{"lookups", "name: routes", sprintf(`{name: routes, pairs: "%s=%s"}`, domain, hop)},
+		{"lookups", "name: access", sprintf(`{name: access, pairs: "%s=%s"}`, sender, pickRandom(random, []string{"REJECT", "DEFER", "HOLD", "DISCARD"}))},
+		{"rcpt", "", sprintf(`{name: pair, if: 'sender == %q && rcpt.domain != %q', do: %s}`, sender, domain, action)},
+		{"rcpt", "name: closed", sprintf(`{name: closed, if: 'rcpt.domain == %q', do: reject}`, domain)},
+		{"rcpt", "", sprintf(`{name: mark, if: 'rcpt.domain == %q', headers_add: [%q]}`, domain, addedField)},
+		{"content", "", sprintf(`{name: lead, if: 'rcpt.domain == %q', redirect: "d${rcpt.local}@else.example"}`, domain)},
+		{"connect", "", sprintf(`{name: one, if: 'string(client.ip) == "127.0.0.%d"', do: reject}`, 2+random.IntN(5))},
+		{"content", "", sprintf(`{name: words, if: 'header["Subject"] == %q', do: %s}`, pickRandom(random, testSubjects), action)},
+		{"content", "", sprintf(`{name: size, if: 'message.size > %d && from == %q', do: %s}`, size, sender, action)},
 		{"content", "name: attachments", `{name: attachments, if: 'parts.exists(p, p.extension == "xlsm")', do: reject}`},
-		{"content", "", row(`{name: team, if: 'sender == %q && header["X-Team"] == "north"', do: reject}`, sender)},
-		{"rewrites", "name: renamed", row(`{name: renamed, if: 'address.domain == %q', to: 'address.local + "@campus.example"', in: [envelope]}`, domain)},
-		{"rewrites", "", row(`{name: masked, if: 'address.address == %q', to: '"office@corp.example"', in: [envelope]}`, sender)},
-		{"limits", "message:", row("message: %dB", size)},
-		{"rates", "", row(`{name: few%d, if: 'sender == %q', messages: %d/1h}`, n, sender, 5+random.IntN(20))},
-		{"rates", "", row(`{name: some%d, per: rcpt.domain, recipients: %d/1h}`, n, 10+random.IntN(60))},
+		{"content", "", sprintf(`{name: team, if: 'sender == %q && header["X-Team"] == "north"', do: reject}`, sender)},
+		{"rewrites", "name: renamed", sprintf(`{name: renamed, if: 'address.domain == %q', to: 'address.local + "@campus.example"', in: [envelope]}`, domain)},
+		{"rewrites", "", sprintf(`{name: masked, if: 'address.address == %q', to: '"office@corp.example"', in: [envelope]}`, sender)},
+		{"limits", "message:", sprintf("message: %dB", size)},
+		{"rates", "", sprintf(`{name: few%d, if: 'sender == %q', messages: %d/1h}`, n, sender, 5+random.IntN(20))},
+		{"rates", "", sprintf(`{name: some%d, per: rcpt.domain, recipients: %d/1h}`, n, 10+random.IntN(60))},
 	}
 }
 

@@ -20,18 +20,19 @@ const (
 // errCounters means that the counters row is missing or has an unknown format.
 var errCounters = errors.New("cannot decode the counters row")
 
-// updateCounters adjusts the counters row to match the copies.
+// updateCounters adjusts the counters row to match the copies. It sets the number of messages and the total size of
+// their content, and returns errCounters if the section has no such row.
 func (p *sectionPlan) updateCounters() error {
-	var bytes int64
+	var contentBytes int64
 	for _, g := range p.groups {
 		if g.rows != nil && g.prefix[0] == contentKeyPrefix {
-			g.each(p, func(times int64, r backupRow) { bytes += times * int64(len(r.value)) })
+			g.each(p, func(times int64, r backupRow) { contentBytes += times * int64(len(r.value)) })
 		}
 	}
 	for i := range p.groups {
 		if g := &p.groups[i]; g.rows == nil && len(g.single.key) == 1 && g.single.key[0] == countersKeyPrefix {
 			var err error
-			g.single.value, err = recount(g.single.value, int64(len(p.clones)), bytes)
+			g.single.value, err = recount(g.single.value, int64(len(p.clones)), contentBytes)
 			return err
 		}
 	}

@@ -46,21 +46,21 @@ func tokenOf(address string) string { return tokenPattern.FindString(address) }
 func pickRandom[T any](random *rand.Rand, items []T) T { return items[random.IntN(len(items))] }
 
 // generateMessages returns n random messages.
-func generateMessages(random *rand.Rand, n int) (all []testMessage) {
+func generateMessages(random *rand.Rand, n int) (messages []testMessage) {
 	for i := range n {
-		l := testMessage{client: byte(1 + random.IntN(6)), from: pickRandom(random, testSenders), announce: random.IntN(2) == 0}
+		message := testMessage{client: byte(1 + random.IntN(6)), from: pickRandom(random, testSenders), announce: random.IntN(2) == 0}
 		for j := range pickRandom(random, []int{1, 1, 1, 2, 4}) {
-			l.to = append(l.to, fmt.Sprintf("%sr%dx%d@%s", pickRandom(random, []string{"", "", "", "team-"}), i, j, pickRandom(random, testDomains)))
+			message.to = append(message.to, fmt.Sprintf("%sr%dx%d@%s", pickRandom(random, []string{"", "", "", "team-"}), i, j, pickRandom(random, testDomains)))
 		}
-		l.content = fmt.Sprintf("From: %s\r\nSubject: %s\r\nX-Team: %s\r\nContent-Type: multipart/mixed; boundary=b\r\n\r\n--b\r\n\r\n%s", l.from,
+		message.content = fmt.Sprintf("From: %s\r\nSubject: %s\r\nX-Team: %s\r\nContent-Type: multipart/mixed; boundary=b\r\n\r\n--b\r\n\r\n%s", message.from,
 			pickRandom(random, testSubjects), pickRandom(random, []string{"north", "south"}), strings.Repeat("A line of the text, as long as lines are.\r\n", random.IntN(200)))
 		if name := pickRandom(random, attachmentNames); name != "" {
-			l.content += "--b\r\nContent-Disposition: attachment; filename=" + name + "\r\n\r\ndata\r\n"
+			message.content += "--b\r\nContent-Disposition: attachment; filename=" + name + "\r\n\r\ndata\r\n"
 		}
-		l.content += "--b--\r\n"
-		all = append(all, l)
+		message.content += "--b--\r\n"
+		messages = append(messages, message)
 	}
-	return all
+	return messages
 }
 
 // outcomes maps each recipient token to the first digit of its reply and its deliveries.
@@ -85,6 +85,7 @@ func (m *testMessage) send(node string, seen outcomes) error {
 	}
 	c := textproto.NewConn(conn)
 	defer c.Close()
+	// command sends line, unless it is empty, and returns the first digit of the reply. After an error it returns 0.
 	command := func(line string) (class int) {
 		if err == nil && line != "" {
 			err = c.PrintfLine("%s", line)
@@ -112,6 +113,7 @@ func (m *testMessage) send(node string, seen outcomes) error {
 		class = command(m.content + ".")
 	}
 	for i, to := range m.to {
+		// An accepted recipient gets the reply to the final dot.
 		if classes[i] == 2 {
 			classes[i] = class
 		}

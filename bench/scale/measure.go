@@ -63,31 +63,31 @@ var errSearchTooSlow = errors.New("a search exceeded its time limit")
 func MeasureSearches(ctx context.Context, nodes []*harness.Node, samples []SampledMessage, to io.Writer) error {
 	w := tabwriter.NewWriter(to, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(w, "search\tfound\tmedian ms\tworst ms\tlimit\t")
-	late := false
-	for _, sort := range searchQueries {
+	tooSlow := false
+	for _, search := range searchQueries {
 		var latencies []time.Duration
-		var rows []int
-		for n, k := range samples {
-			var f searchResult
+		var matchCounts []int
+		for n, sample := range samples {
+			var result searchResult
 			start := time.Now()
-			err := nodes[n%len(nodes)].Query(ctx, &f, sort.args(k, withOtherSubject(k, samples))...)
+			err := nodes[n%len(nodes)].Query(ctx, &result, search.args(sample, withOtherSubject(sample, samples))...)
 			latencies = append(latencies, time.Since(start))
 			if err != nil {
 				return err
 			}
-			if len(f.Missing) > 0 {
-				return fmt.Errorf("%s: missing: %v", sort.name, f.Missing)
+			if len(result.Missing) > 0 {
+				return fmt.Errorf("%s: missing: %v", search.name, result.Missing)
 			}
-			rows = append(rows, len(f.Messages))
+			matchCounts = append(matchCounts, len(result.Messages))
 		}
 		slices.Sort(latencies)
-		slices.Sort(rows)
+		slices.Sort(matchCounts)
 		median := latencies[len(latencies)/2]
-		late = late || (sort.timeLimit > 0 && median > sort.timeLimit)
+		tooSlow = tooSlow || (search.timeLimit > 0 && median > search.timeLimit)
 		ms := func(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
-		fmt.Fprintf(w, "%s\t%d\t%.0f\t%.0f\t%.0f\t\n", sort.name, rows[len(rows)/2], ms(median), ms(latencies[len(latencies)-1]), ms(sort.timeLimit))
+		fmt.Fprintf(w, "%s\t%d\t%.0f\t%.0f\t%.0f\t\n", search.name, matchCounts[len(matchCounts)/2], ms(median), ms(latencies[len(latencies)-1]), ms(search.timeLimit))
 	}
-	if err := w.Flush(); err != nil || !late {
+	if err := w.Flush(); err != nil || !tooSlow {
 		return err
 	}
 	return errSearchTooSlow

@@ -112,21 +112,22 @@ func (c *backupCursor) takeHeader(magic string, fixed int) []byte {
 // takeBackupHeader consumes and returns everything before the first section of a backup that is not encrypted.
 func (c *backupCursor) takeBackupHeader() []byte {
 	const versionAt = len(backupMagic) - 1
-	all := c.rest
+	start := c.rest
 	c.takeHeader(backupMagic[:versionAt], backupFixed)
-	if c.failed || all[versionAt] < 1 || all[versionAt] > 3 {
+	if c.failed || start[versionAt] < 1 || start[versionAt] > 3 {
 		c.failed = true
 		return nil
 	}
-	if all[versionAt] >= 2 {
+	// Versions 2 and 3 each add a block that starts with its length and a checksum.
+	if start[versionAt] >= 2 {
 		length := binary.BigEndian.Uint32(c.take(4 + sumSize))
-		c.take(min(int(length), len(all)) + sumSize)
+		c.take(min(int(length), len(start)) + sumSize)
 	}
-	if all[versionAt] == 3 {
+	if start[versionAt] == 3 {
 		length := binary.BigEndian.Uint64(c.take(8 + sumSize))
-		c.take(int(min(length, uint64(len(all)))))
+		c.take(int(min(length, uint64(len(start)))))
 	}
-	return all[:len(all)-len(c.rest)]
+	return start[:len(start)-len(c.rest)]
 }
 
 // takeRows consumes the frames and trailer of a stream and returns their rows.

@@ -37,7 +37,8 @@ const (
 	maxSearchTime        = time.Second
 )
 
-// Run measures, prints the results, and fails if a limit is exceeded.
+// Run floods a new cluster with rejected recipients, and prints their disk usage, CPU time, search time and effect on
+// the relay rate. It fails if a limit is exceeded.
 func (c *RejectionsCommand) Run(ctx context.Context) error {
 	dir, err := os.MkdirTemp("", "refusals-")
 	if err != nil {
@@ -51,6 +52,7 @@ func (c *RejectionsCommand) Run(ctx context.Context) error {
 		return err
 	}
 	defer t.Close()
+	// This single rejection is the one that timeSearch looks for.
 	if err := sendRejected(ctx, t.Cluster.Nodes[0].SMTP, func() (string, bool) { return "ann@partner.example", false }); err != nil {
 		return err
 	}
@@ -58,19 +60,19 @@ func (c *RejectionsCommand) Run(ctx context.Context) error {
 	if err := floodRejections(ctx, t, c.Count, 0); err != nil {
 		return err
 	}
-	each := (trialCPU(t) - before) / time.Duration(c.Count)
-	found, err := timeSearch(ctx, t)
+	cpuPerRejection := (trialCPU(t) - before) / time.Duration(c.Count)
+	searchTime, err := timeSearch(ctx, t)
 	if err != nil {
 		return err
 	}
-	size := rejectionLogBytes(t)
-	fmt.Printf("%d rejections use %.1f MB on all disks, and %v of CPU time each\nfinding the rejection that preceded them takes %v (median of 5)\n", c.Count, float64(size)/1e6, each, found.Round(time.Millisecond))
-	share, uncertainty, err := c.measureRelayShare(ctx, t)
+	logBytes := rejectionLogBytes(t)
+	fmt.Printf("%d rejections use %.1f MB on all disks, and %v of CPU time each\nfinding the rejection that preceded them takes %v (median of 5)\n", c.Count, float64(logBytes)/1e6, cpuPerRejection, searchTime.Round(time.Millisecond))
+	relativeRate, standardError, err := c.measureRelayShare(ctx, t)
 	if err != nil {
 		return err
 	}
-	fmt.Printf("with that many rejections per hour, the relay rate is %.1f %% of the baseline (standard error %.1f, %d rounds)\n", 100*share, 100*uncertainty, c.Rounds)
-	if size > maxRejectionLogBytes || found > maxSearchTime || share < 1-maxRateLoss {
+	fmt.Printf("with that many rejections per hour, the relay rate is %.1f %% of the baseline (standard error %.1f, %d rounds)\n", 100*relativeRate, 100*standardError, c.Rounds)
+	if logBytes > maxRejectionLogBytes || searchTime > maxSearchTime || relativeRate < 1-maxRateLoss {
 		return errors.New("the rejections exceeded a cost limit")
 	}
 	return nil
@@ -84,6 +86,7 @@ func sendRejected(ctx context.Context, node string, next func() (from string, mo
 		if err != nil {
 			return err
 		}
+		// expect sends a command, unless format is empty, and reads one reply. It does nothing after an error.
 		expect := func(code int, format string, args ...any) {
 			if err == nil && format != "" {
 				err = conn.PrintfLine(format, args...)

@@ -32,7 +32,8 @@ const (
 // timeFlagLayout is the time format of the --until flag.
 const timeFlagLayout = "2006-01-02T15:04:05"
 
-// Run measures, prints the results, and fails if a limit is exceeded.
+// Run restores a day of history to a new cluster and times an impact preview while the cluster relays mail at half of
+// its maximum rate. It prints the results and fails if a limit is exceeded.
 func (c *ReplayCommand) Run(ctx context.Context) error {
 	dir, err := os.MkdirTemp("", "replay-")
 	if err != nil {
@@ -54,17 +55,18 @@ func (c *ReplayCommand) Run(ctx context.Context) error {
 	if err := WaitIndexed(ctx, t.Cluster.Nodes); err != nil { // wait for indexing to finish
 		return err
 	}
-	full, err := t.Load(ctx, load.Options{Duration: 15 * time.Second})
+	fullLoadReport, err := t.Load(ctx, load.Options{Duration: 15 * time.Second})
 	err = errors.Join(err, t.WaitEmpty(ctx))
 	if err != nil {
 		return err
 	}
-	elapsed, rate, err := c.previewUnderLoad(ctx, t, now, full.Rate/2)
+	elapsed, rate, err := c.previewUnderLoad(ctx, t, now, fullLoadReport.Rate/2)
 	if err != nil {
 		return err
 	}
-	fmt.Printf("replayed in %.0f s while relaying %.0f of the %.0f messages per second offered (%.1f %%); full load is %.0f\n", elapsed.Seconds(), rate, full.Rate/2, 200*rate/full.Rate, full.Rate)
-	if elapsed > maxReplayTime*time.Duration(c.Messages)/1_000_000 || rate < (1-maxThroughputLoss)*full.Rate/2 {
+	fmt.Printf("replayed in %.0f s while relaying %.0f of the %.0f messages per second offered (%.1f %%); full load is %.0f\n", elapsed.Seconds(), rate, fullLoadReport.Rate/2, 200*rate/fullLoadReport.Rate, fullLoadReport.Rate)
+	// maxReplayTime applies to a million messages.
+	if elapsed > maxReplayTime*time.Duration(c.Messages)/1_000_000 || rate < (1-maxThroughputLoss)*fullLoadReport.Rate/2 {
 		return errors.New("the impact preview took too long or slowed down new mail too much")
 	}
 	return nil

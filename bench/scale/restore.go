@@ -125,19 +125,20 @@ func (tb depthTestbed) waitUntilIdle(ctx context.Context, c *harness.ClusterSubj
 		idleTimeout = deferredIdleTimeout
 	}
 	start := time.Now()
-	before, err := totalCPU(c)
+	cpuBefore, err := totalCPU(c)
 	for err == nil && time.Since(start) < idleTimeout {
 		err = timeutil.SleepErr(ctx, 2*time.Second)
 		if err != nil {
 			break
 		}
-		var now time.Duration
-		now, err = totalCPU(c)
-		if err == nil && (now-before).Seconds()/2 < idleCPU*float64(len(c.Nodes)) {
+		var cpuNow time.Duration
+		cpuNow, err = totalCPU(c)
+		// Compare the cores used during the last 2 seconds with the idle threshold of all nodes.
+		if err == nil && (cpuNow-cpuBefore).Seconds()/2 < idleCPU*float64(len(c.Nodes)) {
 			tb.Logf(fmt.Sprintf("the nodes are idle after %.0f s", time.Since(start).Seconds()))
 			return nil
 		}
-		before = now
+		cpuBefore = cpuNow
 	}
 	if err == nil {
 		tb.Logf(fmt.Sprintf("the nodes are still busy after %s", idleTimeout))

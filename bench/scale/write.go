@@ -56,8 +56,9 @@ func (o *backupWriter) write(b []byte) {
 // writeSection writes a section with the pairs that rows yields. Their number and total size must match pairs
 // and size.
 func (o *backupWriter) writeSection(header []byte, pairs, size int64, rows func(pair func(backupRow))) error {
-	count := (pairs + pairsPerFrame - 1) / pairsPerFrame
-	length := int64(len(header)) + size + count*(4+sumSize) + streamTrailer
+	frames := (pairs + pairsPerFrame - 1) / pairsPerFrame
+	// Each frame adds a 4-byte length and a checksum.
+	length := int64(len(header)) + size + frames*(4+sumSize) + streamTrailer
 	o.write(appendSum(binary.BigEndian.AppendUint64([]byte{sectionTag}, uint64(length))))
 	o.write(header)
 	s := frameWriter{out: o, digest: sha256.New()}

@@ -84,7 +84,8 @@ func (a *admission) allowMessage(r Rate, now time.Time) bool {
 	return true
 }
 
-// isGreylisted reports whether the first attempt from sender to recipient was less than delay ago.
+// isGreylisted reports whether the first attempt from sender to recipient was less than delay ago. If there was none,
+// it records now as the first attempt.
 func (a *admission) isGreylisted(sender, recipient string, delay time.Duration, now time.Time) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

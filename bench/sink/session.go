@@ -318,6 +318,7 @@ func (s *session) consume(p []byte) {
 	if s.headComplete {
 		return
 	}
+	// The empty line that ends the header may start in the previous piece.
 	from := max(len(s.head)-3, 0)
 	s.head = append(s.head, p...)
 	if bytes.HasPrefix(s.head, []byte("\r\n")) || len(s.head) >= maxHead {
@@ -329,7 +330,8 @@ func (s *session) consume(p []byte) {
 	}
 }
 
-// finishMessage counts a complete message and replies according to the sink's mode.
+// finishMessage counts a complete message and replies according to the sink's mode. It returns an error if the
+// session must end or stall without a reply.
 func (s *session) finishMessage() error {
 	m := s.sink.Mode()
 	if m.Delay > 0 && !s.pause(time.Duration(m.Delay)) {
@@ -364,6 +366,7 @@ func (s *session) finishMessage() error {
 		return errClosed
 	case m.Action == Silent:
 		return errStalled
+	// Acknowledge the message without recording it, which simulates lost mail.
 	case m.DropEvery > 0 && s.sink.drops.Add(1)%m.DropEvery == 0:
 		tally.update(func(t *Stats) { t.Dropped++ })
 		s.reply("250 2.0.0 Ok")

@@ -112,7 +112,8 @@ func (t *tally) update(f func(*Stats)) {
 	f(&t.stats)
 }
 
-// splitLocked splits an ID such as "run-123" into the interned run and the number.
+// splitLocked splits an ID such as "run-123" into the interned run and the number. An ID without such a number is
+// interned whole, and its number is the constant plain.
 func (t *tally) splitLocked(id string) (run, number uint32) {
 	if i := strings.LastIndexByte(id, '-'); i > 0 {
 		n, err := strconv.ParseUint(id[i+1:], 10, 32)

@@ -85,6 +85,7 @@ func (r Report) Print(w io.Writer) error {
 	}
 	fmt.Fprintf(w, "seed %d: %d acknowledged, %d kills, %d restarts; refused, excluding sessions on the affected nodes: %d; longest time without 250: %.2f s; replicas that differ: %d\n",
 		r.Seed, r.Acknowledged, killed, len(r.Restarts)-killed, len(r.Refused), r.GapSeconds, r.Differences)
+	// Print only the first ten.
 	for i, rejection := range r.Refused {
 		if i == 10 {
 			break

@@ -122,7 +122,8 @@ func (r *Report) findClosest(logKeep int64, shards int) {
 	}
 }
 
-// bound returns the documented bound on a node's disk usage at a time of the run.
+// bound returns the documented bound on a node's disk usage at a time of the run, in bytes. The formula is in
+// docs/retention.md, "Disk usage".
 func (r *Report) bound(at time.Time, logKeep int64, shards int) int64 {
 	since := at.Add(-reclaimTime)
 	peaks := map[string]int64{}
@@ -131,15 +132,16 @@ func (r *Report) bound(at time.Time, logKeep int64, shards int) int64 {
 			peaks[s.Node] = max(peaks[s.Node], s.Queued)
 		}
 	}
-	var queue int64
+	var queueBytes int64
 	for _, peak := range peaks {
-		queue += peak
+		queueBytes += peak
 	}
 	// The rate is steady, so the history grows in proportion to time.
 	first := r.Samples[0].At.Add(-sampleInterval)
 	last := r.Samples[len(r.Samples)-1].At
-	history := int64(float64(r.Acknowledged*historyBytes) * at.Sub(first).Seconds() / last.Sub(first).Seconds())
-	bound := 2*(queue+history) + 3*logKeep + fixedBytes + r.Disk.Baseline // the baseline is the ballast
+	historySize := int64(float64(r.Acknowledged*historyBytes) * at.Sub(first).Seconds() / last.Sub(first).Seconds())
+	bound := 2*(queueBytes+historySize) + 3*logKeep + fixedBytes + r.Disk.Baseline // the baseline is the ballast
+	// The bound is higher if a node was down during the last reclaimTime.
 	if slices.ContainsFunc(r.Restarts, func(a NodeRestart) bool { return a.At.Before(at) && a.ReadyAt.After(since) }) {
 		bound += 4 * logKeep * int64(shards)
 	}

@@ -32,7 +32,8 @@ type HeapSeries struct {
 	Samples []HeapSample `json:"samples"`
 }
 
-// Check returns an error that lists every failed requirement.
+// Check returns an error that lists every failed requirement, or nil. A run passes if no mail was refused, the
+// delivery guarantees held, all replicas are identical, and no node leaked memory or exceeded machineBytes.
 func (r UptimeReport) Check() error {
 	var errs []error
 	if r.Refused > 0 || r.Acknowledged != r.Messages {
@@ -44,13 +45,14 @@ func (r UptimeReport) Check() error {
 	if r.Differences > 0 {
 		errs = append(errs, fmt.Errorf("%d replicas differ", r.Differences))
 	}
-	for _, s := range r.Nodes {
-		if growth := s.growth(liveBytes); growth > noiseBytes {
+	for _, node := range r.Nodes {
+		if growthBytes := node.growth(liveBytes); growthBytes > noiseBytes {
+			// The growth is measured over one third of the run, and so over a third of the messages.
 			errs = append(errs, fmt.Errorf("the live memory of %s keeps growing, by %d bytes per message; compare the heap profiles in --dir with go tool pprof -base",
-				s.Node, 3*growth/r.Messages))
+				node.Node, 3*growthBytes/r.Messages))
 		}
-		if s.peakResidentBytes() > machineBytes {
-			errs = append(errs, fmt.Errorf("%s used %.0f MB, which exceeds a 1 GB machine", s.Node, megabytes(s.peakResidentBytes())))
+		if node.peakResidentBytes() > machineBytes {
+			errs = append(errs, fmt.Errorf("%s used %.0f MB, which exceeds a 1 GB machine", node.Node, megabytes(node.peakResidentBytes())))
 		}
 	}
 	return errors.Join(errs...)

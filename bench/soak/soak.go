@@ -204,7 +204,8 @@ type outage struct {
 	at, duration time.Duration
 }
 
-// outages returns the planned stops in order of time. No restart falls into the long outage.
+// outages returns the planned stops in order of time. No restart falls into the long outage. The long outage kills
+// node 0 after a third of the run. The other stops are at every RestartInterval, on random nodes.
 func (o Options) outages() (plan []outage) {
 	random := rand.New(rand.NewPCG(o.Seed, 0))
 	long := outage{kill: true, at: o.Duration / 3, duration: o.LongOutage}

@@ -8,9 +8,9 @@ import (
 	"quorumta/bench/harness"
 )
 
-// InstallChecked installs Postfix with the site's checks: Dovecot for authentication, pypolicyd-spf, OpenDKIM
-// for verifying and signing, and OpenDMARC. Their resource usage is counted together. The site's DNS server
-// must listen on port 53.
+// InstallChecked installs Postfix with the checks in setup: Dovecot for authentication, pypolicyd-spf, OpenDKIM for
+// verifying and signing, and OpenDMARC. Their resource usage is counted together. The DNS server of setup must listen
+// on port 53.
 func InstallChecked(ctx context.Context, dir string, setup *CheckedSetup) (harness.SubjectKind, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -34,7 +34,7 @@ for s in dovecot/postfix dkim-verify dkim-sign dmarc; do
 done
 exec postfix -c "$0/etc" start-fg`
 
-// newCheckedPostfix configures Postfix and its helper daemons for the site's checks.
+// newCheckedPostfix configures Postfix and its helper daemons for the checks in setup.
 func newCheckedPostfix(r *sandbox, p harness.SubjectEnv, setup *CheckedSetup) (harness.Subject, error) {
 	s, address, err := newPeerSettings(p)
 	if err != nil {

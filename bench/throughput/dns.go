@@ -34,7 +34,7 @@ func (s *CheckedSetup) startDNS(address string, texts map[string]string) error {
 	return nil
 }
 
-// dnsResponse responds to q from texts, with NXDOMAIN for unknown names.
+// dnsResponse returns the response to q from the TXT records in texts, with NXDOMAIN for unknown names.
 func dnsResponse(q *dns.Msg, texts map[string]string) *dns.Msg {
 	const ttl = 3600
 	m := new(dns.Msg).SetReply(q)
@@ -50,6 +50,7 @@ func dnsResponse(q *dns.Msg, texts map[string]string) *dns.Msg {
 	text, known := texts[dns.CanonicalName(question.Name)]
 	if known && question.Qtype == dns.TypeTXT {
 		r := &dns.TXT{Hdr: dns.RR_Header{Name: question.Name, Rrtype: dns.TypeTXT, Class: dns.ClassINET, Ttl: ttl}}
+		// A string in a TXT record has at most 255 bytes (RFC 1035, section 3.3).
 		for ; len(text) > 255; text = text[255:] {
 			r.Txt = append(r.Txt, text[:255])
 		}
@@ -60,6 +61,7 @@ func dnsResponse(q *dns.Msg, texts map[string]string) *dns.Msg {
 	if !known {
 		m.Rcode = dns.RcodeNameError
 	}
+	// The SOA record allows the negative response to be cached (RFC 2308).
 	m.Ns = []dns.RR{&dns.SOA{Hdr: dns.RR_Header{Name: "example.", Rrtype: dns.TypeSOA, Class: dns.ClassINET, Ttl: ttl},
 		Ns: "ns.example.", Mbox: "hostmaster.example.", Serial: 1, Refresh: ttl, Retry: ttl, Expire: ttl, Minttl: ttl}}
 	return m

@@ -96,8 +96,8 @@ func (l *replicationLink) readAcks(r io.Reader) {
 	}
 }
 
-// followLink appends the messages received from another process to the journal and acknowledges them once they are
-// synced.
+// followLink appends the messages received from another process to log and acknowledges them once they are synced.
+// Each message has a 4-byte length prefix, and an acknowledgment is the 8-byte count of all messages synced so far.
 func followLink(ctx context.Context, nc net.Conn, log *appendLog) {
 	defer nc.Close()
 	defer context.AfterFunc(ctx, func() { nc.Close() })()

@@ -41,37 +41,39 @@ func (s *CheckedSetup) startMilter() error {
 	return nil
 }
 
-// serveMilter handles one milter connection from a relay.
+// serveMilter handles one milter connection from a relay. It accepts every message and adds a header with the size of
+// its body.
 func serveMilter(c net.Conn) error {
 	r := bufio.NewReaderSize(c, 64<<10)
-	size := 0
+	bodySize := 0
 	for {
+		// A packet starts with a 4-byte length, which includes the command byte that follows.
 		var head [5]byte
 		if _, err := io.ReadFull(r, head[:]); err != nil {
 			return err
 		}
-		n := int(binary.BigEndian.Uint32(head[:])) - 1
+		dataLength := int(binary.BigEndian.Uint32(head[:])) - 1
 		switch head[4] {
-		case 'O':
-			if err := negotiateMilter(c, r, n); err != nil {
+		case 'O': // option negotiation
+			if err := negotiateMilter(c, r, dataLength); err != nil {
 				return err
 			}
 			continue
-		case 'B':
-			size += n
-		case 'E':
-			field := "h" + milterHeader + "\x00" + strconv.Itoa(size) + "\x00"
+		case 'B': // body chunk
+			bodySize += dataLength
+		case 'E': // end of message: reply with "add header" (h) and "continue" (c)
+			field := "h" + milterHeader + "\x00" + strconv.Itoa(bodySize) + "\x00"
 			resp := append(binary.BigEndian.AppendUint32(nil, uint32(len(field))), field...)
 			if _, err := c.Write(append(resp, 0, 0, 0, 1, 'c')); err != nil {
 				return err
 			}
-			size = 0
-		case 'A':
-			size = 0
-		case 'Q':
+			bodySize = 0
+		case 'A': // abort
+			bodySize = 0
+		case 'Q': // quit
 			return nil
 		}
-		if _, err := r.Discard(n); err != nil {
+		if _, err := r.Discard(dataLength); err != nil {
 			return err
 		}
 	}
@@ -84,9 +86,11 @@ func negotiateMilter(c net.Conn, r io.Reader, n int) error {
 	if _, err := io.ReadFull(r, offer); err != nil {
 		return err
 	}
+	// The offer has three 4-byte fields: version, actions and protocol flags.
 	if n < 12 || binary.BigEndian.Uint32(offer[8:])&noReplyFlags != noReplyFlags {
 		return fmt.Errorf("the relay requires a reply to every milter command")
 	}
+	// The length, 13, covers the command byte and the same three fields.
 	resp := []byte{0, 0, 0, 13, 'O'}
 	for _, v := range []uint32{milterVersion, actionAddHeaders, noReplyFlags} {
 		resp = binary.BigEndian.AppendUint32(resp, v)

@@ -107,7 +107,8 @@ func (r *featureRelay) createPostfix() (err error) {
 	return err
 }
 
-// createCluster configures a cluster with all its interfaces, and links its commands into the relay's directory.
+// createCluster configures a cluster with all its interfaces, and links its commands into the relay's directory. It
+// also creates an API key and the client configuration, and stores the cluster in r without starting it.
 func (r *featureRelay) createCluster(ctx context.Context) error {
 	o := r.o.Cluster
 	binary, err := filepath.Abs(o.Binary)

@@ -63,6 +63,7 @@ func (s *SubmissionSetup) writeTables() error {
 				}
 				switch {
 				case strings.HasPrefix(table, "nets"):
+					// 198.18.0.0/15 is reserved for benchmarks (RFC 2544).
 					fmt.Fprintf(&b, "198.%d.%d.0/24 REJECT\n", 18+k, i)
 				case strings.HasPrefix(table, "hosts") || i%2 == 0:
 					fmt.Fprintf(&b, "%s-%d.example REJECT\n", table, i)

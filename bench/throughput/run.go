@@ -151,16 +151,16 @@ func sinkMode(c Workload, o Options) sink.Mode {
 }
 
 // sendWorkload runs the load and waits for the acknowledged mail to arrive. relayRate is as in Result, or 0 with HopRefuses.
-func sendWorkload(ctx context.Context, s harness.Subject, h *Hop, c Workload, o Options) (r load.Report, relayRate float64, err error) {
+func sendWorkload(ctx context.Context, s harness.Subject, h *Hop, workload Workload, o Options) (r load.Report, relayRate float64, err error) {
 	l, err := load.New(load.Options{
-		Targets: s.Addresses(), Sessions: c.Sessions, Rate: c.Rate, Duration: o.Duration, Count: o.Count, Size: c.Size,
-		PerConnection: c.PerConnection, ConnectTimeout: 30 * time.Second, CommandTimeout: time.Minute,
+		Targets: s.Addresses(), Sessions: workload.Sessions, Rate: workload.Rate, Duration: o.Duration, Count: o.Count, Size: workload.Size,
+		PerConnection: workload.PerConnection, ConnectTimeout: 30 * time.Second, CommandTimeout: time.Minute,
 		DotTimeout: 2 * time.Minute, Sign: o.Sign, Dial: o.Dial,
 	})
 	if err != nil {
 		return r, 0, err
 	}
-	seen := h.Stats().Recipients
+	recipientsBefore := h.Stats().Recipients
 	r = l.Run(ctx)
 	if r.Acknowledged == 0 {
 		return r, 0, fmt.Errorf("nothing was accepted: %v", r.Rejections[:min(1, len(r.Rejections))])
@@ -168,12 +168,12 @@ func sendWorkload(ctx context.Context, s harness.Subject, h *Hop, c Workload, o 
 	if o.HopRefuses {
 		return r, 0, nil
 	}
-	last, arrived := h.Wait(ctx, seen, c.awaited(r.Acknowledged), arrivalStallTimeout, o.Drain)
+	lastArrival, arrived := h.Wait(ctx, recipientsBefore, workload.awaited(r.Acknowledged), arrivalStallTimeout, o.Drain)
 	select {
 	case <-time.After(settleTime):
 	case <-ctx.Done():
 	}
-	return r, float64(arrived) / last.Sub(r.Started).Seconds(), nil
+	return r, float64(arrived) / lastArrival.Sub(r.Started).Seconds(), nil
 }
 
 // usages returns the resource usage of each of the subject's groups.

@@ -96,7 +96,7 @@ func (s *baselineServer) acceptMessage(ctx context.Context, r *bufio.Reader, env
 // readContent reads through the final dot. It keeps that dot and all dot-stuffing, so that the content can be
 // forwarded unchanged.
 func readContent(r *bufio.Reader) ([]byte, error) {
-	end := []byte("\r\n.\r\n")
+	terminator := []byte("\r\n.\r\n")
 	content := make([]byte, 0, 12<<10)
 	for {
 		if _, err := r.Peek(1); err != nil {
@@ -105,9 +105,10 @@ func readContent(r *bufio.Reader) ([]byte, error) {
 		chunk, _ := r.Peek(r.Buffered())
 		before := len(content)
 		content = append(content, chunk...)
-		from := max(0, before-len(end)+1)
-		i := bytes.Index(content[from:], end)
-		if before == 0 && bytes.HasPrefix(content, end[2:]) { // no content at all
+		// The terminator may start in the previous chunk.
+		from := max(0, before-len(terminator)+1)
+		i := bytes.Index(content[from:], terminator)
+		if before == 0 && bytes.HasPrefix(content, terminator[2:]) { // no content at all
 			_, err := r.Discard(3)
 			return content[:3], err
 		}
@@ -115,9 +116,9 @@ func readContent(r *bufio.Reader) ([]byte, error) {
 			_, _ = r.Discard(len(chunk)) // already buffered
 			continue
 		}
-		whole := from + i + len(end)
-		_, err := r.Discard(whole - before)
-		return content[:whole], err
+		totalLength := from + i + len(terminator)
+		_, err := r.Discard(totalLength - before)
+		return content[:totalLength], err
 	}
 }
 

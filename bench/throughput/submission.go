@@ -8,8 +8,8 @@ import (
 	"quorumta/bench/harness"
 )
 
-// InstallSubmission installs Postfix with the site's rules and Dovecot for authentication. Their resource
-// usage is counted together.
+// InstallSubmission installs Postfix with the rules in setup and Dovecot for authentication. Their resource usage is
+// counted together.
 func InstallSubmission(ctx context.Context, dir string, setup *SubmissionSetup) (harness.SubjectKind, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -27,7 +27,7 @@ const startWithDovecot = `dovecot -F -c "$0/dovecot.conf" &
 until [ -S /run/dovecot/postfix ]; do sleep 0.05; done
 exec postfix -c "$0/etc" start-fg`
 
-// newSubmissionPostfix configures Postfix and Dovecot for the site.
+// newSubmissionPostfix configures Postfix and Dovecot with the rules and accounts in setup.
 func newSubmissionPostfix(r *sandbox, p harness.SubjectEnv, setup *SubmissionSetup) (harness.Subject, error) {
 	s, address, err := newPeerSettings(p)
 	if err != nil {

@@ -22,6 +22,7 @@ import (
 	"golang.org/x/mod/module"
 )
 
+// main changes the path of the module in the current directory to its argument.
 func main() {
 	if len(os.Args) != 2 {
 		fmt.Fprintln(os.Stderr, "usage: go run ./deploy/rename MODULE-PATH")

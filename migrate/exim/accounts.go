@@ -25,13 +25,14 @@ func expandAccountPath(t expansionText, a migrate.Account) (string, bool) {
 	return b.String(), true
 }
 
-// convertForwardRouter converts a redirect router that reads a file of each local account, such as .forward.
-// It returns false for any other router.
+// convertForwardRouter converts a redirect router that reads a file of each local account, such as .forward. It
+// returns false for any other router. Otherwise it adds the outcome to the report, and marks the router's options as
+// needing no report lines.
 func (c *conversion) convertForwardRouter(d driverConfig, cond migrate.Expression) ([]migrate.Mapping, bool) {
 	o, ok := findOption(d.Options, "file")
-	local, _ := findOption(d.Options, "check_local_user")
+	checkLocalUser, _ := findOption(d.Options, "check_local_user")
 	t, err := parseExpansion(o.Value)
-	if _, isExpanded := expandAccountPath(t, migrate.Account{}); !ok || err != nil || !isExpanded || local.Value != "true" {
+	if _, isExpanded := expandAccountPath(t, migrate.Account{}); !ok || err != nil || !isExpanded || checkLocalUser.Value != "true" {
 		return nil, false
 	}
 	rows, outcome, reason := c.result.ForwardRouters(d.Name, cond, c.qualifyDomain(), func(a migrate.Account) string {

@@ -126,10 +126,10 @@ var actionByVerb = map[string]string{"accept": "accept", "deny": "reject", "drop
 // convertStatements converts the statements of an ACL to steps.
 func (c *conversion) convertStatements(a *aclConfig, stage string) []migrate.Step {
 	var steps []migrate.Step
-	open := migrate.Always() // true for mail that no earlier statement has decided
+	undecided := migrate.Always() // true for mail that no earlier statement has decided
 	defer clear(c.knownVars)
 	for _, s := range a.Statements {
-		b := &stepBuilder{conversion: c, aclStatement: s, stage: stage, cond: migrate.Always(), reachable: open}
+		b := &stepBuilder{conversion: c, aclStatement: s, stage: stage, cond: migrate.Always(), reachable: undecided}
 		b.step = migrate.Step{Name: fmt.Sprintf("%s %d", s.Verb, s.Number), Action: actionByVerb[s.Verb]}
 		// Convert ratelimit last, because it counts only mail that meets all other conditions.
 		isRate := func(o configOption) bool { return o.Name == "ratelimit" }
@@ -140,14 +140,15 @@ func (c *conversion) convertStatements(a *aclConfig, stage string) []migrate.Ste
 				c.caveats = nil
 			}
 		}
-		more := b.finish()
-		for i := range more {
-			more[i].Source = migrate.ReportEntry{File: s.File, Line: s.Number, Option: s.Text}
+		statementSteps := b.finish()
+		for i := range statementSteps {
+			statementSteps[i].Source = migrate.ReportEntry{File: s.File, Line: s.Number, Option: s.Text}
 		}
-		steps = append(steps, more...)
-		for _, step := range more {
+		steps = append(steps, statementSteps...)
+		for _, step := range statementSteps {
+			// Mail that matches a step with a fixed, final action reaches no later statement.
 			if step.Action != "" && step.Verdict.Text == "" && !step.Continues {
-				open = migrate.And(open, migrate.Not(step.If))
+				undecided = migrate.And(undecided, migrate.Not(step.If))
 			}
 		}
 	}
@@ -228,24 +229,26 @@ func (b *stepBuilder) reportUnconvertible(o configOption, reason error) (omitted
 	return omitted
 }
 
-// finish returns the steps for the statement, after all its options have been added.
+// finish returns the steps for the statement, after all its options have been added. It also reports the statement
+// and any conditions that cannot be converted. Unless the statement is omitted because of them, they turn it into a
+// placeholder step.
 func (b *stepBuilder) finish() []migrate.Step {
 	defer b.reportConverted(configOption{configLine: b.configLine}, "policy."+b.stage) // unless the line is already in the report
 	if b.handledElsewhere {
 		return b.extra
 	}
 	if len(b.failures) > 0 && b.cond.IsNever() && b.Verb != "require" { // the statement never matches
-		for _, w := range b.failures {
-			b.reportConverted(w.option, migrate.NotNeededPrefix+"the statement never matches")
+		for _, failure := range b.failures {
+			b.reportConverted(failure.option, migrate.NotNeededPrefix+"the statement never matches")
 		}
 		return b.extra
 	}
 	if len(b.failures) > 0 {
-		leave := b.Verb == "accept" || b.Verb == "discard" || b.Verb == "warn"
-		for _, w := range b.failures {
-			leave = b.reportUnconvertible(w.option, w.err) || leave
+		omit := b.Verb == "accept" || b.Verb == "discard" || b.Verb == "warn"
+		for _, failure := range b.failures {
+			omit = b.reportUnconvertible(failure.option, failure.err) || omit
 		}
-		if leave {
+		if omit {
 			return b.extra
 		}
 		cond := b.cond
@@ -264,6 +267,7 @@ func (b *stepBuilder) finish() []migrate.Step {
 		b.step.Effects = b.step.Effects.With("on_error", "skip")
 	}
 	if b.Verb == "require" {
+		// "require" rejects the mail that fails its conditions.
 		b.cond = migrate.Not(b.cond)
 	}
 	if b.beforeEndpass != nil { // a condition that fails after endpass rejects the mail

@@ -85,6 +85,7 @@ func (b *stepBuilder) convertGenericCondition(o configOption, s scope) (migrate.
 	if err != nil || b.Verb != "deny" || !o.Not || len(b.result.Logins) == 0 {
 		return e, err
 	}
+	// Recognize a test that the login is in a comma-separated list that is looked up by the sender or From address.
 	table, _, isList := strings.Cut(e.Text, `.split(",").exists(x, x.trim()`)
 	if !isList || !strings.HasPrefix(table, "lookups.") || (!strings.HasSuffix(e.Text, "== client.login.lowerAscii())") && !strings.HasSuffix(e.Text, "== client.login)")) {
 		return e, nil
@@ -114,7 +115,8 @@ func withoutKey(r migrate.Mapping, name string) migrate.Mapping {
 	return rest
 }
 
-// convertVerify converts the verify condition, which checks an address or the client.
+// convertVerify converts the verify condition, which checks an address or the client. It returns an empty expression
+// if it uses the routers' rejection of the recipient instead of a condition.
 func (b *stepBuilder) convertVerify(o configOption) (migrate.Expression, error) {
 	if e, err := b.scope().compileString(o.Value); err == nil {
 		if text, isConstant := e.Constant(); isConstant {
@@ -174,16 +176,17 @@ func (b *stepBuilder) convertDNSLists(o configOption) (migrate.Expression, error
 		b.addCaveat(migrate.MorePermissive, "a DNS list that does not respond is treated as listing nobody")
 	}
 	for _, member := range splitList(o.Value, ':') {
-		zone, key, keyed := strings.Cut(member, "/")
+		// An entry has the form zone[=reply,reply][/key].
+		zone, key, hasKey := strings.Cut(member, "/")
 		if strings.HasPrefix(zone, "+") { // an option for how to treat failed lookups
 			continue
 		}
-		zone, replies, picked := strings.Cut(zone, "=")
+		zone, replies, hasReplies := strings.Cut(zone, "=")
 		if strings.ContainsAny(zone, "&!,$< ") || strings.HasPrefix(key, "<") || strings.HasPrefix(replies, "=") {
 			return condition, fmt.Errorf("this form of DNS list entry cannot be converted (%s)", member)
 		}
 		subject := migrate.Member("client.ip")
-		if keyed {
+		if hasKey {
 			var err error
 			subject, err = b.scope().compileString(key)
 			if err != nil {
@@ -192,7 +195,7 @@ func (b *stepBuilder) convertDNSLists(o configOption) (migrate.Expression, error
 		}
 		for reply := range strings.SplitSeq(replies, ",") {
 			list := zone
-			if picked {
+			if hasReplies {
 				list += "=" + strings.TrimSpace(reply)
 			}
 			condition = migrate.Or(condition, migrate.Relation(migrate.Function("dnsbl", migrate.Text(list), subject), "!=", migrate.Text("")))
@@ -203,33 +206,34 @@ func (b *stepBuilder) convertDNSLists(o configOption) (migrate.Expression, error
 
 // convertRateLimit converts the ratelimit condition to an entry in rates, and returns an empty expression.
 func (b *stepBuilder) convertRateLimit(o configOption) (migrate.Expression, error) {
+	// The value has the form limit / period / options / key.
 	parts := strings.Split(o.Value, "/")
 	if len(parts) < 2 || o.Not || len(b.failures) > 0 || (b.Verb != "deny" && b.Verb != "drop" && b.Verb != "defer") {
 		return migrate.Expression{}, fmt.Errorf("ratelimit = %s cannot be converted", o.Value)
 	}
-	counts := "messages"
-	per := migrate.Member("string(client.ip)")
+	unit := "messages"
+	keyExpr := migrate.Member("string(client.ip)")
 	for _, part := range parts[2:] {
 		part = strings.TrimSpace(part)
 		switch part {
 		case "strict", "leaky", "per_mail", "readonly", "noupdate": // these do not affect the converted rate limit
 		case "per_rcpt":
-			counts = "recipients"
+			unit = "recipients"
 		case "per_conn":
-			counts = "connections"
+			unit = "connections"
 		default:
 			var err error
 			if strings.HasPrefix(part, "per_") {
-				return per, fmt.Errorf("the ratelimit option %s cannot be converted", part)
+				return keyExpr, fmt.Errorf("the ratelimit option %s cannot be converted", part)
 			}
-			per, err = b.scope().compileString(part)
+			keyExpr, err = b.scope().compileString(part)
 			if err != nil {
-				return per, err
+				return keyExpr, err
 			}
 		}
 	}
-	row := migrate.Mapping{}.With("name", fmt.Sprintf("rate_%d", o.Number)).WithSource(migrate.ReportEntry{File: o.File, Line: o.Number, Option: o.Text}).WithCondition(migrate.And(b.reachable, b.cond)).With("per", per.Text).
-		With(counts, strings.TrimSpace(parts[0])+"/"+strings.TrimSpace(parts[1]))
+	row := migrate.Mapping{}.With("name", fmt.Sprintf("rate_%d", o.Number)).WithSource(migrate.ReportEntry{File: o.File, Line: o.Number, Option: o.Text}).WithCondition(migrate.And(b.reachable, b.cond)).With("per", keyExpr.Text).
+		With(unit, strings.TrimSpace(parts[0])+"/"+strings.TrimSpace(parts[1]))
 	if b.step.Action == "reject" {
 		row = row.With("do", "reject")
 	}
@@ -237,9 +241,9 @@ func (b *stepBuilder) convertRateLimit(o configOption) (migrate.Expression, erro
 		if m.Name != "message" {
 			continue
 		}
-		limited := b.scope()
-		limited.names = map[string]migrate.Expression{"sender_rate": migrate.Member("rates." + row.Get("name").(string) + ".used")}
-		if e, err := limited.compileString(m.Value); err == nil {
+		messageScope := b.scope()
+		messageScope.names = map[string]migrate.Expression{"sender_rate": migrate.Member("rates." + row.Get("name").(string) + ".used")}
+		if e, err := messageScope.compileString(m.Value); err == nil {
 			row = row.With("reply", replyTemplate(b.step.Action, e))
 		}
 	}
@@ -261,6 +265,7 @@ func (b *stepBuilder) convertNestedACL(o configOption) (migrate.Expression, erro
 	}
 	b.depth++
 	defer func() { b.depth-- }()
+	// An ACL ends with an implicit deny, and earlier statements take precedence, so the condition is built from the end.
 	condition := migrate.Never()
 	for i := len(a.Statements) - 1; i >= 0; i-- {
 		s := &stepBuilder{conversion: b.conversion, aclStatement: a.Statements[i], stage: b.stage, cond: migrate.Always(), reachable: migrate.Always()}

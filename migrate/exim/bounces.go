@@ -13,7 +13,9 @@ var warningTimes = lazyregexp.New(`^(\s*[1-9]\d*[mhd]\s*(:|$))*$`)
 // convertBounces converts the settings for bounces and delay warnings. As in Exim, an undeliverable bounce is
 // frozen.
 func (c *conversion) convertBounces() {
+	// 24h, and 100K below, are Exim's defaults.
 	warnings := []string{"24h"}
+	// An empty or zero time disables the warnings.
 	if o, set := findOption(c.file.Main, "delay_warning"); set && strings.Trim(o.Value, "0smhdw") == "" {
 		warnings = []string{}
 		c.reportConverted(o, "dsn.warn_after")
@@ -22,13 +24,13 @@ func (c *conversion) convertBounces() {
 		c.reportConverted(o, "dsn.warn_after")
 	}
 	dsn := migrate.Mapping{{Name: "warn_after", Value: warnings}}
-	full := true
+	returnsFullMessage := true
 	for _, name := range []string{"bounce_return_message", "bounce_return_body"} {
 		o, set := findOption(c.file.Main, name)
-		full = full && (!set || isTrue(o.Value))
+		returnsFullMessage = returnsFullMessage && (!set || isTrue(o.Value))
 		c.reportConverted(o, "dsn.return")
 	}
-	if full {
+	if returnsFullMessage {
 		limit := "100K"
 		if o, set := findOption(c.file.Main, "bounce_return_size_limit"); set && limitValue.MatchString(o.Value) {
 			limit = o.Value

@@ -13,10 +13,11 @@ const commandKey = "listeners[].submission.sendmail"
 
 // commandSettings converts the options that determine the sender, headers and recipients of local programs' mail.
 func (c *conversion) commandSettings() migrate.Mapping {
-	flag := func(name string, otherwise bool) bool {
+	// flag returns a boolean option or its default, and reports the option as converted.
+	flag := func(name string, defaultValue bool) bool {
 		o, set := findOption(c.file.Main, name)
 		c.reportConverted(o, "converted to "+commandKey)
-		return (set && isTrue(o.Value)) || (!set && otherwise)
+		return (set && isTrue(o.Value)) || (!set && defaultValue)
 	}
 	senders, _ := findOption(c.file.Main, "untrusted_set_sender")
 	if senders.Value != "" && senders.Value != "*" {

@@ -51,28 +51,30 @@ var captureCall = lazyregexp.New(`^(.*\.replaceMatches\(.*, )"([^"\\]*\$\d[^"\\]
 // mergeCaptures merges adjacent captures of the same match, and any literal between them, into one
 // replaceMatches call.
 func mergeCaptures(parts []migrate.Expression) []migrate.Expression {
-	var list []migrate.Expression
+	var merged []migrate.Expression
 	for _, e := range parts {
-		next := captureCall.FindStringSubmatch(e.Text)
-		for back := 1; next != nil && back <= 2 && back <= len(list); back++ {
-			before := captureCall.FindStringSubmatch(list[len(list)-back].Text)
+		// Group 1 is the call up to its last argument, and group 2 is that argument, the replacement.
+		current := captureCall.FindStringSubmatch(e.Text)
+		// The previous capture is either the last part, or is followed by one literal.
+		for distance := 1; current != nil && distance <= 2 && distance <= len(merged); distance++ {
+			previous := captureCall.FindStringSubmatch(merged[len(merged)-distance].Text)
 			between := ""
-			if back == 2 {
+			if distance == 2 {
 				var ok bool
-				between, ok = list[len(list)-1].Constant()
+				between, ok = merged[len(merged)-1].Constant()
 				if !ok || strings.ContainsAny(between, `$"\\`) {
 					break
 				}
 			}
-			if before != nil && before[1] == next[1] {
-				list = list[:len(list)-back]
-				e = migrate.Member(next[1] + migrate.Text(before[2]+between+next[2]).Text + ")")
+			if previous != nil && previous[1] == current[1] {
+				merged = merged[:len(merged)-distance]
+				e = migrate.Member(current[1] + migrate.Text(previous[2]+between+current[2]).Text + ")")
 				break
 			}
 		}
-		list = append(list, e)
+		merged = append(merged, e)
 	}
-	return list
+	return merged
 }
 
 // mergeAddresses replaces each sequence X.local, "@", X.domain in parts with X.address.
@@ -182,6 +184,7 @@ func (s scope) compileOperator(n expansionNode) (migrate.Expression, error) {
 	if n.Name == "eval" || n.Name == "eval10" {
 		return s.compileArithmetic(t)
 	}
+	// The parts of the From address are available as variables.
 	if len(t) == 1 && t[0].Kind == nodeVariable && isHeaderVariable(t[0].Name) && strings.EqualFold(t[0].Name[strings.IndexByte(t[0].Name, '_')+1:], "from") {
 		switch n.Name {
 		case "address":
@@ -197,6 +200,7 @@ func (s scope) compileOperator(n expansionNode) (migrate.Expression, error) {
 		return e, err
 	}
 	if strings.HasPrefix(e.Text, "header[") && (n.Name == "address" || n.Name == "domain" || n.Name == "local_part") {
+		// Reduce "Name <address>" to the address.
 		e = e.Call("replaceMatches", migrate.Text("^.*<(.*)>.*$"), migrate.Text("$1"))
 	}
 	base, isAddress := strings.CutSuffix(e.Text, ".address")
@@ -393,10 +397,11 @@ func (s scope) compileExtract(n expansionNode) (migrate.Expression, error) {
 		if err != nil {
 			return e, err
 		}
+		// Appending i separators ensures that field i exists.
 		field := migrate.Concat(e, migrate.Text(strings.Repeat(separator[:1], i))).Call("split", migrate.Text(separator[:1])).Index(i - 1)
-		yes := s
-		yes.value = field
-		then, otherwise, err := s.compileBranches(n, 3, yes)
+		successScope := s
+		successScope.value = field
+		then, otherwise, err := s.compileBranches(n, 3, successScope)
 		if err != nil || len(n.Arguments) == 3 {
 			return then, err
 		}
@@ -410,13 +415,14 @@ func (s scope) compileExtract(n expansionNode) (migrate.Expression, error) {
 	if err != nil {
 		return key, err
 	}
-	from, err := s.compile(n.Arguments[1])
+	text, err := s.compile(n.Arguments[1])
 	if err != nil {
 		return key, err
 	}
-	name, isEnv := strings.CutPrefix(from.Text, "env.")
+	// An environment variable becomes a lookup table of key=value pairs.
+	name, isEnv := strings.CutPrefix(text.Text, "env.")
 	if !isEnv || strings.ContainsAny(name, " (") {
-		return s.compileExtractKey(n, key, from)
+		return s.compileExtractKey(n, key, text)
 	}
 	table := s.result.AddLookup(name, migrate.Mapping{}.With("pairs", "${env."+name+"}"))
 	return s.compileLookupBranches(n, 2, table.Call("get", key), hasExactKey(table, key))
@@ -429,14 +435,15 @@ func (s scope) compileExtractKey(n expansionNode, key, from migrate.Expression) 
 	if !isConstant {
 		return key, errors.New("${extract…} cannot be converted because its key is not constant")
 	}
+	// Skip other pairs and capture the key's quoted ($1) or unquoted ($2) value. Without the key, the result is "".
 	pattern := `(?is)^(?:[^\s="]+\s*=\s*(?:"[^"]*"|[^\s"]*)\s+|\s)*?` + regexp.QuoteMeta(strings.TrimSpace(name)) + `\s*=\s*(?:"([^"]*)"|(\S*)).*$|^.*$`
-	yes := s
-	yes.value = from.Call("replaceMatches", migrate.Text(pattern), migrate.Text("$1$2"))
-	then, otherwise, err := s.compileBranches(n, 2, yes)
+	successScope := s
+	successScope.value = from.Call("replaceMatches", migrate.Text(pattern), migrate.Text("$1$2"))
+	then, otherwise, err := s.compileBranches(n, 2, successScope)
 	if err != nil || len(n.Arguments) == 2 {
 		return then, err
 	}
-	return migrate.Conditional(migrate.Relation(yes.value, "!=", migrate.Text("")), then, otherwise), nil
+	return migrate.Conditional(migrate.Relation(successScope.value, "!=", migrate.Text("")), then, otherwise), nil
 }
 
 // compileLookupBranches converts the {yes}{no} arguments of a lookup, given its result and the condition is

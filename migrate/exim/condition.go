@@ -76,18 +76,19 @@ func (s scope) compileCondition(c *ifCondition) (e migrate.Expression, groups fu
 			e = migrate.Never()
 		}
 		for _, inner := range c.Operands {
-			one, captures, err := s.compileCondition(inner)
+			operand, captures, err := s.compileCondition(inner)
 			if err != nil {
 				return e, nil, err
 			}
+			// The captures of a match are visible to the later operands of "and".
 			if captures != nil && c.Name == "and" && !inner.Negated {
 				groups = captures
 				s.groups = captures
 			}
 			if c.Name == "or" {
-				e = migrate.Or(e, one)
+				e = migrate.Or(e, operand)
 			} else {
-				e = migrate.And(e, one)
+				e = migrate.And(e, operand)
 			}
 		}
 	} else if c.Name == "match" {
@@ -258,13 +259,14 @@ func lowercaseExpr(e migrate.Expression) migrate.Expression {
 func toNumber(e migrate.Expression) migrate.Expression {
 	if text, ok := e.Constant(); ok {
 		text = strings.TrimSpace(text)
-		for suffix, zeros := range map[string]int{"K": 1 << 10, "M": 1 << 20, "G": 1 << 30} {
+		for suffix, multiplier := range map[string]int{"K": 1 << 10, "M": 1 << 20, "G": 1 << 30} {
 			if digits, found := strings.CutSuffix(strings.ToUpper(text), suffix); found {
-				return migrate.Member(fmt.Sprintf("%s * %d", digits, zeros))
+				return migrate.Member(fmt.Sprintf("%s * %d", digits, multiplier))
 			}
 		}
 		return migrate.Member(text)
 	}
+	// string(x) of a number is simply x.
 	if inner, ok := strings.CutPrefix(e.Text, "string("); ok && strings.Count(inner, ")") == 1 {
 		return migrate.Member(strings.TrimSuffix(inner, ")"))
 	}

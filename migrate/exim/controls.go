@@ -33,28 +33,29 @@ func (b *stepBuilder) applyControl(o configOption) {
 	}
 }
 
-// applySubmission converts "control = submission". A listener can select submissions only by network.
+// applySubmission converts "control = submission". A listener can select submissions only by network. It updates
+// b.submission and b.removesSender, which all listeners share, so it adds a caveat if statements disagree.
 func (b *stepBuilder) applySubmission(o configOption) {
-	logins, ofLogins := findOption(b.Options, "authenticated")
-	if ofLogins && !logins.Not && len(b.result.Logins) == 0 {
+	authenticated, testsAuthentication := findOption(b.Options, "authenticated")
+	if testsAuthentication && !authenticated.Not && len(b.result.Logins) == 0 {
 		b.reportConverted(o, migrate.NotNeededPrefix+"no client can authenticate")
 		return
 	}
 	retain, set := b.option("local_sender_retain")
-	removes := !strings.Contains(o.Value, "sender_retain") && (!set || !isTrue(retain))
+	removesSender := !strings.Contains(o.Value, "sender_retain") && (!set || !isTrue(retain))
 	if b.submission == nil {
-		b.removesSender = removes
-	} else if removes != b.removesSender {
+		b.removesSender = removesSender
+	} else if removesSender != b.removesSender {
 		b.addCaveat(migrate.Changed, "the first statement with this control decides whether submissions keep their Sender header")
 	}
-	if check, set := b.option("local_from_check"); ofLogins && !strings.Contains(o.Value, "sender_retain") && (!set || isTrue(check)) {
+	if check, set := b.option("local_from_check"); testsAuthentication && !strings.Contains(o.Value, "sender_retain") && (!set || isTrue(check)) {
 		b.addCaveat(migrate.Changed, "no Sender header with the user's name is added")
 	}
-	s := migrate.Mapping{}.With("from", b.netMatching(b.cond))
-	if b.submission == nil || (b.submission.Get("from") != nil && len(s) == 0 && !ofLogins) {
-		b.submission = s
+	settings := migrate.Mapping{}.With("from", b.netMatching(b.cond))
+	if b.submission == nil || (b.submission.Get("from") != nil && len(settings) == 0 && !testsAuthentication) {
+		b.submission = settings
 	}
-	if from := b.submission.Get("from"); from != s.Get("from") {
+	if from := b.submission.Get("from"); from != settings.Get("from") {
 		b.addCaveat(migrate.Changed, "only mail from the clients in listeners[].submission.from is treated as a submission")
 	} else if from == nil && !b.cond.IsAlways() {
 		b.addCaveat(migrate.Changed, "mail from all clients is treated as a submission; set listeners[].submission.from to restrict that")

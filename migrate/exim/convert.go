@@ -267,7 +267,8 @@ func (c *conversion) qualifyDomain() string {
 	return name
 }
 
-// convertGeneral converts the node-wide settings: host name, postmaster, TLS, frozen messages and limits.
+// convertGeneral converts the node-wide settings: host name, postmaster, TLS, frozen messages and limits. It stores
+// them in c.result.Sections.
 func (c *conversion) convertGeneral() {
 	name := c.Hostname
 	if o, ok := findOption(c.file.Main, "primary_hostname"); ok {
@@ -278,9 +279,9 @@ func (c *conversion) convertGeneral() {
 			c.report(o, migrate.Changed, "the host name is not converted, because it is not constant")
 		}
 	}
-	r := migrate.Mapping{}.With("hostname", name)
-	c.result.Sections = r
-	r = r.With("postmaster", "postmaster@"+c.convertQualifyDomain(name))
+	sections := migrate.Mapping{}.With("hostname", name)
+	c.result.Sections = sections
+	sections = sections.With("postmaster", "postmaster@"+c.convertQualifyDomain(name))
 	if cert, ok := findOption(c.file.Main, "tls_certificate"); ok {
 		tls := migrate.Mapping{}.With("cert", c.staticPath(cert))
 		c.reportConverted(cert, "tls.cert")
@@ -305,16 +306,16 @@ func (c *conversion) convertGeneral() {
 				break
 			}
 		}
-		r = r.With("tls", tls)
-	} else if offered, set := c.option("tls_advertise_hosts"); c.Certificate != "" && (!set || offered != "") {
-		r = r.With("tls", migrate.Mapping{}.With("cert", c.Certificate).With("key", c.Key))
+		sections = sections.With("tls", tls)
+	} else if advertiseHosts, set := c.option("tls_advertise_hosts"); c.Certificate != "" && (!set || advertiseHosts != "") {
+		sections = sections.With("tls", migrate.Mapping{}.With("cert", c.Certificate).With("key", c.Key))
 		c.report(configOption{Name: "tls_certificate"}, migrate.Converted, "the node's certificate replaces the one that Exim generates")
 	}
-	r = r.With("retry_limits", migrate.Mapping{}.With("per_message", "false")) // Exim counts from a host's first failure
+	sections = sections.With("retry_limits", migrate.Mapping{}.With("per_message", "false")) // Exim counts from a host's first failure
 	if freeze := c.freezeSettings(); len(freeze) > 0 {
-		r = r.With("freeze", freeze)
+		sections = sections.With("freeze", freeze)
 	}
-	c.result.Sections = r.With("limits", c.convertLimits())
+	c.result.Sections = sections.With("limits", c.convertLimits())
 }
 
 // convertQualifyDomain returns the value of qualify_domain, which defaults to hostname.
@@ -348,30 +349,31 @@ var limitValue = lazyregexp.New(`^([1-9]\d*[KkMmGg]?|\$\{env\.\w+\}\w*)$`)
 
 // convertLimits returns the limits section, or nil if no limit is set.
 func (c *conversion) convertLimits() (limits migrate.Mapping) {
-	for _, l := range [][2]string{{"message_size_limit", "message"}, {"recipients_max", "recipients"}, {"smtp_accept_max", "connections"}, {"smtp_accept_max_per_host", "per_client"}, {"received_headers_max", "received"}} {
-		o, ok := findOption(c.file.Main, l[0])
+	// Each pair is an Exim option and its key in the limits section.
+	for _, pair := range [][2]string{{"message_size_limit", "message"}, {"recipients_max", "recipients"}, {"smtp_accept_max", "connections"}, {"smtp_accept_max_per_host", "per_client"}, {"received_headers_max", "received"}} {
+		o, ok := findOption(c.file.Main, pair[0])
 		if !ok {
 			continue
 		}
 		e, err := c.defaultScope().compileString(o.Value)
 		value := e.Template()
-		if value == "0" && l[1] == "message" { // no limit
+		if value == "0" && pair[1] == "message" { // no limit
 			value = "1024G"
 		}
 		if err != nil || !limitValue.MatchString(value) {
 			outcome := migrate.Omitted
-			if l[1] == "message" {
+			if pair[1] == "message" {
 				outcome = migrate.Stricter
 			}
-			c.report(o, outcome, "only a constant limit other than 0 is converted; the default of limits."+l[1]+" applies")
+			c.report(o, outcome, "only a constant limit other than 0 is converted; the default of limits."+pair[1]+" applies")
 			continue
 		}
-		if n, err := strconv.Atoi(value); err == nil && l[1] == "recipients" && n < 100 {
+		if n, err := strconv.Atoi(value); err == nil && pair[1] == "recipients" && n < 100 {
 			value = "100"
 			c.addCaveat(migrate.MorePermissive, "limits.recipients is set to its minimum of 100")
 		}
-		limits = limits.With(l[1], convertSize(value))
-		c.reportConverted(o, "limits."+l[1])
+		limits = limits.With(pair[1], convertSize(value))
+		c.reportConverted(o, "limits."+pair[1])
 	}
 	return limits
 }

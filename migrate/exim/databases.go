@@ -77,7 +77,7 @@ func (s scope) addQueryLookup(lookupType string, t expansionText) (q dbLookup, e
 // which a query needs if it has both $local_part@$domain and @$domain.
 func (s scope) parameterizeQuery(t expansionText, flattened bool) (text string, key migrate.Expression, err error) {
 	parts := make([]migrate.Expression, len(t))
-	var values []string
+	var variables []string
 	byText := map[string]migrate.Expression{}
 	for i, n := range t {
 		if n.Kind == nodeOperator && strings.HasPrefix(n.Name, "quote_") { // bind parameters need no quoting
@@ -88,15 +88,15 @@ func (s scope) parameterizeQuery(t expansionText, flattened bool) (text string, 
 		if err != nil {
 			return "", key, err
 		}
-		if _, isConstant := parts[i].Constant(); !isConstant && !slices.Contains(values, parts[i].Text) {
-			values = append(values, parts[i].Text)
+		if _, isConstant := parts[i].Constant(); !isConstant && !slices.Contains(variables, parts[i].Text) {
+			variables = append(variables, parts[i].Text)
 			byText[parts[i].Text] = parts[i]
 		}
 	}
 	placeholders := map[string]string{}
-	at := slices.IndexFunc(values, func(v string) bool { return strings.HasSuffix(strings.TrimSuffix(v, ".lowerAscii()"), ".domain") })
+	domainIndex := slices.IndexFunc(variables, func(v string) bool { return strings.HasSuffix(strings.TrimSuffix(v, ".lowerAscii()"), ".domain") })
 	switch {
-	case len(values) > 1 && !flattened:
+	case len(variables) > 1 && !flattened:
 		var flat expansionText
 		for _, n := range t {
 			if n.Kind == nodeOperator && strings.HasPrefix(n.Name, "quote_") {
@@ -106,13 +106,13 @@ func (s scope) parameterizeQuery(t expansionText, flattened bool) (text string, 
 			}
 		}
 		return s.parameterizeQuery(flat, true)
-	case len(values) == 1:
-		key = byText[values[0]]
-		placeholders[values[0]] = migrate.PlaceholderKey
-	case len(values) == 2 && at >= 0:
-		placeholders[values[1-at]] = migrate.PlaceholderLocal
-		placeholders[values[at]] = migrate.PlaceholderDomain
-		key = migrate.Concat(mergeAddresses([]migrate.Expression{byText[values[1-at]], migrate.Text("@"), byText[values[at]]})...)
+	case len(variables) == 1:
+		key = byText[variables[0]]
+		placeholders[variables[0]] = migrate.PlaceholderKey
+	case len(variables) == 2 && domainIndex >= 0:
+		placeholders[variables[1-domainIndex]] = migrate.PlaceholderLocal
+		placeholders[variables[domainIndex]] = migrate.PlaceholderDomain
+		key = migrate.Concat(mergeAddresses([]migrate.Expression{byText[variables[1-domainIndex]], migrate.Text("@"), byText[variables[domainIndex]]})...)
 	default:
 		return "", key, errors.New("the query cannot be converted: only queries with one variable, or with a local part and a domain, are supported")
 	}
@@ -124,48 +124,54 @@ func (s scope) parameterizeQuery(t expansionText, flattened bool) (text string, 
 	return strings.TrimSpace(b.String()), key, nil
 }
 
-// sqlSettings returns the lookup settings for an SQL query, and whether it selects several columns.
+// sqlSettings returns the lookup settings for an SQL query, and whether it selects several columns. lookupType is
+// Exim's name for the database type. The database is the first one in the main option for that type, which is then
+// reported as converted. An SQLite query may instead start with the path of its file.
 func (s scope) sqlSettings(lookupType, query string) (row migrate.Mapping, multiColumn bool, err error) {
-	d := migrate.Database{Driver: strings.Replace(lookupType, "pgsql", "postgres", 1)}
-	option := lookupType + "_servers"
+	database := migrate.Database{Driver: strings.Replace(lookupType, "pgsql", "postgres", 1)}
+	optionName := lookupType + "_servers"
 	if lookupType == "sqlite" {
-		option = "sqlite_dbfile"
+		optionName = "sqlite_dbfile"
 	}
-	o, _ := findOption(s.file.Main, option)
-	m := databaseServerPattern.FindStringSubmatch(append(splitList(o.Value, ':'), "")[0])
+	serversOption, _ := findOption(s.file.Main, optionName)
+	// The first server has the form host(socket)/database/user/password. The appended "" covers an empty list.
+	server := databaseServerPattern.FindStringSubmatch(append(splitList(serversOption.Value, ':'), "")[0])
 	switch {
 	case lookupType == "sqlite" && strings.HasPrefix(query, "/"):
-		d.Name, query = cutField(query)
-	case lookupType == "sqlite" && o.Value != "":
-		d.Name = o.Value
-	case m == nil:
-		return nil, false, fmt.Errorf("%s does not specify a database", option)
+		database.Name, query = cutField(query)
+	case lookupType == "sqlite" && serversOption.Value != "":
+		database.Name = serversOption.Value
+	case server == nil:
+		return nil, false, fmt.Errorf("%s does not specify a database", optionName)
 	default:
-		d.Host = cmp.Or(m[2], m[1], "localhost")
-		d.Name = m[3]
-		d.User = m[4]
-		d.Password = m[5]
+		// The socket takes precedence over the host.
+		database.Host = cmp.Or(server[2], server[1], "localhost")
+		database.Name = server[3]
+		database.User = server[4]
+		database.Password = server[5]
 		if lookupType == "pgsql" { // the PostgreSQL driver expects the socket's directory
-			d.Host, _, _ = strings.Cut(d.Host, "/.s.PGSQL")
+			database.Host, _, _ = strings.Cut(database.Host, "/.s.PGSQL")
 		}
 	}
-	bare := query
-	for innermost.MatchString(bare) {
-		bare = innermost.ReplaceAllString(bare, " ")
+	// Remove parenthesized and quoted parts, in which a comma does not separate columns.
+	outerQuery := query
+	for innermost.MatchString(outerQuery) {
+		outerQuery = innermost.ReplaceAllString(outerQuery, " ")
 	}
-	columns := selectColumns.FindStringSubmatch(bare)
+	columns := selectColumns.FindStringSubmatch(outerQuery)
 	if columns == nil {
 		return nil, false, errors.New("only SELECT queries can be converted")
 	}
-	row, err = d.Query(query)
+	row, err = database.Query(query)
 	if err == nil {
-		s.reportConverted(o, "the generated lookups query only the first of these databases")
+		s.reportConverted(serversOption, "the generated lookups query only the first of these databases")
 	}
 	return row, strings.ContainsAny(columns[1], ",*"), err
 }
 
 // ldapSettings returns the lookup settings for an LDAP query, and whether it requests several attributes.
 func (s scope) ldapSettings(query string) (row migrate.Mapping, multiColumn bool, err error) {
+	// The groups are: 1 settings, 2 scheme, 3 host, 4 base DN, 5 attributes, 6 scope, 7 filter.
 	m := ldapQuery.FindStringSubmatch(query)
 	if m == nil || strings.ContainsAny(m[1]+m[3], migrate.PlaceholderKey+migrate.PlaceholderLocal+migrate.PlaceholderDomain) {
 		return nil, false, errors.New("the LDAP query must be a URL with attributes, a scope and a filter, and its server and credentials must be constant")
@@ -193,6 +199,7 @@ func (s scope) ldapSettings(query string) (row migrate.Mapping, multiColumn bool
 	for _, setting := range ldapSetting.FindAllStringSubmatch(m[1], -1) {
 		switch strings.ToLower(setting[1]) {
 		case "user":
+			// The value is either quoted (group 2) or unquoted (group 3).
 			search.BindDN = setting[2] + setting[3]
 		case "pass":
 			search.Password = setting[2] + setting[3]

@@ -45,15 +45,16 @@ func (r *configReader) readDebian(path string) (isDebian bool, err error) {
 	if err != nil {
 		return filepath.Base(path) == answersFile, err // a template without answers is an ordinary configuration file
 	}
-	if own := filepath.Join(dir, overrideFile); pathExists(own) {
-		return true, r.include(own, 0)
+	if overridePath := filepath.Join(dir, overrideFile); pathExists(overridePath) {
+		return true, r.include(overridePath, 0)
 	}
 	answers := map[string]string{}
 	for _, m := range answerLine.FindAllStringSubmatch(string(text), -1) {
+		// The value is in one of three groups: single-quoted, double-quoted or unquoted.
 		answers[m[1]] = strings.TrimSpace(m[2] + m[3] + m[4])
 	}
-	if local := filepath.Join(dir, localMacros); pathExists(local) {
-		if err := r.include(local, 0); err != nil {
+	if macrosPath := filepath.Join(dir, localMacros); pathExists(macrosPath) {
+		if err := r.include(macrosPath, 0); err != nil {
 			return true, err
 		}
 	}
@@ -90,8 +91,9 @@ func pathExists(path string) bool {
 }
 
 // defineMacros defines the macros that correspond to the debconf answers. Existing macros are kept.
-func (r *configReader) defineMacros(a map[string]string) {
-	lower := func(name string) string { return strings.ToLower(a[name]) }
+func (r *configReader) defineMacros(answers map[string]string) {
+	lower := func(name string) string { return strings.ToLower(answers[name]) }
+	// An answer with semicolons needs Exim's separator override, "<;".
 	list := func(name string) string {
 		if value := lower(name); strings.Contains(value, ";") && !strings.HasPrefix(value, "<") {
 			return "<; " + value
@@ -102,6 +104,7 @@ func (r *configReader) defineMacros(a map[string]string) {
 	if strings.HasPrefix(nets, "<;") {
 		nets += " ; 127.0.0.1 ; ::1"
 	} else {
+		// In a colon-separated list, the colons of ::1 are doubled.
 		nets += " : 127.0.0.1 : ::::1"
 	}
 	name, _ := textfile.Read("/etc/mailname")
@@ -116,7 +119,7 @@ func (r *configReader) defineMacros(a map[string]string) {
 		{"MAIN_RELAY_TO_DOMAINS", list("dc_relay_domains")},
 		{"MAIN_RELAY_NETS", nets},
 		{"ETC_MAILNAME", mailname},
-		{"LOCAL_DELIVERY", a["dc_localdelivery"]},
+		{"LOCAL_DELIVERY", answers["dc_localdelivery"]},
 		{"DCreadhost", lower("dc_readhost")},
 		{"DCsmarthost", strings.ReplaceAll(lower("dc_smarthost"), ";", ":")},
 		{"DC_eximconfig_configtype", kind},
@@ -126,10 +129,10 @@ func (r *configReader) defineMacros(a map[string]string) {
 			r.define(m)
 		}
 	}
-	if a["dc_minimaldns"] == "true" {
+	if answers["dc_minimaldns"] == "true" {
 		r.define(macro{"DC_minimaldns", "1"})
 	}
-	if a["dc_hide_mailname"] == "true" && a["dc_readhost"] != "" && (kind == "satellite" || kind == "smarthost") {
+	if answers["dc_hide_mailname"] == "true" && answers["dc_readhost"] != "" && (kind == "satellite" || kind == "smarthost") {
 		r.define(macro{"HIDE_MAILNAME", "1"})
 	}
 }

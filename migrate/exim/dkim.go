@@ -22,11 +22,11 @@ func (c *conversion) convertDKIM(d driverConfig) {
 	if err == nil {
 		row = row.With("domain", domainExpr.Text)
 		s.names = map[string]migrate.Expression{"dkim_domain": domainExpr}
-		var by migrate.Expression
-		by, err = s.compileString(selector.Value)
+		var selectorExpr migrate.Expression
+		selectorExpr, err = s.compileString(selector.Value)
 		if err == nil {
-			row = row.With("selector", by.Text)
-			s.names["dkim_selector"] = by
+			row = row.With("selector", selectorExpr.Text)
+			s.names["dkim_selector"] = selectorExpr
 		}
 	}
 	if err != nil {
@@ -39,10 +39,10 @@ func (c *conversion) convertDKIM(d driverConfig) {
 		return
 	}
 	// Exim signs for every client, which a rule does only if it tests the client.
-	signs := migrate.Member("client.listener").Call("matches", migrate.Text(".*"))
+	signCondition := migrate.Member("client.listener").Call("matches", migrate.Text(".*"))
 	for _, e := range []migrate.Expression{domainExpr, s.names["dkim_selector"], path} { // Exim does not sign if one is empty
 		if _, isConstant := e.Constant(); (!isConstant && !optional) || (e.Text == domainExpr.Text && !isConstant) {
-			signs = migrate.And(signs, migrate.Relation(e, "!=", migrate.Text("")))
+			signCondition = migrate.And(signCondition, migrate.Relation(e, "!=", migrate.Text("")))
 		}
 	}
 	strict, value := c.constantOption(d, "dkim_strict")
@@ -50,7 +50,8 @@ func (c *conversion) convertDKIM(d driverConfig) {
 		optional = optional || (value != "1" && !strings.EqualFold(value, "true"))
 		c.reportConverted(strict, "dkim[].optional")
 	}
-	row = append(append(row[:1:1].WithCondition(signs), row[1:]...).With("key", path.Text).With("optional", optional), c.signatureSettings(d)...)
+	// The condition goes directly after the name.
+	row = append(append(row[:1:1].WithCondition(signCondition), row[1:]...).With("key", path.Text).With("optional", optional), c.signatureSettings(d)...)
 	if slices.ContainsFunc(c.file.Drivers["transports"], func(other driverConfig) bool {
 		kind, _ := findOption(other.Options, "driver")
 		_, signed := findOption(other.Options, "dkim_domain")

@@ -15,10 +15,10 @@ func (s scope) compileEnvironment(n expansionNode) (migrate.Expression, error) {
 	if !ok {
 		return migrate.Expression{}, errors.New("${env…} cannot be converted because its variable name is not constant")
 	}
-	yes := s
-	yes.value = migrate.Member("env." + name)
-	then, otherwise, err := s.compileBranches(n, 1, yes)
-	if text, isConstant := otherwise.Constant(); err != nil || (isConstant && text == "" && then.Text == yes.value.Text) {
+	successScope := s
+	successScope.value = migrate.Member("env." + name)
+	then, otherwise, err := s.compileBranches(n, 1, successScope)
+	if text, isConstant := otherwise.Constant(); err != nil || (isConstant && text == "" && then.Text == successScope.value.Text) {
 		return then, err
 	}
 	if _, set := os.LookupEnv(name); set {
@@ -37,6 +37,7 @@ func (s scope) inlineEnvironment(t expansionText) (list expansionText) {
 		if n.Kind > nodeOperator && n.Name == "env" {
 			n = s.inlineVariable(n, separator)
 		}
+		// Merge adjacent literals.
 		if last := len(list) - 1; last >= 0 && n.Kind == nodeLiteral && list[last].Kind == nodeLiteral {
 			list[last].Text += n.Text
 		} else {
@@ -46,7 +47,8 @@ func (s scope) inlineEnvironment(t expansionText) (list expansionText) {
 	return list
 }
 
-// inlineVariable returns the literal that replaces the ${env…} item n in a list, or else n.
+// inlineVariable returns the literal that replaces the ${env…} item n in a list, or else n. Unless the item is
+// constant or invalid, it adds a caveat that says whether the variable's current value was copied.
 func (s scope) inlineVariable(n expansionNode, separator byte) expansionNode {
 	e, err := s.compileNode(n)
 	if text, isConstant := e.Constant(); err == nil && isConstant {

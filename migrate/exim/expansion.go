@@ -185,6 +185,7 @@ func (p *expansionParser) parseDollar() (expansionNode, error) {
 	p.offset++
 	if !p.consume('{') {
 		name := p.scanWord()
+		// A numeric variable has one digit, so give back the rest of the word.
 		if name != "" && name[0] >= '0' && name[0] <= '9' {
 			p.offset -= len(name) - 1
 			name = name[:1]

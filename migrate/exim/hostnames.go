@@ -35,7 +35,7 @@ func (c *conversion) listMatchesHost(items []string, host string) bool {
 // checkNextHops collects the names that must be resolved for a router and its transport, and reports the smarthosts
 // that may lose their login or their TLS requirement.
 func (c *conversion) checkNextHops(router, transport driverConfig, row migrate.Mapping) {
-	var smarthosts, inTables []string
+	var smarthosts, tableHosts []string
 	routes, _ := row.Get("hosts").([]string)
 	for _, route := range routes {
 		if !strings.ContainsAny(route, "$/") {
@@ -46,26 +46,26 @@ func (c *conversion) checkNextHops(router, transport driverConfig, row migrate.M
 	for _, m := range bracedPath.FindAllStringSubmatch(data.Value, -1) {
 		entries, _ := readEntries(m[1]) // compiling the lookup has rejected a binary file
 		for _, e := range entries {
-			inTables = append(inTables, migrate.HostNamesIn(e.value)...)
+			tableHosts = append(tableHosts, migrate.HostNamesIn(e.value)...)
 		}
 	}
 	for _, name := range hostListOptions {
 		o, _ := findOption(transport.Options, name)
 		items, isComplete := c.hostNames(o.Value, 0)
-		byList := len(items) > 0 && items[0] != "*"
-		byHost := strings.HasSuffix(name, "_auth") && o.Value != "" && c.credentialsUseHost
-		if !byList && !byHost {
+		listsHosts := len(items) > 0 && items[0] != "*"
+		credentialsByHost := strings.HasSuffix(name, "_auth") && o.Value != "" && c.credentialsUseHost
+		if !listsHosts && !credentialsByHost {
 			continue
 		}
-		plain := slices.DeleteFunc(slices.Clone(items), func(item string) bool { return strings.Contains(item, "*") })
-		c.namesToResolve = slices.Concat(c.namesToResolve, smarthosts, inTables, migrate.HostNamesIn(strings.Join(plain, " ")))
-		for _, host := range slices.Concat(smarthosts, inTables) {
+		literalNames := slices.DeleteFunc(slices.Clone(items), func(item string) bool { return strings.Contains(item, "*") })
+		c.namesToResolve = slices.Concat(c.namesToResolve, smarthosts, tableHosts, migrate.HostNamesIn(strings.Join(literalNames, " ")))
+		for _, host := range slices.Concat(smarthosts, tableHosts) {
 			selected := !isComplete || c.listMatchesHost(items, host)
 			unresolved := c.Resolve != nil && c.canonical[host] == ""
 			switch {
 			case !selected && unresolved:
 				c.report(o, migrate.Changed, "the canonical name of "+host+" could not be looked up; if this list matches it, import again when DNS works")
-			case selected && byHost && (unresolved || slices.Contains(smarthosts, host)):
+			case selected && credentialsByHost && (unresolved || slices.Contains(smarthosts, host)):
 				c.checkPasswordTables(host)
 			}
 		}

@@ -45,6 +45,7 @@ func (c *conversion) endpoints() (all []endpoint) {
 		for _, host := range c.optionItems("local_interfaces", "0.0.0.0") {
 			e := endpoint{host: host, port: cmp.Or(netutil.MailServicePort(port), port)}
 			if m := withOwnPort.FindStringSubmatch(host); m != nil {
+				// The address is either followed by a dot (group 1) or in brackets (group 2).
 				e.host = m[1] + m[2]
 				e.port = m[3]
 			}
@@ -59,6 +60,7 @@ func (c *conversion) endpoints() (all []endpoint) {
 			}
 		}
 	}
+	// A wildcard endpoint already covers the specific addresses on its port.
 	original := slices.Clone(all)
 	all = slices.DeleteFunc(all, func(e endpoint) bool { return e.host != "" && slices.Contains(original, endpoint{port: e.port}) })
 	for i := range all {
@@ -90,8 +92,10 @@ func (c *conversion) receivedAddress() (migrate.Expression, error) {
 	return address, nil
 }
 
-// convertListeners adds a listener for each endpoint.
+// convertListeners adds a listener for each endpoint. All listeners get the same submission settings, which it
+// completes first.
 func (c *conversion) convertListeners() {
+	// A Received template that omits the client's name and address is meant to hide the client.
 	if o, ok := findOption(c.file.Main, "received_header_text"); ok && !regexp.MustCompile(`sender_(host|rcvhost|helo|fullhost)`).MatchString(o.Value) {
 		if c.submission == nil {
 			c.addCaveat(migrate.Changed, "mail from all clients is treated as a submission, which adds missing headers")
@@ -116,20 +120,20 @@ func (c *conversion) convertListeners() {
 		submission = c.result.NoSubmissions()
 	}
 	submission = submission.KeepingBlindCopies() // Exim keeps Bcc in mail that arrives by SMTP
-	implicit := c.optionItems("tls_on_connect_ports", "")
-	offered, set := findOption(c.file.Main, "tls_advertise_hosts")
+	implicitTLSPorts := c.optionItems("tls_on_connect_ports", "")
+	advertiseHosts, set := findOption(c.file.Main, "tls_advertise_hosts")
 	hasCertificate := c.result.Sections.Get("tls") != nil
-	wanted := !set || offered.Value != ""
-	if wanted && !hasCertificate {
-		c.report(offered, migrate.Changed, "tls_certificate is not set, and unlike recent Exim versions quorumta does not generate a certificate; the listeners offer no TLS until you set one in the tls section")
+	advertisesTLS := !set || advertiseHosts.Value != ""
+	if advertisesTLS && !hasCertificate {
+		c.report(advertiseHosts, migrate.Changed, "tls_certificate is not set, and unlike recent Exim versions quorumta does not generate a certificate; the listeners offer no TLS until you set one in the tls section")
 	}
 	for _, e := range c.endpoints() {
 		row := migrate.Mapping{}.With("name", e.name).With("address", e.host+":"+e.port)
 		if hasCertificate {
 			switch {
-			case slices.ContainsFunc(implicit, func(port string) bool { return cmp.Or(netutil.MailServicePort(port), port) == e.port }):
+			case slices.ContainsFunc(implicitTLSPorts, func(port string) bool { return cmp.Or(netutil.MailServicePort(port), port) == e.port }):
 				row = row.With("tls", "implicit")
-			case wanted:
+			case advertisesTLS:
 				row = row.With("tls", "offer")
 			}
 		}

@@ -136,6 +136,7 @@ func (s scope) inlineFiles(itemType listType, list []expansionText) (all []expan
 			if items, plain := readListFile(itemType, path); !plain {
 				for _, item := range items {
 					if bare, itemNegated := strings.CutPrefix(item, "!"); negated {
+						// Negating a file inverts each of its items.
 						item = map[bool]string{true: bare, false: "!" + bare}[itemNegated]
 					}
 					all = append(all, literalText(item))
@@ -202,8 +203,9 @@ func (s scope) matchItems(itemType listType, subject migrate.Expression, list []
 // needsName matches the items of a host list that are compared with the client's host name.
 var needsName = lazyregexp.New(`^(\*.|\^|(partial\S*|lsearch\S*|n?wildlsearch|dbm|cdb)\s*;)`)
 
-// staticItem returns the text of a list item that can be stored in lists or nets: a plain literal, or a
-// template that depends only on environment variables.
+// staticItem returns the text of a list item that can be stored in lists or nets: a plain literal, or a template that
+// depends only on environment variables. named is true for an item of a named list. The second result is false if the
+// item cannot be stored.
 func (s scope) staticItem(itemType listType, m expansionText, separator byte, named bool) (string, bool) {
 	e, err := s.compile(m)
 	if err != nil {
@@ -217,11 +219,12 @@ func (s scope) staticItem(itemType listType, m expansionText, separator byte, na
 		if text == "" {
 			return "", true
 		}
-		special := strings.HasPrefix(text, "/") || (strings.ContainsAny(text, "+^@;") && itemType != addressList) || text == "*" || strings.HasPrefix(text, "+") || strings.HasPrefix(text, "^") || strings.Contains(text, ";") || text == "@" || strings.HasPrefix(text, "@[") || strings.HasPrefix(text, "@@")
+		// These are Exim's files, lookups, named lists, regular expressions and @ items, which need their own conditions.
+		hasSpecialSyntax := strings.HasPrefix(text, "/") || (strings.ContainsAny(text, "+^@;") && itemType != addressList) || text == "*" || strings.HasPrefix(text, "+") || strings.HasPrefix(text, "^") || strings.Contains(text, ";") || text == "@" || strings.HasPrefix(text, "@[") || strings.HasPrefix(text, "@@")
 		if (strings.Contains(text, "*") && (itemType != domainList || !plainItems[domainList].MatchString(text))) || (itemType == hostList && !isNet(text)) || (itemType == addressList && !oneAddress.MatchString(text)) {
 			return "", false
 		}
-		return maskNet(text), !special
+		return maskNet(text), !hasSpecialSyntax
 	}
 	if name := strings.TrimPrefix(e.Text, "env."); envVariable.MatchString(e.Text) && os.Getenv(name) == "" {
 		return "${env." + name + ":-}", true // as in Exim, the variable need not be set
@@ -291,15 +294,15 @@ func (s scope) matchItem(itemType listType, subject migrate.Expression, m expans
 	if err != nil {
 		return e, err
 	}
-	text, ok := e.Constant()
-	if !ok && itemType != hostList && m[len(m)-1].Name == "lookup" { // the lookup returns a list
-		all := e.Call("lowerAscii").Call("replaceMatches", migrate.Text(`[\s,:]+`), migrate.Text(" ")).Call("split", migrate.Text(" "))
-		return migrate.And(migrate.Relation(subject, "!=", migrate.Text("")), migrate.Relation(subject, "in", all)), nil
+	text, isConstant := e.Constant()
+	if !isConstant && itemType != hostList && m[len(m)-1].Name == "lookup" { // the lookup returns a list
+		words := e.Call("lowerAscii").Call("replaceMatches", migrate.Text(`[\s,:]+`), migrate.Text(" ")).Call("split", migrate.Text(" "))
+		return migrate.And(migrate.Relation(subject, "!=", migrate.Text("")), migrate.Relation(subject, "in", words)), nil
 	}
-	if !ok && ((m[0].Kind == nodeLiteral && strings.ContainsAny(m[0].Text, "*^;/+")) || slices.ContainsFunc(m, func(n expansionNode) bool { return n.Kind > nodeOperator && n.Name != "env" })) {
+	if !isConstant && ((m[0].Kind == nodeLiteral && strings.ContainsAny(m[0].Text, "*^;/+")) || slices.ContainsFunc(m, func(n expansionNode) bool { return n.Kind > nodeOperator && n.Name != "env" })) {
 		return e, errors.New("the list item cannot be converted because it depends on the message")
 	}
-	if !ok {
+	if !isConstant {
 		return migrate.Relation(subject, "==", e), nil
 	}
 	return s.matchText(itemType, subject, text)
@@ -343,13 +346,13 @@ func (s scope) matchText(itemType listType, subject migrate.Expression, text str
 		}
 		return migrate.Relation(typedValue(subject), "in", s.result.AddNet("machine", []string{"127.0.0.1", "::1"})), nil
 	case itemType == domainList || itemType == localPartListType:
-		if below, wildcard := strings.CutPrefix(text, "*"); wildcard {
-			return lowercaseExpr(subject).Call("endsWith", lowercaseExpr(migrate.Text(below))), nil
+		if suffix, wildcard := strings.CutPrefix(text, "*"); wildcard {
+			return lowercaseExpr(subject).Call("endsWith", lowercaseExpr(migrate.Text(suffix))), nil
 		}
 		return migrate.Relation(subject, "==", migrate.Text(text)), nil
 	case itemType == hostList:
-		if below, wildcard := strings.CutPrefix(text, "*"); wildcard {
-			return migrate.Member("client.name").Call("endsWith", lowercaseExpr(migrate.Text(below))), nil
+		if suffix, wildcard := strings.CutPrefix(text, "*"); wildcard {
+			return migrate.Member("client.name").Call("endsWith", lowercaseExpr(migrate.Text(suffix))), nil
 		}
 		s.addCaveat(migrate.Stricter, text+" matches only clients with that verified reverse DNS name, whereas Exim looks up its addresses")
 		return migrate.Relation(migrate.Member("client.name"), "==", migrate.Text(text)), nil
@@ -391,7 +394,8 @@ func patternSubject(subject migrate.Expression) migrate.Expression {
 	return subject
 }
 
-// inTable returns a condition that subject is a key in the file at path, for the lookup type how.
+// inTable returns a condition that subject is a key in the file at path, which is searched with the Exim lookup type
+// lookupType. The type "file" means a plain file of list items. It adds the file to nets, lists or lookups.
 func (s scope) inTable(itemType listType, subject migrate.Expression, lookupType, path string) (migrate.Expression, error) {
 	if (itemType == hostList && (lookupType == "net-lsearch" || lookupType == "file")) || lookupType == "net-iplsearch" {
 		if err := s.checkKeys(lookupType, path); err != nil {

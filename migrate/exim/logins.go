@@ -35,6 +35,7 @@ func (c *conversion) convertAuthenticators() {
 			continue
 		}
 		mechanism, _ := findOption(d.Options, "public_name")
+		// Exim has the credentials of PLAIN in $auth2 and $auth3, and those of LOGIN in $auth1 and $auth2.
 		user := "auth2"
 		password := "auth3"
 		if strings.EqualFold(mechanism.Value, "LOGIN") {
@@ -95,9 +96,9 @@ func (c *conversion) plaintextLoginNetworks() []string {
 	}
 	networks := c.optionItems("auth_advertise_hosts", "*")
 	for _, item := range networks {
-		_, notAddress := netip.ParseAddr(item)
-		_, notPrefix := netip.ParsePrefix(item)
-		if item != "*" && notAddress != nil && notPrefix != nil {
+		_, addrErr := netip.ParseAddr(item)
+		_, prefixErr := netip.ParsePrefix(item)
+		if item != "*" && addrErr != nil && prefixErr != nil {
 			return nil
 		}
 	}
@@ -165,6 +166,7 @@ func (c *conversion) convertServerCondition(value, user, password string) (migra
 	if err != nil || len(t) != 1 {
 		return nil, ""
 	}
+	// user[4:] and password[4:] are the equivalent numeric variables, such as $2 for $auth2.
 	s := scope{conversion: c, names: map[string]migrate.Expression{
 		user: migrate.Member("login"), password: migrate.Member("password"), user[4:]: migrate.Member("login"), password[4:]: migrate.Member("password"),
 	}}
@@ -191,12 +193,12 @@ func (s scope) convertPasswordCheck(c *ifCondition) (migrate.Mapping, string) {
 	if c.Negated {
 		return nil, ""
 	}
-	plain := false
+	isPlaintext := false
 	switch c.Name {
 	case "and": // one operand compares, and the others may only test for non-empty values
 		for _, inner := range c.Operands {
-			if row, name := s.convertPasswordCheck(inner); row != nil && (inner.Name == "crypteq" || len(c.Operands) == 1) && !slices.ContainsFunc(c.Operands, func(other *ifCondition) bool {
-				return other != inner && !isNotEmpty(other)
+			if row, name := s.convertPasswordCheck(inner); row != nil && (inner.Name == "crypteq" || len(c.Operands) == 1) && !slices.ContainsFunc(c.Operands, func(stored *ifCondition) bool {
+				return stored != inner && !isNotEmpty(stored)
 			}) {
 				return row, name
 			}
@@ -205,22 +207,23 @@ func (s scope) convertPasswordCheck(c *ifCondition) (migrate.Mapping, string) {
 	case "inlist":
 		return s.convertCredentialList(c)
 	case "eq":
-		plain = true
+		isPlaintext = true
 	case "crypteq": // compares with a hash, so plain stays false
 	default:
 		return nil, ""
 	}
+	// The password may be either argument.
 	for i := range 2 {
-		one, err := s.compile(c.Arguments[i])
-		other, err2 := s.compile(c.Arguments[1-i])
-		if err != nil || err2 != nil || one.Text != "password" || strings.Contains(other.Text, "password") {
+		given, err := s.compile(c.Arguments[i])
+		stored, err2 := s.compile(c.Arguments[1-i])
+		if err != nil || err2 != nil || given.Text != "password" || strings.Contains(stored.Text, "password") {
 			continue
 		}
-		if _, isConstant := other.Constant(); isConstant {
+		if _, isConstant := stored.Constant(); isConstant {
 			return nil, ""
 		}
-		row := migrate.Mapping{}.With("password", other.Text)
-		if plain {
+		row := migrate.Mapping{}.With("password", stored.Text)
+		if isPlaintext {
 			row = row.With("plain", true)
 		}
 		return row, "staff"

@@ -12,7 +12,7 @@ import (
 // fileLookupType matches the single-key lookup types that can be converted.
 var fileLookupType = lazyregexp.New(`^((partial[0-2]?-)?(lsearch|dbm|dbmnz|cdb)(\*@?)?|n?wildlsearch|iplsearch)$`)
 
-// addFileLookup adds a lookup for the file at path with the Exim lookup type how. method is "get" for exact
+// addFileLookup adds a lookup for the file at path with the Exim lookup type lookupType. method is "get" for exact
 // keys, or "find" if partial keys are tried too.
 func (c *conversion) addFileLookup(lookupType, path string, key migrate.Expression) (table migrate.Expression, method string, err error) {
 	lookupType = strings.TrimSuffix(lookupType, ",cache=no")
@@ -90,6 +90,7 @@ func (s scope) compileLookup(n expansionNode) (migrate.Expression, error) {
 	if err != nil {
 		return table, err
 	}
+	// For $host, the next hop's canonical name is a key too.
 	if key.Text == s.hostVariable().Text {
 		key = s.canonical.NextHopKeys()
 		s.hostTables = append(s.hostTables, strings.TrimSuffix(strings.TrimSpace(path), ".db"))
@@ -215,9 +216,9 @@ func (s scope) recognizeFileMatch(subject, pattern expansionText) (result migrat
 		return result, "", false
 	}
 	path, isConstant := constantText(subject[0].Arguments[0])
-	begins := lineBegins.FindStringSubmatch(pattern[0].Text)
-	ends := lineEnds.FindStringSubmatch(pattern[len(pattern)-1].Text)
-	if !isConstant || begins == nil || ends == nil {
+	prefixMatch := lineBegins.FindStringSubmatch(pattern[0].Text)
+	suffixMatch := lineEnds.FindStringSubmatch(pattern[len(pattern)-1].Text)
+	if !isConstant || prefixMatch == nil || suffixMatch == nil {
 		return result, "", false
 	}
 	key, err := s.compile(pattern[1 : len(pattern)-1])
@@ -226,9 +227,10 @@ func (s scope) recognizeFileMatch(subject, pattern expansionText) (result migrat
 	}
 	row := migrate.Mapping{}.With("file", path)
 	name := strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
-	if begins[1] != "" {
-		row = row.With("tag", begins[1])
-		name = strings.TrimSuffix(begins[1], ":")
+	// Text before the key, such as "To:", is a tag.
+	if prefixMatch[1] != "" {
+		row = row.With("tag", prefixMatch[1])
+		name = strings.TrimSuffix(prefixMatch[1], ":")
 	}
-	return s.result.AddLookup(name, row).Call("get", key), ends[1], true
+	return s.result.AddLookup(name, row).Call("get", key), suffixMatch[1], true
 }

@@ -39,6 +39,7 @@ func parseClientSend(value string) ([]expansionText, error) {
 				fields[len(fields)-1] = append(fields[len(fields)-1], removeCaretEscaping(n))
 				continue
 			}
+			// NUL stands in for a doubled caret while the text is split at single ones.
 			for i, piece := range strings.Split(strings.ReplaceAll(n.Text, "^^", "\x00"), "^") {
 				if i > 0 {
 					fields = append(fields, nil)
@@ -251,6 +252,8 @@ func (c *conversion) allHostsInList(value string, user migrate.Expression) (migr
 		return migrate.Never(), errors.New("the host list cannot be converted because it contains items other than host names")
 	}
 	h := migrate.Member("h")
+	// The first matching item decides, so the condition is built from the end. A list that ends with a negated item
+	// matches all other hosts.
 	condition := migrate.Never()
 	if len(names) > 0 && strings.HasPrefix(names[len(names)-1], "!") {
 		condition = migrate.Always()
@@ -280,7 +283,7 @@ func isEveryHost(value string) bool {
 	return value == "*" || value == "$host" || value == "$host_address"
 }
 
-// hostNames returns the items of a host list, keeping any "!" and "*". known is false if the list has items
+// hostNames returns the items of a host list, keeping any "!" and "*". isComplete is false if the list has items
 // other than names, such as networks or lookups.
 func (c *conversion) hostNames(value string, depth int) (names []string, isComplete bool) {
 	if isEveryHost(value) {
@@ -335,14 +338,15 @@ func (c *conversion) optionMatchesHosts(d driverConfig, option string, hosts []s
 // withTLSMode returns the router row with the TLS mode that transport d requires for its hosts.
 func (c *conversion) withTLSMode(row migrate.Mapping, d driverConfig) migrate.Mapping {
 	var hosts []string
-	all, _ := row.Get("hosts").([]string)
-	for _, host := range all {
+	entries, _ := row.Get("hosts").([]string)
+	for _, host := range entries {
 		host = strings.ToLower(strings.Split(host, ":")[0])
 		if !strings.ContainsAny(host, "$[/") {
 			hosts = append(hosts, host)
 		}
 	}
-	if len(hosts) < len(all) {
+	// If any entry is not a plain host name, the router's hosts are treated as unknown.
+	if len(hosts) < len(entries) {
 		hosts = nil
 	}
 	if sni, _ := findOption(d.Options, "tls_sni"); sni.Value == "$host" || slices.Equal(hosts, []string{strings.ToLower(sni.Value)}) {
@@ -351,12 +355,12 @@ func (c *conversion) withTLSMode(row migrate.Mapping, d driverConfig) migrate.Ma
 	required := c.optionMatchesHosts(d, "hosts_require_tls", hosts)
 	verified := c.optionMatchesHosts(d, "tls_verify_hosts", hosts)
 	avoided := c.optionMatchesHosts(d, "hosts_avoid_tls", hosts)
-	needsLogin, _ := findOption(d.Options, "hosts_require_auth")
+	requireAuth, _ := findOption(d.Options, "hosts_require_auth")
 	if o, _ := findOption(d.Options, "tls_verify_hosts"); !verified && authenticates(d) && c.verifiesAnyHost(o) {
 		c.report(o, migrate.Stricter, "hosts outside this list may also need a valid certificate to receive the credentials; if one has a private CA or a self-signed certificate, add that to transports[].smtp.tls.ca")
 	}
 	switch {
-	case verified && (required || needsLogin.Value != ""):
+	case verified && (required || requireAuth.Value != ""):
 		return row.With("tls", "verify")
 	case required:
 		return row.With("tls", "require")

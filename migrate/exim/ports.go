@@ -10,7 +10,8 @@ import (
 	"quorumta/migrate"
 )
 
-// withTransportPort returns the router row with the transport's port added to each host that has none.
+// withTransportPort returns the router row with the transport's port added to each host that has none. If the port
+// cannot be added, it reports that port 25 is used instead.
 func (c *conversion) withTransportPort(row migrate.Mapping, transport string) migrate.Mapping {
 	i := slices.IndexFunc(c.file.Drivers["transports"], func(d driverConfig) bool { return d.Name == transport })
 	if i < 0 {
@@ -72,23 +73,23 @@ func (c *conversion) attachTransport(d driverConfig, row migrate.Mapping, transp
 		return nil, fmt.Errorf("the router's transport %s cannot be converted", transport)
 	}
 	t := c.file.Drivers["transports"][i]
-	kind, _ := findOption(d.Options, "driver")
-	own, hasHosts := findOption(t.Options, "hosts")
+	routerDriver, _ := findOption(d.Options, "driver")
+	transportHosts, hasHosts := findOption(t.Options, "hosts")
 	override, _ := findOption(t.Options, "hosts_override")
-	switch driver, _ := findOption(t.Options, "driver"); {
-	case hasHosts && (kind.Value == "accept" || isTrue(override.Value)):
-		hops, err := c.convertHostList(own.Value)
+	switch transportDriver, _ := findOption(t.Options, "driver"); {
+	case hasHosts && (routerDriver.Value == "accept" || isTrue(override.Value)):
+		hops, err := c.convertHostList(transportHosts.Value)
 		if err != nil {
 			return nil, err
 		}
 		row = withoutKey(withoutKey(row, "mx"), "hosts").With("hosts", hops)
-		c.reportConverted(own, "routers[].hosts")
+		c.reportConverted(transportHosts, "routers[].hosts")
 		c.reportConverted(override, "routers[].hosts")
-	case hasHosts && driver.Value == "smtp":
-		c.reportConverted(own, migrate.NotNeededPrefix+"the router's hosts take precedence")
-	case driver.Value != "smtp":
+	case hasHosts && transportDriver.Value == "smtp":
+		c.reportConverted(transportHosts, migrate.NotNeededPrefix+"the router's hosts take precedence")
+	case transportDriver.Value != "smtp":
 		return []migrate.Mapping{withoutKey(withoutKey(slices.Clip(row), "mx"), "hosts").With("accept", transport)}, nil
-	case kind.Value == "accept":
+	case routerDriver.Value == "accept":
 		return nil, fmt.Errorf("the router's transport %s has no hosts", transport)
 	}
 	if transport != "smtp" {

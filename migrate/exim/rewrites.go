@@ -35,6 +35,7 @@ func (c *conversion) convertRewrites() {
 
 // convertRewrite converts one rewrite rule.
 func (c *conversion) convertRewrite(l configLine) (migrate.Mapping, error) {
+	// The groups are the pattern, the replacement and the flags.
 	m := rewriteRule.FindStringSubmatch(l.Text)
 	if m == nil {
 		return nil, fmt.Errorf("a rewrite rule can be converted only if it has a pattern and a replacement, and does not use the Q flag")
@@ -56,13 +57,13 @@ func (c *conversion) convertRewrite(l configLine) (migrate.Mapping, error) {
 	if m[2] != "*" { // {fail} in braces is a plain string, but was surely meant as a forced failure
 		row = row.With("to", strings.ReplaceAll(to.Text, `"fail"`, `""`))
 	}
-	var in []string
+	var places []string
 	for _, p := range rewriteFlags {
 		if strings.Contains(m[3], p.flags) {
-			in = append(in, p.in)
+			places = append(places, p.in)
 		}
 	}
-	return row.With("in", in).With("whole", strings.Contains(m[3], "w")).With("stop", strings.Contains(m[3], "q")).With("repeat", strings.Contains(m[3], "R")), nil
+	return row.With("in", places).With("whole", strings.Contains(m[3], "w")).With("stop", strings.Contains(m[3], "q")).With("repeat", strings.Contains(m[3], "R")), nil
 }
 
 // compileRewritePattern converts the pattern of a rewrite rule to a condition, and binds $1, $2 and so on in s
@@ -70,6 +71,7 @@ func (c *conversion) convertRewrite(l configLine) (migrate.Mapping, error) {
 func (s *scope) compileRewritePattern(pattern migrate.Expression) (migrate.Expression, error) {
 	text, ok := pattern.Constant()
 	if !ok {
+		// The only supported form is *@ followed by an expression for the domain.
 		name, domain, joined := strings.Cut(pattern.Text, ` + `)
 		if joined && name == `"*@"` {
 			return migrate.Relation(migrate.Member("address.domain"), "==", migrate.Member(domain)), nil
@@ -83,26 +85,26 @@ func (s *scope) compileRewritePattern(pattern migrate.Expression) (migrate.Expre
 		}
 		return migrate.Member("address.address").Call("matches", migrate.Text(e)), err
 	}
-	local, domain, whole := strings.Cut(text, "@")
-	if !whole {
+	local, domain, hasAt := strings.Cut(text, "@")
+	if !hasAt {
 		local = "*"
 		domain = text
 	}
 	if strings.HasPrefix(text, "+") || strings.HasPrefix(text, "!") || strings.ContainsAny(text, ";^") {
 		return pattern, fmt.Errorf("the pattern %s cannot be converted", text)
 	}
-	var stars []migrate.Expression
+	var wildcardValues []migrate.Expression
 	for _, part := range [][2]string{{local, "address.local"}, {domain, "address.domain"}} {
 		if suffix, wildcard := strings.CutPrefix(part[0], "*"); wildcard && suffix != "" {
-			stars = append(stars, migrate.Member(part[1]).Call("replaceMatches", migrate.Text("(?i)"+regexp.QuoteMeta(suffix)+"$"), migrate.Text("")))
+			wildcardValues = append(wildcardValues, migrate.Member(part[1]).Call("replaceMatches", migrate.Text("(?i)"+regexp.QuoteMeta(suffix)+"$"), migrate.Text("")))
 		} else if wildcard {
-			stars = append(stars, migrate.Member(part[1]))
+			wildcardValues = append(wildcardValues, migrate.Member(part[1]))
 		}
 	}
 	cond, err := s.matchAddress("address", local+"@"+domain)
 	s.groups = func(n int) migrate.Expression {
-		if n >= 1 && n <= len(stars) {
-			return stars[n-1]
+		if n >= 1 && n <= len(wildcardValues) {
+			return wildcardValues[n-1]
 		}
 		if n > 0 {
 			return migrate.Text("")
@@ -119,6 +121,7 @@ var retryRule = lazyregexp.New(`^(\S+)\s+(\*|(?:mail|rcpt|data)_4[\dx]{2}|lost_c
 func (c *conversion) convertRetries() {
 	var rows []migrate.Mapping
 	for _, l := range c.file.Rows["retry"] {
+		// The groups are the pattern, the error name and the schedule.
 		m := retryRule.FindStringSubmatch(l.Text)
 		if m == nil {
 			c.report(configOption{configLine: l}, migrate.Omitted, "this retry rule cannot be converted; the remaining retry rules apply")

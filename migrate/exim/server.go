@@ -245,8 +245,8 @@ func deferralReason(out, recipient, reply string) string {
 	return " (" + reason + ")"
 }
 
-// simulate puts the probes with the given indexes, which share a client, to one session, and stores the answers.
-// It returns how many it answered before Exim ended the session, which is at least one.
+// simulate runs the probes with the given indexes, which share a client, in one exim -bh session, and stores the
+// answers. It returns how many it answered before Exim ended the session, which is at least one.
 func (r *probeRun) simulate(ctx context.Context, probes []migrate.Probe, indexes []int, answers []migrate.ProbeResult) (count int) {
 	client := probes[indexes[0]]
 	script := "EHLO " + client.Helo + "\r\n"
@@ -256,13 +256,14 @@ func (r *probeRun) simulate(ctx context.Context, probes []migrate.Probe, indexes
 	out := strings.TrimSpace(r.runExim(ctx, script+"QUIT\r\n", append(clientArguments(client), "-bh", client.Client.String())...))
 	replies := replyLine.FindAllString(out, -1)
 	for n, i := range indexes {
-		own := append(slices.Clone(replies[:min(2, len(replies))]), replies[min(2+3*n, len(replies)):min(4+3*n, len(replies))]...)
-		switch refused := slices.IndexFunc(own, func(reply string) bool { return reply[0] != '2' }); {
+		// A probe's replies are the greeting, that to EHLO, and those to its MAIL and RCPT. Each probe sends three commands.
+		probeReplies := append(slices.Clone(replies[:min(2, len(replies))]), replies[min(2+3*n, len(replies)):min(4+3*n, len(replies))]...)
+		switch refused := slices.IndexFunc(probeReplies, func(reply string) bool { return reply[0] != '2' }); {
 		case refused >= 0:
-			answers[i].Reply = own[refused] + deferralReason(out, probes[i].Recipient, own[refused])
-		case len(own) < 4 && n > 0:
+			answers[i].Reply = probeReplies[refused] + deferralReason(out, probes[i].Recipient, probeReplies[refused])
+		case len(probeReplies) < 4 && n > 0:
 			return n
-		case len(own) < 4:
+		case len(probeReplies) < 4:
 			answers[i].UnknownReason = "exim -bh did not answer: " + out[strings.LastIndexByte(out, '\n')+1:]
 			return 1
 		case strings.Contains(out, "F=<"+probes[i].Sender+"> RCPT <"+probes[i].Recipient+">: discarded"):
@@ -324,7 +325,8 @@ func (r *probeRun) route(ctx context.Context, shared migrate.Probe, probes []mig
 	}
 }
 
-// rewrite returns an address as the rewrite rules change it in a place such as env-from, or "" if that is unknown.
+// rewrite returns an address as the rewrite rules change it in a place such as env-from, or "" if that is unknown. It
+// runs exim -brw once for each address and caches the results.
 func (r *probeRun) rewrite(ctx context.Context, address, place string) string {
 	if len(r.c.file.Rows["rewrite"]) == 0 || address == "" {
 		return address
@@ -368,6 +370,7 @@ func (s *Server) parseRoutes(out string) (a migrate.ProbeResult) {
 	address := ""
 	for i, line := range lines[:len(lines)-1] {
 		if m := finalLine.FindStringSubmatch(line); m != nil {
+			// The status text is in group 2 or 3. A line without one redirects to a file or a command.
 			hop := map[string]string{"": migrate.HopLocal, "is undeliverable": migrate.HopBounced, "cannot be resolved at this time": migrate.HopDeferred, "discarded": migrate.HopDiscarded}[m[2]+m[3]]
 			if hop == migrate.HopLocal && (strings.Contains(line, "***") || strings.HasPrefix(lines[i+1], "***")) { // forbidden, or no transport
 				hop = migrate.HopDeferred
@@ -394,7 +397,8 @@ func (s *Server) parseRoutes(out string) (a migrate.ProbeResult) {
 	return a
 }
 
-// hop returns the next hop of a routed address, or "" if it is unknown. host is the match of hostLine, if any.
+// hop returns the next hop of a routed address, or "" if it is unknown. host is the match of hostLine, if any. Its
+// groups are the host name (1), the MX preference (2) and the port (3).
 func (s *Server) hop(address, router, transport string, host []string) string {
 	option := func(section, driver, name string) string {
 		for _, d := range s.c.file.Drivers[section] {
@@ -409,9 +413,10 @@ func (s *Server) hop(address, router, transport string, host []string) string {
 	}
 	port := cmp.Or(option("transports", transport, "port"), option("transports", transport, "protocol"), "25")
 	port = cmp.Or(netutil.MailServicePort(port), port)
-	if own := splitList(option("transports", transport, "hosts"), ':'); len(own) > 0 && (host == nil || isTrue(option("transports", transport, "hosts_override"))) {
-		name, ownPort, _ := strings.Cut(own[0], ":")
-		host = []string{"", name, "", ownPort}
+	if transportHosts := splitList(option("transports", transport, "hosts"), ':'); len(transportHosts) > 0 && (host == nil || isTrue(option("transports", transport, "hosts_override"))) {
+		name, hostPort, _ := strings.Cut(transportHosts[0], ":")
+		// The transport's hosts apply. An empty host[0] shows that they do not come from the output.
+		host = []string{"", name, "", hostPort}
 	}
 	switch {
 	case host == nil || !digitsPattern.MatchString(cmp.Or(host[3], port)) || strings.ContainsAny(host[1], "$</"):

@@ -194,6 +194,7 @@ func (r *configReader) parseLine(l configLine, depth int) error {
 	if m := directivePattern.FindStringSubmatch(l.Text); m != nil {
 		return r.applyDirective(m[1], m[2], l, depth)
 	}
+	// Ignore the lines in an inactive branch of .ifdef.
 	if n := len(r.skips); n > 0 && r.skips[n-1].out {
 		return nil
 	}
@@ -225,18 +226,19 @@ func (r *configReader) expand(text string) string {
 
 // applyDirective processes .ifdef, .include and the related directives.
 func (r *configReader) applyDirective(word, argument string, l configLine, depth int) error {
+	// If Exim's build options are unknown, its built-in macros count as defined, except for _HAVE_OPENSSL.
 	defined := func() bool {
 		return r.expand(argument) != argument || (!r.knowsBuild && builtInMacroPattern.MatchString(argument) && argument != "_HAVE_OPENSSL")
 	}
-	n := len(r.skips) - 1
-	outer := n >= 0 && r.skips[n].out
+	innermostIndex := len(r.skips) - 1
+	skipping := innermostIndex >= 0 && r.skips[innermostIndex].out
 	switch word {
 	case "ifdef", "ifndef":
 		active := defined() == (word == "ifdef")
-		r.skips = append(r.skips, ifdefState{out: outer || !active, taken: outer || active})
+		r.skips = append(r.skips, ifdefState{out: skipping || !active, taken: skipping || active})
 		return nil
 	case "include", "include_if_exists":
-		if outer {
+		if skipping {
 			return nil
 		}
 		path := strings.Trim(r.expand(argument), `"`)
@@ -249,17 +251,17 @@ func (r *configReader) applyDirective(word, argument string, l configLine, depth
 		}
 		return err
 	}
-	if n < 0 {
+	if innermostIndex < 0 {
 		return fmt.Errorf("%s:%d: .%s without a matching .ifdef", l.File, l.Number, word)
 	}
 	switch word {
 	case "endif":
-		r.skips = r.skips[:n]
+		r.skips = r.skips[:innermostIndex]
 	case "else":
-		r.skips[n] = ifdefState{out: r.skips[n].taken, taken: true}
+		r.skips[innermostIndex] = ifdefState{out: r.skips[innermostIndex].taken, taken: true}
 	default:
 		active := defined() == (word == "elifdef")
-		r.skips[n] = ifdefState{out: r.skips[n].taken || !active, taken: r.skips[n].taken || active}
+		r.skips[innermostIndex] = ifdefState{out: r.skips[innermostIndex].taken || !active, taken: r.skips[innermostIndex].taken || active}
 	}
 	return nil
 }
@@ -326,6 +328,7 @@ func (f *configFile) parseACLLine(l configLine, syntaxError func() error) error 
 	if m == nil {
 		return syntaxError()
 	}
+	// The groups are an optional "!", the name and the value.
 	s.Options = append(s.Options, configOption{Name: strings.Join(strings.Fields(m[2]), " "), Value: unquoteValue(m[3]), Not: m[1] != "", configLine: l})
 	return nil
 }

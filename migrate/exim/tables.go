@@ -49,10 +49,10 @@ var (
 	partialKey = lazyregexp.New(`^([^.*].*|\*|\*\..+\..+)$`)
 )
 
-// checkKeys reports the keys in a file that match differently than with the Exim lookup type how.
+// checkKeys reports the keys in a file that match differently than with the Exim lookup type lookupType.
 func (c *conversion) checkKeys(lookupType, path string) error {
 	entries, err := readEntries(path)
-	var suffixes []string
+	var earlierSuffixes []string
 	for _, e := range entries {
 		wildcard := strings.HasSuffix(lookupType, "wildlsearch")
 		switch {
@@ -60,14 +60,14 @@ func (c *conversion) checkKeys(lookupType, path string) error {
 			maskNet(e.key) != e.key, lookupType == "net-lsearch" && strings.Contains(e.key, "/"), strings.Contains(lookupType, "*@") && e.key != "" && e.key[0] == '@':
 			c.reportTableEntry(path, e, migrate.Rerouted, "this form of key is not converted, so the entry may match different mail; rewrite it")
 		case wildcard:
-			for _, suffix := range suffixes {
+			for _, suffix := range earlierSuffixes {
 				if strings.HasSuffix(e.key, suffix) {
 					c.reportTableEntry(path, e, migrate.Rerouted, "Exim uses the earlier entry *"+suffix+", but now the most specific entry applies")
 					break
 				}
 			}
 			if e.key[0] == '*' {
-				suffixes = append(suffixes, e.key[1:])
+				earlierSuffixes = append(earlierSuffixes, e.key[1:])
 			}
 		}
 	}

@@ -11,7 +11,8 @@ import (
 	"quorumta/migrate"
 )
 
-// convertTransports converts the transports.
+// convertTransports adds each Exim transport that is used and can be converted to c.result.Transports. It reports the
+// outcome for all of them.
 func (c *conversion) convertTransports() {
 	for _, d := range c.file.Drivers["transports"] {
 		kind, _ := findOption(d.Options, "driver")
@@ -201,7 +202,7 @@ func (c *conversion) convertAppendfile(d driverConfig, row migrate.Mapping) migr
 // convertSMTPTransport returns the settings of an smtp transport, and also converts its DKIM and rewrite
 // options.
 func (c *conversion) convertSMTPTransport(d driverConfig) migrate.Mapping {
-	s := migrate.Mapping{}
+	settings := migrate.Mapping{}
 	tls := migrate.Mapping{}
 	if ca, ok := findOption(d.Options, "tls_verify_certificates"); ok && strings.HasPrefix(ca.Value, "/") && !strings.Contains(ca.Value, "$") {
 		tls = tls.With("ca", ca.Value)
@@ -218,23 +219,24 @@ func (c *conversion) convertSMTPTransport(d driverConfig) migrate.Mapping {
 		tls = tls.With("implicit", true)
 	}
 	if len(tls) > 0 {
-		s = s.With("tls", tls)
+		settings = settings.With("tls", tls)
 	}
-	ownName := scope{conversion: c, names: map[string]migrate.Expression{"primary_hostname": migrate.Member("hostname")}} // each node greets with its own
-	for _, o := range [][2]string{{"helo_data", "helo"}, {"interface", "source"}} {
-		if option, ok := findOption(d.Options, o[0]); ok {
-			if e, err := ownName.compileString(option.Value); err == nil {
-				s = s.With(o[1], e.Text)
-				c.reportConverted(option, "transports[].smtp."+o[1])
+	nodeScope := scope{conversion: c, names: map[string]migrate.Expression{"primary_hostname": migrate.Member("hostname")}} // each node greets with its own
+	// Each pair is an Exim option and its key in the transport.
+	for _, pair := range [][2]string{{"helo_data", "helo"}, {"interface", "source"}} {
+		if option, ok := findOption(d.Options, pair[0]); ok {
+			if e, err := nodeScope.compileString(option.Value); err == nil {
+				settings = settings.With(pair[1], e.Text)
+				c.reportConverted(option, "transports[].smtp."+pair[1])
 			}
 		}
 	}
 	c.convertDKIM(d)
 	c.convertTransportRewrites(d)
-	if o, _ := findOption(c.file.Main, "disable_ipv6"); isTrue(o.Value) {
-		s = s.With("ip", "4")
+	if pair, _ := findOption(c.file.Main, "disable_ipv6"); isTrue(pair.Value) {
+		settings = settings.With("ip", "4")
 	}
-	return s.With("auth", c.convertRelayAuth(d))
+	return settings.With("auth", c.convertRelayAuth(d))
 }
 
 // constantOption returns an option of a driver and its expanded value, which is empty unless it is constant.

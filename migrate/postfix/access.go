@@ -12,7 +12,8 @@ import (
 // maxTableNesting limits how deeply table results can name classes that use tables, which may form a cycle.
 const maxTableNesting = 6
 
-// convertAccessCheck converts check_policy_service or a check_*_access restriction.
+// convertAccessCheck converts check_policy_service or a check_*_access restriction. word is the restriction, argument
+// is its service or table, and depth counts the enclosing tables and restriction classes.
 func (c *conversion) convertAccessCheck(p *parameters, word, argument string, depth int) ([]migrate.Step, error) {
 	if word == "check_policy_service" && len(splitList(argument)) > 0 {
 		address := splitList(argument)[0]
@@ -37,7 +38,7 @@ func (c *conversion) convertAccessCheck(p *parameters, word, argument string, de
 	if depth > maxTableNesting {
 		return nil, fmt.Errorf("cannot convert %s: access tables and restriction classes are nested too deeply", argument)
 	}
-	t, err := c.convertTable(argument)
+	lookup, err := c.convertTable(argument)
 	if err != nil {
 		return nil, err
 	}
@@ -45,15 +46,15 @@ func (c *conversion) convertAccessCheck(p *parameters, word, argument string, de
 	step := migrate.Step{Name: strings.TrimSuffix(strings.TrimPrefix(word, "check_"), "_access"), OKEndsList: true, Effects: notFinal()}
 	switch step.Name {
 	case "client":
-		step.Verdict = c.clientVerdict(t, argument)
+		step.Verdict = c.clientVerdict(lookup, argument)
 	case "helo":
-		step.Verdict = t(c.accessKey("client.helo"), emptyString())
+		step.Verdict = lookup(c.accessKey("client.helo"), emptyString())
 	case "sasl":
-		step.Verdict = t(exactKey("client.login"), emptyString())
+		step.Verdict = lookup(exactKey("client.login"), emptyString())
 	case "sender":
-		step.Verdict = t(c.accessKey("sender"), emptyString())
+		step.Verdict = lookup(c.accessKey("sender"), emptyString())
 	case "recipient":
-		step.Verdict = t(c.accessKey("rcpt"), emptyString())
+		step.Verdict = lookup(c.accessKey("rcpt"), emptyString())
 	default:
 		return nil, fmt.Errorf("%s cannot be converted", word)
 	}
@@ -121,10 +122,11 @@ func (c *conversion) convertSenderLoginCheck(p *parameters, word string) ([]migr
 	return rejectSteps("owner", cond, "553 5.7.1 You are not authorized to send as ${sender}"), nil
 }
 
-// expandTableRestrictions returns step followed by steps for the table results in texts that name restrictions
-// or classes. Each added step applies only if the table returns that result.
+// expandTableRestrictions returns step followed by steps for the table results in texts that name restrictions or
+// classes. Each added step applies only if the table returns that result. It also records whether the table uses
+// FILTER or address verification, and reports the actions that behave differently.
 func (c *conversion) expandTableRestrictions(p *parameters, step migrate.Step, texts []string, depth int) ([]migrate.Step, error) {
-	var more []migrate.Step
+	var addedSteps []migrate.Step
 	for _, text := range texts {
 		word, _ := splitEntry(text)
 		c.usesContentFilter = c.usesContentFilter || strings.EqualFold(word, "FILTER")
@@ -136,7 +138,7 @@ func (c *conversion) expandTableRestrictions(p *parameters, step migrate.Step, t
 			continue
 		}
 		cond := migrate.Relation(step.Verdict, "==", migrate.Text(text))
-		if _, constants := step.Verdict.Constant(); constants || len(step.Verdict.PossibleLiterals()) > 0 {
+		if _, isConstant := step.Verdict.Constant(); isConstant || len(step.Verdict.PossibleLiterals()) > 0 {
 			cond = migrate.EqualFold(step.Verdict, text)
 		}
 		if cond.IsNever() {
@@ -151,8 +153,9 @@ func (c *conversion) expandTableRestrictions(p *parameters, step migrate.Step, t
 				s.If = migrate.Always()
 			}
 			s.If = migrate.And(cond, s.If)
-			more = append(more, s)
+			addedSteps = append(addedSteps, s)
 		}
+		// The added steps handle this result, so the original step must no longer act on it.
 		if len(step.Verdict.PossibleLiterals()) > 0 {
 			step.Verdict = step.Verdict.Replace(text, "")
 			continue
@@ -162,7 +165,7 @@ func (c *conversion) expandTableRestrictions(p *parameters, step migrate.Step, t
 		}
 		step.If = migrate.And(step.If, migrate.Not(cond))
 	}
-	return append([]migrate.Step{step}, more...), nil
+	return append([]migrate.Step{step}, addedSteps...), nil
 }
 
 // isNativeVerdict reports whether a table result can be used as a verdict unchanged: it is an access(5) action

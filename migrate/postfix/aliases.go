@@ -18,24 +18,25 @@ func (c *conversion) addAliasRouters(cond migrate.Expression) {
 		}
 		spec = strings.TrimPrefix(spec, "proxy:")
 		kind, path, _ := strings.Cut(spec, ":")
-		r := migrate.Mapping{}
+		redirect := migrate.Mapping{}
 		switch kind {
 		case "hash", "btree", "lmdb", "cdb", "dbm", "sdbm", "texthash":
 			path = c.resolveQueuePath(path)
-			r = r.With("files", []string{path})
+			redirect = redirect.With("files", []string{path})
 		default:
-			t, err := c.convertTable(spec)
+			lookup, err := c.convertTable(spec)
 			if err != nil {
 				c.report(c.main, "alias_maps", migrate.Rerouted, err.Error()+"; the aliases in that table are not expanded")
 				continue
 			}
-			r = r.With("data", t(exactKey("rcpt.local"), emptyString()).Text)
+			redirect = redirect.With("data", lookup(exactKey("rcpt.local"), emptyString()).Text)
 			if isEnabled(c.main, "owner_request_special") && (c.mayMatch(spec, "owner-list") || strings.Contains(strings.ToLower(spec), "owner-") || drivers[kind] != "" || kind == "ldap") {
 				c.report(c.main, "alias_maps", migrate.Changed, spec+" may have an entry owner-NAME for an alias; "+ownerNotSender)
 			}
 		}
-		r = c.withAliasTransports(r.With("qualify_domain", c.main.value("myorigin")), path)
-		c.addRouter("aliases", cond, c.withSuffixes(migrate.Mapping{}.With("redirect", r), "\x00"))
+		redirect = c.withAliasTransports(redirect.With("qualify_domain", c.main.value("myorigin")), path)
+		// No delimiter is NUL, so withSuffixes skips none.
+		c.addRouter("aliases", cond, c.withSuffixes(migrate.Mapping{}.With("redirect", redirect), "\x00"))
 	}
 	c.reportConverted("alias_maps", "the router aliases")
 	c.reportConverted("owner_request_special", "owner- aliases are reported separately")
@@ -44,9 +45,9 @@ func (c *conversion) addAliasRouters(cond migrate.Expression) {
 // withAliasTransports adds pipe and file transports to the redirect r if the alias file at path delivers to
 // commands or files.
 func (c *conversion) withAliasTransports(r migrate.Mapping, path string) migrate.Mapping {
-	command := false
-	file := false
-	dir := false
+	hasCommand := false
+	hasFile := false
+	hasMaildir := false
 	for _, l := range c.readTable(path) {
 		name, items, _ := strings.Cut(l.text, ":")
 		if strings.HasPrefix(strings.ToLower(name), "owner-") && isEnabled(c.main, "owner_request_special") {
@@ -54,30 +55,30 @@ func (c *conversion) withAliasTransports(r migrate.Mapping, path string) migrate
 		}
 		for item := range strings.SplitSeq(items, ",") {
 			item = strings.Trim(strings.TrimSpace(item), `"`)
-			command = command || strings.HasPrefix(item, "|")
+			hasCommand = hasCommand || strings.HasPrefix(item, "|")
 			isPath := strings.HasPrefix(item, "/") && item != "/dev/null"
-			dir = dir || (isPath && strings.HasSuffix(item, "/"))
-			file = file || (isPath && !strings.HasSuffix(item, "/"))
+			hasMaildir = hasMaildir || (isPath && strings.HasSuffix(item, "/"))
+			hasFile = hasFile || (isPath && !strings.HasSuffix(item, "/"))
 		}
 	}
-	if command || file || dir {
+	if hasCommand || hasFile || hasMaildir {
 		c.result.AddEntry(migrate.ReportEntry{File: path, Option: "aliases for commands or files", Outcome: migrate.Stricter, Reason: migrate.SandboxedReason})
 	}
-	if command {
+	if hasCommand {
 		c.addTransport(migrate.Mapping{}.With("name", "commands").With("pipe", migrate.Mapping{}.With("user", "nobody")))
 		r = r.With("pipe_transport", "commands")
 	}
-	if file || dir {
+	if hasFile || hasMaildir {
 		kind := "mbox"
 		settings := migrate.Mapping{}.With("user", "nobody") // the default value of default_privs
-		if !file {
+		if !hasFile {
 			kind = "maildir"
 			settings = migrate.Mapping{}
 		}
 		c.addTransport(migrate.Mapping{}.With("name", "files").With(kind, settings))
 		r = r.With("file_transport", "files")
 	}
-	if file && dir {
+	if hasFile && hasMaildir {
 		c.report(c.main, "alias_maps", migrate.Stricter, "the aliases deliver to both Maildirs and files; aliases whose path ends in / need a separate redirect router with a maildir transport")
 	}
 	return r
@@ -103,10 +104,10 @@ func (c *conversion) aliasesNeedForwarding() bool {
 // first alias, and is then mapped and routed like new mail. local is the index of the first router for local
 // recipients, and remote that of the first one after them.
 func (c *conversion) separateForwarding(local, remote int) {
-	all := c.result.Routers
+	routers := c.result.Routers
 	isLocal := c.isDeliveredLocally()
-	var first, nested []migrate.Mapping
-	for _, r := range all[local : local+c.aliasRouters] {
+	var aliasRouters, nested []migrate.Mapping
+	for _, r := range routers[local : local+c.aliasRouters] {
 		r = slices.Clone(r)
 		for i, k := range r {
 			if settings, is := k.Value.(migrate.Mapping); is && k.Name == "redirect" && c.rewritesRecipients {
@@ -114,24 +115,24 @@ func (c *conversion) separateForwarding(local, remote int) {
 			}
 		}
 		r = slices.Clip(r.With("redirect_router", "forwarded"))
-		first = append(first, r)
+		aliasRouters = append(aliasRouters, r)
 		nested = append(nested, append(migrate.Mapping{}.With("name", "nested_"+r.Get("name").(string)), r[1:]...))
 	}
-	leaves := migrate.Not(isLocal)
+	isForwarded := migrate.Not(isLocal)
 	if t, err := c.convertTables(c.main.value("transport_maps")); err == nil && c.main.value("transport_maps") != "" {
-		leaves = migrate.Or(leaves, migrate.And(migrate.Not(t(c.transportKey(), emptyString()).Call("matches", migrate.Text("^:?$"))), migrate.Not(c.tableSelects("local"))))
+		isForwarded = migrate.Or(isForwarded, migrate.And(migrate.Not(t(c.transportKey(), emptyString()).Call("matches", migrate.Text("^:?$"))), migrate.Not(c.tableSelects("local"))))
 	}
 	if moved, err := c.inAnyTable(c.main.value("relocated_maps"), "rcpt"); err == nil {
-		leaves = migrate.Or(leaves, moved)
+		isForwarded = migrate.Or(isForwarded, moved)
 	}
-	if slices.ContainsFunc(first, func(r migrate.Mapping) bool { return r.Get("name") == "forward" }) {
-		leaves = migrate.Or(leaves, migrate.Condition(forwardedToOtherUser))
+	if slices.ContainsFunc(aliasRouters, func(r migrate.Mapping) bool { return r.Get("name") == "forward" }) {
+		isForwarded = migrate.Or(isForwarded, migrate.Condition(forwardedToOtherUser))
 	}
-	forwarded := append(migrate.Mapping{}.With("name", "forwarded").WithCondition(leaves), redirectSettings(migrate.Member("rcpt.address"))...)
+	forwarded := append(migrate.Mapping{}.With("name", "forwarded").WithCondition(isForwarded), redirectSettings(migrate.Member("rcpt.address"))...)
 	if c.prependsDeliveredTo("forward") {
-		forwarded = forwarded.With("headers_add", []string{migrate.Concat(migrate.Text("Delivered-To: "), firstAlias(slices.Concat(first, nested)).Call("lowerAscii")).Text})
+		forwarded = forwarded.With("headers_add", []string{migrate.Concat(migrate.Text("Delivered-To: "), firstAlias(slices.Concat(aliasRouters, nested)).Call("lowerAscii")).Text})
 	}
-	c.result.Routers = slices.Concat(all[:local], first, migrate.Restrict(all[remote:], migrate.Not(isLocal)), []migrate.Mapping{forwarded}, nested, all[local+c.aliasRouters:remote])
+	c.result.Routers = slices.Concat(routers[:local], aliasRouters, migrate.Restrict(routers[remote:], migrate.Not(isLocal)), []migrate.Mapping{forwarded}, nested, routers[local+c.aliasRouters:remote])
 }
 
 // forwardedToOtherUser is the condition that a .forward file names the recipient, who is not the file's owner.

@@ -10,7 +10,7 @@ import (
 )
 
 // splitClients returns the networks and the host name patterns among the literal items of a list in the named
-// parameter.
+// parameter. It reports invalid networks and removes duplicate ones.
 func (c *conversion) splitClients(texts []string, parameter string) (nets, names []string) {
 	for _, text := range texts {
 		switch net, err := netip.ParsePrefix(withPrefixLength(text)); {
@@ -32,6 +32,7 @@ func (c *conversion) splitClients(texts []string, parameter string) (nets, names
 	}) {
 		nets = append(nets, "::1") // a client that connects to localhost tries this address first
 	}
+	// Reserve returns another name for a text that it has already seen.
 	seen := migrate.NameAllocator{}
 	return slices.DeleteFunc(nets, func(text string) bool { return seen.Reserve(text) != text }), names
 }

@@ -47,13 +47,14 @@ func (c *conversion) convertContentChecks() {
 	}
 }
 
-// convertHeaderChecks converts header_checks and mime_header_checks.
+// convertHeaderChecks converts header_checks and mime_header_checks. Entries that change headers become header_edits,
+// and the others become rules in policy.content, for each group of listeners with the same tables.
 func (c *conversion) convertHeaderChecks() {
 	names := migrate.NameAllocator{}
 	for _, name := range []string{"header_checks", "mime_header_checks"} {
 		for _, g := range c.groupByChecks(name) {
-			mime := name == "mime_header_checks"
-			if mime && g.signature == g.p.value("header_checks") { // the default
+			isMIME := name == "mime_header_checks"
+			if isMIME && g.signature == g.p.value("header_checks") { // the default
 				c.report(g.p, name, migrate.Converted, "the value is the same as that of header_checks")
 				continue
 			}
@@ -62,7 +63,7 @@ func (c *conversion) convertHeaderChecks() {
 				scopeCond = onListeners(g.listeners)
 			}
 			rows := c.loadHeaderChecks(g.p, name)
-			if !mime {
+			if !isMIME {
 				if g.p.value("mime_header_checks") != g.signature {
 					rows = exceptMIME(rows)
 				}
@@ -72,19 +73,19 @@ func (c *conversion) convertHeaderChecks() {
 				c.reportNestedChecks(g.p, rows)
 			}
 			fields := migrate.Member("fields")
-			if !mime && g.p.value("nested_header_checks") == g.signature {
+			if !isMIME && g.p.value("nested_header_checks") == g.signature {
 				fields = migrate.Member("(fields + message.attached_fields)")
 			}
 			// Postfix goes on to the next header after HOLD, whereas the first rule that decides is the last.
-			for _, actions := range []func(headerCheck) bool{
+			for _, inPass := range []func(headerCheck) bool{
 				headerCheck.endsMessage,
 				func(h headerCheck) bool { return !h.endsMessage() && h.action != "HOLD" },
 				func(h headerCheck) bool { return h.action == "HOLD" },
 			} {
 				for i, row := range rows {
-					if actions(row) && !row.editsHeader() {
-						c.addContentRule(names.Reserve("header"), scopeCond, fields, row, rows[:i], mime)
-					} else if actions(row) && mime {
+					if inPass(row) && !row.editsHeader() {
+						c.addContentRule(names.Reserve("header"), scopeCond, fields, row, rows[:i], isMIME)
+					} else if inPass(row) && isMIME {
 						c.reportCheck(row, migrate.Changed, "the headers of MIME parts are not changed")
 					}
 				}
@@ -139,8 +140,9 @@ const maxShields = 20
 // that one of the earlier entries matches. A pattern that mentions "name" is also tested against the file names of
 // attachments.
 func (c *conversion) addContentRule(name string, scopeCond, fields migrate.Expression, row headerCheck, earlier []headerCheck, mime bool) {
+	// An earlier entry matters only if it can match the same header, has another action, and does not end the message.
 	earlier = slices.DeleteFunc(slices.Clone(earlier), func(e headerCheck) bool { return e.endsMessage() || e.action == row.action || !e.mayMatch(row.header) })
-	is := fields.Call("exists", migrate.Member("f"), row.matches(migrate.Member("f"), earlier))
+	matches := fields.Call("exists", migrate.Member("f"), row.matches(migrate.Member("f"), earlier))
 	outcome := migrate.Converted
 	reason := "policy.content"
 	switch {
@@ -154,10 +156,10 @@ func (c *conversion) addContentRule(name string, scopeCond, fields migrate.Expre
 		c.reportCheck(row, migrate.MorePermissive, "too many earlier entries take precedence over this one"+migrate.OmittedAndAcceptedSuffix)
 		return
 	case row.testsFileNames():
-		field := migrate.Concat(migrate.Text(`Content-Disposition: attachment; filename="`), migrate.Member("p.name"), migrate.Text(`"`))
-		other := migrate.Concat(migrate.Text("Content-Type: "), migrate.Member("p.type"), migrate.Text(`; name="`), migrate.Member("p.name"), migrate.Text(`"`))
-		attached := migrate.And(migrate.And(nonEmpty("p.name"), nonEmpty("p.type")), migrate.Or(row.matches(field, earlier), row.matches(other, earlier)))
-		is = migrate.Or(is, migrate.Member("parts").Call("exists", migrate.Member("p"), attached))
+		disposition := migrate.Concat(migrate.Text(`Content-Disposition: attachment; filename="`), migrate.Member("p.name"), migrate.Text(`"`))
+		contentType := migrate.Concat(migrate.Text("Content-Type: "), migrate.Member("p.type"), migrate.Text(`; name="`), migrate.Member("p.name"), migrate.Text(`"`))
+		attached := migrate.And(migrate.And(nonEmpty("p.name"), nonEmpty("p.type")), migrate.Or(row.matches(disposition, earlier), row.matches(contentType, earlier)))
+		matches = migrate.Or(matches, migrate.Member("parts").Call("exists", migrate.Member("p"), attached))
 	case mime:
 		c.reportCheck(row, migrate.MorePermissive, "only MIME header checks that match attachment file names can be converted"+migrate.OmittedAndAcceptedSuffix)
 		return
@@ -165,7 +167,7 @@ func (c *conversion) addContentRule(name string, scopeCond, fields migrate.Expre
 		outcome = migrate.MorePermissive
 		reason = "the rule tests only the main header, not the headers of MIME parts"
 	}
-	rule := migrate.Mapping{}.With("name", name).WithSource(row.source).WithCondition(migrate.And(scopeCond, is))
+	rule := migrate.Mapping{}.With("name", name).WithSource(row.source).WithCondition(migrate.And(scopeCond, matches))
 	switch {
 	case row.endsMessage() || row.action == "HOLD":
 		action := strings.ToLower(row.action)

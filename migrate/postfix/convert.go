@@ -91,7 +91,7 @@ func Convert(s Source) (*migrate.Result, error) {
 }
 
 // report adds the outcome for a parameter to the report. A parameter that is not set explicitly is reported only
-// if the outcome is not Taken.
+// if the outcome is not Converted.
 func (c *conversion) report(p *parameters, name string, outcome migrate.Outcome, reason string) {
 	s, ok := p.find(name)
 	if !ok {
@@ -151,7 +151,7 @@ func (c *conversion) convertGeneral() {
 		}
 		origin = m.value("myhostname")
 	}
-	r := migrate.Mapping{}.With("hostname", m.value("myhostname")).With("postmaster", "postmaster@"+origin)
+	sections := migrate.Mapping{}.With("hostname", m.value("myhostname")).With("postmaster", "postmaster@"+origin)
 	c.reportConverted("myhostname", "hostname")
 	c.reportConverted("mydomain", "its value is substituted wherever other parameters refer to it")
 	c.reportConverted("myorigin", "appended to addresses that have no domain")
@@ -161,17 +161,18 @@ func (c *conversion) convertGeneral() {
 		if ca := m.value("smtpd_tls_CAfile"); ca != "" && (isEnabled(m, "smtpd_tls_ask_ccert") || isEnabled(m, "smtpd_tls_req_ccert")) {
 			tls = tls.With("clients", c.resolveQueuePath(ca))
 		}
-		r = r.With("tls", tls)
+		sections = sections.With("tls", tls)
 		c.reportConverted("smtpd_tls_cert_file", "tls.cert")
 		c.reportConverted("smtpd_tls_key_file", "tls.key")
 		c.reportConverted("smtpd_tls_CAfile", "converted to tls.clients if client certificates are requested")
 		c.reportConverted("smtpd_tls_ask_ccert", "tls.clients")
 	} else if chain := splitList(m.value("smtpd_tls_chain_files")); len(chain) > 0 {
+		// The first file has the key. The certificate follows in the same file or in the next.
 		cert := chain[0]
-		if len(chain) > 1 && !slices.ContainsFunc(c.readTable(cert), func(l logicalLine) bool { return strings.Contains(l.text, "BEGIN CERTIFICATE") }) {
+		if len(chain) > 1 && !slices.ContainsFunc(c.readTable(cert), func(pair logicalLine) bool { return strings.Contains(pair.text, "BEGIN CERTIFICATE") }) {
 			cert = chain[1]
 		}
-		r = r.With("tls", migrate.Mapping{}.With("cert", cert).With("key", chain[0]))
+		sections = sections.With("tls", migrate.Mapping{}.With("cert", cert).With("key", chain[0]))
 		c.reportConverted("smtpd_tls_chain_files", "tls")
 		if len(chain) > 2 || (len(chain) == 2 && cert == chain[0]) {
 			c.report(m, "smtpd_tls_chain_files", migrate.Changed, "only the first key and its certificate file are used; see certificates")
@@ -184,20 +185,21 @@ func (c *conversion) convertGeneral() {
 		limits = limits.With("message", size)
 	}
 	c.reportConverted("message_size_limit", "limits.message")
-	for _, l := range [][2]string{{"smtpd_recipient_limit", "recipients"}, {"smtpd_client_connection_count_limit", "per_client"}, {"hopcount_limit", "received"}} {
-		value := m.value(l[0])
+	// Each pair is a Postfix parameter and its key in the limits section.
+	for _, pair := range [][2]string{{"smtpd_recipient_limit", "recipients"}, {"smtpd_client_connection_count_limit", "per_client"}, {"hopcount_limit", "received"}} {
+		value := m.value(pair[0])
 		n, err := strconv.Atoi(value)
-		if _, set := m.find(l[0]); !set || err != nil || n <= 0 { // reportUnconverted lists a value that is set
+		if _, set := m.find(pair[0]); !set || err != nil || n <= 0 { // reportUnconverted lists a value that is set
 			continue
 		}
-		if l[1] == "recipients" && n < minRecipients {
-			c.report(m, l[0], migrate.MorePermissive, "limits.recipients is raised to its minimum of "+strconv.Itoa(minRecipients)+" (RFC 5321, section 4.5.3.1.8)")
+		if pair[1] == "recipients" && n < minRecipients {
+			c.report(m, pair[0], migrate.MorePermissive, "limits.recipients is raised to its minimum of "+strconv.Itoa(minRecipients)+" (RFC 5321, section 4.5.3.1.8)")
 			n = minRecipients
 		}
-		limits = limits.With(l[1], strconv.Itoa(n))
-		c.reportConverted(l[0], "limits."+l[1])
+		limits = limits.With(pair[1], strconv.Itoa(n))
+		c.reportConverted(pair[0], "limits."+pair[1])
 	}
-	c.result.Sections = r.With("limits", limits)
+	c.result.Sections = sections.With("limits", limits)
 }
 
 // minRecipients is the smallest allowed value of limits.recipients.

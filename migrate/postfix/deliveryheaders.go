@@ -50,6 +50,7 @@ func (c *conversion) prependsDeliveredTo(kind string) bool {
 func (c *conversion) addDeliveryHeaders() {
 	for _, t := range c.result.Transports {
 		name := t.Get("name").(string)
+		// The key after a transport's name is its type, and holds its settings.
 		kind := t[1].Name
 		isLocal := slices.Contains([]string{"accounts", "commands", "files"}, name)
 		settings, ok := t[1].Value.(migrate.Mapping)

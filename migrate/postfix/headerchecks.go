@@ -133,12 +133,13 @@ func (c *conversion) loadHeaderChecks(p *parameters, name string) []headerCheck 
 }
 
 // parseHeaderChecks parses the entries of one table and reports those that cannot be converted.
-func (c *conversion) parseHeaderChecks(kind, file string, rows []logicalLine) (list []headerCheck) {
+func (c *conversion) parseHeaderChecks(kind, file string, rows []logicalLine) (checks []headerCheck) {
 	var enclosing []pattern
 	for _, row := range rows {
 		if condition, ok := strings.CutPrefix(row.text, "if "); ok {
 			p, err := parsePattern(kind, condition+" DUNNO")
 			if err != nil || p.flags != "" {
+				// The zero pattern marks an "if" that cannot be converted, and with it the entries inside.
 				p = pattern{}
 			}
 			enclosing = append(enclosing, p)
@@ -149,20 +150,20 @@ func (c *conversion) parseHeaderChecks(kind, file string, rows []logicalLine) (l
 			continue
 		}
 		p, err := parsePattern(kind, row.text)
-		one := headerCheck{source: migrate.ReportEntry{File: file, Line: row.line, Option: row.text, Outcome: migrate.MorePermissive}, enclosing: slices.Clone(enclosing), header: nameMatchedBy(p)}
-		one.action, p.text = splitEntry(p.text)
-		one.action = strings.ToUpper(one.action)
-		one.pattern = p
+		check := headerCheck{source: migrate.ReportEntry{File: file, Line: row.line, Option: row.text, Outcome: migrate.MorePermissive}, enclosing: slices.Clone(enclosing), header: nameMatchedBy(p)}
+		check.action, p.text = splitEntry(p.text)
+		check.action = strings.ToUpper(check.action)
+		check.pattern = p
 		switch {
 		case err == nil && !slices.Contains(enclosing, pattern{}) && (p.flags == "" || p.flags == "m"):
-			list = append(list, one)
-		case one.editsHeader():
-			c.reportCheck(one, migrate.Changed, unconvertiblePattern+", so the header is not changed")
+			checks = append(checks, check)
+		case check.editsHeader():
+			c.reportCheck(check, migrate.Changed, unconvertiblePattern+", so the header is not changed")
 		default:
-			c.reportCheck(one, migrate.MorePermissive, unconvertiblePattern+migrate.OmittedAndAcceptedSuffix)
+			c.reportCheck(check, migrate.MorePermissive, unconvertiblePattern+migrate.OmittedAndAcceptedSuffix)
 		}
 	}
-	return list
+	return checks
 }
 
 // unconvertiblePattern starts the explanation for an entry that is omitted.
@@ -225,6 +226,7 @@ func (h headerCheck) editText() (text string, valid bool) {
 		n, _ := strconv.Atoi(m[1] + m[2] + m[3])
 		valid = valid && !h.negated && n >= 1 && n <= groups
 	}
+	// Write every form of group reference as $N.
 	text = groupReference.ReplaceAllString(text, "$$$1$2$3")
 	return text, valid && headerStart.MatchString(text) && !strings.Contains(text, "${")
 }
@@ -233,8 +235,8 @@ func (h headerCheck) editText() (text string, valid bool) {
 // entry with another action is kept if it prevents a later one from matching.
 func (c *conversion) addHeaderEdits(rows []headerCheck, keys migrate.Mapping) {
 	for i, h := range rows {
-		shields := slices.ContainsFunc(rows[i+1:], func(later headerCheck) bool { return later.editsHeader() && later.mayMatch(h.header) })
-		if !h.editsHeader() && (!shields || h.endsMessage()) {
+		preemptsEdit := slices.ContainsFunc(rows[i+1:], func(later headerCheck) bool { return later.editsHeader() && later.mayMatch(h.header) })
+		if !h.editsHeader() && (!preemptsEdit || h.endsMessage()) {
 			continue
 		}
 		name := "header " + strconv.Itoa(len(c.result.Edits)+1)

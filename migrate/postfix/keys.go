@@ -31,18 +31,19 @@ func (k lookupKey) searchRounds() []lookupKey {
 	if !slices.Contains(k.forms, "address") {
 		return []lookupKey{k}
 	}
-	var all []lookupKey
+	var rounds []lookupKey
 	for i, form := range k.forms {
-		if i == 0 || form == "*" || (form != "plain" && len(all) == 1) {
+		// "plain" is the address without its extension, so it stays in the first round.
+		if i == 0 || form == "*" || (form != "plain" && len(rounds) == 1) {
 			next := k
 			next.forms = nil
 			next.partial = i > 0
-			all = append(all, next)
+			rounds = append(rounds, next)
 		}
-		last := &all[len(all)-1]
+		last := &rounds[len(rounds)-1]
 		last.forms = append(last.forms, form)
 	}
-	return all
+	return rounds
 }
 
 // exactKey returns a key that looks up the value of a policy variable, without partial keys.

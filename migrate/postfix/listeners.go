@@ -10,17 +10,18 @@ import (
 	"quorumta/migrate"
 )
 
-// convertListeners adds listeners for the smtpd and postscreen services of master.cf.
+// convertListeners adds listeners for the smtpd and postscreen services of master.cf. It records the names of each
+// service's listeners in its pseudo-parameter "#listener".
 func (c *conversion) convertListeners() {
 	names := migrate.NameAllocator{}
 	for i, s := range c.services {
-		screened := s.kind == "inet" && s.text == "postscreen"
-		if screened { // postscreen hands its clients to the smtpd service of type pass
+		isPostscreen := s.kind == "inet" && s.text == "postscreen"
+		if isPostscreen { // postscreen hands its clients to the smtpd service of type pass
 			c.result.AddEntry(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " postscreen", Outcome: migrate.Converted, Reason: "the postscreen access and DNSBL checks are converted to rules in policy.rcpt"})
 			s.options = c.postscreenParameters(s)
 			c.services[i].options = s.options
 		}
-		if s.kind != "inet" || (s.text != "smtpd" && !screened) {
+		if s.kind != "inet" || (s.text != "smtpd" && !isPostscreen) {
 			continue
 		}
 		addresses := c.listenAddresses(s)
@@ -47,8 +48,8 @@ func (c *conversion) convertListeners() {
 	}
 	c.reportConverted("inet_interfaces", "listeners[].address")
 	if c.gainsIPv6() { // a temporary reply makes the client try its next address
-		remote := migrate.Relation(migrate.Member("client.ip"), "in", c.result.AddNet("ipv6", []string{"2000::/3", "fc00::/7", "fe80::/10"}))
-		c.result.Connect = append(c.result.Connect, migrate.Mapping{}.With("name", "IPv4 only").WithCondition(remote).With("do", "defer").With("reply", "421 4.3.2 Connect over IPv4"))
+		isRemoteIPv6 := migrate.Relation(migrate.Member("client.ip"), "in", c.result.AddNet("ipv6", []string{"2000::/3", "fc00::/7", "fe80::/10"}))
+		c.result.Connect = append(c.result.Connect, migrate.Mapping{}.With("name", "IPv4 only").WithCondition(isRemoteIPv6).With("do", "defer").With("reply", "421 4.3.2 Connect over IPv4"))
 	}
 }
 
@@ -94,28 +95,28 @@ func (c *conversion) listenAddresses(s service) []string {
 	if host != "" {
 		return []string{host + ":" + port}
 	}
-	var list []string
+	var addresses []string
 	ipv6Loopback := false
-	for _, on := range splitList(s.options.value("inet_interfaces")) {
+	for _, iface := range splitList(s.options.value("inet_interfaces")) {
 		switch {
-		case on == "all":
+		case iface == "all":
 			return []string{":" + port}
-		case on == "loopback-only" || on == "localhost":
+		case iface == "loopback-only" || iface == "localhost":
 			ipv6Loopback = onlyFamily(s.options) != "4" && hasIPv6Loopback()
-			on = "127.0.0.1"
-		case strings.Contains(on, ":") && !strings.HasPrefix(on, "["):
-			on = "[" + on + "]"
+			iface = "127.0.0.1"
+		case strings.Contains(iface, ":") && !strings.HasPrefix(iface, "["):
+			iface = "[" + iface + "]"
 		}
-		if !listenHost.MatchString(on) {
-			c.report(s.options, "inet_interfaces", migrate.Stricter, on+" is not a host name or IP address, so nothing listens there; see listeners[].address")
-		} else if !slices.Contains(list, on+":"+port) {
-			list = append(list, on+":"+port)
+		if !listenHost.MatchString(iface) {
+			c.report(s.options, "inet_interfaces", migrate.Stricter, iface+" is not a host name or IP address, so nothing listens there; see listeners[].address")
+		} else if !slices.Contains(addresses, iface+":"+port) {
+			addresses = append(addresses, iface+":"+port)
 		}
 	}
-	if ipv6Loopback && !slices.Contains(list, "[::1]:"+port) {
-		list = append(list, "[::1]:"+port)
+	if ipv6Loopback && !slices.Contains(addresses, "[::1]:"+port) {
+		addresses = append(addresses, "[::1]:"+port)
 	}
-	return list
+	return addresses
 }
 
 // hasIPv6Loopback reports whether this machine has the address ::1.
@@ -206,6 +207,7 @@ func (c *conversion) withExtensions(row migrate.Mapping, p *parameters) migrate.
 	others := splitList(strings.ToUpper(p.value(discard)))
 	for _, name := range []string{"DSN", "CHUNKING", "PIPELINING", "SMTPUTF8"} {
 		if slices.Contains(others, name) || (name == "SMTPUTF8" && p.value("smtputf8_enable") == "no") {
+			// The extension is offered only to an empty network.
 			extensions = extensions.With(name, c.netName("nobody"))
 		}
 		others = slices.DeleteFunc(others, func(word string) bool { return word == name || word == "SILENT-DISCARD" })
@@ -223,6 +225,7 @@ func (c *conversion) withExtensions(row migrate.Mapping, p *parameters) migrate.
 // withClientSettings adds the settings for load balancers, reverse DNS and clients that end lines with a bare LF.
 func (c *conversion) withClientSettings(row migrate.Mapping, p *parameters) migrate.Mapping {
 	for _, name := range []string{"smtpd_upstream_proxy_protocol", "postscreen_upstream_proxy_protocol"} {
+		// "#screen" is set for a service behind postscreen, which reads its own parameter instead of that of smtpd.
 		if screened := p.value("#screen") != ""; p.value(name) == "haproxy" && screened == strings.HasPrefix(name, "postscreen") {
 			row = row.With("proxy", c.netName("balancers", "127.0.0.0/8", "::1", "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7"))
 			c.report(p, name, migrate.MorePermissive, "listeners[].proxy needs the addresses of the load balancers, which Postfix does not; nets.balancers has all private networks, so replace them with those addresses")

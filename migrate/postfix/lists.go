@@ -17,33 +17,34 @@ type listRun struct {
 	tables []string
 }
 
-// parseLists parses a domain or network list. The first run that matches determines the result.
+// parseLists parses a domain or network list. It groups consecutive items into runs that are all negated or all not.
+// The first run that matches determines the result.
 func (c *conversion) parseLists(value string) ([]listRun, error) {
-	var all []listRun
+	var runs []listRun
 	for _, word := range c.inlineListFiles(splitList(value), 0) {
 		bare, negated := strings.CutPrefix(word, "!")
-		if len(all) == 0 || all[len(all)-1].negated != negated {
-			all = append(all, listRun{negated: negated})
+		if len(runs) == 0 || runs[len(runs)-1].negated != negated {
+			runs = append(runs, listRun{negated: negated})
 		}
-		l := &all[len(all)-1]
+		run := &runs[len(runs)-1]
 		kind, name, isTable := strings.Cut(bare, ":")
 		switch {
 		case strings.HasPrefix(bare, "/"):
-			l.files = append(l.files, bare)
+			run.files = append(run.files, bare)
 		case strings.HasPrefix(bare, "[") || isNetwork(bare):
-			l.texts = append(l.texts, normalizeNetwork(bare))
+			run.texts = append(run.texts, normalizeNetwork(bare))
 		case isTable && kind == "cidr" && !strings.HasPrefix(name, "{"):
-			l.files = append(l.files, c.resolveQueuePath(name))
+			run.files = append(run.files, c.resolveQueuePath(name))
 		case isTable:
 			if _, err := c.convertTable(bare); err != nil {
 				return nil, err
 			}
-			l.tables = append(l.tables, bare)
-		case !slices.Contains(l.texts, bare):
-			l.texts = append(l.texts, bare)
+			run.tables = append(run.tables, bare)
+		case !slices.Contains(run.texts, bare):
+			run.texts = append(run.texts, bare)
 		}
 	}
-	return all, nil
+	return runs, nil
 }
 
 // inlineListFiles replaces the name of each list file that a node could not read correctly with its items. A
@@ -127,11 +128,12 @@ func (c *conversion) domainInParameter(p *parameters, name, subject string) migr
 	return firstMatch(all, func(l listRun) migrate.Expression { return c.domainInList(l, name, subject, parentForm) })
 }
 
-// domainInList returns a condition that the domain subject is in l. above is the key form for parent domains,
-// or "" for exact matches only.
+// domainInList returns a condition that the domain subject is in l. parentForm is the key form for parent domains, or
+// "" for exact matches only. With "parents", a name also matches its subdomains. With ".parents", only a name with a
+// leading dot does. name is the name for any lists and lookups that it adds.
 func (c *conversion) domainInList(l listRun, name, subject, parentForm string) migrate.Expression {
-	of := migrate.Member(subject)
-	is := migrate.Never()
+	domain := migrate.Member(subject)
+	inList := migrate.Never()
 	texts := slices.DeleteFunc(slices.Clone(l.texts), func(text string) bool { // these match nothing in Postfix
 		return strings.HasPrefix(text, "*") || (strings.HasPrefix(text, ".") && parentForm != ".parents")
 	})
@@ -141,7 +143,7 @@ func (c *conversion) domainInList(l listRun, name, subject, parentForm string) m
 		}
 	}
 	if len(texts) > 0 {
-		is = migrate.Relation(of, "in", c.result.AddList(name, texts))
+		inList = migrate.Relation(domain, "in", c.result.AddList(name, texts))
 	}
 	k := exactKey(subject)
 	if parentForm != "" {
@@ -150,17 +152,17 @@ func (c *conversion) domainInList(l listRun, name, subject, parentForm string) m
 	}
 	for _, file := range l.files {
 		if parentForm == "parents" {
-			is = migrate.Or(is, migrate.Relation(of, "in", c.result.AddLookup(name, migrate.Mapping{}.With("file", file).With("find", k.forms))))
+			inList = migrate.Or(inList, migrate.Relation(domain, "in", c.result.AddLookup(name, migrate.Mapping{}.With("file", file).With("find", k.forms))))
 			continue
 		}
-		is = migrate.Or(is, migrate.Relation(of, "in", c.result.AddList(name, migrate.Mapping{}.With("file", file))))
+		inList = migrate.Or(inList, migrate.Relation(domain, "in", c.result.AddList(name, migrate.Mapping{}.With("file", file))))
 	}
 	for _, spec := range l.tables {
 		if t, err := c.convertTable(spec); err == nil {
-			is = migrate.Or(is, isFound(t(k, emptyString())))
+			inList = migrate.Or(inList, isFound(t(k, emptyString())))
 		}
 	}
-	return is
+	return inList
 }
 
 // isFound returns a condition that a lookup result is not empty.

@@ -68,32 +68,33 @@ func mailboxCommand(command string) migrate.Mapping {
 // addVirtualMailboxes adds the routers and transports for virtual_mailbox_domains.
 func (c *conversion) addVirtualMailboxes() {
 	m := c.main
-	isLocal := migrate.Or(c.domainInParameter(m, "virtual_mailbox_domains", "rcpt.domain"), c.tableSelects("virtual"))
-	if isLocal.IsNever() {
+	isVirtual := migrate.Or(c.domainInParameter(m, "virtual_mailbox_domains", "rcpt.domain"), c.tableSelects("virtual"))
+	if isVirtual.IsNever() {
 		return
 	}
 	transport, _, _ := strings.Cut(m.value("virtual_transport"), ":")
 	accounts := migrate.Accounts()
-	owner := slices.IndexFunc(accounts, func(a migrate.Account) bool { return "static:"+a.UID == m.value("virtual_uid_maps") })
+	ownerIndex := slices.IndexFunc(accounts, func(a migrate.Account) bool { return "static:"+a.UID == m.value("virtual_uid_maps") })
 	c.deliversVirtual = c.transportKind(transport) == "virtual" || (!c.tableSelects("virtual").IsNever() && !c.usesDatabase("transport_maps"))
-	if c.transportKind(transport) == "virtual" && owner < 0 {
+	if c.transportKind(transport) == "virtual" && ownerIndex < 0 {
 		c.report(m, "virtual_uid_maps", migrate.Stricter, "virtual mailboxes are converted only for static:UID with an account that exists on this machine; create the account and import again")
 	}
-	if c.transportKind(transport) != "virtual" || owner < 0 || m.value("virtual_mailbox_base") == "" {
-		c.routeOrDefer("mailboxes", "virtual_transport", isLocal)
+	if c.transportKind(transport) != "virtual" || ownerIndex < 0 || m.value("virtual_mailbox_base") == "" {
+		c.routeOrDefer("mailboxes", "virtual_transport", isVirtual)
 		return
 	}
 	location, ok := c.routingLookup("virtual_mailbox_maps", c.addressKey("rcpt"))
 	if !ok {
 		return
 	}
+	// As in virtual(8), a location that ends with a slash is a Maildir, and any other is an mbox file.
 	path := migrate.Concat(migrate.Text(strings.TrimSuffix(m.value("virtual_mailbox_base"), "/")+"/"), location.Call("replaceMatches", migrate.Text("/$"), emptyString()))
-	settings := migrate.Mapping{}.With("path", path.Text).With("user", accounts[owner].Name)
+	settings := migrate.Mapping{}.With("path", path.Text).With("user", accounts[ownerIndex].Name)
 	c.addTransport(migrate.Mapping{}.With("name", "maildirs").With("maildir", settings))
 	c.addTransport(migrate.Mapping{}.With("name", "mboxes").With("mbox", settings))
-	c.addRouter("mailboxes", migrate.And(isLocal, location.Call("endsWith", migrate.Text("/"))), migrate.Mapping{}.With("accept", "maildirs"))
-	c.addRouter("mailboxes", migrate.And(isLocal, isFound(location)), migrate.Mapping{}.With("accept", "mboxes"))
-	c.addUnknownUserRouter("virtual mailbox", isLocal)
+	c.addRouter("mailboxes", migrate.And(isVirtual, location.Call("endsWith", migrate.Text("/"))), migrate.Mapping{}.With("accept", "maildirs"))
+	c.addRouter("mailboxes", migrate.And(isVirtual, isFound(location)), migrate.Mapping{}.With("accept", "mboxes"))
+	c.addUnknownUserRouter("virtual mailbox", isVirtual)
 	for _, name := range []string{"virtual_transport", "virtual_mailbox_base", "virtual_uid_maps", "virtual_gid_maps"} {
 		c.reportConverted(name, "the transport maildirs")
 	}

@@ -124,35 +124,35 @@ func (c *conversion) parseMilter(spec string, s service) (row migrate.Mapping, o
 		name, value, _ := strings.Cut(part, "=")
 		settings[strings.TrimSpace(name)] = strings.TrimSpace(value)
 	}
-	kind, at, found := strings.Cut(parts[0], ":")
+	kind, address, found := strings.Cut(parts[0], ":")
 	switch {
-	case !found || at == "":
+	case !found || address == "":
 		return nil, false
 	case kind == "inet":
-		if !strings.Contains(at, ":") { // only a port, so the host is local
-			at = "127.0.0.1:" + at
+		if !strings.Contains(address, ":") { // only a port, so the host is local
+			address = "127.0.0.1:" + address
 		}
 	case kind == "unix" || kind == "local":
-		queue := s.options.value("queue_directory")
-		if s.chroot && filepath.IsAbs(at) {
-			at = filepath.Join(queue, at)
+		queueDir := s.options.value("queue_directory")
+		if s.chroot && filepath.IsAbs(address) {
+			address = filepath.Join(queueDir, address)
 		}
-		at = resolvePath(queue, at)
+		address = resolvePath(queueDir, address)
 	default:
 		return nil, false
 	}
-	row = row.With("milter", at)
+	row = row.With("milter", address)
 	if settings["default_action"] == "accept" {
 		row = row.With("on_error", "skip")
 	}
-	if limit := settings["content_timeout"]; limit != "" && limit != parameterDefaults["milter_content_timeout"] {
-		if strings.Trim(limit, "0123456789") == "" {
-			limit += "s"
+	if timeout := settings["content_timeout"]; timeout != "" && timeout != parameterDefaults["milter_content_timeout"] {
+		if strings.Trim(timeout, "0123456789") == "" {
+			timeout += "s"
 		}
-		if d, err := time.ParseDuration(limit); err != nil || d > maxFilterTimeout {
-			limit = "5m"
+		if d, err := time.ParseDuration(timeout); err != nil || d > maxFilterTimeout {
+			timeout = "5m"
 		}
-		row = row.With("timeout", limit)
+		row = row.With("timeout", timeout)
 	}
 	return row, true
 }

@@ -64,20 +64,20 @@ func (c *conversion) addSMTPRouters(name string, cond migrate.Expression, settin
 	}
 	c.reportPoliciesOfFallbacks(p, fallback)
 	if value := p.value(tlsPolicyMaps); value != "" {
-		t, err := c.convertTables(value)
+		lookup, err := c.convertTables(value)
 		if err != nil {
 			c.report(p, tlsPolicyMaps, migrate.MorePermissive, err.Error()+"; only smtp_tls_security_level applies")
 		} else {
-			result := t(lookupKey{typedValue: hop, text: hop, forms: []string{"domain", ".parents"}}, emptyString())
+			result := lookup(lookupKey{typedValue: hop, text: hop, forms: []string{"domain", ".parents"}}, emptyString())
 			for _, level := range c.policyLevels(value) {
 				if sameRouterSettings(level, securityLevel(p)) {
 					continue
 				}
-				is := migrate.TestString(result, func(text string) bool { return strings.HasPrefix(strings.ToLower(text)+" ", level+" ") }, func(e migrate.Expression) migrate.Expression {
+				selectsLevel := migrate.TestString(result, func(text string) bool { return strings.HasPrefix(strings.ToLower(text)+" ", level+" ") }, func(e migrate.Expression) migrate.Expression {
 					return e.Call("matches", migrate.Text("(?i)^"+level+`(\s|$)`))
 				})
-				if !is.IsNever() {
-					c.addTransportRouter(transport, name+"_"+strings.ReplaceAll(level, "-", "_"), migrate.And(cond, is), withSecurityLevel(row, level))
+				if !selectsLevel.IsNever() {
+					c.addTransportRouter(transport, name+"_"+strings.ReplaceAll(level, "-", "_"), migrate.And(cond, selectsLevel), withSecurityLevel(row, level))
 				}
 			}
 			c.report(p, tlsPolicyMaps, migrate.Converted, "routers[].tls")
@@ -144,16 +144,16 @@ func withSecurityLevel(row migrate.Mapping, level string) migrate.Mapping {
 // commands depend on the next hop, it stores hop, in Postfix syntax, as address_data.
 func (c *conversion) withTransportSettings(r migrate.Mapping, transport string, hop migrate.Expression) migrate.Mapping {
 	p := c.serviceParameters(transport)
-	shared := builtInTransports[transport] != ""
+	usesDefaultTransport := builtInTransports[transport] != ""
 	if transport == "relay" && c.limitsOf(transport) != c.limitsOf("smtp") { // limits apply to all mail of a transport for a host
-		shared = false
+		usesDefaultTransport = false
 		c.addSMTPTransport(transport, p)
 	}
-	if !shared {
+	if !usesDefaultTransport {
 		r = r.With("transport", transport)
 	}
 	level := securityLevel(p)
-	if shared && isEnabled(p, "smtp_tls_wrappermode") != isEnabled(c.serviceParameters("smtp"), "smtp_tls_wrappermode") {
+	if usesDefaultTransport && isEnabled(p, "smtp_tls_wrappermode") != isEnabled(c.serviceParameters("smtp"), "smtp_tls_wrappermode") {
 		c.report(p, "smtp_tls_wrappermode", migrate.Changed, "the service "+transport+" shares the transport smtp, whose tls.implicit setting applies instead; port 465 always uses implicit TLS")
 	}
 	if tls := tlsModes[level]; tls != "try" {
@@ -202,6 +202,7 @@ func (c *conversion) convertHosts(hops []string) []string {
 // addTableRouters adds a router whose next hop is the table result to. transport applies unless the result names
 // another. Each SMTP transport with its own TLS settings or limits gets its own router.
 func (c *conversion) addTableRouters(name, parameter, transport string, cond, to migrate.Expression) {
+	// In these tables, DUNNO means that there is no result.
 	if parameter != "transport_maps" && slices.ContainsFunc(splitList(c.main.value(parameter)), func(spec string) bool { return slices.Contains(c.allResults(spec), "DUNNO") }) {
 		to = to.Call("replaceMatches", migrate.Text("^DUNNO$"), emptyString())
 	}
@@ -221,8 +222,8 @@ func (c *conversion) addTableRouters(name, parameter, transport string, cond, to
 			continue
 		}
 		c.reportSecureLevelInTables(parameter, service)
-		by := migrate.And(cond, to.Call("startsWith", migrate.Text(service+":")))
-		c.addSMTPRouters(name+"_"+service, by, migrate.Mapping{}.With("hosts", []string{to.Template()}), service, hop)
+		selectsService := migrate.And(cond, to.Call("startsWith", migrate.Text(service+":")))
+		c.addSMTPRouters(name+"_"+service, selectsService, migrate.Mapping{}.With("hosts", []string{to.Template()}), service, hop)
 	}
 	c.reportSecureLevelInTables(parameter, transport)
 	c.addSMTPRouters(name, cond, migrate.Mapping{}.With("hosts", []string{to.Template()}), transport, hop)
@@ -258,11 +259,11 @@ func (c *conversion) addOutboundRouters() {
 		transport, next, _ := strings.Cut(m.value(name), ":")
 		return cmp.Or(builtInTransports[transport], transport) + ":" + next
 	}
-	inner := resolveHop("relay_transport")
-	outer := resolveHop("default_transport")
-	differs := inner != outer || (m.value("relay_transport") != m.value("default_transport") && c.needsOwnRouters("relay"))
-	if is := c.domainInParameter(m, "relay_domains", "rcpt.domain"); !is.IsNever() && (differs || m.value("sender_dependent_default_transport_maps") != "") {
-		c.addRoutersForTransport("relay", "relay_transport", is)
+	relayHop := resolveHop("relay_transport")
+	defaultHop := resolveHop("default_transport")
+	differs := relayHop != defaultHop || (m.value("relay_transport") != m.value("default_transport") && c.needsOwnRouters("relay"))
+	if isRelayDomain := c.domainInParameter(m, "relay_domains", "rcpt.domain"); !isRelayDomain.IsNever() && (differs || m.value("sender_dependent_default_transport_maps") != "") {
+		c.addRoutersForTransport("relay", "relay_transport", isRelayDomain)
 	}
 	c.reportConverted("relay_transport", migrate.NotNeededPrefix+"mail for relay_domains is routed like all other mail")
 	if to, ok := c.routingLookup("sender_dependent_default_transport_maps", c.addressKey("sender")); ok {
@@ -276,21 +277,21 @@ func (c *conversion) addOutboundRouters() {
 // withDefaultNextHop returns to, a result of the named parameter's tables, with relayhost added to an SMTP
 // transport that has no next hop.
 func (c *conversion) withDefaultNextHop(name string, to migrate.Expression) migrate.Expression {
-	var bare []string
+	var transportsWithoutHop []string
 	for _, spec := range splitList(c.main.value(name)) {
 		for _, text := range c.allResults(spec) {
 			if transport, next, _ := strings.Cut(text, ":"); next == "" && c.transportKind(transport) == "smtp" {
-				bare = append(bare, regexp.QuoteMeta(transport))
+				transportsWithoutHop = append(transportsWithoutHop, regexp.QuoteMeta(transport))
 			}
 		}
 	}
-	if len(bare) > 0 && c.main.value("sender_dependent_relayhost_maps") != "" {
+	if len(transportsWithoutHop) > 0 && c.main.value("sender_dependent_relayhost_maps") != "" {
 		c.report(c.main, name, migrate.Rerouted, "entries without a next hop do not consult sender_dependent_relayhost_maps; add the next hop to them")
 	}
-	if len(bare) == 0 || c.main.value("relayhost") == "" {
+	if len(transportsWithoutHop) == 0 || c.main.value("relayhost") == "" {
 		return to
 	}
-	return to.Call("replaceMatches", migrate.Text("^("+strings.Join(bare, "|")+"):?$"), migrate.Text("$1:"+c.main.value("relayhost")))
+	return to.Call("replaceMatches", migrate.Text("^("+strings.Join(transportsWithoutHop, "|")+"):?$"), migrate.Text("$1:"+c.main.value("relayhost")))
 }
 
 // addRoutersForTransport adds the routers for mail sent through the transport that the named parameter
@@ -335,19 +336,20 @@ func (c *conversion) addRoutersForTransport(prefix, name string, cond migrate.Ex
 // addSMTPTransport converts the smtp_* parameters in m to a transport. It omits the default transport if that
 // needs no settings.
 func (c *conversion) addSMTPTransport(name string, m *parameters) {
-	s := migrate.Mapping{}
+	settings := migrate.Mapping{}
 	if isEnabled(m, "smtp_sasl_auth_enable") {
-		s = s.With("auth", c.convertRelayAuth(m))
+		settings = settings.With("auth", c.convertRelayAuth(m))
 	}
 	c.report(m, "smtp_sasl_auth_enable", migrate.Converted, "transports[].smtp.auth")
 	if family := onlyFamily(m); family != "" {
-		s = s.With("ip", family)
+		settings = settings.With("ip", family)
 		c.report(m, "inet_protocols", migrate.Converted, "transports[].smtp.ip")
 	} else if preferred, ok := strings.CutPrefix(strings.ToLower(m.value("smtp_address_preference")), "ipv"); ok && (preferred == "4" || preferred == "6") {
-		s = s.With("ip", "prefer"+preferred)
+		settings = settings.With("ip", "prefer"+preferred)
 		c.report(m, "smtp_address_preference", migrate.Converted, "transports[].smtp.ip")
 	}
 	tls := migrate.Mapping{}
+	// Each pair is a Postfix parameter and its key in the tls settings.
 	for _, file := range [][2]string{{"smtp_tls_cert_file", "cert"}, {"smtp_tls_key_file", "key"}, {"smtp_tls_CAfile", "ca"}} {
 		// At other levels, Postfix ignores the CAs, but a node would use them to enforce MTA-STS.
 		if path := m.value(file[0]); path != "" && (file[1] != "ca" || verifiesServers(m)) {
@@ -366,20 +368,20 @@ func (c *conversion) addSMTPTransport(name string, m *parameters) {
 	}
 	c.report(m, "smtp_tls_wrappermode", migrate.Converted, "transports[].smtp.tls.implicit")
 	if len(tls) > 0 {
-		s = s.With("tls", tls)
+		settings = settings.With("tls", tls)
 	}
 	if _, set := m.find("smtp_helo_name"); set && m.value("smtp_helo_name") != m.value("myhostname") {
-		s = s.With("helo", migrate.Text(m.value("smtp_helo_name")).Text)
+		settings = settings.With("helo", migrate.Text(m.value("smtp_helo_name")).Text)
 	}
 	c.report(m, "smtp_helo_name", migrate.Converted, "transports[].smtp.helo")
 	if address := m.value("smtp_bind_address"); address != "" {
 		if address != "0.0.0.0" { // 0.0.0.0 lets the operating system choose
-			s = s.With("source", migrate.Text(address).Text)
+			settings = settings.With("source", migrate.Text(address).Text)
 		}
 		c.report(m, "smtp_bind_address", migrate.Converted, "transports[].smtp.source")
 	}
-	if len(s) > 0 || name != "smtp" {
-		c.addTransport(migrate.Mapping{}.With("name", name).With("smtp", s))
+	if len(settings) > 0 || name != "smtp" {
+		c.addTransport(migrate.Mapping{}.With("name", name).With("smtp", settings))
 	}
 }
 

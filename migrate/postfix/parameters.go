@@ -209,9 +209,10 @@ func closingBracket(text string, open int) int {
 // comparisonPattern matches the relational operator in {a} == {b}, with an optional "level" suffix.
 var comparisonPattern = regexp.MustCompile(`^\s*(==|!=|<=|>=|<|>)(?:level\b)?\s*`)
 
-// expandBraced evaluates the text between the braces of ${…}.
+// expandBraced evaluates the text between the braces of ${…}. It is a parameter name or a comparison {a} op {b},
+// optionally followed by "?" and the text if that is non-empty or true, and by ":" and the text if not.
 func (p *parameters) expandBraced(text string, depth int) string {
-	result := false
+	isTrue := false
 	rest := ""
 	if strings.HasPrefix(text, "{") {
 		left, after, ok := cutBraces(text)
@@ -220,7 +221,7 @@ func (p *parameters) expandBraced(text string, depth int) string {
 		if !ok || !ok2 || operator == "" {
 			return ""
 		}
-		result = compareValues(p.expand(left, depth), strings.TrimSuffix(strings.TrimSpace(operator), "level"), p.expand(right, depth))
+		isTrue = compareValues(p.expand(left, depth), strings.TrimSuffix(strings.TrimSpace(operator), "level"), p.expand(right, depth))
 		rest = strings.TrimSpace(tail)
 	} else {
 		end := 0
@@ -232,7 +233,7 @@ func (p *parameters) expandBraced(text string, depth int) string {
 		if rest == "" {
 			return value
 		}
-		result = value != ""
+		isTrue = value != ""
 	}
 	then := ""
 	otherwise := ""
@@ -250,7 +251,7 @@ func (p *parameters) expandBraced(text string, depth int) string {
 	if inner, tail, ok := cutBraces(strings.TrimSpace(otherwise)); ok && strings.TrimSpace(tail) == "" {
 		otherwise = inner
 	}
-	if result {
+	if isTrue {
 		return p.expand(then, depth)
 	}
 	return p.expand(otherwise, depth)
@@ -334,7 +335,7 @@ type service struct {
 	processes int
 }
 
-// readMaster parses master.cf.
+// readMaster parses master.cf. The -o options of each service override the parameters in main.
 func readMaster(path string, main *parameters) ([]service, error) {
 	text, err := textfile.Read(path)
 	if err != nil {
@@ -346,6 +347,8 @@ func readMaster(path string, main *parameters) ([]service, error) {
 		if len(fields) < 8 {
 			return nil, fmt.Errorf("%s:%d: a service definition needs at least 8 fields, found %d", path, l.line, len(fields))
 		}
+		// The fields are name, type, private, unprivileged, chroot, wakeup, process limit, command and arguments.
+		// The default for chroot ("-") is yes only at compatibility level 0.
 		s := service{setting{fields[0], fields[7], path, l.line}, fields[1], &parameters{settings: map[string]setting{}, parent: main, hostname: main.hostname, configDir: main.configDir}, fields[8:], fields[4] == "y" || (fields[4] == "-" && main.value("compatibility_level") == "0"), 0}
 		s.processes, _ = strconv.Atoi(fields[6]) // "-" selects default_process_limit
 		for i := 8; i < len(fields); i++ {

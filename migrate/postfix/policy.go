@@ -197,22 +197,24 @@ func (c *conversion) unlistedRecipientSteps(p *parameters) []migrate.Step {
 	steps := []migrate.Step{}
 	// The routers are asked only where Postfix would know the answer without DNS.
 	routed := c.routedToError()
+	// Each pair is a domains parameter and the middle of the name of its unknown_*_reject_code parameter.
 	for _, class := range [][2]string{{"mydestination", "local_recipient"}, {"virtual_alias_domains", "virtual_alias"}} {
 		if class[0] == "mydestination" && !c.routersKnowAccounts(p) {
 			continue
 		}
-		is := c.inAddressClass(p, class[0], "rcpt.domain")
-		if class[0] == "mydestination" && !is.IsNever() {
+		inClass := c.inAddressClass(p, class[0], "rcpt.domain")
+		if class[0] == "mydestination" && !inClass.IsNever() {
 			c.result.ReportGeneral(c.Main, "aliases for unknown users", "a local recipient whose aliases lead only to a user that does not exist is rejected at RCPT time (550), whereas Postfix accepts the mail and bounces it")
 		}
 		if reply := c.buildReply(p, "unknown_"+class[1]+"_reject_code", ".1.1", "User unknown"); !strings.HasPrefix(reply, "550") {
-			steps = append(steps, rejectSteps("unknown "+class[1], migrate.And(migrate.And(is, migrate.Not(migrate.Or(c.isMapped(p, "rcpt"), c.routedToError()))), migrate.Not(migrate.Member("rcpt.known"))), reply)...)
+			steps = append(steps, rejectSteps("unknown "+class[1], migrate.And(migrate.And(inClass, migrate.Not(migrate.Or(c.isMapped(p, "rcpt"), c.routedToError()))), migrate.Not(migrate.Member("rcpt.known"))), reply)...)
 		}
-		routed = migrate.Or(routed, is)
+		routed = migrate.Or(routed, inClass)
 	}
 	if !routed.IsNever() {
 		steps = append(steps, migrate.Step{Name: "unknown", If: migrate.And(routed, migrate.Not(c.isMapped(p, "rcpt"))), Verdict: migrate.Member(rcptRefusalVar)})
 	}
+	// class[2] is the name of the address class.
 	for _, class := range addressClasses {
 		steps = append(steps, rejectSteps("unknown "+class[2], c.notInTables(p, class, "rcpt"),
 			c.buildReply(p, "unknown_"+strings.ReplaceAll(class[2], " ", "_")+"_reject_code", ".1.1", "User unknown in "+class[2]+" table"))...)
@@ -246,10 +248,12 @@ var addressClasses = [][3]string{
 }
 
 // notInTables returns a condition that the address variable is in a domain of the class but in none of its tables.
+// class is an entry of addressClasses: the domains parameter, the recipient tables parameter and the name. It reports
+// the outcome for the tables parameter.
 func (c *conversion) notInTables(p *parameters, class [3]string, variable string) migrate.Expression {
-	is := c.inAddressClass(p, class[0], variable+".domain")
-	if is.IsNever() || p.value(class[1]) == "" {
-		if !is.IsNever() && class[0] == "mydestination" && c.routersKnowAccounts(p) {
+	inClass := c.inAddressClass(p, class[0], variable+".domain")
+	if inClass.IsNever() || p.value(class[1]) == "" {
+		if !inClass.IsNever() && class[0] == "mydestination" && c.routersKnowAccounts(p) {
 			c.report(p, class[1], migrate.Stricter, "recipients without an account or alias are rejected at RCPT time (550), whereas Postfix accepts the mail and bounces it")
 		}
 		c.report(p, class[1], migrate.Converted, migrate.NotNeededPrefix+"this parameter does not reject any recipients")
@@ -260,8 +264,8 @@ func (c *conversion) notInTables(p *parameters, class [3]string, variable string
 			c.report(p, class[1], migrate.Converted, "the routers determine which recipients exist")
 			return migrate.Never()
 		}
-		always := migrate.List(migrate.Text("postmaster"), migrate.Text("mailer-daemon")) // smtpd(8) does not look these up
-		is = migrate.And(is, migrate.Not(migrate.Relation(migrate.Member(variable+".local.lowerAscii()"), "in", always)))
+		alwaysValid := migrate.List(migrate.Text("postmaster"), migrate.Text("mailer-daemon")) // smtpd(8) does not look these up
+		inClass = migrate.And(inClass, migrate.Not(migrate.Relation(migrate.Member(variable+".local.lowerAscii()"), "in", alwaysValid)))
 	}
 	known, err := c.inAnyTable(p.value(class[1]), variable)
 	if err != nil {
@@ -269,7 +273,7 @@ func (c *conversion) notInTables(p *parameters, class [3]string, variable string
 		return migrate.Never()
 	}
 	c.report(p, class[1], migrate.Converted, "the rule unknown "+class[2])
-	return migrate.And(is, migrate.Not(migrate.Or(known, c.isMapped(p, variable))))
+	return migrate.And(inClass, migrate.Not(migrate.Or(known, c.isMapped(p, variable))))
 }
 
 // isMapped returns a condition that the address variable is in a virtual alias or canonical table, which makes it

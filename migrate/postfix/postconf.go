@@ -81,7 +81,8 @@ func (p *parameters) adopt(values map[string]string, prefix string) {
 	}
 }
 
-// runPostconf has postconf parse copies of the files, because it insists on their standard names.
+// runPostconf returns the parameters as postconf prints them. It runs postconf on temporary copies of the files,
+// because postconf requires their standard names.
 func (s Source) runPostconf() (*postconfOutput, error) {
 	dir, err := os.MkdirTemp("", "quorumta-postconf-")
 	if err != nil {
@@ -102,6 +103,7 @@ func (s Source) runPostconf() (*postconfOutput, error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), postconfTimeout)
 	defer cancel()
+	// run does nothing after an error, which it leaves in err.
 	run := func(args ...string) map[string]string {
 		if err != nil {
 			return nil

@@ -10,42 +10,43 @@ import (
 )
 
 // screeningSteps returns the steps that precede all restrictions: the selection of the content filter, and the
-// postscreen(8) checks.
+// postscreen(8) checks. It also adds the greeting delay of postscreen to policy.connect.
 func (c *conversion) screeningSteps(p *parameters) []migrate.Step {
 	steps := c.contentFilterSteps(p)
 	for i := range steps {
 		steps[i].Name = "content filter"
 	}
+	// Only a service behind postscreen has this pseudo-parameter.
 	if p.value("#screen") == "" {
 		return steps
 	}
-	own := migrate.Never()
+	permitted := migrate.Never()
 	for _, spec := range splitList(p.value("postscreen_access_list")) {
 		if spec == "permit_mynetworks" {
-			own = migrate.Or(own, c.inMyNetworks(p))
+			permitted = migrate.Or(permitted, c.inMyNetworks(p))
 			continue
 		}
-		t, err := c.convertTable(spec)
+		lookup, err := c.convertTable(spec)
 		if err != nil {
 			c.report(p, "postscreen_access_list", migrate.MorePermissive, err.Error())
 			continue
 		}
-		result := t(c.accessKey("client.ip"), emptyString())
+		result := lookup(c.accessKey("client.ip"), emptyString())
 		word := func(word string) migrate.Expression { return migrate.EqualFold(result, word) }
 		if cmp.Or(p.value("postscreen_denylist_action"), p.value("postscreen_blacklist_action"), "ignore") != "ignore" {
-			steps = append(steps, rejectSteps("screen", migrate.And(migrate.Not(own), word("reject")), "550 5.3.2 Service currently unavailable")...)
+			steps = append(steps, rejectSteps("screen", migrate.And(migrate.Not(permitted), word("reject")), "550 5.3.2 Service currently unavailable")...)
 		}
-		own = migrate.Or(own, word("permit"))
+		permitted = migrate.Or(permitted, word("permit"))
 	}
 	c.report(p, "postscreen_access_list", migrate.Converted, "permitted clients skip the greeting delay and the DNSBL checks")
 	for _, name := range []string{"postscreen_denylist_action", "postscreen_blacklist_action"} {
 		c.report(p, name, migrate.Converted, "the rule screen")
 	}
 	if greet := p.value("postscreen_greet_action"); greet == "enforce" || greet == "drop" {
-		c.result.Connect = append(c.result.Connect, migrate.Mapping{}.With("name", "greeting").WithCondition(migrate.Not(own)).With("delay", "6s"))
+		c.result.Connect = append(c.result.Connect, migrate.Mapping{}.With("name", "greeting").WithCondition(migrate.Not(permitted)).With("delay", "6s"))
 		c.report(p, "postscreen_greet_action", migrate.Converted, "converted to a greeting delay in policy.connect; clients that talk before the greeting are rejected")
 	}
-	return append(steps, c.dnsblScoreSteps(p, own)...)
+	return append(steps, c.dnsblScoreSteps(p, permitted)...)
 }
 
 // contentFilterSteps returns the step that sends a service's mail to its content_filter, if it has one.

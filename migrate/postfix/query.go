@@ -147,24 +147,25 @@ var (
 
 // parseLog returns the logged messages by queue ID.
 func (in *probeInstance) parseLog(lines []string) map[string]loggedMessage {
-	all := map[string]loggedMessage{}
+	messages := map[string]loggedMessage{}
 	for _, line := range lines {
 		if r := senderRecord.FindStringSubmatch(line); r != nil {
-			m := all[r[1]]
+			m := messages[r[1]]
 			m.sender = r[2]
-			all[r[1]] = m
+			messages[r[1]] = m
 		} else if r := deliveryRecord.FindStringSubmatch(line); r != nil {
-			m := all[r[2]]
+			// The groups are: 1 syslog name, 2 queue ID, 3 recipient, 4 status, 5 reason.
+			m := messages[r[2]]
 			m.hasCustomTransport = m.hasCustomTransport || !in.isPlainSMTP(r[1])
 			if id, ok := strings.CutPrefix(r[5], "forwarded as "); ok {
 				m.forwarded = append(m.forwarded, id)
 			} else {
 				m.routes = append(m.routes, migrate.ProbeRoute{Address: r[3], Hop: in.hop(r[1], r[3], r[4], r[5])})
 			}
-			all[r[2]] = m
+			messages[r[2]] = m
 		}
 	}
-	return all
+	return messages
 }
 
 // collectResult returns the answer for an accepted message, including the routes of its forwarded copies.
@@ -208,17 +209,17 @@ func (in *probeInstance) hop(transport, recipient, status, reason string) string
 	case (command != "smtp" && command != "lmtp") || strings.HasPrefix(reason, "unix:"):
 		return migrate.HopLocal
 	}
-	first, _, _ := strings.Cut(strings.ReplaceAll(strings.TrimPrefix(strings.TrimSpace(reason), "inet:"), ",", " "), " ")
-	host, port, err := net.SplitHostPort(first)
+	firstHop, _, _ := strings.Cut(strings.ReplaceAll(strings.TrimPrefix(strings.TrimSpace(reason), "inet:"), ",", " "), " ")
+	host, port, err := net.SplitHostPort(firstHop)
 	if err != nil {
-		host = strings.Trim(first, "[]")
+		host = strings.Trim(firstHop, "[]")
 		port = map[string]string{"smtp": "25", "lmtp": "24"}[command]
 	}
 	if number, err := netutil.LookupServicePort(port); err == nil {
 		port = fmt.Sprint(number)
 	}
 	host = strings.TrimPrefix(strings.ToLower(host), "ipv6:")
-	if _, err := netip.ParseAddr(host); err == nil || command == "lmtp" || strings.HasPrefix(first, "[") {
+	if _, err := netip.ParseAddr(host); err == nil || command == "lmtp" || strings.HasPrefix(firstHop, "[") {
 		return migrate.HostHop(host, port)
 	}
 	return migrate.MXHop(host, port)

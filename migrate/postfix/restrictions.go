@@ -13,14 +13,14 @@ import (
 // reject_rhsbl_*.
 var takesArgument = []string{"reject_rbl_client", "permit_dnswl_client", "permit_rhswl_client", "check_policy_service", "sleep"}
 
-// convertRestrictions converts the restrictions in value to steps, in order, expanding restriction classes in
-// place.
+// convertRestrictions converts the restrictions in value to steps, in order, expanding restriction classes in place.
+// list is the name of the restriction list, and depth counts the enclosing classes and tables.
 func (c *conversion) convertRestrictions(p *parameters, list, value string, depth int) []migrate.Step {
 	var steps []migrate.Step
-	all := splitList(value)
-	dry := false
-	for i := 0; i < len(all); i++ {
-		word := all[i]
+	words := splitList(value)
+	warnOnly := false
+	for i := 0; i < len(words); i++ {
+		word := words[i]
 		argument := ""
 		if !strings.Contains(word, ":") && !slices.Contains(splitList(p.value("smtpd_restriction_classes")), word) {
 			word = strings.ToLower(word)
@@ -30,12 +30,12 @@ func (c *conversion) convertRestrictions(p *parameters, list, value string, dept
 			word = "check_" + implicitSubject(list) + "_access"
 		} else if strings.HasPrefix(word, "check_") || strings.HasPrefix(word, "reject_rhsbl_") || slices.Contains(takesArgument, word) {
 			i++
-			if i < len(all) {
-				argument = all[i]
+			if i < len(words) {
+				argument = words[i]
 			}
 		}
 		if word == "warn_if_reject" {
-			dry = true
+			warnOnly = true
 			continue
 		}
 		if slices.Contains(splitList(p.value("smtpd_restriction_classes")), word) && depth < maxDepth {
@@ -44,18 +44,18 @@ func (c *conversion) convertRestrictions(p *parameters, list, value string, dept
 			steps = append(steps, c.convertRestrictions(p, list, p.value(word), depth+1)...)
 			continue
 		}
-		more, err := c.convertRestriction(p, word, argument, depth)
+		newSteps, err := c.convertRestriction(p, word, argument, depth)
 		if err != nil {
-			more = c.handleUnconvertible(p, list, strings.TrimSpace(word+" "+argument), err)
+			newSteps = c.handleUnconvertible(p, list, strings.TrimSpace(word+" "+argument), err)
 		}
-		for j := range more {
-			more[j].Source = c.restrictionLine(p, list, strings.TrimSpace(word+" "+argument))
-			if dry {
-				more[j].Effects = more[j].Effects.With("dry_run", true)
+		for j := range newSteps {
+			newSteps[j].Source = c.restrictionLine(p, list, strings.TrimSpace(word+" "+argument))
+			if warnOnly {
+				newSteps[j].Effects = newSteps[j].Effects.With("dry_run", true)
 			}
 		}
-		dry = false
-		steps = append(steps, more...)
+		warnOnly = false
+		steps = append(steps, newSteps...)
 	}
 	return steps
 }
@@ -128,8 +128,9 @@ func actionForReply(reply string) string {
 	return "reject"
 }
 
-// buildReply returns an SMTP reply with the code from the named parameter, and an enhanced status code of the
-// same class.
+// buildReply returns an SMTP reply with the code from the named parameter, and an enhanced status code of the same
+// class. enhanced lacks the class, as in ".1.1". A code that is not 4xx or 5xx becomes 450. The parameter is reported
+// as converted.
 func (c *conversion) buildReply(p *parameters, name, enhanced, text string) string {
 	code := p.value(name)
 	c.report(p, name, migrate.Converted, "used as the reply code of the corresponding rules in policy.rcpt")
@@ -204,7 +205,7 @@ func (c *conversion) convertRestriction(p *parameters, word, argument string, de
 // convertValidityCheck converts a restriction that checks the syntax, DNS records or deliverability of a name
 // or address, or that requires TLS.
 func (c *conversion) convertValidityCheck(p *parameters, word string) ([]migrate.Step, error) {
-	bare := func(subject string) migrate.Expression {
+	hasNoDot := func(subject string) migrate.Expression {
 		return migrate.Not(migrate.Member(subject).Call("contains", migrate.Text(".")))
 	}
 	switch word {
@@ -213,12 +214,12 @@ func (c *conversion) convertValidityCheck(p *parameters, word string) ([]migrate
 	case "reject_unknown_recipient_domain":
 		return rejectSteps("recipient's domain", migrate.And(migrate.Not(c.isFinalDestination(p, "rcpt.domain")), migrate.Not(acceptsMail("rcpt.domain"))), c.buildReply(p, "unknown_address_reject_code", ".1.2", "Recipient domain ${rcpt.domain} does not exist or does not accept mail")), nil
 	case "reject_non_fqdn_sender":
-		return rejectSteps("non-FQDN sender", migrate.And(nonEmpty("sender.address"), bare("sender.domain")), c.buildReply(p, "non_fqdn_reject_code", ".5.2", "The sender address must have a fully qualified domain")), nil
+		return rejectSteps("non-FQDN sender", migrate.And(nonEmpty("sender.address"), hasNoDot("sender.domain")), c.buildReply(p, "non_fqdn_reject_code", ".5.2", "The sender address must have a fully qualified domain")), nil
 	case "reject_non_fqdn_recipient":
-		return rejectSteps("non-FQDN recipient", migrate.And(migrate.Relation(migrate.Member("rcpt.local"), "!=", migrate.Text("postmaster")), bare("rcpt.domain")), c.buildReply(p, "non_fqdn_reject_code", ".5.2", "The recipient address must have a fully qualified domain")), nil
+		return rejectSteps("non-FQDN recipient", migrate.And(migrate.Relation(migrate.Member("rcpt.local"), "!=", migrate.Text("postmaster")), hasNoDot("rcpt.domain")), c.buildReply(p, "non_fqdn_reject_code", ".5.2", "The recipient address must have a fully qualified domain")), nil
 	case "reject_non_fqdn_helo_hostname", "reject_non_fqdn_hostname":
 		helo := migrate.Member("client.helo") // an IP address is valid only in brackets
-		is := migrate.Or(migrate.And(bare("client.helo"), migrate.Not(helo.Call("startsWith", migrate.Text("[")))), migrate.Function("isIP", helo))
+		is := migrate.Or(migrate.And(hasNoDot("client.helo"), migrate.Not(helo.Call("startsWith", migrate.Text("[")))), migrate.Function("isIP", helo))
 		return rejectSteps("non-FQDN HELO", is, c.buildReply(p, "non_fqdn_reject_code", ".5.2", "The HELO name must be fully qualified")), nil
 	case "reject_invalid_helo_hostname", "reject_invalid_hostname":
 		is := migrate.Member("client.helo").Call("matches", migrate.Text(`^([A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?(\.|$))+$|^\[.*\]$`))

@@ -78,18 +78,19 @@ func (c *conversion) mayMatch(value, key string) bool {
 func (c *conversion) convertRewrites() {
 	m := c.main
 	c.result.SendBouncesFrom(m.value("myorigin"))
-	for _, r := range [][2]string{
+	// Each pair is a tables parameter and the parameter that selects the addresses to which it applies.
+	for _, pair := range [][2]string{
 		{"sender_canonical_maps", "sender_canonical_classes"},
 		{"recipient_canonical_maps", "recipient_canonical_classes"},
 		{"canonical_maps", "canonical_classes"},
 	} {
-		if m.value(r[1]) == "" {
-			c.reportConverted(r[0], migrate.NotNeededPrefix+r[1]+" is empty")
-		} else if to := c.rewriteExpression(r[0]); to != "" {
-			c.addRewrite(strings.TrimSuffix(r[0], "_maps"), migrate.Always(), r[1], migrate.Mapping{}.With("to", to).With("repeat", true))
-			c.reportConverted(r[1], "rewrites[].in")
-			if strings.Contains(m.value(r[1]), "envelope_sender") && (c.mayMatch(m.value(r[0]), "") || c.mayMatch(m.value(r[0]), `""`)) {
-				c.report(m, r[0], migrate.Changed, "converted to rewrites, which never change the null sender")
+		if m.value(pair[1]) == "" {
+			c.reportConverted(pair[0], migrate.NotNeededPrefix+pair[1]+" is empty")
+		} else if to := c.rewriteExpression(pair[0]); to != "" {
+			c.addRewrite(strings.TrimSuffix(pair[0], "_maps"), migrate.Always(), pair[1], migrate.Mapping{}.With("to", to).With("repeat", true))
+			c.reportConverted(pair[1], "rewrites[].in")
+			if strings.Contains(m.value(pair[1]), "envelope_sender") && (c.mayMatch(m.value(pair[0]), "") || c.mayMatch(m.value(pair[0]), `""`)) {
+				c.report(m, pair[0], migrate.Changed, "converted to rewrites, which never change the null sender")
 			}
 		}
 	}
@@ -100,7 +101,8 @@ func (c *conversion) convertRewrites() {
 	}
 }
 
-// transportsSharing returns the SMTP transports in which a parameter has the same value as in main.cf.
+// transportsSharing returns the SMTP transports in which a parameter has the same value as in main.cf. It reports the
+// services whose own value has no effect or is empty.
 func (c *conversion) transportsSharing(name string) []string {
 	transports := []string{"smtp"}
 	for _, s := range c.services {

@@ -17,9 +17,9 @@ func (c *conversion) convertRouting() {
 	c.addSMTPTransport("smtp", c.serviceParameters("smtp"))
 	c.convertTransports()
 	c.addFilterRouters()
-	filters := len(c.result.Routers)
+	copyStart := len(c.result.Routers)
 	c.addCopyRouter()
-	start := len(c.result.Routers)
+	aliasStart := len(c.result.Routers)
 	c.addVirtualAliases()
 	if to, ok := c.routingLookup("relocated_maps", c.addressKey("rcpt")); ok {
 		moved := migrate.Conditional(migrate.Relation(to, "==", emptyString()), emptyString(), migrate.Concat(migrate.Text(":fail: 550 5.1.6 User has moved to "), to))
@@ -30,17 +30,17 @@ func (c *conversion) convertRouting() {
 		c.scanTransportTables("transport_maps")
 		c.addTableRouters("transport", "transport_maps", "smtp", migrate.Not(migrate.Or(c.tableSelects("local"), c.tableSelects("virtual"))), to)
 	}
-	local := len(c.result.Routers)
+	localStart := len(c.result.Routers)
 	c.addLocalRouters()
-	remote := len(c.result.Routers)
+	remoteStart := len(c.result.Routers)
 	c.addVirtualMailboxes()
 	c.addOutboundRouters()
 	if c.aliasRouters > 0 && c.aliasesNeedForwarding() {
-		c.separateForwarding(local, remote)
+		c.separateForwarding(localStart, remoteStart)
 	}
 	for i, r := range c.result.Routers { // Postfix copies only the recipients of the original message
-		if start > filters && (r.Get("copy") != nil || r.Get("redirect") != nil) && r.Get("redirect_router") == nil {
-			c.result.Routers[i] = r.With("redirect_router", c.result.Routers[start].Get("name"))
+		if aliasStart > copyStart && (r.Get("copy") != nil || r.Get("redirect") != nil) && r.Get("redirect_router") == nil {
+			c.result.Routers[i] = r.With("redirect_router", c.result.Routers[aliasStart].Get("name"))
 		}
 	}
 }
@@ -161,7 +161,7 @@ func (c *conversion) addVirtualAliases() {
 // extension is untrusted input, so it is propagated only if it cannot add another item to a list.
 func (c *conversion) propagateExtension(parameter, feature, variable string, to migrate.Expression) migrate.Expression {
 	const name = "propagate_unmatched_extensions"
-	t, err := c.convertTables(c.main.value(parameter))
+	lookup, err := c.convertTables(c.main.value(parameter))
 	features := splitList(c.main.value(name))
 	if err != nil || !strings.Contains(c.main.value("recipient_delimiter"), "+") || !slices.Contains(features, feature) {
 		return to
@@ -173,10 +173,10 @@ func (c *conversion) propagateExtension(parameter, feature, variable string, to 
 	local := migrate.Member(variable + ".local")
 	k := c.addressKey(variable)
 	k.noCatchAll = true
-	plain := t(k, emptyString())
-	is := migrate.And(local.Call("matches", migrate.Text("^[^+]+[+][A-Za-z0-9_.=+-]+$")), migrate.And(migrate.Not(isFound(t(exactKey(k.text.Text), emptyString()))), isFound(plain)))
-	detail := local.Call("replaceMatches", migrate.Text("^[^+]+"), emptyString())
-	return migrate.Conditional(is, plain.Call("replaceMatches", migrate.Text(`(^|[,\s])([^@,\s]+)`), migrate.Concat(migrate.Text("$1$2"), detail)), to)
+	resultWithoutExtension := lookup(k, emptyString())
+	matchedWithoutExtension := migrate.And(local.Call("matches", migrate.Text("^[^+]+[+][A-Za-z0-9_.=+-]+$")), migrate.And(migrate.Not(isFound(lookup(exactKey(k.text.Text), emptyString()))), isFound(resultWithoutExtension)))
+	extension := local.Call("replaceMatches", migrate.Text("^[^+]+"), emptyString())
+	return migrate.Conditional(matchedWithoutExtension, resultWithoutExtension.Call("replaceMatches", migrate.Text(`(^|[,\s])([^@,\s]+)`), migrate.Concat(migrate.Text("$1$2"), extension)), to)
 }
 
 // addTransport appends a transport, unless one with the same name exists.

@@ -45,26 +45,27 @@ func Open(path string) (migrate.ProbeServer, error) {
 			}
 		}
 	}
-	standard := maps.Clone(builtInTransports)
-	standard["cleanup"] = "cleanup"
-	for _, x := range c.services {
-		if x.kind == "inet" && x.text == "postscreen" {
-			x.options = c.postscreenParameters(x)
-			x.text = "smtpd"
+	// These services are added with their standard commands unless master.cf defines them.
+	missingServices := maps.Clone(builtInTransports)
+	missingServices["cleanup"] = "cleanup"
+	for _, svc := range c.services {
+		if svc.kind == "inet" && svc.text == "postscreen" {
+			svc.options = c.postscreenParameters(svc)
+			svc.text = "smtpd"
 		}
-		if addresses := c.listenAddresses(x); x.kind == "inet" && x.text == "smtpd" && len(addresses) > 0 {
-			x.name = addresses[0]
-		} else if x.kind != "unix" || x.text == "smtpd" {
+		if addresses := c.listenAddresses(svc); svc.kind == "inet" && svc.text == "smtpd" && len(addresses) > 0 {
+			svc.name = addresses[0]
+		} else if svc.kind != "unix" || svc.text == "smtpd" {
 			continue
 		}
-		delete(standard, x.name)
-		one := instanceService{Name: x.name, Command: x.text}
-		for _, name := range x.options.order {
-			one.Options = append(one.Options, name+" = "+x.options.settings[name].text)
+		delete(missingServices, svc.name)
+		instance := instanceService{Name: svc.name, Command: svc.text}
+		for _, name := range svc.options.order {
+			instance.Options = append(instance.Options, name+" = "+svc.options.settings[name].text)
 		}
-		s.config.Services = append(s.config.Services, one)
+		s.config.Services = append(s.config.Services, instance)
 	}
-	for name, command := range standard {
+	for name, command := range missingServices {
 		s.config.Services = append(s.config.Services, instanceService{Name: name, Command: command})
 	}
 	return s, nil
@@ -81,20 +82,21 @@ var tableFile = lazyregexp.New(`(?:^|[\s,{!]|(?:hash|btree|lmdb|cdb|dbm|cidr|reg
 // tableParameter matches the names of parameters whose tables decide which mail is accepted and where it goes.
 var tableParameter = lazyregexp.New(`(_restrictions|_domains|_maps|^mynetworks|^mydestination)$`)
 
-// Subjects implements migrate.ProbeServer.
+// Subjects implements migrate.ProbeServer. It returns the listeners, and the addresses, domains and networks that the
+// parameters and their table files mention. Parameters with "password" in their name are skipped.
 func (s *server) Subjects() migrate.ProbeSubjects {
-	var all migrate.ProbeSubjects
-	for _, x := range s.config.Services {
-		if x.Command != "smtpd" {
+	var subjects migrate.ProbeSubjects
+	for _, svc := range s.config.Services {
+		if svc.Command != "smtpd" {
 			continue
 		}
-		all.Listeners = append(all.Listeners, x.Name)
-		if slices.Contains(x.Options, "smtpd_sasl_auth_enable = yes") || (isEnabled(s.main, "smtpd_sasl_auth_enable") && !slices.Contains(x.Options, "smtpd_sasl_auth_enable = no")) {
-			all.Authenticating = append(all.Authenticating, x.Name)
+		subjects.Listeners = append(subjects.Listeners, svc.Name)
+		if slices.Contains(svc.Options, "smtpd_sasl_auth_enable = yes") || (isEnabled(s.main, "smtpd_sasl_auth_enable") && !slices.Contains(svc.Options, "smtpd_sasl_auth_enable = no")) {
+			subjects.Authenticating = append(subjects.Authenticating, svc.Name)
 		}
 	}
 	for _, name := range []string{"relay_domains", "mydestination", "myorigin", "mynetworks"} {
-		all.Scan(s.main.value(name))
+		subjects.Scan(s.main.value(name))
 	}
 	classes := splitList(s.main.value("smtpd_restriction_classes"))
 	for _, p := range s.allParameters() {
@@ -102,32 +104,35 @@ func (s *server) Subjects() migrate.ProbeSubjects {
 			if strings.Contains(name, "password") {
 				continue
 			}
-			all.Scan(p.value(name))
+			subjects.Scan(p.value(name))
 			for _, m := range tableFile.FindAllStringSubmatch(p.value(name), -1) {
 				if tableParameter.MatchString(name) || slices.Contains(classes, name) {
-					s.scanTable(&all, m[1], name == "alias_maps")
+					s.scanTable(&subjects, m[1], name == "alias_maps")
 				}
 			}
 		}
 	}
 	if _, set := s.main.find("alias_maps"); !set {
-		s.scanTable(&all, "/etc/aliases", true)
+		s.scanTable(&subjects, "/etc/aliases", true)
 	}
 	if s.main.value("inet_protocols") == "ipv4" {
-		all.Networks = slices.DeleteFunc(all.Networks, func(net netip.Prefix) bool { return net.Addr().Is6() })
+		subjects.Networks = slices.DeleteFunc(subjects.Networks, func(net netip.Prefix) bool { return net.Addr().Is6() })
 	}
-	return all
+	return subjects
 }
 
-// scanTable adds the subjects in a table file. A key without a domain is tried in a local domain if the table
-// holds aliases or maps the key to an address.
-func (s *server) scanTable(all *migrate.ProbeSubjects, path string, aliases bool) {
-	local := append(slices.DeleteFunc(splitList(s.main.value("mydestination")), func(d string) bool { return !strings.Contains(d, ".") }), s.main.value("myhostname"))[0]
-	for _, l := range s.readTable(path) {
-		all.Scan(l.text)
-		key, result := splitEntry(strings.Replace(l.text, ":", " ", 1))
-		if !strings.ContainsAny(key, "@./") && (aliases || strings.Contains(result, "@")) {
-			all.Scan(key + "@" + local)
+// scanTable adds the addresses, domains and networks in the table file at path to subjects, from which the probes are
+// generated. A key that is a bare user name is added as an address in a local domain, if the file is an alias table
+// or maps the key to an address.
+func (s *server) scanTable(subjects *migrate.ProbeSubjects, path string, isAliasTable bool) {
+	// The local domain is the first entry of mydestination that has a dot, or else myhostname.
+	localDomain := append(slices.DeleteFunc(splitList(s.main.value("mydestination")), func(d string) bool { return !strings.Contains(d, ".") }), s.main.value("myhostname"))[0]
+	for _, line := range s.readTable(path) {
+		subjects.Scan(line.text)
+		// In an alias table, a colon follows the key.
+		key, result := splitEntry(strings.Replace(line.text, ":", " ", 1))
+		if !strings.ContainsAny(key, "@./") && (isAliasTable || strings.Contains(result, "@")) {
+			subjects.Scan(key + "@" + localDomain)
 		}
 	}
 }

@@ -59,6 +59,7 @@ func (c *conversion) limitsOf(transport string) (l transportLimits) {
 	if l.delaySeconds > 0 { // Postfix waits between deliveries, so they never overlap
 		l.connections = 1
 	}
+	// The process limit in master.cf also limits the connections.
 	for _, s := range c.services {
 		isLower := s.processes < l.connections || (l.connections == 0 && s.processes < defaultConcurrency)
 		if s.kind == "unix" && s.name == transport && s.processes > 0 && isLower {

@@ -27,10 +27,10 @@ func rewritesAllHeaders(p *parameters) bool {
 // withSubmission adds submission settings to row. Postfix qualifies the envelope addresses of all clients and
 // completes the headers of some. Here the former applies to the trusted clients, unless the latter applies to all.
 func (c *conversion) withSubmission(row migrate.Mapping, p *parameters) migrate.Mapping {
-	s := migrate.Mapping{}
-	hide := c.hidesClients(p)
+	settings := migrate.Mapping{}
+	hidesClient := c.hidesClients(p)
 	allHeaders := rewritesAllHeaders(p) || isEnabled(c.cleanupParameters(p), "always_add_missing_headers")
-	all := allHeaders || (hide && c.cleanupParameters(p) != c.cleanupParameters(c.main)) // a dedicated cleanup service indicates a submission port
+	appliesToAllClients := allHeaders || (hidesClient && c.cleanupParameters(p) != c.cleanupParameters(c.main)) // a dedicated cleanup service indicates a submission port
 	if allHeaders && !rewritesAllHeaders(p) {
 		c.report(c.cleanupParameters(p), "always_add_missing_headers", migrate.Changed, "converted to listeners[].submission, which also appends myorigin to header addresses without a domain "+
 			"in mail from remote clients, so that they look like yours; to change the headers of only some clients, set submission.headers_from")
@@ -40,40 +40,40 @@ func (c *conversion) withSubmission(row migrate.Mapping, p *parameters) migrate.
 		c.report(p, "remote_header_rewrite_domain", migrate.Changed, "converted to listeners[].submission, which qualifies addresses with myorigin instead")
 	}
 	c.report(p, "remote_header_rewrite_domain", migrate.Converted, "listeners[].submission")
-	senders := appliesToTrusted(p, "reject_non_fqdn_sender")
-	recipients := appliesToTrusted(p, "reject_non_fqdn_recipient")
+	rejectsBareSenders := appliesToTrusted(p, "reject_non_fqdn_sender")
+	rejectsBareRecipients := appliesToTrusted(p, "reject_non_fqdn_recipient")
 	switch {
-	case senders != recipients && !all && !hide:
+	case rejectsBareSenders != rejectsBareRecipients && !appliesToAllClients && !hidesClient:
 		restriction := "reject_non_fqdn_sender"
 		command := "RCPT TO:<root>"
-		if recipients {
+		if rejectsBareRecipients {
 			restriction = "reject_non_fqdn_recipient"
 			command = "MAIL FROM:<root>"
 		}
 		c.report(p, rewriteClients, migrate.Stricter, command+" and other addresses without a domain are rejected (501) even from mynetworks, although Postfix qualifies them, and missing headers are not added; "+
 			"listeners[].submission would do both, but is omitted because it also qualifies the addresses that "+restriction+" rejects")
 		return c.withoutSubmission(row)
-	case senders && recipients && !all && !hide:
+	case rejectsBareSenders && rejectsBareRecipients && !appliesToAllClients && !hidesClient:
 		c.report(p, rewriteClients, migrate.Changed, "a listener whose restrictions reject unqualified addresses from all clients has no submission setting, so it qualifies no address and adds no missing headers")
 		return c.withoutSubmission(row)
-	case senders || recipients:
+	case rejectsBareSenders || rejectsBareRecipients:
 		c.report(p, rewriteClients, migrate.MorePermissive, "listeners[].submission qualifies addresses that have no domain before reject_non_fqdn_sender and reject_non_fqdn_recipient see them")
 	}
 	c.report(p, rewriteClients, migrate.Converted, "listeners[].submission")
-	if !all {
-		s = s.With("from", c.trustedNetName(p))
+	if !appliesToAllClients {
+		settings = settings.With("from", c.trustedNetName(p))
 		c.result.ReportGeneral(c.Main, "unqualified addresses", "envelope addresses without a domain are qualified for the clients in mynetworks, and rejected from others; see listeners[].submission.from")
 	}
 	if !allHeaders {
-		s = s.With("headers_from", c.completedClients(p, all))
+		settings = settings.With("headers_from", c.completedClients(p, appliesToAllClients))
 	}
 	if origin := p.value("myorigin"); origin != p.value("myhostname") {
-		s = s.With("domain", origin)
+		settings = settings.With("domain", origin)
 	}
 	if c.keepsBlindCopies() {
-		s = s.KeepingBlindCopies()
+		settings = settings.KeepingBlindCopies()
 	}
-	return append(row, migrate.Key{Name: "submission", Value: s.With("hide_client", hide)})
+	return append(row, migrate.Key{Name: "submission", Value: settings.With("hide_client", hidesClient)})
 }
 
 // withoutSubmission returns the row of a listener that completes no client's mail.
@@ -89,8 +89,10 @@ func (c *conversion) keepsBlindCopies() bool {
 	return !slices.Contains(splitList(strings.ToLower(c.main.value("message_drop_headers"))), "bcc")
 }
 
-// completedClients returns the value of submission.headers_from. all is set if submission.from is not.
-func (c *conversion) completedClients(p *parameters, all bool) string {
+// completedClients returns the value of submission.headers_from: the name of the network whose mail gets missing
+// headers added. It returns "" if that is the network in submission.from. allClients is true if submission.from is
+// not set.
+func (c *conversion) completedClients(p *parameters, allClients bool) string {
 	list := splitList(strings.ToLower(p.value(rewriteClients)))
 	for _, word := range list {
 		if word != "permit_inet_interfaces" && word != "permit_mynetworks" && (word != "permit_sasl_authenticated" || isEnabled(p, "smtpd_sasl_auth_enable")) {
@@ -98,7 +100,7 @@ func (c *conversion) completedClients(p *parameters, all bool) string {
 		}
 	}
 	switch {
-	case slices.Contains(list, "permit_mynetworks") && all:
+	case slices.Contains(list, "permit_mynetworks") && allClients:
 		return c.trustedNetName(p)
 	case slices.Contains(list, "permit_mynetworks"):
 		return ""

@@ -143,6 +143,7 @@ func (c *conversion) lookupTable(name string, settings migrate.Mapping) table {
 		if k.partial && settings.Get("form") != nil { // pattern tables are searched for the full key only
 			return otherwise
 		}
+		// For an address in a local domain, Postfix tries the bare local part before @domain.
 		if at := slices.Index(k.forms, "@domain"); k.domain != "" && at >= 0 && c.hasBareNames(settings) {
 			return migrate.Conditional(c.isLocal(k.domain), lookup(k, slices.Insert(slices.Clone(k.forms), at, "local"), otherwise), lookup(k, k.forms, otherwise))
 		}
@@ -211,6 +212,7 @@ func (c *conversion) inlineTable(list []string) table {
 		name, text, _ := strings.Cut(pair, "=")
 		rows[i] = [2]string{strings.ToLower(strings.TrimSpace(name)), strings.TrimSpace(text)}
 	}
+	// Sort the least specific keys first, because each later row wraps the earlier ones and so takes precedence.
 	slices.SortStableFunc(rows, func(a, b [2]string) int { return cmp.Or(keyPriority(a[0])-keyPriority(b[0]), len(a[0])-len(b[0])) })
 	return func(k lookupKey, otherwise migrate.Expression) migrate.Expression {
 		for _, row := range rows {
@@ -224,13 +226,13 @@ func (c *conversion) inlineTable(list []string) table {
 func keyPriority(name string) int {
 	switch at := strings.IndexByte(name, '@'); {
 	case name == "*" || at == len(name)-1:
-		return 0
+		return 0 // "*" or user@
 	case at > 0:
-		return 3
+		return 3 // user@domain
 	case at < 0 && !strings.Contains(name, "."):
-		return 2
+		return 2 // a bare user name
 	}
-	return 1
+	return 1 // @domain or a domain
 }
 
 // keyMatches returns a condition that the table key name matches one of the forms of k.
@@ -241,6 +243,7 @@ func (c *conversion) keyMatches(k lookupKey, name string) migrate.Expression {
 		}
 		return migrate.Relation(e, "==", migrate.Text(text))
 	}
+	// The condition for a key form applies only if k tries that form.
 	form := func(form string, is migrate.Expression) migrate.Expression {
 		if !slices.Contains(k.forms, form) {
 			return migrate.Never()
@@ -255,10 +258,10 @@ func (c *conversion) keyMatches(k lookupKey, name string) migrate.Expression {
 		return equal(user, name)
 	}
 	local, domain, hasAt := strings.Cut(name, "@")
-	of := k.text
+	keyDomain := k.text
 	isAddress := k.text.Text == k.typedValue.Text+".address"
 	if isAddress {
-		of = migrate.Member(k.typedValue.Text + ".domain")
+		keyDomain = migrate.Member(k.typedValue.Text + ".domain")
 	}
 	switch {
 	case k.exact && k.typedValue.Text != k.text.Text: // k is a list of hosts
@@ -276,18 +279,18 @@ func (c *conversion) keyMatches(k lookupKey, name string) migrate.Expression {
 	case hasAt && (!isAddress || (local == "" && k.noCatchAll)):
 		return migrate.Never()
 	case hasAt && local == "":
-		return form("@domain", equal(of, domain))
+		return form("@domain", equal(keyDomain, domain))
 	case hasAt && domain == "":
 		return form("local@", isUser(local))
 	case hasAt:
-		plain := k.text.Call("lowerAscii").Call("replaceMatches", migrate.Text(`\+[^@]*@`), migrate.Text("@"))
-		return migrate.Or(form("address", equal(k.text, name)), form("plain", equal(plain, strings.ToLower(name))))
+		withoutExtension := k.text.Call("lowerAscii").Call("replaceMatches", migrate.Text(`\+[^@]*@`), migrate.Text("@"))
+		return migrate.Or(form("address", equal(k.text, name)), form("plain", equal(withoutExtension, strings.ToLower(name))))
 	case strings.HasPrefix(name, "."):
-		return form(".parents", of.Call("endsWith", migrate.Text(strings.ToLower(name))))
+		return form(".parents", keyDomain.Call("endsWith", migrate.Text(strings.ToLower(name))))
 	case k.domain != "":
 		return form("@domain", migrate.And(isUser(name), c.isLocal(k.domain)))
 	}
-	return migrate.Or(form("domain", equal(of, name)), form("parents", of.Call("endsWith", migrate.Text("."+strings.ToLower(name)))))
+	return migrate.Or(form("domain", equal(keyDomain, name)), form("parents", keyDomain.Call("endsWith", migrate.Text("."+strings.ToLower(name)))))
 }
 
 // pattern is an entry of a regexp or pcre table.

@@ -101,12 +101,13 @@ func (c *conversion) reportSecureLevelOfFilters(transport string) {
 // resolvesMX reports whether the routers of a transport handle a result of the form transport:nexthop, and look up MX
 // records for it.
 func (c *conversion) resolvesMX(result, transport string) bool {
-	named, next, _ := strings.Cut(result, ":")
-	if named == "" || (named != transport && c.transportKind(named) == "smtp" && !c.needsOwnRouters(named)) {
-		named = "smtp"
+	resultTransport, next, _ := strings.Cut(result, ":")
+	// An SMTP transport without routers of its own is handled by those of smtp.
+	if resultTransport == "" || (resultTransport != transport && c.transportKind(resultTransport) == "smtp" && !c.needsOwnRouters(resultTransport)) {
+		resultTransport = "smtp"
 	}
 	hosts := c.convertHosts(splitList(next))
-	return named == transport && (len(hosts) == 0 || slices.ContainsFunc(hosts, isFoundByMX))
+	return resultTransport == transport && (len(hosts) == 0 || slices.ContainsFunc(hosts, isFoundByMX))
 }
 
 // isFoundByMX reports whether an entry of routers[].hosts stands for the MX hosts of a domain.

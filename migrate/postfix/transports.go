@@ -32,26 +32,26 @@ func (c *conversion) convertTransports() {
 		if s.kind != "unix" || builtInTransports[s.name] != "" || !c.mayUseTransport(s.name) {
 			continue
 		}
-		note := func(outcome migrate.Outcome, reason string) {
+		report := func(outcome migrate.Outcome, reason string) {
 			c.result.AddEntry(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " " + s.text, Outcome: outcome, Reason: reason})
 		}
 		switch s.text {
 		case "smtp":
 			c.addSMTPTransport(s.name, s.options)
-			note(migrate.Converted, "the transport "+s.name)
+			report(migrate.Converted, "the transport "+s.name)
 		case "lmtp":
 			c.addTransport(migrate.Mapping{}.With("name", s.name).With("lmtp", migrate.Mapping{}))
-			note(migrate.Converted, "the transport "+s.name)
+			report(migrate.Converted, "the transport "+s.name)
 		case "pipe":
 			if row, ok := c.convertPipe(s); !c.usesTransport(s.name) && !(ok && isInstalled(row)) {
-				note(migrate.Omitted, "the service's user or command does not exist on this machine; if transport_maps refers to the service, that mail is deferred")
+				report(migrate.Omitted, "the service's user or command does not exist on this machine; if transport_maps refers to the service, that mail is deferred")
 			} else if ok && !userExists(row) {
-				note(migrate.Stricter, "the service's user does not exist on this machine; its mail is deferred until you create the user and import again")
+				report(migrate.Stricter, "the service's user does not exist on this machine; its mail is deferred until you create the user and import again")
 			} else if ok {
 				c.addTransport(row)
-				note(migrate.Converted, "the transport "+s.name)
+				report(migrate.Converted, "the transport "+s.name)
 			} else {
-				note(migrate.Stricter, "the pipe command cannot be converted; its mail is deferred until you define the transport "+s.name)
+				report(migrate.Stricter, "the pipe command cannot be converted; its mail is deferred until you define the transport "+s.name)
 			}
 		}
 	}
@@ -127,17 +127,19 @@ var pipeMacros = map[string]string{
 	"nexthop": "rcpt.domain", "client_address": "client.ip", "client_helo": "client.helo", "sasl_username": "client.login", "size": "message.size",
 }
 
-// convertPipeMacro returns the expression for a macro in a transport's command, or "" if it has no equivalent.
+// convertPipeMacro returns the expression for a macro in a transport's command, or "" if it has no equivalent. For
+// ${nexthop}, it may set c.needsHop, so that the routers store the next hop as address data.
 func (c *conversion) convertPipeMacro(transport, name string) string {
 	delimiters := regexp.QuoteMeta(c.main.value("recipient_delimiter"))
-	cut := func(pattern string) string {
+	// The result is the local part without the match of pattern, in which D stands for the recipient delimiters.
+	localPartWithout := func(pattern string) string {
 		return migrate.Member("rcpt.local").Call("replaceMatches", migrate.Text(strings.ReplaceAll(pattern, "D", strings.ReplaceAll(delimiters, "-", `\-`))), emptyString()).Text
 	}
 	switch {
 	case name == "user" && delimiters != "":
-		return cut("[D].*")
+		return localPartWithout("[D].*")
 	case name == "extension" && delimiters != "":
-		return cut("^[^D]*[D]?")
+		return localPartWithout("^[^D]*[D]?")
 	case name == "extension":
 		return `""`
 	case name == "nexthop" && c.hasNextHop(transport):

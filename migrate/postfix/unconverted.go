@@ -100,22 +100,22 @@ var daemons = []string{
 func (c *conversion) reportParameters(p *parameters, program string, referenced map[string]bool) {
 	for _, name := range p.order {
 		value := p.value(name)
-		reason, known := notNeeded[name]
-		differs, conditional := conditionalParameters[name]
-		unused := c.unusedReason(program, name)
+		reason, isNotNeeded := notNeeded[name]
+		behavior, dependsOnValue := conditionalParameters[name]
+		unusedReason := c.unusedReason(program, name)
 		switch {
 		case !p.isValid(name):
 			c.report(p, name, migrate.Stricter, "this is not a valid value, so its intent is unknown; correct it and import again")
 		case c.reported[p.settings[name]]: // already in the report
-		case known:
+		case isNotNeeded:
 			c.report(p, name, migrate.Converted, migrate.NotNeededPrefix+reason)
 		case c.reportHarmless(p, name): // the call has reported it
-		case unused != "" && !(referenced[name] && p.isCustom(name)):
-			c.report(p, name, migrate.Converted, migrate.NotNeededPrefix+unused)
-		case conditional && slices.Contains(differs.values, strings.ToLower(value)):
-			c.report(p, name, migrate.Converted, migrate.NotNeededPrefix+differs.reason)
-		case conditional:
-			c.report(p, name, differs.outcome, "not converted: "+differs.reason)
+		case unusedReason != "" && !(referenced[name] && p.isCustom(name)):
+			c.report(p, name, migrate.Converted, migrate.NotNeededPrefix+unusedReason)
+		case dependsOnValue && slices.Contains(behavior.values, strings.ToLower(value)):
+			c.report(p, name, migrate.Converted, migrate.NotNeededPrefix+behavior.reason)
+		case dependsOnValue:
+			c.report(p, name, behavior.outcome, "not converted: "+behavior.reason)
 		case referenced[name] && p.isCustom(name), name == "virtual_maps" && p.parent == nil && !c.isSet("virtual_alias_maps"):
 			c.report(p, name, migrate.Converted, "its value is substituted wherever other parameters refer to it")
 		case value == "" && p.inherited(name) == "":

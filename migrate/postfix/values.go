@@ -84,6 +84,7 @@ func (c *conversion) repairValues() {
 			s.text = strings.TrimSpace(before)
 			m.replace(s)
 		}
+		// Only myhostname, mydomain and myorigin can meet this condition.
 		if strings.HasPrefix(name, "my") && name != "mynetworks_style" && !m.isValid(name) {
 			c.report(m, name, migrate.Rerouted, "this is not a valid host name, so the default is used")
 			s.text = map[string]string{"myhostname": c.Hostname, "mydomain": "localdomain", "myorigin": "$myhostname"}[name]

@@ -40,6 +40,7 @@ func parseCFLine(text, file string, line int, inMC bool) macroCall {
 	table := tableLine.FindStringSubmatch(text)
 	filter := filterLine.FindStringSubmatch(text)
 	switch {
+	// Cx or C{name} lists the members of a class, and Fx or F{name} names a file of them.
 	case class != nil && macroByClass[class[2]+class[3]] != "":
 		c.Name = macroByClass[class[2]+class[3]]
 		c.Args = class[4:]
@@ -48,6 +49,7 @@ func parseCFLine(text, file string, line int, inMC bool) macroCall {
 		}
 	case inMC && !strings.HasPrefix(text, "Dj"):
 		return c
+	// Dx defines a macro, and "O Name=" sets an option.
 	case definition != nil && macroByDefinition[definition[1]+definition[2]] != "":
 		c.Name = "define"
 		c.Args = []string{macroByDefinition[definition[1]+definition[2]], definition[3]}

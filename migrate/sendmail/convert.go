@@ -190,10 +190,10 @@ func (c *conversion) convertGeneral() {
 		c.host = strings.ToLower(c.expandHost(name))
 		c.report(call, migrate.Converted, "hostname")
 	}
-	r := migrate.Mapping{}.With("hostname", c.host).With("postmaster", "postmaster@"+c.host)
+	sections := migrate.Mapping{}.With("hostname", c.host).With("postmaster", "postmaster@"+c.host)
 	if cert, call := c.definition("confSERVER_CERT"); strings.HasPrefix(cert, "/") && !strings.Contains(cert, ",") {
 		key, keyCall := c.definition("confSERVER_KEY")
-		r = r.With("tls", migrate.Mapping{}.With("cert", cert).With("key", cmp.Or(key, cert)))
+		sections = sections.With("tls", migrate.Mapping{}.With("cert", cert).With("key", cmp.Or(key, cert)))
 		c.report(call, migrate.Converted, "tls.cert")
 		c.report(keyCall, migrate.Converted, "tls.key")
 	}
@@ -215,10 +215,11 @@ func (c *conversion) convertGeneral() {
 		limits = limits.With("message", "1TB")
 		c.report(call, migrate.Converted, "limits.message")
 	}
-	r = r.With("limits", limits)
+	sections = sections.With("limits", limits)
 	lifetime := c.timeout("confTO_QUEUERETURN", "5d", "retry")
-	r = r.With("retry", []migrate.Mapping{migrate.Mapping{}.With("name", "default").With("steps", []string{"F " + lifetime + " 30m"})})
-	c.result.Sections = r.With("dsn", c.convertBounces())
+	// Retry at a fixed interval of 30 minutes until the queue lifetime ends.
+	sections = sections.With("retry", []migrate.Mapping{migrate.Mapping{}.With("name", "default").With("steps", []string{"F " + lifetime + " 30m"})})
+	c.result.Sections = sections.With("dsn", c.convertBounces())
 }
 
 // convertBounces returns the dsn section.

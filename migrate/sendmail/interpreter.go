@@ -83,13 +83,14 @@ func (p *m4Interpreter) expandArguments() []macroCall {
 			if i == 0 && (c.Name == "define" || c.Name == "undefine" || c.Name == unreadFileCall) {
 				continue
 			}
-			value := &m4Interpreter{defined: p.defined, inputs: []m4Input{{text: c.Args[i]}}}
+			interpreter := &m4Interpreter{defined: p.defined, inputs: []m4Input{{text: c.Args[i]}}}
 			var b strings.Builder
-			for value.currentInput() != nil {
-				token, _ := value.nextToken()
+			for interpreter.currentInput() != nil {
+				token, _ := interpreter.nextToken()
 				b.WriteString(token)
 			}
-			if value.err == nil && len(value.calls) == 0 {
+			// Keep the original text if its expansion fails or is itself a setting.
+			if interpreter.err == nil && len(interpreter.calls) == 0 {
 				c.Args[i] = b.String()
 			}
 		}
@@ -116,7 +117,7 @@ func (p *m4Interpreter) peek() byte {
 	return 0
 }
 
-// take consumes and returns the bytes for which more returns true.
+// take consumes and returns the bytes at the start of the input for which accepts returns true.
 func (p *m4Interpreter) take(accepts func(c byte) bool) string {
 	var b strings.Builder
 	for in := p.currentInput(); in != nil && accepts(in.text[0]); in = p.currentInput() {
@@ -154,6 +155,7 @@ func (p *m4Interpreter) nextToken() (text string, punctuation bool) {
 		return text[1:], false
 	case c == '#' && p.comments:
 		return p.take(func(c byte) bool { return c != '\n' }), false
+	// A macro name starts with a letter or an underscore, not with a digit.
 	case textutil.IsWordByte(c) && c > '9':
 		at := *p.currentInput()
 		return p.call(p.take(textutil.IsWordByte), at), false
@@ -174,19 +176,19 @@ func (p *m4Interpreter) arguments() (args []string) {
 	for separator := p.takeByte(); separator != ")"; {
 		p.take(func(c byte) bool { return c == ' ' || c == '\t' || c == '\n' })
 		var b strings.Builder
-		for open := 0; ; {
+		for openParentheses := 0; ; {
 			if p.currentInput() == nil {
 				p.err = errors.Join(p.err, errors.New("an argument list is not closed"))
 				return append(args, "")
 			}
 			token, punctuation := p.nextToken()
-			if punctuation && open == 0 && (token == "," || token == ")") {
+			if punctuation && openParentheses == 0 && (token == "," || token == ")") {
 				separator = token
 				break
 			}
 			b.WriteString(token)
 			if punctuation {
-				open += strings.Count(token, "(") - strings.Count(token, ")")
+				openParentheses += strings.Count(token, "(") - strings.Count(token, ")")
 			}
 		}
 		args = append(args, b.String())
@@ -246,6 +248,7 @@ func (p *m4Interpreter) pushInput(in m4Input) {
 
 // apply executes the call if it is one of the implemented macros, and records it if it may be a setting.
 func (p *m4Interpreter) apply(c macroCall, at m4Input) {
+	// In m4, missing arguments are empty.
 	args := append(slices.Clone(c.Args), "", "", "")
 	definition, isDefined := p.defined[args[0]]
 	switch c.Name {
@@ -259,6 +262,7 @@ func (p *m4Interpreter) apply(c macroCall, at m4Input) {
 		p.push(at, map[bool]string{true: args[1], false: args[2]}[isDefined])
 		return
 	case "ifelse":
+		// ifelse(a, b, then, c, d, then, …, else): skip each triple whose first two arguments differ.
 		for args = c.Args; len(args) > 5 && args[0] != args[1]; {
 			args = args[3:]
 		}

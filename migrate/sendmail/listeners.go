@@ -31,10 +31,12 @@ func parseKeyValues(args []string) (pairs [][2]string) {
 	return pairs
 }
 
-// parseDaemon returns the listener that a DAEMON_OPTIONS call defines, and whether its address is valid.
+// parseDaemon returns the listener that a DAEMON_OPTIONS call defines, and whether its address is valid. It reports
+// the options and modifiers that are not converted.
 func (c *conversion) parseDaemon(call *macroCall) (l listener, ok bool) {
 	c.report(call, migrate.Converted, "listeners")
 	for _, f := range parseKeyValues(call.Args) {
+		// The keys are the first letters of Port, Addr and Modifiers.
 		switch key := f[0]; {
 		case strings.EqualFold(key, "P"):
 			l.port = f[1]
@@ -102,6 +104,7 @@ func (c *conversion) convertListeners() {
 func (c *conversion) addListener(l listener) {
 	c.listeners = append(c.listeners, l)
 	row := migrate.Mapping{}.With("name", l.name).With("address", net.JoinHostPort(l.host, l.port))
+	// The modifier s selects implicit TLS, and S disables STARTTLS.
 	switch hasCertificate := c.result.Sections.Get("tls") != nil; {
 	case hasCertificate && strings.Contains(l.flags, "s"):
 		row = row.With("tls", "implicit")
@@ -165,25 +168,26 @@ func (c *conversion) addMilter(call *macroCall) {
 	c.report(call, migrate.Converted, "filters")
 	address := ""
 	onError := "skip"
-	for _, f := range parseKeyValues(call.Args[1:]) {
-		kind, at, _ := strings.Cut(f[1], ":")
+	// S= is the socket. F= is the action if the milter is down: T defers, R rejects, and the default skips the milter.
+	for _, option := range parseKeyValues(call.Args[1:]) {
+		kind, endpoint, _ := strings.Cut(option[1], ":")
 		switch {
-		case f[0] == "S" && (kind == "local" || kind == "unix"):
-			address = at
-		case f[0] == "S" && (kind == "inet" || kind == "inet6"):
-			port, host, _ := strings.Cut(at, "@")
+		case option[0] == "S" && (kind == "local" || kind == "unix"):
+			address = endpoint
+		case option[0] == "S" && (kind == "inet" || kind == "inet6"):
+			port, host, _ := strings.Cut(endpoint, "@")
 			if host == "" || host == "localhost" {
 				host = map[string]string{"inet": "127.0.0.1", "inet6": "::1"}[kind]
 			}
 			address = net.JoinHostPort(strings.Trim(host, "[]"), port)
-		case f[0] == "S" || (f[0] == "F" && f[1] == ""): // an unknown socket type sets no address, and an empty F= is the default
-		case f[0] == "F":
+		case option[0] == "S" || (option[0] == "F" && option[1] == ""): // an unknown socket type sets no address, and an empty F= is the default
+		case option[0] == "F":
 			onError = ""
-			if f[1] != "T" {
+			if option[1] != "T" {
 				c.report(call, migrate.Partial, "mail is deferred while the milter is down")
 			}
 		default:
-			c.report(call, migrate.Partial, "the option "+f[0]+"="+f[1]+" is not converted; see filters[].timeout")
+			c.report(call, migrate.Partial, "the option "+option[0]+"="+option[1]+" is not converted; see filters[].timeout")
 		}
 	}
 	if address == "" {

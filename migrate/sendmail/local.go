@@ -22,7 +22,7 @@ func (c *conversion) convertAliases(local migrate.Expression, qualify string) {
 		}
 	}
 	var files []string
-	exact := false
+	hasDetailAliases := false
 	for _, file := range strings.FieldsFunc(names, func(r rune) bool { return r == ',' || r == ' ' }) {
 		file = strings.TrimPrefix(strings.TrimPrefix(file, "hash:"), "btree:")
 		if !strings.HasPrefix(file, "/") || !migrate.FileMayExist(file) {
@@ -33,7 +33,7 @@ func (c *conversion) convertAliases(local migrate.Expression, qualify string) {
 		files = append(files, file)
 		for _, e := range c.readEntries(file) {
 			name, items, _ := strings.Cut(e.key+" "+e.value, ":")
-			exact = exact || strings.Contains(name, "+")
+			hasDetailAliases = hasDetailAliases || strings.Contains(name, "+")
 			switch {
 			case commandOrFile.MatchString(strings.ReplaceAll(items, "/dev/null", "")) || commandOrFile.MatchString(e.key):
 				c.reportTableEntry(e, migrate.Stricter, "mail for this alias is deferred (451) until you set pipe_transport or file_transport in the router aliases")
@@ -47,39 +47,40 @@ func (c *conversion) convertAliases(local migrate.Expression, qualify string) {
 	if len(files) == 0 {
 		return
 	}
-	keys := migrate.Mapping{}.With("redirect", migrate.Mapping{}.With("files", files).With("key", "rcpt.local").With("qualify_domain", qualify))
-	if exact {
-		c.addRouter("exact_aliases", migrate.And(local, migrate.Member("rcpt.local").Call("contains", migrate.Text("+"))), keys)
+	settings := migrate.Mapping{}.With("redirect", migrate.Mapping{}.With("files", files).With("key", "rcpt.local").With("qualify_domain", qualify))
+	// Aliases with a +detail must be tried before the router that strips it.
+	if hasDetailAliases {
+		c.addRouter("exact_aliases", migrate.And(local, migrate.Member("rcpt.local").Call("contains", migrate.Text("+"))), settings)
 	}
-	c.addRouter("aliases", local, withDetail(slices.Clip(keys)))
+	c.addRouter("aliases", local, withDetail(slices.Clip(settings)))
 }
 
 // convertLocalDelivery adds the routers for local recipients without an alias. It returns the routers for the
 // hosts that Sendmail passes such mail to.
 func (c *conversion) convertLocalDelivery(local migrate.Expression, qualify string) (hubs []migrate.Mapping) {
 	account := migrate.Member("rcpt.local.lowerAscii()")
-	known := migrate.Relation(c.result.AddLookup("accounts", migrate.Mapping{}.With("file", "/etc/passwd")).Call("get", account), "!=", migrate.Text(""))
+	hasAccount := migrate.Relation(c.result.AddLookup("accounts", migrate.Mapping{}.With("file", "/etc/passwd")).Call("get", account), "!=", migrate.Text(""))
 	isLocalUser := c.inClass(c.readClass("LOCAL_USER", "local_users"), "rcpt.local")
 	for _, hub := range []struct {
 		variable, router string
 		cond             migrate.Expression
-	}{{"LUSER_RELAY", "luser_relay", migrate.Not(known)}, {"MAIL_HUB", "hub", migrate.Always()}, {"LOCAL_RELAY", "local_relay", migrate.Always()}} {
+	}{{"LUSER_RELAY", "luser_relay", migrate.Not(hasAccount)}, {"MAIL_HUB", "hub", migrate.Always()}, {"LOCAL_RELAY", "local_relay", migrate.Always()}} {
 		value, call := c.definition(hub.variable)
 		if value == "" {
 			continue
 		}
 		cond := migrate.And(local, migrate.And(migrate.Not(isLocalUser), hub.cond))
-		keys := c.convertHosts(call, hub.router)
+		settings := c.convertHosts(call, hub.router)
 		m := nextHop.FindStringSubmatch(c.expandHost(value))
 		if m == nil || !hostName.MatchString(m[2]) {
 			c.report(call, migrate.Rerouted, "the recipient keeps its domain, whereas Sendmail replaces that with "+value)
-			c.addRouter(hub.router, cond, withDetail(keys))
+			c.addRouter(hub.router, cond, withDetail(settings))
 			continue
 		}
 		// Sendmail readdresses the mail to the hub's host name.
 		to := migrate.Concat(migrate.Member("rcpt.local"), migrate.Member("rcpt.suffix"), migrate.Text("@"+m[2]))
 		c.addRouter("to_"+hub.router, cond, withDetail(redirectTo(to).With("redirect_router", hub.router)))
-		hubs = append(hubs, append(migrate.Mapping{}.With("name", hub.router), keys...))
+		hubs = append(hubs, append(migrate.Mapping{}.With("name", hub.router), settings...))
 	}
 	if path, call := c.definition("confFORWARD_PATH"); call == nil || path != "" {
 		rows, outcome, reason := c.result.ForwardRouters("forward", local, qualify, func(a migrate.Account) string { return a.Home + "/.forward" })
@@ -99,7 +100,7 @@ func (c *conversion) convertLocalDelivery(local migrate.Expression, qualify stri
 		return hubs
 	}
 	c.result.Transports = append(c.result.Transports, migrate.Mapping{}.With("name", "accounts").With("mbox", migrate.Mapping{}.With("path", migrate.Concat(migrate.Text("/var/mail/"), account).Text)))
-	c.addRouter("accounts", migrate.And(local, known), withDetail(migrate.Mapping{}.With("accept", "accounts")))
+	c.addRouter("accounts", migrate.And(local, hasAccount), withDetail(migrate.Mapping{}.With("accept", "accounts")))
 	c.addRouter("no_mailbox", local, redirectTo(migrate.Text(":fail: 550 5.1.1 User unknown")))
 	c.reportGeneral("MAILER(`local')", "mail for the accounts in /etc/passwd is appended to /var/mail/NAME; procmail and other delivery agents are not run")
 	return hubs

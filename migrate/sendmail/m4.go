@@ -91,8 +91,9 @@ type m4Tracer struct {
 	dir, macros string
 }
 
-// isGenerator reports whether file is one of those that generate sendmail.cf. The files for operating systems
-// and domains are not, because they contain settings.
+// isGenerator reports whether file is one of those that generate sendmail.cf. The files for operating systems and
+// domains are not, because they contain settings. When it first sees m4/cf.m4, it stores the directory of Sendmail's
+// macros in t.macros.
 func (t *m4Tracer) isGenerator(file string) bool {
 	if dir, ok := strings.CutSuffix(file, "m4/cf.m4"); ok && t.macros == "" {
 		t.macros = dir
@@ -112,6 +113,7 @@ func (t *m4Tracer) absolute(file string) string {
 
 // addRecord adds the call in a trace record, unless Sendmail's own macros made it.
 func (t *m4Tracer) addRecord(record string) {
+	// The groups are the file, the line and the macro name.
 	m := traceRecord.FindStringSubmatch(record)
 	if m == nil {
 		return
@@ -119,7 +121,7 @@ func (t *m4Tracer) addRecord(record string) {
 	line, _ := strconv.Atoi(m[2])
 	c := newCall(m[3], tracedArguments(record[len(m[0]):]), t.absolute(m[1]), line)
 	generated := t.isGenerator(m[1])
-	if _, own := t.defined[c.Name]; generated || own || (!isSectionMacro(c.Name) && (c.Args == nil || !publicMacro.MatchString(c.Name))) || t.isDerived(c) {
+	if _, isUserMacro := t.defined[c.Name]; generated || isUserMacro || (!isSectionMacro(c.Name) && (c.Args == nil || !publicMacro.MatchString(c.Name))) || t.isDerived(c) {
 		return
 	}
 	if c.Name == "define" && len(c.Args) > 1 {
@@ -193,6 +195,7 @@ func (t *m4Tracer) addOutput(output string) string {
 	var at place
 	for line := range strings.Lines(output) {
 		text := strings.TrimRight(line, "\r\n")
+		// A sync line from m4 gives the source position of the output that follows.
 		if m := syncLine.FindStringSubmatch(text); m != nil {
 			at.line, _ = strconv.Atoi(m[1])
 			if m[2] != "" {

@@ -130,6 +130,8 @@ func (c *conversion) findRecipient(name, tag string, order []string) migrate.Exp
 func (c *conversion) addClientRules(cond migrate.Expression) {
 	result := c.findAccess("clients", "Connect:", byDomain, "[client.name, client.ip]")
 	c.applyAccess("client", cond, result)
+	// The arguments after the feature's name are the zone, the reply text, whether a failed lookup defers the mail,
+	// and for enhdnsbl the DNS replies that count as listed.
 	for _, call := range c.callsOf("FEATURE", "dnsbl", "enhdnsbl") {
 		zone := strings.TrimSuffix(call.Arg(1), ".")
 		onError := "skip"

@@ -24,8 +24,8 @@ func (c *conversion) convertRewrites() {
 	}
 	// Sendmail rewrites at delivery, so a bounce still goes to the original sender.
 	transports := []string{"smtp"}
-	exempt := c.claimFeature("local_no_masquerade", "the rewrites apply only to the transport smtp")
-	if mailer, _ := c.definition("confLOCAL_MAILER"); !exempt && (mailer == "" || mailer == "local") {
+	localExempt := c.claimFeature("local_no_masquerade", "the rewrites apply only to the transport smtp")
+	if mailer, _ := c.definition("confLOCAL_MAILER"); !localExempt && (mailer == "" || mailer == "local") {
 		transports = append(transports, "accounts")
 	}
 	add := func(name string, cond, to migrate.Expression) {
@@ -48,19 +48,19 @@ func (c *conversion) convertRewrites() {
 	masqueraded := c.readClass("MASQUERADE_DOMAIN", "masqueraded")
 	exceptions := c.readClass("MASQUERADE_EXCEPTION", "unmasqueraded")
 	exposed := c.readClass("EXPOSED_USER", "exposed")
-	entire := c.claimFeature("masquerade_entire_domain", "masquerading also applies to subdomains")
+	includesSubdomains := c.claimFeature("masquerade_entire_domain", "masquerading also applies to subdomains")
 	limited := c.claimFeature("limited_masquerade", "local domains are not masqueraded")
-	as, call := c.definition("MASQUERADE_NAME")
-	as = c.expandHost(as)
-	if !hostName.MatchString(as) {
-		if as != "" {
-			c.report(call, migrate.Rerouted, "addresses are not masqueraded, because "+as+" is not a domain")
+	masqueradeDomain, call := c.definition("MASQUERADE_NAME")
+	masqueradeDomain = c.expandHost(masqueradeDomain)
+	if !hostName.MatchString(masqueradeDomain) {
+		if masqueradeDomain != "" {
+			c.report(call, migrate.Rerouted, "addresses are not masqueraded, because "+masqueradeDomain+" is not a domain")
 		}
 		return
 	}
-	c.result.SendBouncesFrom(strings.ToLower(as))
+	c.result.SendBouncesFrom(strings.ToLower(masqueradeDomain))
 	matches = c.inClass
-	if entire {
+	if includesSubdomains {
 		matches = c.inClassOrBelow
 	}
 	cond := matches(masqueraded, "address.domain")
@@ -68,6 +68,6 @@ func (c *conversion) convertRewrites() {
 		cond = migrate.Or(c.inClass(c.local, "address.domain"), cond)
 	}
 	cond = migrate.And(cond, migrate.Not(migrate.Or(c.inClassOrBelow(exceptions, "address.domain"), c.inClass(exposed, "address.local"))))
-	add("masquerade", cond, migrate.Concat(local, migrate.Text("@"+strings.ToLower(as))))
+	add("masquerade", cond, migrate.Concat(local, migrate.Text("@"+strings.ToLower(masqueradeDomain))))
 	c.report(call, migrate.Converted, "rewrites")
 }

@@ -97,7 +97,7 @@ const (
 // rejectErrorSenders puts rules before all others for the senders that the named table gives to the error mailer, if
 // it has such entries. Sendmail parses a sender like a recipient, so it rejects mail from these addresses too.
 func (c *conversion) rejectErrorSenders(name string, t table, cond migrate.Expression, order []string, key string) {
-	later := len(c.result.Rcpt)
+	existingRules := len(c.result.Rcpt)
 	for _, kind := range []struct{ pattern, do, reply string }{
 		{temporaryValue, "defer", "451 4.1.8 Mail from ${sender.address} is not accepted now"},
 		{errorValue, "reject", "550 5.1.8 Mail from ${sender.address} is not accepted"},
@@ -107,7 +107,8 @@ func (c *conversion) rejectErrorSenders(name string, t table, cond migrate.Expre
 			c.addRule("sender in "+name, migrate.And(cond, found.Call("matches", migrate.Text(kind.pattern))), migrate.Mapping{}.With("do", kind.do).With("reply", kind.reply))
 		}
 	}
-	c.result.Rcpt = slices.Concat(c.result.Rcpt[later:], c.result.Rcpt[:later])
+	// Move the new rules to the front.
+	c.result.Rcpt = slices.Concat(c.result.Rcpt[existingRules:], c.result.Rcpt[:existingRules])
 }
 
 var (
@@ -146,15 +147,16 @@ func (c *conversion) convertHosts(call *macroCall, router string) migrate.Mappin
 
 // reportMailerPorts reports each SMTP mailer that has its own port and is used by a router that ignores it.
 func (c *conversion) reportMailerPorts(mailertable []entry) {
-	smart, _ := c.definition("SMART_HOST")
+	smarthost, _ := c.definition("SMART_HOST")
 	for _, mailer := range []string{"smtp", "esmtp", "smtp8", "relay"} {
 		arguments, call := c.definition(strings.ToUpper(mailer) + "_MAILER_ARGS")
 		m := mailerArguments.FindStringSubmatch(arguments)
 		if m == nil {
 			continue
 		}
+		// m[1] is the port. Without a smarthost, Sendmail uses the mailer esmtp for remote mail.
 		switch {
-		case m[1] != "" && m[1] != "25" && ((smart == "" && mailer == "esmtp") || slices.ContainsFunc(mailertable, func(e entry) bool { return strings.HasPrefix(e.value, mailer+":") })):
+		case m[1] != "" && m[1] != "25" && ((smarthost == "" && mailer == "esmtp") || slices.ContainsFunc(mailertable, func(e entry) bool { return strings.HasPrefix(e.value, mailer+":") })):
 			c.report(call, migrate.Rerouted, "the routers mailertable and internet use port 25 instead; add the port to their hosts")
 		case !c.reported[call]:
 			c.report(call, migrate.Converted, migrate.NotNeededPrefix+"no mail uses this mailer with another port")

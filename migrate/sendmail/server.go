@@ -116,33 +116,34 @@ func (s *Server) Query(ctx context.Context, probes []migrate.Probe) ([]migrate.P
 	if m := configurationError.Find(out); m != nil {
 		return nil, fmt.Errorf("sendmail -bt reports an error: %s", m)
 	}
-	parts := tryResult.FindAllIndex(out, -1)
-	if len(parts) != 2*len(probes) {
-		return nil, fmt.Errorf("sendmail -bt answered %d of %d probes: %.300s", len(parts)/2, len(probes), out)
+	resultOffsets := tryResult.FindAllIndex(out, -1)
+	// Each probe prints two results, for its envelope sender and its From header. The second one ends its output.
+	if len(resultOffsets) != 2*len(probes) {
+		return nil, fmt.Errorf("sendmail -bt answered %d of %d probes: %.300s", len(resultOffsets)/2, len(probes), out)
 	}
 	answers := make([]migrate.ProbeResult, len(probes))
-	verified := map[string]migrate.ProbeResult{}
+	byRecipient := map[string]migrate.ProbeResult{}
 	start := 0
 	for i, p := range probes {
-		text := string(out[start:parts[2*i+1][1]])
-		start = parts[2*i+1][1]
+		text := string(out[start:resultOffsets[2*i+1][1]])
+		start = resultOffsets[2*i+1][1]
 		if m := parseResult.FindStringSubmatch(text); m != nil && !lookupFailurePattern.MatchString(text) {
 			if route := s.route(m[1], m[2], m[3]); route.Hop != migrate.HopLocal {
-				verified[p.Recipient] = migrate.ProbeResult{Routes: []migrate.ProbeRoute{route}}
+				byRecipient[p.Recipient] = migrate.ProbeResult{Routes: []migrate.ProbeRoute{route}}
 			}
 		}
-		a, decided := s.parseChecks(text, p)
+		answer, decided := s.parseChecks(text, p)
 		if !decided {
-			if _, ok := verified[p.Recipient]; !ok {
-				verified[p.Recipient] = s.verify(ctx, cf, p.Recipient)
+			if _, ok := byRecipient[p.Recipient]; !ok {
+				byRecipient[p.Recipient] = s.verify(ctx, cf, p.Recipient)
 			}
-			a.UnknownReason = verified[p.Recipient].UnknownReason
-			a.Reply = verified[p.Recipient].Reply
-			if a.Routes == nil {
-				a.Routes = verified[p.Recipient].Routes
+			answer.UnknownReason = byRecipient[p.Recipient].UnknownReason
+			answer.Reply = byRecipient[p.Recipient].Reply
+			if answer.Routes == nil {
+				answer.Routes = byRecipient[p.Recipient].Routes
 			}
 		}
-		answers[i] = a
+		answers[i] = answer
 	}
 	return answers, ctx.Err()
 }
@@ -213,14 +214,16 @@ func (s *Server) parseChecks(text string, p migrate.Probe) (a migrate.ProbeResul
 	if m := lookupFailurePattern.FindStringSubmatch(text); m != nil {
 		return migrate.ProbeResult{UnknownReason: "Sendmail reports: " + m[1]}, true
 	}
+	// The listener's modifier a requires authentication.
 	if strings.Contains(s.flags(p), "a") {
 		return migrate.ProbeResult{Reply: "530 5.7.0 Authentication required"}, true
 	}
-	tried := tryResult.FindAllStringSubmatch(text, -1)
-	a.Outbound = (&migrate.OutboundMessage{Header: []string{"From: " + tried[1][1]}})
+	rewritten := tryResult.FindAllStringSubmatch(text, -1)
+	a.Outbound = (&migrate.OutboundMessage{Header: []string{"From: " + rewritten[1][1]}})
 	if p.Sender != "" {
-		a.Outbound.Sender = tried[0][1]
+		a.Outbound.Sender = rewritten[0][1]
 	}
+	// The groups are the mailer (error or discard), the status code or "quarantine", and the reply text.
 	for _, m := range checkResult.FindAllStringSubmatch(text, -1) {
 		switch reply := strings.Trim(m[3], `" `); {
 		case m[1] == "discard":
@@ -238,13 +241,15 @@ func (s *Server) parseChecks(text string, p migrate.Probe) (a migrate.ProbeResul
 	return a, false
 }
 
-// verify returns the routes or the rejection of a recipient.
+// verify returns the routes or the rejection of a recipient, as sendmail -bv prints them for the configuration file
+// cf.
 func (s *Server) verify(ctx context.Context, cf, recipient string) (a migrate.ProbeResult) {
 	// An explicit sender keeps the caller's account from being removed from lists.
 	out, _ := exec.CommandContext(ctx, s.program, "-C", cf, "-f", "<>", "-bv", "--", recipient).CombinedOutput() // it fails for an unknown user
 	if m := lookupFailurePattern.FindSubmatch(out); m != nil {
 		return migrate.ProbeResult{UnknownReason: "Sendmail reports: " + string(m[1])}
 	}
+	// The groups are the address, then either its mailer, host and user, or an error text (5).
 	for _, m := range verifyResult.FindAllStringSubmatch(string(out), -1) {
 		if m[2] == "" && m[1] == recipient {
 			return migrate.ProbeResult{Reply: "550 " + m[5]}
@@ -277,6 +282,7 @@ func (s *Server) route(mailer, host, user string) migrate.ProbeRoute {
 
 // mailerPort returns the port of the named mailer, and whether it delivers over TCP.
 func (s *Server) mailerPort(mailer string) (port string, remote bool) {
+	// In sendmail.cf, a remote mailer is defined as "Mname, …, A=TCP $h [port]".
 	_, definition, _ := strings.Cut(s.c.CF, "\nM"+mailer+",")
 	_, arguments, _ := strings.Cut(definition, "A=")
 	arguments, _, _ = strings.Cut(arguments, "\n")

@@ -27,7 +27,8 @@ type entry struct {
 var mapSpecification = lazyregexp.New(`^(?:hash|btree|dbm|cdb)(?:\s+(?:-o|-T<TMPF>))*\s+(/\S+)$`)
 
 // openTable reads the table of a feature. name is its default file name, and outcome the consequence of not
-// converting it.
+// converting it. reason is the report's text if it is converted. The result is empty if the feature is not used or
+// the table is omitted.
 func (c *conversion) openTable(feature, name string, outcome migrate.Outcome, reason string) table {
 	call := c.lastCall("FEATURE", feature)
 	if call == nil {

@@ -66,34 +66,34 @@ func (c Chain) UnknownCommand(ctx context.Context, m *Mail, input *policy.Input,
 // callRcptFilters calls each applicable RcptFilter in order, until one rejects, defers or fails without FailOpen.
 func (c Chain) callRcptFilters(ctx context.Context, m *Mail, input *policy.Input, call func(RcptFilter, *Mail) (policy.Decision, error)) (none policy.Decision, err error) {
 	for i := range c {
-		n := &c[i]
-		f, ok := n.Filter.(RcptFilter)
+		configured := &c[i]
+		f, ok := configured.Filter.(RcptFilter)
 		if !ok {
 			continue
 		}
-		applies, err := n.applies(input)
+		applies, err := configured.applies(input)
 		if err != nil {
 			return none, err
 		}
 		if !applies {
 			continue
 		}
-		skipped, err := n.excludedRecipients(m, input)
+		excluded, err := configured.excludedRecipients(m, input)
 		if err != nil {
 			return none, err
 		}
 		start := time.Now()
-		d, err := call(f, m.withoutRecipients(skipped))
-		n.traceCall(ctx, "envelope", start, d.Verdict, err)
+		d, err := call(f, m.withoutRecipients(excluded))
+		configured.traceCall(ctx, "envelope", start, d.Verdict, err)
 		if err != nil {
-			n.meter.count(outcomeError)
+			configured.meter.count(outcomeError)
 		}
 		switch {
-		case err != nil && !n.FailOpen:
-			return none, wrapFilterError(ctx, n.Name, err)
+		case err != nil && !configured.FailOpen:
+			return none, wrapFilterError(ctx, configured.Name, err)
 		case err == nil && (d.Verdict == policy.Reject || d.Verdict == policy.Defer):
-			d.Rule = n.Name
-			n.meter.count(outcomeRcptRefused)
+			d.Rule = configured.Name
+			configured.meter.count(outcomeRcptRefused)
 			return d, nil
 		}
 	}

@@ -47,6 +47,7 @@ func ApplyEdits(h header.Header, edits []Edit) (changed header.Header, above int
 			continue
 		}
 		field := header.NewRawField(e.Name, e.Value)
+		// The index of an insertion counts our Received field, which is not in h.
 		if e.Kind == EditInsert {
 			at := e.Index
 			if at <= above {
@@ -64,6 +65,7 @@ func ApplyEdits(h header.Header, edits []Edit) (changed header.Header, above int
 		switch {
 		case at == len(h) && (e.Kind == EditAdd || e.Value != ""):
 			h = append(h, field)
+		// Replacing a field with an empty value deletes it.
 		case at < len(h) && e.Value == "":
 			h = slices.Delete(h, at, at+1)
 			if at < above {

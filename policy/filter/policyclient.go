@@ -74,12 +74,12 @@ func (c *PolicyClient) Query(ctx context.Context, servers string, attributes []P
 	}
 	var failures []error
 	for i, server := range list {
-		part := ctx
+		serverCtx := ctx
 		cancel := context.CancelFunc(func() {})
-		if end, ok := ctx.Deadline(); ok {
-			part, cancel = context.WithTimeout(ctx, time.Until(end)/time.Duration(len(list)-i))
+		if deadline, ok := ctx.Deadline(); ok {
+			serverCtx, cancel = context.WithTimeout(ctx, time.Until(deadline)/time.Duration(len(list)-i))
 		}
-		response, err := c.query(part, server, attributes)
+		response, err := c.query(serverCtx, server, attributes)
 		cancel()
 		if errors.Is(err, os.ErrDeadlineExceeded) { // the connection's deadline may fire before that of ctx
 			err = context.DeadlineExceeded

@@ -208,8 +208,9 @@ func (a *activeFilter) write(size int64, p []byte) {
 	_, a.err = a.scan.Write(p)
 }
 
-// finish completes the scan, first starting it if the content was only buffered. After a retryable failure it
-// scans the message once more, possibly on another server.
+// finish completes the scan, first starting it if the content was only buffered. After a retryable failure it scans
+// the message once more, possibly on another server. An error is stored in a.err, and a message above the size limit
+// sets a.tooLarge.
 func (a *activeFilter) finish(ctx context.Context, l *Scans, content func() (io.Reader, error)) (f Finding) {
 	a.tooLarge = a.tooLarge || (a.MaxSize > 0 && l.size > a.MaxSize)
 	if a.tooLarge {
@@ -235,7 +236,7 @@ func (s *Scans) mailWithSize() *Mail {
 	return &m
 }
 
-// scanWhole runs a complete new scan, reading the message from content.
+// scanWhole runs a complete new scan, reading the message from content. It sets a.err and a.tooLarge.
 func (a *activeFilter) scanWhole(ctx context.Context, l *Scans, m *Mail, content func() (io.Reader, error)) (f Finding) {
 	r, err := content()
 	if err != nil {

@@ -136,13 +136,14 @@ func (s *Servers) Down() iter.Seq2[string, bool] {
 	}
 }
 
-// tryAcquire reports whether a message may use the server. failed selects servers that have failed recently,
-// as opposed to those that have not.
-func (s *server) tryAcquire(failed bool) bool {
+// tryAcquire reports whether a message may use the server, and records that it is needed. recentlyFailed selects
+// servers that have failed within avoidPeriod, as opposed to those that have not. A server that has been marked down
+// repeatedly gets only one message until that one's result is known.
+func (s *server) tryAcquire(recentlyFailed bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.lastNeededAt = time.Now()
-	if s.isDown || s.probing || (s.failures > 0 && time.Since(s.lastFailedAt) < avoidPeriod) != failed {
+	if s.isDown || s.probing || (s.failures > 0 && time.Since(s.lastFailedAt) < avoidPeriod) != recentlyFailed {
 		return false
 	}
 	s.probing = s.timesMarkedDown > 1
@@ -197,21 +198,21 @@ func (s *server) recordSuccess() {
 	s.scanErr = nil
 }
 
-// recordFailure counts a failure. If the server is unreachable (away) or has failed too often, it is marked
-// dead and probed in the background.
-func (s *server) recordFailure(reason error, down bool) {
+// recordFailure counts a failure. The server is marked down and probed in the background if it is unreachable, has
+// failed maxFailures times in a row, or has already been marked down repeatedly.
+func (s *server) recordFailure(reason error, unreachable bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.probing = false
 	s.lastFailedAt = time.Now()
 	s.failures++
-	if s.isDown || (!down && s.failures < maxFailures && s.timesMarkedDown < 2) {
+	if s.isDown || (!unreachable && s.failures < maxFailures && s.timesMarkedDown < 2) {
 		return
 	}
 	s.isDown = true
 	s.timesMarkedDown++
 	s.scanErr = nil
-	if !down {
+	if !unreachable {
 		s.scanErr = reason
 	}
 	s.owner.o.Log.Warn("filter server is unavailable", "filter", s.owner.o.Name, "server", s.address, "error", reason)

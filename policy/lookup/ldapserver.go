@@ -108,7 +108,8 @@ func (a ldapAttempt) run(ctx context.Context, q ldapOperation, results chan<- se
 	results <- searchResult{values, err}
 }
 
-// acquireSlot waits until the server is below its connection limit. Calling leave releases the slot.
+// acquireSlot waits until the server is below its connection limit. The caller then counts toward that limit until it
+// calls release.
 func (s *ldapServer) acquireSlot(ctx context.Context) (release func(), err error) {
 	select {
 	case s.slots <- struct{}{}:

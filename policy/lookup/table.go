@@ -131,11 +131,12 @@ func (t *Table) lookupKey(ctx context.Context, key string) ([]string, error) {
 		return nil, nil
 	}
 	t.mu.Lock()
-	a, ok := t.cache[key]
+	cached, ok := t.cache[key]
 	t.mu.Unlock()
-	if ok && t.o.Now().Before(a.expiresAt) {
+	if ok && t.o.Now().Before(cached.expiresAt) {
+		// "kept" is the metric's label for a cache hit.
 		t.count(ctx, "kept")
-		return a.values, nil
+		return cached.values, nil
 	}
 	ctx, span := tracing.Start(ctx, "lookup")
 	values, err := t.awaitQuery(ctx, key)

@@ -107,9 +107,9 @@ func (t *Table) Classify(from Source, r mail.Reply) Class {
 		return Class{}
 	}
 	c := Class{Scope: ScopeRecipient, Temporary: r.Transient()}
-	if row := t.findRule(from, r); row != nil {
-		c.Rule = &row.Rule
-		c.Custom = row.custom
+	if rule := t.findRule(from, r); rule != nil {
+		c.Rule = &rule.Rule
+		c.Custom = rule.custom
 		c.Meaning = c.Rule.Meaning
 		c.Scope = c.Rule.Scope
 		c.Action = c.Rule.Action
@@ -131,16 +131,16 @@ func (t *Table) Classify(from Source, r mail.Reply) Class {
 // findRule returns the first rule that matches r, or nil.
 func (t *Table) findRule(from Source, r mail.Reply) *compiledRule {
 	line := Normalize(r)
-	var missed *regexp.Regexp // consecutive rules can share a costly pattern
+	var lastFailedPattern *regexp.Regexp // consecutive rules can share a costly pattern
 	for i := range t.rules {
 		c := &t.rules[i]
 		// At a host where we have no account, a quota is the recipient's.
-		if (c.Provider != "" && c.Provider != from.Provider) || (c.Meaning == Quota && !from.Relay) || c.match == missed {
+		if (c.Provider != "" && c.Provider != from.Provider) || (c.Meaning == Quota && !from.Relay) || c.match == lastFailedPattern {
 			continue
 		}
 		switch {
 		case !c.match.MatchString(line):
-			missed = c.match
+			lastFailedPattern = c.match
 		case (c.also == nil || c.also.MatchString(line)) && (c.unless == nil || !c.unless.MatchString(line)):
 			return c
 		}
@@ -151,6 +151,7 @@ func (t *Table) findRule(from Source, r mail.Reply) *compiledRule {
 // meaningOfCode returns the meanings that delivery relies on even if the rules are disabled, or "". See RFC 3463
 // and RFC 5321, section 4.5.3.1.10.
 func (t *Table) meaningOfCode(stage Stage, r mail.Reply) Meaning {
+	// detail is the enhanced code without its class, such as "2.2" for 4.2.2.
 	_, detail, _ := strings.Cut(r.Enhanced, ".")
 	switch {
 	case detail == "2.2":

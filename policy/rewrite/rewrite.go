@@ -163,36 +163,38 @@ func (r *Rule) needsAddress() bool {
 	return !constant || strings.IndexByte(strings.TrimSpace(text), '@') <= 0
 }
 
-// run implements Rewrite and, if a is null, Supply.
+// run implements Rewrite and, if a is null, Supply. It applies the rules in order and returns the steps. A rule with
+// Repeat is applied until the address stops changing, or maxRepeats is exceeded.
 func (rules Rules) run(f *policy.Input, a mail.Address, in Place, utf8 bool) ([]Step, error) {
 	var steps []Step
-	now := policy.AddressInput{Input: f, Address: a}
+	current := policy.AddressInput{Input: f, Address: a}
 	for i := range rules {
 		r := &rules[i]
+		// These rules apply only through ForTransport.
 		if r.Transports != nil {
 			continue
 		}
 		matchedAny := false
-		for n := 0; r.Places&in != 0 && n <= maxRepeats && (!now.Address.IsNull() || (a.IsNull() && !r.needsAddress())); n++ {
-			step, ok, err := r.apply(&now, in, utf8)
+		for n := 0; r.Places&in != 0 && n <= maxRepeats && (!current.Address.IsNull() || (a.IsNull() && !r.needsAddress())); n++ {
+			step, ok, err := r.apply(&current, in, utf8)
 			if err != nil {
-				return nil, &Error{Rule: r.Name, Address: now.Address, Err: err}
+				return nil, &Error{Rule: r.Name, Address: current.Address, Err: err}
 			}
 			if !ok {
 				break
 			}
 			matchedAny = true
-			settled := step.Address == now.Address && n > 0
-			if !settled {
+			unchanged := step.Address == current.Address && n > 0
+			if !unchanged {
 				steps = append(steps, step)
 			}
-			if settled || !r.Repeat {
+			if unchanged || !r.Repeat {
 				break
 			}
-			now.Address = step.Address
+			current.Address = step.Address
 		}
 		if len(steps) > 0 {
-			now.Address = steps[len(steps)-1].Address
+			current.Address = steps[len(steps)-1].Address
 		}
 		if matchedAny && r.Stop {
 			break
@@ -201,7 +203,8 @@ func (rules Rules) run(f *policy.Input, a mail.Address, in Place, utf8 bool) ([]
 	return steps, nil
 }
 
-// apply applies the rule once, and reports whether it matched.
+// apply applies the rule once, and reports whether it matched. Unless utf8 is true, the new address is converted to
+// ASCII.
 func (r *Rule) apply(f *policy.AddressInput, in Place, utf8 bool) (Step, bool, error) {
 	step := Step{Rule: r.Name, Address: f.Address}
 	matched, err := r.If.Eval(f)
@@ -219,6 +222,7 @@ func (r *Rule) apply(f *policy.AddressInput, in Place, utf8 bool) (Step, bool, e
 	case r.IncludesDisplayName:
 		step.Address, step.Phrase, err = parseMailbox(text)
 	case text[0] == '@': // keep the local-part, as in canonical(5)
+		// "x" stands in for the local-part, so that the domain can be parsed.
 		step.Address, err = parseResult("x" + text)
 		step.Address.Local = f.Address.Local
 	default:

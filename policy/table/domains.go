@@ -212,16 +212,17 @@ func (d *Domains) cacheLocked(path string, f *File) {
 	if len(d.files) <= maxCachedFiles && size <= maxCachedBytes {
 		return
 	}
-	var old []string
+	var candidates []string
 	for other := range d.files {
 		if other != path {
-			old = append(old, other)
+			candidates = append(candidates, other)
 		}
 	}
-	slices.SortFunc(old, func(a, b string) int {
+	slices.SortFunc(candidates, func(a, b string) int {
 		return cmp.Compare(d.files[a].lastUsedAt.UnixNano(), d.files[b].lastUsedAt.UnixNano())
 	})
-	for _, other := range old {
+	// Evict down to 90% of the limits, so that the next file does not cause another eviction.
+	for _, other := range candidates {
 		if len(d.files) <= maxCachedFiles*9/10 && size <= maxCachedBytes*9/10 {
 			return
 		}

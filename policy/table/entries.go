@@ -73,15 +73,16 @@ const untaggedPrefix = 0
 // it is nil, receives the normalized key and the offset of each entry that takes effect.
 func parseEntries(text []byte, o Options, errs, warnings *errorCollector, indexed func(key []byte, at int)) *entries {
 	lines := bytes.Count(text, []byte("\n")) + 1
+	// The hash table's size is a power of two, more than 1.5 times the number of lines.
 	e := &entries{o: o, text: text, seed: maphash.MakeSeed(), slots: make([]slot, 1<<bits.Len(uint(lines+lines/2)))}
 	lineOf := lineFinder(text)
-	var buf, other [256]byte
+	var keyBuf, scratch [256]byte
 	for at := 0; ; {
-		begin, entry, after, ok := nextEntry(text, at, o.SingleLine)
+		begin, entry, nextOffset, ok := nextEntry(text, at, o.SingleLine)
 		if !ok {
 			return e
 		}
-		at = after
+		at = nextOffset
 		if o.Form == Nets && isComment(entry) {
 			continue
 		}
@@ -91,36 +92,36 @@ func parseEntries(text []byte, o Options, errs, warnings *errorCollector, indexe
 			errs.addSkipped(lineOf(begin), entry, errOrphanContinuation)
 			continue
 		}
-		raw, value, err := splitEntry(entry, o.Tag)
+		rawKey, value, err := splitEntry(entry, o.Tag)
 		if err == nil {
-			err = cmp.Or(checkSeparator(entry, raw, value, o), validateKey(raw, o.Form))
+			err = cmp.Or(checkSeparator(entry, rawKey, value, o), validateKey(rawKey, o.Form))
 		}
-		if err == nil && o.SingleLine && raw[0] == '!' {
+		if err == nil && o.SingleLine && rawKey[0] == '!' {
 			err = errNegatedEntry
 		}
 		if err != nil {
 			errs.addSkipped(lineOf(begin), entry, err)
 			continue
 		}
-		if reason := wrongFormHint(raw); reason != "" && o.Form == Keys {
-			warnings.addIneffective(lineOf(begin), raw, ineffective{reason, true})
-		} else if part := ignoredPart(raw, value, o); part.reason != "" {
+		if reason := wrongFormHint(rawKey); reason != "" && o.Form == Keys {
+			warnings.addIneffective(lineOf(begin), rawKey, ineffective{reason, true})
+		} else if part := ignoredPart(rawKey, value, o); part.reason != "" {
 			warnings.addIneffective(lineOf(begin), entry, part)
 		}
 		if !o.SingleLine && isQuotedCell(entry, value) {
-			warnings.addIneffective(lineOf(begin), raw, ineffective{reason: "the quotes are part of the value; remove them if a spreadsheet added them"})
+			warnings.addIneffective(lineOf(begin), rawKey, ineffective{reason: "the quotes are part of the value; remove them if a spreadsheet added them"})
 		}
-		key, ok := e.indexKey(buf[:0], raw)
+		key, ok := e.indexKey(keyBuf[:0], rawKey)
 		if !ok {
 			continue
 		}
-		first, duplicate := e.insert(key, begin, other[:0])
+		firstOffset, duplicate := e.insert(key, begin, scratch[:0])
 		if !duplicate && indexed != nil {
 			indexed(key, begin)
 		}
 		if duplicate && !o.SingleLine {
-			reason := fmt.Sprintf("duplicate key %s is ignored: the entry on line %d takes precedence; keep only one", abbreviateKey(raw), lineOf(first))
-			warnings.addIneffective(lineOf(begin), entry, ineffective{reason, e.differsFrom(first, string(value))})
+			reason := fmt.Sprintf("duplicate key %s is ignored: the entry on line %d takes precedence; keep only one", abbreviateKey(rawKey), lineOf(firstOffset))
+			warnings.addIneffective(lineOf(begin), entry, ineffective{reason, e.differsFrom(firstOffset, string(value))})
 		}
 	}
 }
@@ -164,7 +165,7 @@ func wrongFormHint(key []byte) string {
 	return ""
 }
 
-// indexKey appends the normalized form of an entry's key, without the table's tag, to to. It returns false if
+// indexKey appends the normalized form of an entry's key, without the table's tag, to dst. It returns false if
 // the entry does not apply, such as one with another tag.
 func (e *entries) indexKey(dst, raw []byte) ([]byte, bool) {
 	if e.o.Form == Nets {
@@ -259,12 +260,13 @@ type search struct {
 
 // try reports whether key has an entry, and records its position.
 func (s *search) try(key []byte) (found bool) {
-	var other, free [256]byte
+	var scratch, untaggedBuf [256]byte
 	e := s.table
-	s.matchOffset, found = e.locate(key, other[:0], s.skip)
+	s.matchOffset, found = e.locate(key, scratch[:0], s.skip)
+	// Fall back to an entry without the table's tag, whose key is indexed with a zero byte in front (untaggedPrefix).
 	if !found && e.hasUntagged {
-		bare := append(append(free[:0], 0), key...)
-		s.matchOffset, found = e.locate(bare, other[:0], s.skip)
+		untaggedKey := append(append(untaggedBuf[:0], 0), key...)
+		s.matchOffset, found = e.locate(untaggedKey, scratch[:0], s.skip)
 	}
 	if found && s.explain {
 		s.matchKey = bytes.Clone(key)
@@ -272,15 +274,16 @@ func (s *search) try(key []byte) (found bool) {
 	return found
 }
 
-// lookUp implements content.
+// lookUp implements content. It returns the entry for q.Key or, with q.Fallbacks, for the first of its fallback keys
+// that has one.
 func (e *entries) lookUp(q Query) (a Result, ok bool) {
 	var buf [256]byte
 	s := search{table: e, skip: q.Skip, explain: q.Explain}
 	key := normalizeKey(buf[:0], []byte(q.Key))
 	switch {
 	case q.Fallbacks && e.o.FallbackForms != nil:
-		for one := range FallbackKeys(q.Key, e.o.FallbackForms) {
-			ok = s.try([]byte(one))
+		for fallbackKey := range FallbackKeys(q.Key, e.o.FallbackForms) {
+			ok = s.try([]byte(fallbackKey))
 			if ok {
 				break
 			}

@@ -30,7 +30,8 @@ func (e *entries) tryFallbacks(key []byte, s *search) bool {
 	return e.hasShape(StarShape) && s.try([]byte("*"))
 }
 
-// tryAddressFallbacks tries the fallback keys of a mail address. at is the index of its @.
+// tryAddressFallbacks tries the fallback keys of a mail address. at is the index of its @. The order is: the address
+// without +detail, the bare local part, @domain, the domain, its parents, and local@.
 func (e *entries) tryAddressFallbacks(key []byte, at int, s *search) bool {
 	local := key[:at]
 	domain := key[at+1:]
@@ -39,11 +40,11 @@ func (e *entries) tryAddressFallbacks(key []byte, at int, s *search) bool {
 		plain = local[:plus]
 	}
 	var buf [128]byte
-	detailed := len(plain) < len(local)
-	if detailed && e.hasShape(AddressShape) && s.try(append(append(buf[:0], plain...), key[at:]...)) {
+	hasDetail := len(plain) < len(local)
+	if hasDetail && e.hasShape(AddressShape) && s.try(append(append(buf[:0], plain...), key[at:]...)) {
 		return true
 	}
-	if e.o.BareLocalParts && (s.try(local) || (detailed && s.try(plain))) {
+	if e.o.BareLocalParts && (s.try(local) || (hasDetail && s.try(plain))) {
 		return true
 	}
 	if (e.hasShape(AtDomainShape) && s.try(key[at:])) || (e.hasShape(NameShape) && s.try(domain)) || e.tryParentDomains(domain, s) {
@@ -52,7 +53,7 @@ func (e *entries) tryAddressFallbacks(key []byte, at int, s *search) bool {
 	if !e.hasShape(LocalAtShape) {
 		return false
 	}
-	return s.try(key[:at+1]) || (detailed && s.try(append(append(buf[:0], plain...), '@')))
+	return s.try(key[:at+1]) || (hasDetail && s.try(append(append(buf[:0], plain...), '@')))
 }
 
 // tryParentDomains tries the parents of a domain, nearest first.

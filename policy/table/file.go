@@ -23,8 +23,8 @@ type File struct {
 	o       Options
 	current atomic.Pointer[version]
 
-	// These belong to the goroutine that calls Poll. pending is the stamp of a change that must stay stable
-	// for rounds more polls. rejected is the stamp of a rejected version.
+	// These belong to the goroutine that calls Poll. pendingStamp is the stamp of a change that must stay stable
+	// for rounds more polls. rejectedStamp is the stamp of a rejected version.
 	pendingStamp, rejectedStamp fileutil.Stamp
 	rounds                      int
 	// admitRejected is set if Options.Admit has rejected that version, and so may still admit it.
@@ -90,22 +90,24 @@ func (f *File) IsCurrent() bool {
 // Poll implements Table. A file that is modified in place is reloaded once it has been stable for two more
 // polls, and a file replaced by a rename after one.
 func (f *File) Poll() error {
-	now := f.current.Load()
-	s, err := f.stat()
+	loaded := f.current.Load()
+	stamp, err := f.stat()
 	if err != nil {
-		s = fileutil.Stamp{Size: -1}
+		// A file that cannot be read counts as a version too, so its error is returned only once.
+		stamp = fileutil.Stamp{Size: -1}
 	}
 	switch {
-	case s == now.stamp:
+	case stamp == loaded.stamp:
 		f.pendingStamp = fileutil.Stamp{}
 		f.rejectedStamp = fileutil.Stamp{}
 		return nil
-	case s == f.rejectedStamp && (!f.admitRejected || f.o.Admit(f.path) != nil):
+	// This version has already been rejected, and Options.Admit has not changed its decision.
+	case stamp == f.rejectedStamp && (!f.admitRejected || f.o.Admit(f.path) != nil):
 		return nil
-	case s != f.pendingStamp:
-		f.pendingStamp = s
+	case stamp != f.pendingStamp:
+		f.pendingStamp = stamp
 		f.rounds = 1
-		if s.Inode == now.stamp.Inode {
+		if stamp.Inode == loaded.stamp.Inode {
 			f.rounds = 2
 		}
 		return nil
@@ -116,14 +118,14 @@ func (f *File) Poll() error {
 	}
 	f.admitRejected = false
 	if err == nil {
-		err = f.reload(now, s)
+		err = f.reload(loaded, stamp)
 	}
 	if errors.Is(err, memo.ErrChanging) {
 		f.pendingStamp = fileutil.Stamp{}
 		return nil
 	}
 	if err != nil {
-		f.rejectedStamp = s
+		f.rejectedStamp = stamp
 	}
 	return err
 }

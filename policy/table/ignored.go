@@ -43,6 +43,7 @@ func ignoredPart(key, value []byte, o Options) ineffective {
 		return explain(true, "the # is part of the entry %s: put a space before a comment")
 	case o.SingleLine && urlScheme.Match(key) && bytes.HasPrefix(value, []byte("//")):
 		return explain(true, "only %s is listed: write the host name instead of a URL")
+	// Nothing is ignored if there is no value, or if this is an ordinary key with its value.
 	case len(value) == 0, !o.SingleLine && o.Form != Nets && !isIPAddress(key):
 	case (o.Form == Nets || isIPAddress(key)) && restOfNetwork.Match(value):
 		return explain(true, "only %s is the key, and the netmask or range after it does not apply: write a network as one word, such as 192.0.2.0/24")
@@ -63,11 +64,12 @@ func hasSecondEntry(rest []byte, form Form) bool {
 	}
 	word, _, _ := strings.Cut(strings.ReplaceAll(string(rest), "\t", " "), " ")
 	_, err := ParseNetwork(strings.TrimPrefix(word, "!"))
+	// ParseNetwork also accepts abbreviations such as 10.1, which could be any number in a remark.
 	return err == nil && (strings.Count(word, ".") == 3 || strings.Contains(word, ":"))
 }
 
-// ignoredColumn is like the reason from ignoredPart for a line of a provider's feed (RFC 8805), whose columns after the network
-// normally describe a location.
+// ignoredColumn returns a warning if the columns after a network contain a prefix length or another network, and
+// otherwise "". In a provider's feed (RFC 8805), these columns normally describe a location and are rightly ignored.
 func ignoredColumn(network, columns string) string {
 	columns, _, _ = strings.Cut(columns, "#")
 	for i, column := range strings.FieldsFunc(columns, func(r rune) bool { return strings.ContainsRune(", \t\"", r) }) {

@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// nextEntry returns the first entry at or after offset at, and the offset after it. Continuation lines are
-// joined unless singleLine is true. ok is false at the end of text. A continuation line with no preceding entry is
-// returned with its leading white space.
+// nextEntry returns the first entry that starts at or after offset, with the offsets of its start and of the text
+// after it. Continuation lines are joined unless singleLine is true. ok is false at the end of text. A continuation
+// line with no preceding entry is returned with its leading white space.
 func nextEntry(text []byte, offset int, singleLine bool) (begin int, entry []byte, nextOffset int, ok bool) {
 	for begin = offset; ; begin = nextOffset {
 		if begin >= len(text) {
@@ -21,31 +21,31 @@ func nextEntry(text []byte, offset int, singleLine bool) (begin int, entry []byt
 		}
 	}
 	for joined := false; !singleLine; joined = true {
-		more, end := readContinuation(text, nextOffset)
-		if more == nil {
+		continuation, end := readContinuation(text, nextOffset)
+		if continuation == nil {
 			break
 		}
 		if !joined {
 			entry = bytes.Clone(entry)
 		}
-		entry = append(append(entry, ' '), more...)
+		entry = append(append(entry, ' '), continuation...)
 		nextOffset = end
 	}
 	return begin, entry, nextOffset, true
 }
 
 // readContinuation returns the next line that is not blank or a comment, if it starts with white space.
-func readContinuation(text []byte, offset int) (more []byte, nextOffset int) {
+func readContinuation(text []byte, offset int) (line []byte, nextOffset int) {
 	for offset < len(text) {
 		if c := text[offset]; c != ' ' && c != '\t' && c != '#' && c != '\r' && c != '\n' {
 			return nil, offset
 		}
-		more, nextOffset = readLine(text, offset)
-		if !isBlank(more) {
-			if more[0] != ' ' && more[0] != '\t' {
+		line, nextOffset = readLine(text, offset)
+		if !isBlank(line) {
+			if line[0] != ' ' && line[0] != '\t' {
 				return nil, offset
 			}
-			return bytes.TrimSpace(more), nextOffset
+			return bytes.TrimSpace(line), nextOffset
 		}
 		offset = nextOffset
 	}
@@ -122,29 +122,32 @@ var tags = []string{
 	"certissuer:", "certsubject:", "tls_clt:", "tls_srv:", "tls_rcpt:", "try_tls:", "srv_features:", "clt_features:", "ipv6:",
 }
 
-// colonInKey reports whether a colon in an entry's first word is part of the key, as in a tag, an IPv6 address
-// or a host:port followed by a value. more reports that text follows the word.
-func colonInKey(word []byte, colon int, more bool, tag string) bool {
+// colonInKey reports whether a colon in an entry's first word is part of the key, as in a tag, an IPv6 address or a
+// host:port followed by a value. colon is its index, hasValue reports that text follows the word, and tag is the
+// table's tag.
+func colonInKey(word []byte, colon int, hasValue bool, tag string) bool {
 	if colon == len(word)-1 {
 		return false
 	}
 	if tag != "" && hasPrefixFold(word, tag) {
 		return true
 	}
-	if more {
+	if hasValue {
 		for _, t := range tags {
 			if len(t) == colon+1 && hasPrefixFold(word, t) {
 				return true
 			}
 		}
 	}
+	// [host]:port
 	if inside, rest, ok := bytes.Cut(word, []byte("]:")); ok && word[0] == '[' && len(inside) > 1 && len(rest) > 0 {
 		return true
 	}
-	if bytes.Count(word, []byte(":")) > 1 || (more && colon == 4 && bytes.IndexByte([]byte("23fF"), word[0]) >= 0) {
+	// Two groups can be an IPv6 prefix, such as 2001:db8, if the first has four digits and starts with 2, 3 or f.
+	if bytes.Count(word, []byte(":")) > 1 || (hasValue && colon == 4 && bytes.IndexByte([]byte("23fF"), word[0]) >= 0) {
 		return isIPv6Prefix(string(bytes.ToLower(word)))
 	}
-	return more && colon > 0 && bytes.IndexByte(word[:colon], '.') > 0 && bytes.IndexByte(word, '@') < 0 && isPort(word[colon+1:])
+	return hasValue && colon > 0 && bytes.IndexByte(word[:colon], '.') > 0 && bytes.IndexByte(word, '@') < 0 && isPort(word[colon+1:])
 }
 
 func hasPrefixFold(word []byte, prefix string) bool {

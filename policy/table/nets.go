@@ -70,7 +70,7 @@ const shadowedFormat = "%s never matches because it is contained in %s on line %
 // reportShadowed adds a warning for each network that is contained in an earlier entry outside any if. In a set, that
 // matters only if exactly one of them is an exclusion.
 func (rs rules) reportShadowed(isSet bool, warnings *errorCollector) {
-	earlier := map[netip.Prefix]*rule{}
+	topLevelRules := map[netip.Prefix]*rule{}
 	blockEnd := 0
 	for i := range rs {
 		r := &rs[i]
@@ -79,18 +79,19 @@ func (rs rules) reportShadowed(isSet bool, warnings *errorCollector) {
 		if !ok || r.end > 0 || (r.negated && !isSet) {
 			continue
 		}
-		first := r
+		earliest := r
 		for bits := range m.net.Bits() + 1 {
-			if x := earlier[netip.PrefixFrom(m.net.Addr(), bits).Masked()]; x != nil && x.line < first.line {
-				first = x
+			if x := topLevelRules[netip.PrefixFrom(m.net.Addr(), bits).Masked()]; x != nil && x.line < earliest.line {
+				earliest = x
 			}
 		}
-		if first != r && (!isSet || first.negated != r.negated) {
-			differs := isSet || stripComment(first.literal) != stripComment(r.literal)
-			warnings.addIneffective(r.line, []byte(r.source+" "+r.literal), ineffective{fmt.Sprintf(shadowedFormat, r.source, first.source, first.line), differs})
+		if earliest != r && (!isSet || earliest.negated != r.negated) {
+			differs := isSet || stripComment(earliest.literal) != stripComment(r.literal)
+			warnings.addIneffective(r.line, []byte(r.source+" "+r.literal), ineffective{fmt.Sprintf(shadowedFormat, r.source, earliest.source, earliest.line), differs})
 		}
-		if first == r && i >= blockEnd {
-			earlier[m.net] = r
+		// A rule inside an if block does not always apply, so it shadows no later one.
+		if earliest == r && i >= blockEnd {
+			topLevelRules[m.net] = r
 		}
 	}
 }
@@ -128,14 +129,14 @@ func (n *nets) find(a netip.Addr, limit int, skip func(string) bool) (first int,
 	if a.Is4() {
 		lengths = n.lengths4
 	}
-	var buf, other [32]byte
+	var buf, scratch [32]byte
 	for _, bits := range lengths {
 		if int(bits) > limit {
 			break
 		}
 		p, _ := a.Prefix(int(bits))
 		key := appendNetworkKey(buf[:0], p)
-		if at, ok := n.locate(key, other[:0], skip); ok && (!found || at < first) {
+		if at, ok := n.locate(key, scratch[:0], skip); ok && (!found || at < first) {
 			first = at
 			found = true
 		}
@@ -203,6 +204,7 @@ func ParseNetwork(text string) (netip.Prefix, error) {
 		}
 	}
 	if p, err := netip.ParsePrefix(bare); err == nil {
+		// The first 96 bits of an IPv4-mapped address are its fixed prefix.
 		if p.Addr().Is4In6() && p.Bits() >= 96 {
 			p = netip.PrefixFrom(p.Addr().Unmap(), p.Bits()-96)
 		}
@@ -216,14 +218,15 @@ func ParseNetwork(text string) (netip.Prefix, error) {
 	}
 	if a, mask, ok := strings.Cut(bare, "/"); ok {
 		if m, err := netip.ParseAddr(mask); err == nil && m.Is4() {
-			if ones, all := net.IPMask(m.AsSlice()).Size(); all > 0 {
+			// Size returns 0, 0 if the mask's bits are not contiguous.
+			if ones, totalBits := net.IPMask(m.AsSlice()).Size(); totalBits > 0 {
 				return ParseNetwork(a + "/" + strconv.Itoa(ones))
 			}
 		}
 	}
-	short := strings.TrimRight(bare, ".*")
-	if parts := strings.Count(short, ".") + 1; parts < 4 && short != "" {
-		if a, err := netip.ParseAddr(short + strings.Repeat(".0", 4-parts)); err == nil {
+	leadingOctets := strings.TrimRight(bare, ".*")
+	if parts := strings.Count(leadingOctets, ".") + 1; parts < 4 && leadingOctets != "" {
+		if a, err := netip.ParseAddr(leadingOctets + strings.Repeat(".0", 4-parts)); err == nil {
 			return netip.PrefixFrom(a, 8*parts), nil
 		}
 	}

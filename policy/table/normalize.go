@@ -14,9 +14,9 @@ import (
 // nullKey is the key of the null reverse-path, as in access(5).
 const nullKey = "<>"
 
-// normalizeKey appends the canonical form of key to to: lowercase, without quotes around the local-part, and
-// with the domain in ASCII without trailing dots. "*.example.com" becomes ".example.com", "*@example.com"
-// becomes "@example.com", and "." becomes "*", as in a mailertable.
+// normalizeKey appends the canonical form of key to dst: lowercase, without quotes around the local-part, and with
+// the domain in ASCII without trailing dots. "*.example.com" becomes ".example.com", "*@example.com" becomes
+// "@example.com", and "." becomes "*", as in a mailertable.
 func normalizeKey(dst, key []byte) []byte {
 	key = bytes.TrimSpace(key)
 	if n := len(key); n > 2 && key[0] == '<' && key[n-1] == '>' {

@@ -29,20 +29,23 @@ func checkSeparator(entry, key, value []byte, o Options) error {
 	return errColumns
 }
 
-// hasColumns reports whether a comma or semicolon is in or directly after the key of an entry.
+// hasColumns reports whether an entry looks like a row that a spreadsheet has saved: a comma or semicolon is in its
+// unquoted key or directly after the key, or the whole line is quoted and contains a column separator. key and value
+// are the results of splitEntry for entry.
 func hasColumns(entry, key, value []byte, o Options) bool {
 	if entry[0] == '"' {
-		inside, after, _ := cutQuoted(entry)
-		if len(after) == 0 { // a spreadsheet quotes a whole line if that is one cell
-			return !o.SingleLine && bytes.ContainsAny(inside, ",;\t")
+		quoted, afterQuote, _ := cutQuoted(entry)
+		if len(afterQuote) == 0 { // a spreadsheet quotes a whole line if that is one cell
+			return !o.SingleLine && bytes.ContainsAny(quoted, ",;\t")
 		}
-		key, _, _ = bytes.Cut(after, []byte(" "))
+		// A quoted key may contain anything, so check only the text between the closing quote and the start of the value.
+		key, _, _ = bytes.Cut(afterQuote, []byte(" "))
 		key, _, _ = bytes.Cut(key, []byte("\t"))
 		key, _, _ = bytes.Cut(key, []byte(":"))
 	}
-	if at := bytes.IndexAny(key, ",;"); at >= 0 {
-		// Certificate subjects contain commas, and patterns have a warning of their own.
-		return bytes.IndexByte(key[:at], '=') < 0 && key[0] != '/'
+	if separatorIndex := bytes.IndexAny(key, ",;"); separatorIndex >= 0 {
+		// Exempt certificate subjects (CN=a,O=b), which contain commas, and /patterns/, which get a warning of their own.
+		return bytes.IndexByte(key[:separatorIndex], '=') < 0 && key[0] != '/'
 	}
 	// In lists and network tables, a semicolon after white space starts a comment.
 	return len(value) > 0 && (value[0] == ',' || (value[0] == ';' && !o.SingleLine && o.Form != Nets))
@@ -54,10 +57,12 @@ func hasSecondNetwork(entry []byte) bool {
 	_, rest, _ := bytes.Cut(entry, []byte(","))
 	second, _, _ := bytes.Cut(rest, []byte(","))
 	second = bytes.Trim(second, " \t\"")
+	// Require a full address, because ParseNetwork also accepts abbreviations such as 10.1.
 	if bytes.Count(second, []byte(".")) < 3 && bytes.IndexByte(second, ':') < 0 {
 		return false
 	}
 	_, err := ParseNetwork(string(second))
+	// A comma after # or ; is part of a comment.
 	return err == nil && !bytes.ContainsAny(entry[:len(entry)-len(rest)], "#;")
 }
 

@@ -27,16 +27,16 @@ func Summarize(text []byte, entries, invalidLines int) Summary {
 
 // IsCutOff reports whether text ends with only the beginning of a line of its previous version.
 func IsCutOff(text, previous []byte) bool {
-	last := bytes.TrimSpace(text[bytes.LastIndexByte(text, '\n')+1:])
-	found := false
+	lastLine := bytes.TrimSpace(text[bytes.LastIndexByte(text, '\n')+1:])
+	isPrefix := false
 	for line := range bytes.Lines(previous) {
-		rest, ok := bytes.CutPrefix(bytes.TrimSpace(line), last)
+		rest, ok := bytes.CutPrefix(bytes.TrimSpace(line), lastLine)
 		if ok && len(rest) == 0 {
 			return false
 		}
-		found = found || ok
+		isPrefix = isPrefix || ok
 	}
-	return found && len(last) > 0
+	return isPrefix && len(lastLine) > 0
 }
 
 // DamageReason returns why the file must not replace its previous version, or "". The text follows the file's name.

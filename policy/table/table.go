@@ -130,7 +130,8 @@ func (f *errorCollector) add(line int, format string, args ...any) {
 // rejectPattern matches lines that appear to reject or exclude mail, even if they are invalid.
 var rejectPattern = lazyregexp.New(`(?i)^\s*(?:!|if\s)|[\s:,;"](?:error:|(?:reject|defer\w*|discard|hold|[45]\d\d)(?:[\s,;"]|$))`)
 
-// addSkipped records an invalid line, and whether it appears to reject mail.
+// addSkipped records an invalid line, and whether it appears to reject mail. Once the list is full, it only counts
+// the line.
 func (f *errorCollector) addSkipped(line int, text []byte, err error) {
 	rejects := rejectPattern.Match(text[:min(len(text), 1000)])
 	if f.isFull() {

@@ -112,7 +112,8 @@ func Problems(t Table) (skipped, ineffective LineErrors) {
 	return skipped, ineffective
 }
 
-// allProblems returns the errors and the warnings without truncating them. o must have the file's format.
+// allProblems returns the errors and the warnings without truncating them. o must have the file's format. If any were
+// omitted, it parses the text again and caches the result.
 func (p *parsedFile) allProblems(o Options) (errs, warnings errorCollector) {
 	if p.errs.omitted+p.warnings.omitted == 0 {
 		return p.errs, p.warnings
@@ -164,15 +165,15 @@ type rawEntry struct {
 func (e *entries) all(yield func(rawEntry) bool) {
 	var buf [256]byte
 	line := 1
-	counted := 0
+	countedOffset := 0
 	for at := 0; ; {
-		begin, entry, after, ok := nextEntry(e.text, at, e.o.SingleLine)
+		begin, entry, nextOffset, ok := nextEntry(e.text, at, e.o.SingleLine)
 		if !ok {
 			return
 		}
-		line += bytes.Count(e.text[counted:begin], []byte("\n"))
-		at = after
-		counted = begin
+		line += bytes.Count(e.text[countedOffset:begin], []byte("\n"))
+		at = nextOffset
+		countedOffset = begin
 		if e.o.SingleLine {
 			entry = bytes.TrimLeft(entry, " \t")
 		}

@@ -19,6 +19,7 @@ func Mark(text string) string {
 	if !strings.ContainsFunc(text, func(r rune) bool { return r == '.' || r < ' ' || r >= 0x7f || strings.ContainsRune(specialChars, r) }) {
 		return text
 	}
+	// Starting with a dot makes a leading dot count as a repeated one.
 	last := '.'
 	return strings.Map(func(r rune) rune {
 		before := last

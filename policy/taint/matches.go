@@ -77,18 +77,20 @@ func (p *patternCache) get(pattern string) (*regexp.Regexp, error) {
 	return is, err
 }
 
-// replaceMatches replaces each match in text with by, expanding $0 to $9 and $$.
+// replaceMatches replaces each match in text with replacement, expanding $0 to $9 and $$. The pattern sees the text
+// without markers, but the copied parts keep theirs.
 func replaceMatches(text string, pattern *regexp.Regexp, replacement string) (string, error) {
 	plain := Unmark(text)
 	matches := pattern.FindAllStringSubmatchIndex(plain, -1)
 	if matches == nil {
 		return text, nil
 	}
-	at := markedOffsets(plain, text)
+	// This maps each offset in the unmarked text to its offset in text.
+	markedOffset := markedOffsets(plain, text)
 	var b strings.Builder
-	last := 0
+	previousEnd := 0
 	for _, m := range matches {
-		b.WriteString(text[at[last]:at[m[0]]])
+		b.WriteString(text[markedOffset[previousEnd]:markedOffset[m[0]]])
 		for i := 0; i < len(replacement); i++ {
 			switch {
 			case replacement[i] != '$' || i+1 == len(replacement):
@@ -99,18 +101,18 @@ func replaceMatches(text string, pattern *regexp.Regexp, replacement string) (st
 			case replacement[i+1] >= '0' && replacement[i+1] <= '9':
 				i++
 				if g := 2 * int(replacement[i]-'0'); g+1 < len(m) && m[g] >= 0 {
-					b.WriteString(text[at[m[g]]:at[m[g+1]]])
+					b.WriteString(text[markedOffset[m[g]]:markedOffset[m[g+1]]])
 				}
 			default:
 				b.WriteByte('$')
 			}
 		}
-		last = m[1]
+		previousEnd = m[1]
 		if b.Len() > maxResultBytes {
 			return "", fmt.Errorf("the result of %s() is longer than %d bytes", replaceMatchesFunction, maxResultBytes)
 		}
 	}
-	return b.String() + text[at[last]:], nil
+	return b.String() + text[markedOffset[previousEnd]:], nil
 }
 
 // markedOffsets maps each byte offset in plain to the offset of the same character in text, which differs from

@@ -122,7 +122,7 @@ var markerAware = []string{"replace", replaceMatchesFunction, "split", "trim", "
 // whole result is marked.
 func (w markingWalker) markCall(e ast.Expr, localNames []string) {
 	call := e.AsCall()
-	of, ok := propagatedArgs[call.FunctionName()]
+	propagated, ok := propagatedArgs[call.FunctionName()]
 	if !ok {
 		w.markWhole(e, localNames)
 		return
@@ -141,12 +141,13 @@ func (w markingWalker) markCall(e ast.Expr, localNames []string) {
 		return
 	}
 	for i, arg := range args {
-		if slices.Contains(of, i) {
+		if slices.Contains(propagated, i) {
 			w.markValue(arg, localNames)
 		} else {
 			w.unmarkLocals(arg, localNames)
 		}
 	}
+	// The variant of the function that handles markers has an @ before its name.
 	if slices.Contains(markerAware, call.FunctionName()) {
 		e.SetKindCase(w.ctx.NewCall("@"+call.FunctionName(), args...))
 	}

@@ -15,7 +15,7 @@ func trimSpace(text string) string {
 	return string([]rune(text)[left : left+length])
 }
 
-// findRanges returns the start and end of up to n occurrences of what in text, or of all if n is negative.
+// findRanges returns the start and end of up to n occurrences of substr in text, or of all if n is negative.
 func findRanges(text, substr []rune, n int) [][2]int {
 	var found [][2]int
 	for i := 0; i+len(substr) <= len(text) && (n < 0 || len(found) < n); {

@@ -125,12 +125,12 @@ func compare(old, current []string) (problems []string) {
 	return problems
 }
 
-// isCompatible reports whether an item's current meaning still works for users who rely on its old
-// meaning.
+// isCompatible reports whether an item's current meaning still works for users who rely on its old meaning. A
+// condition in relaxableSuffixes may be dropped or changed. Any other meaning must stay the same.
 func isCompatible(current, oldMeaning string) bool {
 	for _, condition := range relaxableSuffixes {
-		if free, ok := strings.CutSuffix(oldMeaning, condition); ok {
-			return strings.HasPrefix(current, free)
+		if withoutCondition, ok := strings.CutSuffix(oldMeaning, condition); ok {
+			return strings.HasPrefix(current, withoutCondition)
 		}
 	}
 	return current == oldMeaning

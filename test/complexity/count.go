@@ -36,13 +36,15 @@ func measureCost(do func()) cost {
 // header, a 16-byte segment header with the number of functions and the lengths of two tables, and then those
 // tables. Each function follows with its number of counters, package, index and counters.
 func sumCounters(file []byte) (total uint64, err error) {
-	const head, segment, kind, varints = 32, 16, 24, 2
-	if len(file) < head+segment || string(file[:4]) != "\x00cwm" || file[kind] != varints {
+	// The byte at offset 24 gives the encoding of the counters, and 2 means ULEB128.
+	const headerSize, segmentHeaderSize, encodingOffset, varintEncoding = 32, 16, 24, 2
+	if len(file) < headerSize+segmentHeaderSize || string(file[:4]) != "\x00cwm" || file[encodingOffset] != varintEncoding {
 		return 0, errors.New("internal error: Go's coverage counter file has an unsupported format")
 	}
-	functions := binary.LittleEndian.Uint64(file[head:])
-	tables := binary.LittleEndian.Uint32(file[head+8:]) + binary.LittleEndian.Uint32(file[head+12:])
-	r := bytes.NewReader(file[(head+segment+int(tables)+3)&^3:])
+	functions := binary.LittleEndian.Uint64(file[headerSize:])
+	tableBytes := binary.LittleEndian.Uint32(file[headerSize+8:]) + binary.LittleEndian.Uint32(file[headerSize+12:])
+	// The functions start at the next multiple of 4 after the tables.
+	r := bytes.NewReader(file[(headerSize+segmentHeaderSize+int(tableBytes)+3)&^3:])
 	next := func() uint64 {
 		n, e := binary.ReadUvarint(r)
 		err = errors.Join(err, e)

@@ -23,13 +23,16 @@ import (
 // shortLength is the size in bytes of the shorter input. The longer input is lengthFactor times that size.
 const shortLength, lengthFactor = 2 << 10, 4
 
+// main checks that the cost of each parser grows linearly with its input and that the size limits are enforced. It
+// exits with status 1 if a check fails. With -length, it prints CPU times instead.
 func main() {
 	length := flag.Int("length", 0, "print the CPU time for an input of this many `bytes` instead of checking growth")
-	of := flag.String("of", "", "run only the parsers whose name contains this `text`")
+	nameFilter := flag.String("of", "", "run only the parsers whose name contains this `text`")
 	flag.Parse()
 	failures := 0
 	for _, r := range allCases() {
-		if !strings.Contains(r.name, *of) || (r.name == planted && *of == "") {
+		// The deliberately slow parser, which tests this program, runs only if it is selected.
+		if !strings.Contains(r.name, *nameFilter) || (r.name == planted && *nameFilter == "") {
 			continue
 		}
 		if *length > 0 {
@@ -45,7 +48,7 @@ func main() {
 		}
 	}
 	for _, l := range limitCases() {
-		if !strings.Contains(l.name, *of) || *length > 0 {
+		if !strings.Contains(l.name, *nameFilter) || *length > 0 {
 			continue
 		}
 		if problem := l.check(); problem != "" {
@@ -106,6 +109,7 @@ func (r *parserCase) checkGrowth(shape string) string {
 		none, small, more uint64
 		few               uint64
 	}{{"statements", none.statements, a.statements, b.statements, 200_000}, {"bytes allocated", none.allocatedBytes, a.allocatedBytes, b.allocatedBytes, 4 << 20}} {
+		// Subtract the cost of an empty input. Ignore small totals, and allow 60% more than linear growth.
 		growth := float64(x.more-min(x.more, x.none)) / float64(max(x.small, x.none+1)-x.none)
 		if x.more > x.few && growth > 1.6*lengthFactor {
 			return fmt.Sprintf("cost grows faster than the input: %d %s for %d input bytes, %d for %d", x.small, x.unit, len(small), x.more, len(large))

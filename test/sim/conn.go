@@ -194,34 +194,35 @@ func (c *conn) peerClosedLocked() bool {
 	return c.brokenLocked() || (c.in.closed && len(c.in.inTransit) == 0 && !c.net.stoppedLocked(c.in))
 }
 
-// Write implements net.Conn.
+// Write implements net.Conn. It blocks while the pipe's buffer is full, unless the data is held in transit by a
+// stopped or delayed link.
 func (c *conn) Write(p []byte) (int, error) {
 	n := c.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	done := 0
+	written := 0
 	for {
 		out := c.out
 		switch {
 		case c.closed:
-			return done, net.ErrClosed
+			return written, net.ErrClosed
 		case c.brokenLocked():
-			return done, syscall.ECONNRESET
+			return written, syscall.ECONNRESET
 		case out.readerClosed:
-			return done, io.ErrClosedPipe
-		case done == len(p):
-			return done, nil
+			return written, io.ErrClosedPipe
+		case written == len(p):
+			return written, nil
 		case c.writeDeadline.passed():
-			return done, os.ErrDeadlineExceeded
+			return written, os.ErrDeadlineExceeded
 		}
 		capacity := pipeLimit - len(out.data)
 		if n.stoppedLocked(out) || n.delays[out.to] != nil || n.latency != nil || len(out.inTransit) > 0 {
-			capacity = len(p) - done
+			capacity = len(p) - written
 		}
 		if capacity > 0 {
-			k := min(capacity, len(p)-done)
-			out.sendLocked(p[done : done+k])
-			done += k
+			k := min(capacity, len(p)-written)
+			out.sendLocked(p[written : written+k])
+			written += k
 			continue
 		}
 		out.changed.Wait()

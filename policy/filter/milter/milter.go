@@ -63,8 +63,8 @@ func (f *Filter) NotifyRejected(ctx context.Context, m *filter.Mail, to mail.Rec
 		if err != nil || t.done || t.protocolFlags&wantsRejectedRcpt == 0 {
 			return err
 		}
-		x, err := t.command(noRcpt, noReplyRcpt, cmdRcpt, t.rejectedRcptMacros(m, reply), "<"+cString(to.Address.String()+">"))
-		t.done = x.accepted
+		resp, err := t.command(noRcpt, noReplyRcpt, cmdRcpt, t.rejectedRcptMacros(m, reply), "<"+cString(to.Address.String()+">"))
+		t.done = resp.accepted
 		return err
 	})
 	if err == nil {

@@ -45,28 +45,31 @@ func (sc *scan) startData() error {
 	return sc.sendMessageCommand(noData, noReplyData, cmdData, sc.macros(atData, sc.mail, mail.Address{}))
 }
 
-// sendMessageCommand sends a command about the message and records the response, unless the milter is done with the message
-// or skips that command.
+// sendMessageCommand sends a command about the message and records the response, unless the milter is done with the
+// message or skips that command. skipFlag and noReplyFlag are the protocol flags with which the milter declines the
+// command or its response.
 func (sc *scan) sendMessageCommand(skipFlag, noReplyFlag uint32, command byte, macros string, data ...string) error {
 	if sc.done || sc.skippedCommand == command {
 		return nil
 	}
-	x, err := sc.command(skipFlag, noReplyFlag, command, macros, data...)
+	resp, err := sc.command(skipFlag, noReplyFlag, command, macros, data...)
 	if err != nil {
 		return err
 	}
-	if x.skip {
+	if resp.skip {
 		sc.skippedCommand = command
 	}
-	sc.verdict = x.Decision
-	sc.done = x.accepted || x.Verdict != ""
+	sc.verdict = resp.Decision
+	sc.done = resp.accepted || resp.Verdict != ""
 	return nil
 }
 
-// Write implements filter.Scan.
+// Write implements filter.Scan. It buffers the header until it is complete, sends it, and then streams the body in
+// chunks. Data that the milter no longer wants is discarded.
 func (sc *scan) Write(p []byte) (int, error) {
 	n := len(p)
 	if sc.head != nil && !sc.done {
+		// The empty line that ends the header may start in the previous write.
 		from := max(0, len(sc.head)-len("\n\r"))
 		sc.head = append(sc.head, p...)
 		end := findBodyOffset(sc.head, from)
@@ -237,12 +240,13 @@ var errIncompleteModification = errors.New("the milter sent an incomplete modifi
 
 // recordModification adds a modification request to f. It returns false if the response is of another kind.
 func (sc *scan) recordModification(f *filter.Finding, response byte, data []byte) (bool, error) {
-	at := 0
+	headerIndex := 0
+	// These two requests start with a 4-byte header index.
 	if response == respInsHeader || response == respChgHeader {
 		if len(data) < 4 {
 			return false, sc.ProtocolError(errIncompleteModification.Error())
 		}
-		at = int(min(binary.BigEndian.Uint32(data), maxChangeBytes))
+		headerIndex = int(min(binary.BigEndian.Uint32(data), maxChangeBytes))
 		data = data[4:]
 	}
 	args := splitCStrings(data)
@@ -251,7 +255,7 @@ func (sc *scan) recordModification(f *filter.Finding, response byte, data []byte
 		if len(args) < 2 || !header.IsName(args[0]) {
 			return false, sc.ProtocolError(errIncompleteModification.Error())
 		}
-		e := filter.Edit{Kind: filter.EditAdd, Index: at, Name: args[0], Value: args[1], MaxFieldSize: maxDataBytes(sc.protocolFlags)}
+		e := filter.Edit{Kind: filter.EditAdd, Index: headerIndex, Name: args[0], Value: args[1], MaxFieldSize: maxDataBytes(sc.protocolFlags)}
 		if sc.protocolFlags&leadingSpace == 0 && e.Value != "" {
 			e.Value = " " + e.Value
 		}
@@ -271,25 +275,25 @@ func (sc *scan) recordModification(f *filter.Finding, response byte, data []byte
 	default:
 		return false, nil
 	}
-	a, err := sc.parseAddress(args[0])
+	address, err := sc.parseAddress(args[0])
 	switch {
-	case err != nil || (a.IsNull() && response != respSender):
+	case err != nil || (address.IsNull() && response != respSender):
 		return false, sc.ProtocolError("invalid address " + args[0])
 	case response == respSender:
-		f.Sender = &a
+		f.Sender = &address
 		f.Parameters.Mail = ""
 		if len(args) > 1 {
 			f.Parameters.Mail = args[1]
 		}
 	case response == respDelRcpt:
-		f.RemoveRecipient(a)
-		for _, same := range sc.matchingRecipients(a) {
-			f.RemoveRecipient(same)
+		f.RemoveRecipient(address)
+		for _, recipient := range sc.matchingRecipients(address) {
+			f.RemoveRecipient(recipient)
 		}
 	default:
-		f.AddRecipient(a)
+		f.AddRecipient(address)
 		if response == respAddRcptArgs && len(args) > 1 {
-			f.SetRcptParameters(a, args[1])
+			f.SetRcptParameters(address, args[1])
 		}
 	}
 	return true, nil

@@ -37,7 +37,7 @@ type session struct {
 	done    bool
 }
 
-// negotiate performs the option negotiation.
+// negotiate performs the option negotiation. It stores the milter's protocol flags and requested macros in s.
 func (s *session) negotiate() error {
 	offer := binary.BigEndian.AppendUint32(nil, protocolVersion)
 	offer = binary.BigEndian.AppendUint32(offer, offeredActions)
@@ -47,18 +47,20 @@ func (s *session) negotiate() error {
 	if err != nil {
 		return err
 	}
+	// The response has three 4-byte fields: version, actions and protocol flags. Macro requests may follow.
 	if resp != cmdNegotiate || len(data) < 12 {
 		return s.ProtocolError("no option negotiation; check that the server is a milter")
 	}
-	v := binary.BigEndian.Uint32(data)
-	if v < 2 || v > protocolVersion {
-		return s.ProtocolError(fmt.Sprintf("unsupported milter protocol version %d (supported: 2 to %d)", v, protocolVersion))
+	version := binary.BigEndian.Uint32(data)
+	if version < 2 || version > protocolVersion {
+		return s.ProtocolError(fmt.Sprintf("unsupported milter protocol version %d (supported: 2 to %d)", version, protocolVersion))
 	}
 	s.protocolFlags = binary.BigEndian.Uint32(data[8:])
-	if v < 4 {
+	// Older versions of the protocol lack the commands for DATA and for unknown SMTP commands.
+	if version < 4 {
 		s.protocolFlags |= noData
 	}
-	if v < 3 {
+	if version < 3 {
 		s.protocolFlags |= noUnknown
 	}
 	return s.parseMacroRequests(data[12:])
@@ -145,15 +147,15 @@ func parseReply(lines string) (policy.Decision, bool) {
 		if class := code / 100; err != nil || (class != 4 && class != 5) {
 			return d, false
 		}
-		do, one, err := policy.ParseVerdict(strings.TrimSpace(line[:3] + " " + strings.TrimLeft(line[3:], " -")))
+		verdict, reply, err := policy.ParseVerdict(strings.TrimSpace(line[:3] + " " + strings.TrimLeft(line[3:], " -")))
 		if err != nil {
 			return d, false
 		}
 		if d.Verdict != "" {
-			one.Text = d.Reply.Text + " " + one.Text
+			reply.Text = d.Reply.Text + " " + reply.Text
 		}
-		d.Verdict = do
-		d.Reply = one
+		d.Verdict = verdict
+		d.Reply = reply
 	}
 	return d, d.Verdict != ""
 }

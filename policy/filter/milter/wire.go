@@ -91,11 +91,11 @@ const maxPacketBytes = 1 << 20
 
 // maxDataBytes returns the largest payload for a milter with the given protocol flags. libmilter closes the
 // connection on a larger one.
-func maxDataBytes(steps uint32) int {
+func maxDataBytes(protocolFlags uint32) int {
 	switch {
-	case steps&maxData1M != 0:
+	case protocolFlags&maxData1M != 0:
 		return 1<<20 - 1
-	case steps&maxData256K != 0:
+	case protocolFlags&maxData256K != 0:
 		return 1<<18 - 1
 	}
 	return 1<<16 - 1

@@ -51,6 +51,7 @@ func redactDSN(dsn string, err error) error {
 	if i := strings.LastIndex(reason, "`: "); i >= 0 { // pgconn starts with the whole DSN
 		reason = reason[i+len("`: "):]
 	}
+	// Use a generic message if the driver's still contains any word of three or more characters from the DSN's values.
 	values := strings.FieldsFunc(dsnKeys.ReplaceAllString(dsn, " "), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
 	if slices.ContainsFunc(values, func(word string) bool { return len(word) > 2 && strings.Contains(reason, word) }) {
 		return errors.New("the database driver cannot parse the connection string")
