@@ -27,6 +27,7 @@ func (f *File) normalizeWildcardAddresses() {
 func (f *File) stripHostBrackets() {
 	for i := range f.Routers {
 		r := &f.Routers[i]
+		// Capping the slice keeps append from writing into r.Hosts. The groups themselves are edited in place.
 		groups := append(r.Hosts[:len(r.Hosts):len(r.Hosts)], r.Fallback)
 		for _, upstream := range r.Upstreams {
 			groups = append(groups, upstream.Hosts...)
@@ -34,6 +35,7 @@ func (f *File) stripHostBrackets() {
 		for _, group := range groups {
 			for j, host := range group {
 				name, port, ok := strings.Cut(strings.TrimPrefix(host, "["), "]")
+				// An IPv6 address keeps its brackets.
 				if ok && host[0] == '[' && !strings.Contains(name, ":") && !HasExpression(host) {
 					group[j] = name + port
 				}

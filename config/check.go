@@ -261,7 +261,8 @@ func IsNodeName(name string) bool { return nodeNamePattern.MatchString(name) }
 // defaultUndeliveredRetention is the default of keep.undelivered, unless other retention settings ask for less.
 const defaultUndeliveredRetention = value.Duration(7 * 24 * time.Hour)
 
-// checkRetention validates the keep section, and fills in the default that depends on its other keys.
+// checkRetention validates the keep section. It also fills in the default of keep.undelivered, which depends on the
+// other keys, and records whether the file sets keep.free_disk.
 func (c *checker) checkRetention() {
 	_, c.file.setsFreeDisk = c.Positions["keep.free_disk"]
 	keep := &c.file.Keep

@@ -38,14 +38,15 @@ func WithOriginalPaths(message, path string) string {
 	return versions.ReplaceAllLiteralString(copies.ReplaceAllLiteralString(message, ""), dir)
 }
 
-// copyRoot returns o.Copies if a value with these needs, which start at base, is read from there, and otherwise "".
+// copyRoot returns o.CopiesDir if any of refs, the files of one value, is read from a copy there, and otherwise "".
+// Relative paths start at base.
 func (o Options) copyRoot(base string, refs []FileRef) string {
-	for _, n := range refs {
-		path := filepath.Clean(n.ConfiguredPath)
+	for _, ref := range refs {
+		path := filepath.Clean(ref.ConfiguredPath)
 		if !filepath.IsAbs(path) {
 			path = filepath.Join(base, path)
 		}
-		if slices.Contains(o.ReplacedPaths, path) && (!n.NodeSpecific || n.IsPushable()) {
+		if slices.Contains(o.ReplacedPaths, path) && (!ref.NodeSpecific || ref.IsPushable()) {
 			return o.CopiesDir
 		}
 	}

@@ -32,13 +32,13 @@ func (c *checker) applyDependentDefaults() {
 	c.recordDefault("outage_wait", true)
 	c.recordDefault("next_hop_check.interval", true)
 	for i, l := range f.Logins {
-		if d := l.LDAP; d != nil && c.impliesStartTLS("logins["+strconv.Itoa(i)+"]", d.CA, d.Servers) {
-			d.StartTLS = true
+		if ldap := l.LDAP; ldap != nil && c.impliesStartTLS("logins["+strconv.Itoa(i)+"]", ldap.CA, ldap.Servers) {
+			ldap.StartTLS = true
 		}
 	}
 	for i, l := range f.Lookups {
-		if d := l.LDAP; d != nil && c.impliesStartTLS("lookups["+strconv.Itoa(i)+"]", d.CA, d.Servers) {
-			d.StartTLS = true
+		if ldap := l.LDAP; ldap != nil && c.impliesStartTLS("lookups["+strconv.Itoa(i)+"]", ldap.CA, ldap.Servers) {
+			ldap.StartTLS = true
 		}
 	}
 }

@@ -144,29 +144,29 @@ var saslMechanisms = []string{
 	"SCRAM-SHA-256-PLUS", "SCRAM-SHA-256", "SCRAM-SHA-1-PLUS", "SCRAM-SHA-1", "OAUTHBEARER", "XOAUTH2", "PLAIN", "LOGIN", "EXTERNAL",
 }
 
-// check validates an auth entry. certificate is true if the transport has a client certificate.
+// check validates an auth entry. hasCertificate is true if the transport has a client certificate.
 func (l *RelayLogin) check(c sectionChecker, path string, hasCertificate bool) {
 	if l.If != "" {
 		c.CheckCondition(path+".if", l.If)
 	}
 	l.checkHosts(c, path+".hosts")
-	external := len(l.Mechanisms) > 0
+	onlyExternal := len(l.Mechanisms) > 0
 	for i, name := range l.Mechanisms {
 		c.CheckChoice(path+".mechanisms["+strconv.Itoa(i)+"]", name, saslMechanisms...)
-		external = external && name == "EXTERNAL"
+		onlyExternal = onlyExternal && name == "EXTERNAL"
 	}
 	secretCount := 0
-	for _, is := range []bool{l.Password != "", l.PasswordFile != "", l.TokenFile != "", l.OAuth != nil} {
-		if is {
+	for _, isSet := range []bool{l.Password != "", l.PasswordFile != "", l.TokenFile != "", l.OAuth != nil} {
+		if isSet {
 			secretCount++
 		}
 	}
 	switch {
 	case secretCount > 1:
 		c.AddError(path, "this auth entry has more than one password or token", "keep only one of password, password_file, token_file and oauth")
-	case secretCount == 0 && !(external && hasCertificate):
+	case secretCount == 0 && !(onlyExternal && hasCertificate):
 		c.AddError(path, "this auth entry has no password or token", "set password_file, token_file, oauth or password, or use a client certificate with tls: {cert: …, key: …} and mechanisms: [EXTERNAL]")
-	case l.User == "" && !external:
+	case l.User == "" && !onlyExternal:
 		c.AddError(path, "the key \"user\" is missing", "set it to the user name for SMTP AUTH")
 	}
 	checkSectionSecretFile(c, path+".password_file", l.PasswordFile)
@@ -244,7 +244,7 @@ func (t *TLSSettings) CheckServer(c sectionChecker) {
 }
 
 // checkVersionAndCiphers verifies that MinVersion is one of versions and that each cipher suite is either secure or
-// listed in more.
+// listed in extraSuites.
 func (t *TLSSettings) checkVersionAndCiphers(c sectionChecker, extraSuites []*tls.CipherSuite, versions ...string) {
 	c.CheckChoice("tls.min", t.MinVersion, append([]string{""}, versions...)...)
 	known := slices.Collect(cipherSuiteNames)
@@ -348,17 +348,18 @@ func (p *AddressPool) Check(c sectionChecker) {
 
 // check validates the source addresses, weight and HELO name of a pool entry.
 func (a *PoolAddress) check(c sectionChecker, path string) {
-	families := map[bool]bool{}
+	// seenFamilies is keyed by whether an address is IPv4.
+	seenFamilies := map[bool]bool{}
 	for i, text := range a.Source {
 		at := path + ".source[" + strconv.Itoa(i) + "]"
 		addr, err := netip.ParseAddr(text)
 		switch {
 		case err != nil:
 			c.AddError(at, strconv.Quote(text)+" is not a valid IP address", "")
-		case families[addr.Unmap().Is4()]:
+		case seenFamilies[addr.Unmap().Is4()]:
 			c.AddError(at, "\"source\" can contain only one IPv4 and one IPv6 address", "add a separate pool entry for each additional address")
 		}
-		families[addr.Unmap().Is4()] = true
+		seenFamilies[addr.Unmap().Is4()] = true
 	}
 	if a.Helo != "" && (strings.ContainsFunc(a.Helo, func(r rune) bool { return r <= ' ' || r >= 0x7f }) || len(a.Helo) > 253) {
 		c.AddError(path+".helo", strconv.Quote(a.Helo)+" is not a valid host name", "")

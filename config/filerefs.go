@@ -107,18 +107,19 @@ func linkedTemplates(dir fs.FS, link string) []string {
 // BaseDir returns the directory at which the relative paths start that the expression at a key path returns.
 func (f *File) BaseDir(key string) string { return cmp.Or(f.bases[key], filepath.Dir(f.path)) }
 
-// baseDirFor returns the directory at which the relative paths among the needs of one value start, or "" if there are none.
+// baseDirFor returns the directory at which the relative paths among refs, the files of one value, start. It returns ""
+// if all are absolute.
 func (f *File) baseDirFor(refs []FileRef, o Options) (base string) {
-	for _, n := range refs {
-		if filepath.IsAbs(n.ConfiguredPath) {
+	for _, ref := range refs {
+		if filepath.IsAbs(ref.ConfiguredPath) {
 			continue
 		}
 		if o.BaseDir != nil {
-			if dir := o.BaseDir(n); dir != "" {
+			if dir := o.BaseDir(ref); dir != "" {
 				return dir
 			}
 		}
-		if dir := f.storedBase(n); dir != "" {
+		if dir := f.storedBase(ref); dir != "" {
 			return dir
 		}
 		base = filepath.Dir(f.path)
@@ -126,37 +127,39 @@ func (f *File) baseDirFor(refs []FileRef, o Options) (base string) {
 	return base
 }
 
-// resolvePaths makes the file's paths absolute and records them as needs.
+// resolvePaths makes the paths in f absolute and records them in f.fileRefs. An expression that computes a path is left
+// unchanged, and its base directory is recorded in f.bases. resolvePaths also sets f.stored.
 func (f *File) resolvePaths(o Options) {
 	f.bases = map[string]string{}
 	f.stored = f.selectStoredFiles(o)
 	secretTables := f.secretTables()
-	perNode := f.reusedServerCertificates()
+	serverCertificateKeys := f.reusedServerCertificates()
 	schema.Rewrite(Schema(), f, func(v schema.Value) string {
 		if !v.IsPath() {
 			return v.Text
 		}
 		var refs []FileRef
 		for _, shape := range f.pathShapes(v) {
-			n := newFileRef(v, shape)
-			n.Secret = n.Secret || slices.Contains(secretTables, v.Path[:max(strings.LastIndexByte(v.Path, '.'), 0)])
-			n.NodeSpecific = n.NodeSpecific && !f.sharesKey(v.Path)
-			n.perNode = slices.Contains(perNode, v.Path)
-			refs = append(refs, n)
+			ref := newFileRef(v, shape)
+			// The key path without its last element is that of the section, which may be a table of secrets.
+			ref.Secret = ref.Secret || slices.Contains(secretTables, v.Path[:max(strings.LastIndexByte(v.Path, '.'), 0)])
+			ref.NodeSpecific = ref.NodeSpecific && !f.sharesKey(v.Path)
+			ref.perNode = slices.Contains(serverCertificateKeys, v.Path)
+			refs = append(refs, ref)
 		}
 		base := f.baseDirFor(refs, o)
-		root := o.copyRoot(base, refs)
-		base = filepath.Join(root, base)
-		for _, n := range refs {
-			n.Path = filepath.Clean(n.ConfiguredPath)
+		copiesDir := o.copyRoot(base, refs)
+		base = filepath.Join(copiesDir, base)
+		for _, ref := range refs {
+			ref.Path = filepath.Clean(ref.ConfiguredPath)
 			if v.Key.Form != strict.Expression {
-				n.Path = filepath.Join(root, n.Path)
+				ref.Path = filepath.Join(copiesDir, ref.Path)
 			}
-			if !filepath.IsAbs(n.ConfiguredPath) {
-				n.Path = filepath.Join(base, n.ConfiguredPath)
-				n.Pushed = f.isInSet(n, f.PushedFiles) && (f.stored.includesAll || f.Cluster.ManagedBy != "files")
+			if !filepath.IsAbs(ref.ConfiguredPath) {
+				ref.Path = filepath.Join(base, ref.ConfiguredPath)
+				ref.Pushed = f.isInSet(ref, f.PushedFiles) && (f.stored.includesAll || f.Cluster.ManagedBy != "files")
 			}
-			f.fileRefs = append(f.fileRefs, n)
+			f.fileRefs = append(f.fileRefs, ref)
 		}
 		switch {
 		case v.Key.Form == strict.Expression:
@@ -212,8 +215,9 @@ var embeddedPaths = []struct {
 	{lazyregexp.New(`":include:(/[^",\s]+)"`), schema.File},
 }
 
-// IndirectFileRefs returns what FileRefs omits because no key is declared as its path: the sockets and files that
-// expressions and connection strings name, and the constant directories of mailboxes, as outputs.
+// IndirectFileRefs returns the paths that FileRefs omits because the schema does not declare their keys as paths: the
+// sockets and files that are named inside expressions and connection strings, and the constant directories of mailbox
+// paths, which have the kind schema.Output.
 func (f *File) IndirectFileRefs() (all []FileRef) {
 	schema.Visit(Schema(), f, func(v schema.Value) {
 		for _, e := range embeddedPaths {

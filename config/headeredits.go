@@ -21,17 +21,18 @@ func (c *checker) checkHeaderEdits() {
 			p, err := rewrite.ParsePattern(text)
 			if err != nil {
 				c.errorAt(path+".match["+strconv.Itoa(j)+"]", err.Error(), "")
-			} else if n := rewrite.HighestGroup(e.Text); j == 0 && n > p.Groups() {
-				c.errorAt(path+".text", "the first pattern has no group "+strconv.Itoa(n), "add the group, or write $$ for a dollar sign")
+			} else if highestGroup := rewrite.HighestGroup(e.Text); j == 0 && highestGroup > p.Groups() {
+				c.errorAt(path+".text", "the first pattern has no group "+strconv.Itoa(highestGroup), "add the group, or write $$ for a dollar sign")
 			}
 		}
-		name, _, found := strings.Cut(e.Text, ":")
-		switch do := rewrite.Action(e.Action); {
-		case do != rewrite.Replace && do != rewrite.Prepend:
+		name, _, hasColon := strings.Cut(e.Text, ":")
+		switch action := rewrite.Action(e.Action); {
+		case action != rewrite.Replace && action != rewrite.Prepend:
 			if e.Text != "" {
 				c.errorAt(path+".text", `"text" has no effect unless "do" is replace or prepend`, "")
 			}
-		case rewrite.HighestGroup(name) == 0 && (!found || !header.IsName(strings.TrimRight(name, " \t"))):
+		case rewrite.HighestGroup(name) == 0 && (!hasColon || !header.IsName(strings.TrimRight(name, " \t"))):
+			// A header name that refers to a capture group cannot be checked here.
 			c.errorAt(path, `"text" must be a header`, `set it to a name and a value, such as "X-Team: billing"`)
 		}
 	}

@@ -27,22 +27,22 @@ func IncludeLayout(path string) (string, error) {
 	return string(layout), err
 }
 
-// RestoreIncludes returns text, a configuration for the file at path, with those top-level entries of layout that include
-// files and expand to exactly the settings that they replace.
+// RestoreIncludes puts the include entries of layout back into text, a configuration for the file at path, and returns
+// the result. A top-level entry is restored only if its included files expand to exactly the settings that it replaces.
 func RestoreIncludes(path string, text, layout []byte) []byte {
 	entries := parseRoot(layout)
 	for i := 0; i+1 < len(entries.Content); i += 2 {
 		if !includesFiles(entries, entries.Content[i].Value) {
 			continue
 		}
-		folded, err := restoreIncludeEntry(path, text, entries.Content[i], entries.Content[i+1])
+		restored, err := restoreIncludeEntry(path, text, entries.Content[i], entries.Content[i+1])
 		if err != nil {
 			continue // the included files are not here
 		}
 		node, shared, err := SplitFile(path, text)
-		foldedNode, foldedShared, foldErr := SplitFile(path, folded)
-		if err == nil && foldErr == nil && node.Digest == foldedNode.Digest && shared.Digest == foldedShared.Digest {
-			text = folded
+		restoredNode, restoredShared, restoredErr := SplitFile(path, restored)
+		if err == nil && restoredErr == nil && node.Digest == restoredNode.Digest && shared.Digest == restoredShared.Digest {
+			text = restored
 		}
 	}
 	return text

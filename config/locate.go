@@ -40,7 +40,8 @@ func Locate(path string) (Location, error) {
 	return found, err
 }
 
-// locate implements Locate for the content of the file.
+// locate returns the node name and the admin socket in text, the content of the file at path. If the file is invalid,
+// it uses the sections that can be parsed.
 func locate(text []byte, path string) (Location, error) {
 	f, err := DecodeLeniently(text, path, "")
 	if err != nil {
@@ -50,6 +51,7 @@ func locate(text []byte, path string) (Location, error) {
 	if f == nil {
 		return Location{}, err
 	}
+	// The real socket may have been lost to an error in the file, so report that error if there is one.
 	if HasUnsetVariable(f.Admin.Socket) || (f.Admin.Socket == Defaults().Admin.Socket && !namesDefaultSocket(text, path)) {
 		if _, err := LoadAny(path, ""); err != nil {
 			return Location{}, err

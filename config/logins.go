@@ -59,8 +59,8 @@ func (c *checker) checkLogins() {
 // checkLoginBackend verifies that a login has exactly one kind of backend, and validates its settings.
 func (c *checker) checkLoginBackend(path string, l value.Login) {
 	backendCount := 0
-	for _, is := range []bool{l.Password != "", l.Dovecot != nil, l.LDAP != nil, l.Saslauthd != "", l.Command != nil, l.Certificate} {
-		if is {
+	for _, isSet := range []bool{l.Password != "", l.Dovecot != nil, l.LDAP != nil, l.Saslauthd != "", l.Command != nil, l.Certificate} {
+		if isSet {
 			backendCount++
 		}
 	}

@@ -68,8 +68,8 @@ func (s *SQLLookup) IsPath(key, value string) bool {
 // Check validates the lookup and reports errors to c.
 func (l *Lookup) Check(c sectionChecker) {
 	kindCount := 0
-	for _, is := range []bool{l.SQL != nil, l.LDAP != nil, l.File != "", l.Dir != "", l.Pairs != nil} {
-		if is {
+	for _, isSet := range []bool{l.SQL != nil, l.LDAP != nil, l.File != "", l.Dir != "", l.Pairs != nil} {
+		if isSet {
 			kindCount++
 		}
 	}

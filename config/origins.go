@@ -17,7 +17,8 @@ type origins struct {
 	byPosition map[[2]int]string
 }
 
-// originsByPosition returns the content of p.origins.
+// originsByPosition maps each line and column in the part to its position in the source file. It builds the map on
+// first use, and returns nil for an empty part.
 func (p Part) originsByPosition() map[[2]int]string {
 	o := p.origins
 	if o == nil {
@@ -30,18 +31,19 @@ func (p Part) originsByPosition() map[[2]int]string {
 	return o.byPosition
 }
 
-// record walks the source tree and its re-parsed copy in parallel.
+// record walks the source tree from and its re-parsed copy to in parallel, and stores the source position of each node
+// in o.byPosition. Column 0 holds the position of the first node on a line.
 func (o *origins) record(d *strict.Decoder, from, to *yaml.Node) {
-	at := d.PositionOf(from)
+	source := d.PositionOf(from)
 	target := new(strict.Decoder).PositionOf(to)
-	file := at.File
+	file := source.File
 	if file == "" {
 		file = d.File
 	}
-	if at.Line > 0 {
-		o.byPosition[[2]int{target.Line, target.Column}] = fmt.Sprintf("%s:%d:%d", file, at.Line, at.Column)
+	if source.Line > 0 {
+		o.byPosition[[2]int{target.Line, target.Column}] = fmt.Sprintf("%s:%d:%d", file, source.Line, source.Column)
 		if _, has := o.byPosition[[2]int{target.Line, 0}]; !has {
-			o.byPosition[[2]int{target.Line, 0}] = fmt.Sprintf("%s:%d", file, at.Line)
+			o.byPosition[[2]int{target.Line, 0}] = fmt.Sprintf("%s:%d", file, source.Line)
 		}
 	}
 	for i := range min(len(from.Content), len(to.Content)) {

@@ -54,6 +54,7 @@ func (c *checker) checkARC() {
 		c.checkStringExpression(path+".key", a.Key, signerVariableGroups()...)
 		c.checkSignedHeaders(path+".headers", a.Headers)
 		for j, server := range append([]string{a.Server}, a.Trust...) {
+			// Index 0 is a.Server, which may be empty, unlike the entries of a.Trust.
 			if strings.ContainsFunc(server, func(r rune) bool { return r <= ' ' || r >= 0x7f || r == ';' || r == '"' }) || (server == "" && j > 0) {
 				c.errorAt(path, strconv.Quote(server)+" is not a valid server name", `use the authserv-id, the name that follows "Authentication-Results:" (RFC 8601, section 2.5)`)
 			}

@@ -126,7 +126,7 @@ func WithProvenance(text []byte, source string) []byte {
 }
 
 // MergeParts joins a node's own part and the shared part into one file, and returns the line at which the shared
-// part starts. who is written in a comment that names its source.
+// part starts. A comment above that part names its source.
 func MergeParts(node, shared Part, source string) (text []byte, line int) {
 	text = slices.Concat(node.CombinedWith(shared).originalText, []byte(mergeCommentPrefix+source+"\n"))
 	return append(text, shared.originalText...), bytes.Count(text, []byte("\n")) + 1

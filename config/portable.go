@@ -158,13 +158,13 @@ func hashYAML(keys *schema.Schema, n *yaml.Node) string {
 func appendCanonical(dst []byte, n *yaml.Node) []byte {
 	switch n.Kind {
 	case yaml.MappingNode:
-		order := make([]int, len(n.Content)/2)
-		for i := range order {
-			order[i] = 2 * i
+		keyIndexes := make([]int, len(n.Content)/2)
+		for i := range keyIndexes {
+			keyIndexes[i] = 2 * i
 		}
-		slices.SortStableFunc(order, func(a, b int) int { return strings.Compare(n.Content[a].Value, n.Content[b].Value) })
+		slices.SortStableFunc(keyIndexes, func(a, b int) int { return strings.Compare(n.Content[a].Value, n.Content[b].Value) })
 		dst = append(dst, '{')
-		for _, i := range order {
+		for _, i := range keyIndexes {
 			dst = appendCanonical(dst, n.Content[i])
 			dst = appendCanonical(dst, n.Content[i+1])
 		}

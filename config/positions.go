@@ -45,7 +45,7 @@ func (f *File) ErrorAt(path, message string) error {
 	return errors.New(path + ": " + f.environment.Redact(message))
 }
 
-// errorsAt returns the fault at a key path, or nothing if its position is unknown.
+// errorsAt returns the error at a key path, or nothing if its position is unknown.
 func (f *File) errorsAt(path, message string) strict.ConfigErrors {
 	shared := f.loadPositions().decoder
 	if shared == nil {

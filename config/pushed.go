@@ -59,23 +59,23 @@ func (c *checker) checkPushedFiles() {
 	if f.PushedFiles != "" && !pushedFilesIDPattern.MatchString(f.PushedFiles) {
 		c.errorAt(PushedFilesKey, "this is not the ID of pushed files", "remove the key; quorumta apply sets it")
 	}
-	for _, n := range f.fileRefs {
-		if n.Pushed && f.stored.includesAll && !filepath.IsLocal(n.ConfiguredPath) {
-			c.errorAt(n.Key, n.ConfiguredPath+" is outside the pushed directory", "use an absolute path for a file that is installed on each node")
-		} else if f.awaitsPush(n) {
-			c.errorAt(n.Key, n.ConfiguredPath+" has not been pushed, and this node reads only pushed files", "run quorumta apply")
+	for _, ref := range f.fileRefs {
+		if ref.Pushed && f.stored.includesAll && !filepath.IsLocal(ref.ConfiguredPath) {
+			c.errorAt(ref.Key, ref.ConfiguredPath+" is outside the pushed directory", "use an absolute path for a file that is installed on each node")
+		} else if f.awaitsPush(ref) {
+			c.errorAt(ref.Key, ref.ConfiguredPath+" has not been pushed, and this node reads only pushed files", "run quorumta apply")
 		}
 	}
 }
 
 // awaitsPush reports whether a required file is next to the configuration, but not among the stored pushed files.
-func (f *File) awaitsPush(n FileRef) bool {
-	if !n.Pushed || !f.stored.includesAll || n.Optional || n.Kind != schema.File {
+func (f *File) awaitsPush(ref FileRef) bool {
+	if !ref.Pushed || !f.stored.includesAll || ref.Optional || ref.Kind != schema.File {
 		return false
 	}
 	_, setErr := os.Stat(filepath.Join(PushedFilesDir(f.path), f.PushedFiles))
-	_, pushedErr := os.Stat(n.Path)
-	_, localErr := os.Stat(filepath.Join(filepath.Dir(f.path), n.ConfiguredPath))
+	_, pushedErr := os.Stat(ref.Path)
+	_, localErr := os.Stat(filepath.Join(filepath.Dir(f.path), ref.ConfiguredPath))
 	return setErr == nil && localErr == nil && os.IsNotExist(pushedErr)
 }
 
@@ -85,8 +85,9 @@ var witnessKeys = []string{PushedFilesKey, "user", "postmaster", "acme", "limits
 // IgnoresMailSettings reports whether f is that of a witness with pushed files, and so has no routers, policy or tables.
 func (f *File) IgnoresMailSettings() bool { return f.Cluster.Witness && f.PushedFiles != "" }
 
-// effectiveKeys returns root without the settings that a witness ignores: the shared sections and, with pushed files,
-// all settings for handling mail. These need files that a witness never receives.
+// effectiveKeys returns root unchanged, unless it configures a witness. Then it omits the settings that a witness
+// ignores: the shared sections and, with pushed files, all settings for handling mail. These need files that a witness
+// never receives.
 func effectiveKeys(keys *schema.Schema, root *yaml.Node) *yaml.Node {
 	if MappingValue(root, PushedFilesKey) == nil && MappingValue(root, sharedSectionsKey) == nil {
 		return root

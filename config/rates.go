@@ -9,7 +9,8 @@ import (
 	"quorumta/policy"
 )
 
-// RateVariableGroups returns the groups of policy variables available to a rate limit's expressions.
+// RateVariableGroups returns the groups of policy variables available to a rate limit's expressions. The group "asked"
+// allows the queries that are reserved for policy rules, such as dnsbl.
 func RateVariableGroups(r *value.Rate) []string {
 	switch {
 	case r.Connections != "" || r.FailedLogins != "":
@@ -71,6 +72,7 @@ func (c *checker) checkRates() {
 func (c *checker) checkRateAction(path string, r *value.Rate) {
 	verdicts := []string{"", "defer", "reject", "hold", "discard"}
 	if r.Connections != "" || r.FailedLogins != "" {
+		// There is no message to hold or discard yet.
 		verdicts = verdicts[:3]
 	}
 	c.checkChoice(path+".do", r.Action, verdicts...)

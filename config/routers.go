@@ -92,6 +92,7 @@ func (c *checker) checkRouterHosts(path string, r *Router) {
 	}
 	for j, group := range append(r.Hosts[:len(r.Hosts):len(r.Hosts)], r.Fallback) {
 		at := path + ".hosts[" + strconv.Itoa(j) + "]"
+		// The last group is r.Fallback.
 		if j == len(r.Hosts) {
 			at = path + ".fallback"
 		}
@@ -111,17 +112,17 @@ func (c *checker) checkRouterHosts(path string, r *Router) {
 			}
 		}
 	}
-	if found := len(r.IgnoreTargetHosts) > 0 || r.HostFindFailed != "" || r.Self != "" || r.PassOnTimeout; found && r.MX == nil && len(r.Hosts)+len(r.Upstreams) == 0 {
+	if hasLookupSettings := len(r.IgnoreTargetHosts) > 0 || r.HostFindFailed != "" || r.Self != "" || r.PassOnTimeout; hasLookupSettings && r.MX == nil && len(r.Hosts)+len(r.Upstreams) == 0 {
 		c.errorAt(path, "this router has host lookup settings, but no \"hosts\", \"mx\" or \"upstreams\"", "remove \"ignore_target_hosts\", \"host_find_failed\", \"self\" and \"pass_on_timeout\"")
 	}
 	c.checkReferences(path+".ignore_target_hosts", "net", r.IgnoreTargetHosts, func(n string) bool { return c.file.Nets[n] != nil })
 	if r.MX == nil {
 		return
 	}
-	list := func(n string) bool { return c.file.Lists[n] != nil }
-	c.checkReferences(path+".mx.mx_domains", "list", r.MX.MXDomains, list)
-	c.checkReferences(path+".mx.mx_fail_domains", "list", r.MX.MXFailDomains, list)
-	c.checkReferences(path+".mx.fail_defer_domains", "list", r.MX.FailDeferDomains, list)
+	listExists := func(n string) bool { return c.file.Lists[n] != nil }
+	c.checkReferences(path+".mx.mx_domains", "list", r.MX.MXDomains, listExists)
+	c.checkReferences(path+".mx.mx_fail_domains", "list", r.MX.MXFailDomains, listExists)
+	c.checkReferences(path+".mx.fail_defer_domains", "list", r.MX.FailDeferDomains, listExists)
 	if s := r.MX.CheckSRV; s != "" && !value.IsHostName(s) {
 		c.errorAt(path+".mx.check_srv", strconv.Quote(s)+" is not a valid SRV service name", "for example: check_srv: smtp")
 	}
@@ -157,39 +158,39 @@ func (c *checker) checkRedirect(path string, r *Router) {
 	if r.Copy != "" {
 		c.checkRouterExpression(path+".copy", r.Copy)
 	}
-	x := r.Redirect
-	if x == nil {
+	redirect := r.Redirect
+	if redirect == nil {
 		return
 	}
 	path += ".redirect"
 	kindCount := 0
-	for _, is := range []bool{len(x.Files) > 0, len(x.Lookups) > 0, x.Data != ""} {
-		if is {
+	for _, isSet := range []bool{len(redirect.Files) > 0, len(redirect.Lookups) > 0, redirect.Data != ""} {
+		if isSet {
 			kindCount++
 		}
 	}
 	if kindCount != 1 {
 		c.errorAt(path, "\"redirect\" requires exactly one of \"files\", \"lookups\" and \"data\"", "for example: files: [aliases]")
 	}
-	c.checkReferences(path+".lookups", "lookup", x.Lookups, c.file.hasLookup)
-	for j, file := range x.Files {
+	c.checkReferences(path+".lookups", "lookup", redirect.Lookups, c.file.hasLookup)
+	for j, file := range redirect.Files {
 		if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
 			c.errorAt(path+".files["+strconv.Itoa(j)+"]", "cannot read "+file, strict.PathHint(err))
 		}
 	}
-	if x.Data != "" {
-		c.checkRouterExpression(path+".data", x.Data)
+	if redirect.Data != "" {
+		c.checkRouterExpression(path+".data", redirect.Data)
 	}
-	if x.Key != "" {
-		c.checkRouterExpression(path+".key", x.Key)
-		if x.Data != "" {
+	if redirect.Key != "" {
+		c.checkRouterExpression(path+".key", redirect.Key)
+		if redirect.Data != "" {
 			c.errorAt(path+".key", "\"key\" cannot be combined with \"data\"", "remove \"key\", which applies only to redirects that use \"files\" or \"lookups\"")
 		}
 	}
-	if d := x.QualifyDomain; d != "" && !value.IsHostName(d) {
+	if d := redirect.QualifyDomain; d != "" && !value.IsHostName(d) {
 		c.errorAt(path+".qualify_domain", strconv.Quote(d)+" is not a valid domain", "")
 	}
-	for key, name := range map[string]string{"pipe_transport": x.PipeTransport, "file_transport": x.FileTransport} {
+	for key, name := range map[string]string{"pipe_transport": redirect.PipeTransport, "file_transport": redirect.FileTransport} {
 		if name == "" {
 			continue
 		}

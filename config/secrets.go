@@ -48,33 +48,33 @@ func (f *File) InlineSecrets() (all []InlineSecret) {
 	schema.Visit(Schema(), f, func(v schema.Value) {
 		s := InlineSecret{Key: v.Path, Description: "a password"}
 		text := f.environment.OriginalText(v.Path, v.Text)
-		literal := text != "" && !strings.Contains(text, "${env.")
-		var found bool
+		isLiteral := text != "" && !strings.Contains(text, "${env.")
+		var isInlineSecret bool
 		switch v.Key.Secret {
 		case schema.SecretPassword:
-			found = literal && !strings.Contains(text, "${")
+			isInlineSecret = isLiteral && !strings.Contains(text, "${")
 		case schema.SecretWhole:
-			found = literal || variableDefault.MatchString(text)
+			isInlineSecret = isLiteral || variableDefault.MatchString(text)
 			s.Description = "a secret"
 		case schema.SecretInDSN:
-			found = HasPassword(text)
+			isInlineSecret = HasPassword(text)
 		case schema.SecretInURL:
-			found = HasPassword(text)
+			isInlineSecret = HasPassword(text)
 			s.Description = "a secret"
 		case schema.SecretByName:
-			found = literal && yieldsSecret(v) && !tableReference.MatchString(text)
+			isInlineSecret = isLiteral && yieldsSecret(v) && !tableReference.MatchString(text)
 			s.Description = "a secret"
 		case schema.SecretHash:
-			found = literal && !strings.Contains(text, "env.") && !tableReference.MatchString(text)
+			isInlineSecret = isLiteral && !strings.Contains(text, "env.") && !tableReference.MatchString(text)
 			s.Description = "a password hash"
 			s.Indirect = true
 		default:
 			table, inline := strings.CutSuffix(v.Path, ".pairs")
-			found = inline && literal && slices.Contains(secretTables, table)
+			isInlineSecret = inline && isLiteral && slices.Contains(secretTables, table)
 			s.Description = "a table of passwords"
 			s.Indirect = true
 		}
-		if !found {
+		if !isInlineSecret {
 			return
 		}
 		if k := v.Key.Sibling(v.Key.Name + "_file"); k != nil {

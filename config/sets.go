@@ -72,12 +72,13 @@ func isBinaryFile(name string) bool {
 // entries are parsed later, when the table is loaded.
 func checkTableFile(c sectionChecker, path, name string) {
 	info, err := os.Stat(name)
-	kind := tableTypePrefix.FindStringSubmatch(name)
+	// The submatches are the type and the path of a name such as "hash:/etc/aliases".
+	typePrefix := tableTypePrefix.FindStringSubmatch(name)
 	switch {
-	case err != nil && kind != nil && formByTableType[kind[1]] != "":
-		c.AddError(path, "the table type prefix \""+kind[1]+":\" is not supported", "write file: "+kind[2]+", form: "+formByTableType[kind[1]])
-	case err != nil && kind != nil:
-		c.AddError(path, "the table type prefix \""+kind[1]+":\" is not supported", "write file: "+kind[2]+" (the source text file, not the compiled database)")
+	case err != nil && typePrefix != nil && formByTableType[typePrefix[1]] != "":
+		c.AddError(path, "the table type prefix \""+typePrefix[1]+":\" is not supported", "write file: "+typePrefix[2]+", form: "+formByTableType[typePrefix[1]])
+	case err != nil && typePrefix != nil:
+		c.AddError(path, "the table type prefix \""+typePrefix[1]+":\" is not supported", "write file: "+typePrefix[2]+" (the source text file, not the compiled database)")
 	case err != nil && strings.Contains(name, "${"):
 		c.AddError(path, "cannot read "+name, "the only variable allowed in this path is ${domain}")
 	case err != nil:

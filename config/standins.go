@@ -43,11 +43,13 @@ func variableStandIn(keys *schema.Schema) func(path string) (string, bool) {
 	}
 }
 
-// useStandIns replaces the secret files, and the files and accounts that only a node is expected to have.
+// useStandIns replaces the secret files, and the files and accounts that only a node is expected to have, with
+// placeholders, so that f can be checked on another machine. It lists them in f.unchecked, and removes the DNS zones
+// whose files are unavailable.
 func (f *File) useStandIns(s *StandIns) {
 	refs := map[string][]FileRef{}
-	for _, n := range f.fileRefs {
-		refs[n.Key] = append(refs[n.Key], n)
+	for _, ref := range f.fileRefs {
+		refs[ref.Key] = append(refs[ref.Key], ref)
 	}
 	for _, v := range f.environment.UnsetVariables() {
 		f.unchecked = append(f.unchecked, UncheckedValue{v.Path, "the unset environment variable " + v.Name})
@@ -58,18 +60,18 @@ func (f *File) useStandIns(s *StandIns) {
 			f.unchecked = append(f.unchecked, UncheckedValue{v.Path, "the account " + text + ", which this machine does not have"})
 			return "nobody"
 		}
-		for _, n := range refs[v.Path] {
-			description := f.describeUnavailable(n)
+		for _, ref := range refs[v.Path] {
+			description := f.describeUnavailable(ref)
 			if description == "" && (v.Key.Name == "cert" || v.Key.Name == "cert_file") {
-				f.unchecked = append(f.unchecked, UncheckedValue{v.Path, "the content of " + f.environment.Redact(n.ConfiguredPath) + ", which is checked together with its key"})
+				f.unchecked = append(f.unchecked, UncheckedValue{v.Path, "the content of " + f.environment.Redact(ref.ConfiguredPath) + ", which is checked together with its key"})
 			}
 			if description == "" {
 				continue
 			}
 			f.unchecked = append(f.unchecked, UncheckedValue{v.Path, f.environment.Redact(description)})
 			if v.Key.Form != strict.Expression {
-				text = s.pathFor(n, v.Key.PathUse)
-			} else if len(refs[v.Path]) == 1 && n.Pattern == "" { // only constant paths are read before mail arrives
+				text = s.pathFor(ref, v.Key.PathUse)
+			} else if len(refs[v.Path]) == 1 && ref.Pattern == "" { // only constant paths are read before mail arrives
 				text = strconv.Quote(s.PEM)
 			}
 		}
@@ -93,17 +95,17 @@ func (f *File) useStandIns(s *StandIns) {
 
 // describeUnavailable describes a file that cannot be checked away from a node. It returns "" for a file that
 // exists or belongs in the configuration's directory.
-func (f *File) describeUnavailable(n FileRef) string {
-	name := filepath.Join(n.ConfiguredPath, n.Pattern)
-	_, err := os.Stat(n.Path)
+func (f *File) describeUnavailable(ref FileRef) string {
+	name := filepath.Join(ref.ConfiguredPath, ref.Pattern)
+	_, err := os.Stat(ref.Path)
 	switch {
-	case n.Kind != schema.File && n.Kind != schema.Directory:
+	case ref.Kind != schema.File && ref.Kind != schema.Directory:
 		return ""
-	case n.Secret:
+	case ref.Secret:
 		return "the secret file " + name
-	case n.IsNodeIdentity:
+	case ref.IsNodeIdentity:
 		return "the node's own file " + name
-	case err != nil && (n.NodeSpecific || !strings.HasPrefix(n.Path, filepath.Dir(f.path)+"/")):
+	case err != nil && (ref.NodeSpecific || !strings.HasPrefix(ref.Path, filepath.Dir(f.path)+"/")):
 		return name + ", which this machine does not have"
 	}
 	return ""

@@ -27,7 +27,7 @@ func (l *Lookup) checkTable(c sectionChecker) {
 	if l.File == "" && l.Form != "" {
 		c.AddError("form", "\"form\" applies only to lookups that use \"file\"", "")
 	}
-	if plain := l.Dir == "" && l.Form == ""; !plain && (l.Tag != "" || l.Subdomains) {
+	if isKeyValueTable := l.Dir == "" && l.Form == ""; !isKeyValueTable && (l.Tag != "" || l.Subdomains) {
 		c.AddError("", "\"tag\" and \"subdomains\" cannot be combined with \"form\" or \"folder\"", "these two keys apply only to key-value tables")
 	}
 	if l.Optional && (l.File == "" || l.IsPerDomain()) {
@@ -42,6 +42,7 @@ func (l *Lookup) checkTable(c sectionChecker) {
 			c.AddError("folder", "cannot read "+l.Dir+": it is missing or not a directory", strict.PathHint(err))
 		}
 	case l.IsPerDomain():
+		// The "x" stands for the domain, so Dir returns the constant directory above it.
 		dir := filepath.Dir(l.File[:strings.Index(l.File, domainPlaceholder)] + "x")
 		if info, err := os.Stat(dir); err != nil || !info.IsDir() {
 			c.AddError("file", "cannot read "+dir+": it is missing or not a directory", strict.PathHint(err))

@@ -73,7 +73,7 @@ func (f *File) IsCandidate() bool { return strings.HasSuffix(f.path, candidateSu
 type storedFiles struct {
 	// id is the set, or "".
 	id string
-	// includesAll selects all of its files. Otherwise, only lists them.
+	// includesAll selects all of its files. Otherwise, selectedNames lists them.
 	includesAll   bool
 	selectedNames []string
 }
@@ -104,16 +104,17 @@ func (f *File) storedBase(n FileRef) string {
 	return filepath.Join(PushedFilesDir(f.path), f.stored.id)
 }
 
-// isInSet reports whether the set with this ID supplies n. A cluster-wide setting never falls back to a local file.
-func (f *File) isInSet(n FileRef, id string) bool {
-	if !pushedFilesIDPattern.MatchString(id) || f.Cluster.Witness || !n.IsPushable() {
+// isInSet reports whether ref is read from the pushed file set with this ID. A cluster-wide setting never falls back to
+// a local file.
+func (f *File) isInSet(ref FileRef, id string) bool {
+	if !pushedFilesIDPattern.MatchString(id) || f.Cluster.Witness || !ref.IsPushable() {
 		return false
 	}
-	if !n.NodeSpecific && f.PushedFiles != "" {
+	if !ref.NodeSpecific && f.PushedFiles != "" {
 		return true
 	}
-	_, err := os.Stat(filepath.Join(PushedFilesDir(f.path), id, n.ConfiguredPath))
-	return err == nil && filepath.IsLocal(n.ConfiguredPath)
+	_, err := os.Stat(filepath.Join(PushedFilesDir(f.path), id, ref.ConfiguredPath))
+	return err == nil && filepath.IsLocal(ref.ConfiguredPath)
 }
 
 // Covers reports whether n names the file with this relative path, or a directory above it.

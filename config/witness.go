@@ -28,11 +28,11 @@ func (p Part) ForWitness() (Part, error) {
 		return Part{}, err
 	}
 	keys := Schema()
-	d, _, all, err := splitYAML(keys, "the shared configuration", p.Text, nil)
+	d, _, sharedRoot, err := splitYAML(keys, "the shared configuration", p.Text, nil)
 	if err != nil {
 		return Part{}, err
 	}
-	kept := filterMapping(all, func(name string) bool {
+	kept := filterMapping(sharedRoot, func(name string) bool {
 		hasSecret := slices.ContainsFunc(secrets, func(s InlineSecret) bool { return strings.HasPrefix(s.Key, name) })
 		return name == "keep" || (slices.Contains(witnessSections, name) && !hasSecret)
 	})

@@ -24,7 +24,8 @@ func (r activityRecorder) LoggedIn(user string) {
 	r.n.activity.RecordLogin(alert.LoginCredential(mail.FoldLogin(user)))
 }
 
-// Accepted implements smtp.ActivityObserver.
+// Accepted implements smtp.ActivityObserver. It records accepted mail under its application and, for our own clients,
+// also under the client's default application.
 func (r activityRecorder) Accepted(application mail.Application, client event.Client, viaAPI bool) {
 	var credential alert.Credential
 	switch {
@@ -35,16 +36,17 @@ func (r activityRecorder) Accepted(application mail.Application, client event.Cl
 	}
 	r.n.activity.RecordAccepted(application.String(), credential, client.IP)
 	// A rate limit that applies before a rule has named the application knows it by its login or address.
-	unnamed := client.Owner()
-	if unnamed == application || viaAPI {
+	defaultApplication := client.Owner()
+	if defaultApplication == application || viaAPI {
 		return
 	}
-	if client.Login != "" || r.n.isOwnAddress(client.IP) || r.n.expectedApplications()[unnamed.String()] > 0 {
-		r.n.activity.RecordAccepted(unnamed.String(), "", client.IP)
+	if client.Login != "" || r.n.isOwnAddress(client.IP) || r.n.expectedApplications()[defaultApplication.String()] > 0 {
+		r.n.activity.RecordAccepted(defaultApplication.String(), "", client.IP)
 	}
 }
 
-// Limited implements smtp.ActivityObserver.
+// Limited implements smtp.ActivityObserver. It records that the named rate limit has affected the mail of an
+// application.
 func (r activityRecorder) Limited(application mail.Application, client event.Client, rateName string, reply mail.Reply) {
 	f := alert.Failure{Client: client.IP, Rate: rateName, LoggedIn: client.Login != "", Login: mail.FoldLogin(client.Login)}
 	f.Settings = rateChecksum(r.n.runningConfig.Load(), rateName)

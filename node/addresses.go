@@ -11,11 +11,12 @@ import (
 	"quorumta/config"
 )
 
-// advertisedHosts returns the names and addresses at which the node's cluster and admin ports are reached.
+// advertisedHosts returns the names and addresses at which the node's cluster and admin ports are reached. It omits
+// wildcard addresses.
 func advertisedHosts(f *config.File) (hosts []string) {
 	for _, address := range []string{f.Cluster.Members[f.Node], f.Cluster.Listen, f.Admin.Listen} {
 		host, _, err := net.SplitHostPort(address)
-		if ip, hostnameErr := netip.ParseAddr(host); err == nil && host != "" && !(hostnameErr == nil && ip.IsUnspecified()) {
+		if ip, parseErr := netip.ParseAddr(host); err == nil && host != "" && !(parseErr == nil && ip.IsUnspecified()) {
 			hosts = append(hosts, host)
 		}
 	}

@@ -52,6 +52,7 @@ func observeCluster(c *cluster.Node, down downSince) alert.Cluster {
 	nodes := c.Nodes()
 	shards := c.Status()
 	view := alert.Cluster{Peers: map[string]bool{}, Leaders: map[uint16]string{}, Down: down.alerts(nodes, shards, time.Now())}
+	// The cluster is bootstrapping until some Raft group has a leader or has passed its first term.
 	view.Bootstrapping = !slices.ContainsFunc(append(shards, c.ControlStatus()), func(s health.ShardStatus) bool { return s.Term > 1 || s.Leader != "" })
 	for _, n := range nodes {
 		if n.Name != c.Name() {
@@ -97,11 +98,11 @@ const restartGrace = 5 * time.Minute
 // downSince records when each member went down. Only the alert watcher uses it.
 type downSince map[string]time.Time
 
-// alerts returns an alert for each unresponsive member, with the consequences for quorum. A planned absence
-// is a notice.
+// alerts returns an alert for each unresponsive member, with the consequences for quorum. A planned absence is a
+// notice. alerts also updates d to hold exactly the unresponsive members.
 func (d downSince) alerts(nodes []health.NodeStatus, shards []health.ShardStatus, now time.Time) (all []api.Alert) {
 	var dead, alive []string
-	expected := map[string]bool{}
+	isPlanned := map[string]bool{}
 	leaving := map[string]bool{}
 	for _, n := range nodes {
 		if n.Alive {
@@ -112,11 +113,13 @@ func (d downSince) alerts(nodes []health.NodeStatus, shards []health.ShardStatus
 		if _, known := d[n.Name]; !known {
 			d[n.Name] = now
 		}
-		expected[n.Name] = (n.Draining || n.Boot == 0) && now.Sub(d[n.Name]) < restartGrace
+		// Boot is 0 for a member that has never responded.
+		isPlanned[n.Name] = (n.Draining || n.Boot == 0) && now.Sub(d[n.Name]) < restartGrace
 		leaving[n.Name] = n.Leaving
 	}
 	maps.DeleteFunc(d, func(name string, _ time.Time) bool { return !slices.Contains(dead, name) })
 	quorum := (len(dead)+len(alive))/2 + 1
+	// Shard 0 is the control group, which holds no mail.
 	hasLiveLeader := func(s health.ShardStatus) bool { return s.ID != 0 && slices.Contains(alive, s.Leader) }
 	for _, name := range dead {
 		a := api.Alert{Name: "QuorumtaNodeDown", Summary: "Node " + name + " is gone", Subject: name, DocAnchor: "a-node-is-down"}
@@ -138,7 +141,7 @@ func (d downSince) alerts(nodes []health.NodeStatus, shards []health.ShardStatus
 		default:
 			a.Action = fmt.Sprintf("Its work has moved to %s. %s", api.JoinNames(alive), alert.StartAdvice)
 		}
-		a.Notice = expected[name] && !a.Critical
+		a.Notice = isPlanned[name] && !a.Critical
 		all = append(all, a)
 	}
 	return all

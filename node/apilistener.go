@@ -235,32 +235,32 @@ func (p *apiListener) Run(ctx context.Context) error {
 	webhookCtx, stop := context.WithCancel(ctx)
 	done := make(chan error, 2)
 	go func() { done <- p.server.Run(webhookCtx) }()
-	h := &http.Server{
+	httpServer := &http.Server{
 		Handler: p.server.Handler(), TLSConfig: p.tls, ReadHeaderTimeout: apiHeaderTimeout, ReadTimeout: apiBodyTimeout, WriteTimeout: apiResponseTimeout,
 		IdleTimeout: apiIdleTimeout, MaxHeaderBytes: 64 << 10, HTTP2: &http.HTTP2Config{MaxReceiveBufferPerConnection: 256 << 10, MaxReceiveBufferPerStream: 256 << 10}, ErrorLog: slog.NewLogLogger(p.o.Log.Handler(), slog.LevelDebug),
 	}
-	h.RegisterOnShutdown(p.server.Close)
+	httpServer.RegisterOnShutdown(p.server.Close)
 	go func() {
 		if p.tls == nil {
-			done <- h.Serve(p.listener)
+			done <- httpServer.Serve(p.listener)
 			return
 		}
-		done <- h.ServeTLS(p.listener, "", "")
+		done <- httpServer.ServeTLS(p.listener, "", "")
 	}()
 	var err error
-	left := 2
+	runningGoroutines := 2
 	select {
 	case <-ctx.Done():
 	case err = <-done:
-		left--
+		runningGoroutines--
 	}
 	stop()
 	shutdownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), apiShutdownTimeout)
 	defer cancel()
-	if h.Shutdown(shutdownCtx) != nil {
-		_ = h.Close()
+	if httpServer.Shutdown(shutdownCtx) != nil {
+		_ = httpServer.Close()
 	}
-	for range left {
+	for range runningGoroutines {
 		err = errors.Join(err, <-done)
 	}
 	if ctx.Err() != nil {

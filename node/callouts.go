@@ -54,7 +54,7 @@ func (b *ruleBuilder) newStandaloneCallouts(f *config.File, x *builtRules) (*cal
 	return b.newCallouts(f, verify.Options{Sites: sites, Router: func() *route.Table { return x.Router }}, nil)
 }
 
-// newCallouts returns callouts that use the given delivery state. own identifies the member that listens at an
+// newCallouts returns callouts that use the delivery state in hops. memberAt identifies the member that listens at an
 // address.
 func (b *ruleBuilder) newCallouts(f *config.File, hops verify.Options, memberAt func(netip.AddrPort) (string, bool)) (*callouts, error) {
 	var err error

@@ -23,6 +23,7 @@ func (n *node) watchCatchUp(ctx context.Context) error {
 			return nil
 		}
 		hasQuorum := n.queue.Ready() == nil || n.leadsAnyShard()
+		// The timeout runs only while the node has a quorum and its configuration is confirmed.
 		if !hasQuorum || n.pushes.RunsUnconfirmed() {
 			deadline = time.Now().Add(catchUpTimeout)
 		}

@@ -77,56 +77,56 @@ type CheckResult struct {
 func Check(ctx context.Context, o CheckOptions, w io.Writer) (CheckResult, error) {
 	var printed strings.Builder
 	o.memo = &memo.Store{}
-	g := newValidator(o.Path, o.Node, o.memo, func(f *config.File) reload.Findings { return inspectOnHost(f, nil) })
-	var added []strict.Finding
-	open := false
+	validator := newValidator(o.Path, o.Node, o.memo, func(f *config.File) reload.Findings { return inspectOnHost(f, nil) })
+	var addedDefects []strict.Finding
+	opensRelay := false
 	out := io.MultiWriter(w, &printed)
 	r, err := checkFile(ctx, o, out, func() *config.File { return nil }, func(f *config.File, defects []strict.Finding) []strict.Finding {
-		added = newDefects(g, o, f, defects)
-		open = slices.ContainsFunc(defects, relaycheck.IsOpenRelay) && setup.WillCreateCluster(f)
-		return added
+		addedDefects = newDefects(validator, o, f, defects)
+		opensRelay = slices.ContainsFunc(defects, relaycheck.IsOpenRelay) && setup.WillCreateCluster(f)
+		return addedDefects
 	})
-	r.NewDefects = len(added)
-	r.OpenRelayAtFirstStart = open
-	for _, line := range reload.DescribeFindings(added, "") {
+	r.NewDefects = len(addedDefects)
+	r.OpenRelayAtFirstStart = opensRelay
+	for _, line := range reload.DescribeFindings(addedDefects, "") {
 		fmt.Fprintln(out, line)
 		r.Warnings++
 	}
-	if len(added) > 0 && !o.AllowDefects {
+	if len(addedDefects) > 0 && !o.AllowDefects {
 		err = cmp.Or(err, ErrPrinted)
 	}
-	if open && o.AllowDefects {
+	if opensRelay && o.AllowDefects {
 		fmt.Fprintln(w, o.Path+": the node will not start until the relay is closed or declared")
 	}
 	if o.NoSecrets {
 		return r, err
 	}
-	p := g.PredictStart()
-	for _, reason := range p.Errors {
+	prediction := validator.PredictStart()
+	for _, reason := range prediction.Errors {
 		for line := range strings.SplitSeq(reason.Error(), "\n") {
 			if !strings.Contains(printed.String(), line) {
 				fmt.Fprintln(w, line)
 			}
 		}
-		if !o.Force || !p.Forcible {
+		if !o.Force || !prediction.Forcible {
 			err = cmp.Or(err, ErrPrinted)
 		}
 	}
-	if p.Outcome != "" {
-		fmt.Fprintln(w, o.Path+": "+p.Outcome)
+	if prediction.Outcome != "" {
+		fmt.Fprintln(w, o.Path+": "+prediction.Outcome)
 		r.Warnings++
 	}
 	return r, err
 }
 
 // newDefects returns those defects of f that o.Baseline, or else the node's accepted configuration, lacks.
-func newDefects(g *reload.Validator, o CheckOptions, f *config.File, defects []strict.Finding) []strict.Finding {
-	logsIn := slices.ContainsFunc(f.Transports, func(t config.Transport) bool { return t.SMTP != nil && len(t.SMTP.Auth) > 0 })
+func newDefects(validator *reload.Validator, o CheckOptions, f *config.File, defects []strict.Finding) []strict.Finding {
+	hasRelayCredentials := slices.ContainsFunc(f.Transports, func(t config.Transport) bool { return t.SMTP != nil && len(t.SMTP.Auth) > 0 })
 	switch {
-	case len(defects) == 0 && !logsIn: // changeFindings would find nothing, so the other configuration need not be parsed
+	case len(defects) == 0 && !hasRelayCredentials: // changeFindings would find nothing, so the other configuration need not be parsed
 		return nil
 	case o.Baseline == "" && !o.NoSecrets && reload.HasAccepted(f):
-		return g.NewDefectsInFile(f, defects)
+		return validator.NewDefectsInFile(f, defects)
 	case o.Baseline == "" && isImported(f): // the old server has run with the same tables
 		return slices.DeleteFunc(slices.Clone(defects), func(x strict.Finding) bool { return x.InTable })
 	case o.Baseline == "":
@@ -172,8 +172,9 @@ func withoutFindings(findings, others []strict.Finding) []strict.Finding {
 // defectSelector returns those defects of f that its caller will report. The others are old.
 type defectSelector func(f *config.File, defects []strict.Finding) []strict.Finding
 
-// checkFile validates a configuration by itself. Errors are only warnings if the result of running, which may be nil,
-// has them too. It leaves the defects that judge returns to the caller.
+// checkFile validates a configuration by itself, and writes its warnings and errors to w. Errors are only warnings if
+// the configuration that running returns, which may be nil, has them too. The caller must print the defects that
+// selectDefects returns.
 func checkFile(ctx context.Context, o CheckOptions, w io.Writer, running func() *config.File, selectDefects defectSelector) (r CheckResult, err error) {
 	f, cleanup, err := loadForCheck(o)
 	defer cleanup()
@@ -241,7 +242,7 @@ func checkFile(ctx context.Context, o CheckOptions, w io.Writer, running func() 
 	return r, nil
 }
 
-// arePreexistingErrors reports whether the running configuration, which may be nil, has all of the faults too.
+// arePreexistingErrors reports whether the running configuration, which may be nil, has all of configErrs too.
 func arePreexistingErrors(configErrs strict.ConfigErrors, running *config.File) bool {
 	if running == nil {
 		return false

@@ -19,7 +19,8 @@ import (
 	"quorumta/telemetry/mailflow"
 )
 
-// listDeadLetters implements alert.Options.DeadLetters.
+// listDeadLetters implements alert.Options.DeadLetters. It returns a summary of each retained message with undelivered
+// recipients.
 func (n *node) listDeadLetters(ctx context.Context) (deadLetters []alert.DeadLetter, err error) {
 	if n.cluster.Restricted() { // it may learn nothing about mail
 		return nil, nil
@@ -55,6 +56,7 @@ func (n *node) describeDeadLetter(m *query.Retained) alert.DeadLetter {
 		class := providers.Default().Classify(providers.Source{Stage: site.StageOf(r.Error)}, r.Last.Reply)
 		d.Routine = mailflow.IsRoutineFailure(r.Last.Reply, class) || mailflow.IsUnknownDomain(r.Last.Reply)
 		d.Reply = r.Last.Reply.String()
+		// A reply that may be about the content could quote the subject.
 		if r.Error != event.ErrorSender && (r.Error != event.ErrorRecipient || !d.Routine) {
 			d.Reply = mailflow.WithoutSubject(r.Last.Reply, accepted.Subject).String()
 		}

@@ -71,7 +71,7 @@ func listDefects(c *api.Configuration, g *reload.Validator) {
 }
 
 // versionDefectSelector returns a defectSelector that stores in found how a pushed version differs from the running configuration.
-// It returns the open relays too, because the gate reports those that are new, and an alert the others.
+// It returns the open relays too, because reload.Validator reports those that are new, and an alert the others.
 func (n *node) versionDefectSelector(q rollout.Candidate, found *rollout.Defects) defectSelector {
 	return func(f *config.File, defects []strict.Finding) []strict.Finding {
 		var added []strict.Finding

@@ -118,7 +118,8 @@ func (n *node) sampleAccepted(c event.Client, from, to mail.Address) {
 	n.withdrawal.Observe(newSample(c, from.String(), to.String()))
 }
 
-// sampleDeferred passes a rejection on to the withdrawal monitor if it is temporary.
+// sampleDeferred passes a rejection on to the withdrawal monitor if it is temporary. It ignores failed logins and the
+// HTTP API.
 func (n *node) sampleDeferred(r *smtp.Rejection) {
 	if !strings.HasPrefix(r.Reply, "4") || r.Stage == "auth" || r.App != "" {
 		return

@@ -120,7 +120,7 @@ func (fd *dryRunResult) holdWarnings(f *config.File) []string {
 	return relaycheck.HoldWarnings(f, fd.clients)
 }
 
-// locateError converts err to faults with a position in the file. An error without one is located by the
+// locateError converts err to errors with a position in the file. An error without one is located by the
 // router that it names.
 func locateError(f *config.File, err error) strict.ConfigErrors {
 	var errs strict.ConfigErrors

@@ -51,15 +51,15 @@ func (n *node) wireExplain() {
 func queryShardLeader[T any](ctx context.Context, n *node, id mail.MessageID, timeout time.Duration, method rpc.Method[mail.MessageID, []T], local func(context.Context, mail.MessageID) ([]T, bool)) []T {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	all, ok := local(ctx, id)
+	results, ok := local(ctx, id)
 	if leader := n.cluster.Leader(id.Shard()); !ok && leader != "" && leader != n.startConfig.Node {
 		var err error
-		all, err = method.Call(ctx, n.cluster.Call, leader, id)
+		results, err = method.Call(ctx, n.cluster.Call, leader, id)
 		if err != nil {
 			n.log.DebugContext(ctx, "failed to ask the shard leader why a message is waiting", "id", id, "leader", leader, "error", err)
 		}
 	}
-	return all
+	return results
 }
 
 // toAPIWaits converts a wait reason to its API form.

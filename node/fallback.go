@@ -106,9 +106,9 @@ func (n *node) checkFallbackReady() error {
 	return n.fallback.CheckStorage() // a node stays ready while the disks of the others stall
 }
 
-// annotateWaitingAllowed adds to a problem whether clients can wait for its end. The shipped checks of HAProxy and keepalived
-// look for these words. The floating address stays only if no other node can have a quorum, because such a node would
-// take it and cut off the waiting clients.
+// annotateWaitingAllowed returns p, with a note if clients may wait for the outage to end. The shipped health checks of
+// HAProxy and keepalived look for these words. The floating address stays only if no other node can have a quorum,
+// because such a node would take it and disconnect the waiting clients.
 func (n *node) annotateWaitingAllowed(p *readiness.Problem) error {
 	_, limit := n.readiness.OutageWait()
 	isOutage := p.Reason == readiness.NoQuorum || p.Reason == readiness.NoShard || p.Reason == readiness.Starting

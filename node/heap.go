@@ -11,7 +11,7 @@ import (
 // that was used before, so a single one could make the whole size resident, even above the container's limit.
 const heapChunkBytes = 16 << 20
 
-// adviseHugeHeap requests huge pages for the first size bytes of the heap. Otherwise a growing heap takes a page fault
+// adviseHugeHeap requests huge pages for the first sizeBytes of the heap. Otherwise a growing heap takes a page fault
 // every 4 KB, ten or more per message, which costs up to a quarter of the CPU time until it stops growing.
 func adviseHugeHeap(sizeBytes int) error {
 	// Probe first: Go aborts if an allocation fails, as it can under strict overcommit.
@@ -27,7 +27,7 @@ func adviseHugeHeap(sizeBytes int) error {
 	return err
 }
 
-// adviseChunks allocates size bytes, and requests huge pages for them. They are garbage when it returns.
+// adviseChunks allocates sizeBytes in chunks, and requests huge pages for them. They are garbage when it returns.
 func adviseChunks(sizeBytes int) error {
 	chunks := make([][]byte, 0, sizeBytes/heapChunkBytes+1)
 	for remaining := sizeBytes; remaining > 0; remaining -= heapChunkBytes {

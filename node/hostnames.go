@@ -68,7 +68,8 @@ type hostnamePublisher struct {
 	Log      *slog.Logger
 }
 
-// Publish stores the entry unless it is up to date.
+// Publish stores this node's host name in the replicated key-value store, unless the entry is up to date. A failure is
+// only logged.
 func (p hostnamePublisher) Publish(ctx context.Context) {
 	key := hostnameKeyPrefix + p.Queue.Process().Node
 	expiresAt := p.Queue.Now().Add(hostnameTTL)

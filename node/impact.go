@@ -66,16 +66,17 @@ func (n *node) replayLatest(ctx context.Context, p *rollout.Proposal, deadline t
 	if err != nil {
 		return nil, fmt.Errorf("cannot find the latest messages: %w", err)
 	}
+	// Start the replay at the oldest of these messages.
 	if len(ids) > 0 && (len(ids) == impactMessages || ids[0].Time().Before(o.Since)) {
 		o.Since = ids[0].Time()
 		o.Queue = historyFrom{n.queue, ids[0]}
 	}
-	c, err := n.pushes.CompareProposal(p)
+	comparison, err := n.pushes.CompareProposal(p)
 	if err != nil {
 		return nil, err
 	}
-	o.Changes = slices.Concat(c.Changes, p.Local)
-	o.Current, err = n.newLimitedPreviewConfig(c.Running, lookup.NewBudget(impactQueries))
+	o.Changes = slices.Concat(comparison.Changes, p.Local)
+	o.Current, err = n.newLimitedPreviewConfig(comparison.Running, lookup.NewBudget(impactQueries))
 	if err != nil {
 		return nil, fmt.Errorf("cannot load the current configuration: %w", err)
 	}
@@ -83,7 +84,7 @@ func (n *node) replayLatest(ctx context.Context, p *rollout.Proposal, deadline t
 	if time.Now().After(deadline) {
 		return nil, api.ErrImpactTimeout
 	}
-	o.Proposed, err = n.newLimitedPreviewConfig(c.Other, lookup.NewBudget(impactQueries))
+	o.Proposed, err = n.newLimitedPreviewConfig(comparison.Other, lookup.NewBudget(impactQueries))
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +99,7 @@ func (n *node) replayLatest(ctx context.Context, p *rollout.Proposal, deadline t
 	}
 	gaps = append(gaps, result.Gaps()...)
 	changesVerdicts := func(s compile.Setting) bool { return s.Section() == "policy" || s.Section() == "rates" }
-	if compile.MayDiscard(c.Running) && slices.ContainsFunc(o.Changes, changesVerdicts) {
+	if compile.MayDiscard(comparison.Running) && slices.ContainsFunc(o.Changes, changesVerdicts) {
 		gaps = append(gaps, "mail that the current rules discard cannot be replayed, so the effect on it is unknown")
 	}
 	return preview.Summarize(result.Preview, gaps), nil

@@ -23,9 +23,13 @@ type joinPreparation struct {
 	results  chan error
 }
 
-// prepareJoin implements setup.JoinServer.Prepare. It starts a preparation unless one is running, and waits for the result.
+// prepareJoin implements setup.JoinServer.Prepare. It has runJoinPreparation store this node's configuration and files
+// for a joining node, and waits for the result. If ctx ends first, the work continues, and a later call can collect its
+// result.
 func (n *node) prepareJoin(ctx context.Context) error {
 	for {
+		// Both channels are unbuffered. The send succeeds only while runJoinPreparation is idle, and starts it; the
+		// next iteration then waits for the result.
 		select {
 		case n.pushes.joins.requests <- struct{}{}:
 		case err := <-n.pushes.joins.results:

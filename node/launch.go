@@ -81,14 +81,14 @@ func reexec(exec func(program string) error) error {
 
 // allocatorTunables returns the environment's tunables, plus the node's defaults for those that it lacks.
 func allocatorTunables() string {
-	set := os.Getenv(tunablesEnv)
-	if !strings.Contains(set, hugePagesTunable) && os.Getpagesize() == smallPageBytes {
-		set += ":" + hugePagesTunable + "=1"
+	tunables := os.Getenv(tunablesEnv)
+	if !strings.Contains(tunables, hugePagesTunable) && os.Getpagesize() == smallPageBytes {
+		tunables += ":" + hugePagesTunable + "=1"
 	}
-	if !strings.Contains(set, maxArenasTunable) && os.Getenv("MALLOC_ARENA_MAX") == "" {
-		set += ":" + maxArenasTunable + "=1"
+	if !strings.Contains(tunables, maxArenasTunable) && os.Getenv("MALLOC_ARENA_MAX") == "" {
+		tunables += ":" + maxArenasTunable + "=1"
 	}
-	return strings.TrimPrefix(set, ":")
+	return strings.TrimPrefix(tunables, ":")
 }
 
 // startWorkerThreads creates enough threads with workerSlack up front. Threads that sysmon creates later would

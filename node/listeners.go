@@ -35,9 +35,9 @@ func newListenerSet(f *config.File) *listenerSet {
 // listenersAfterReload returns the listeners of f. If they depend on a setting that needs a restart, such as a
 // new certificate file, it returns the current ones instead.
 func (n *node) listenersAfterReload(f *config.File) (*listenerSet, error) {
-	certs := n.listenerCerts.WithACME(f.ACME)
+	certificates := n.listenerCerts.WithACME(f.ACME)
 	lacksCertificate := func(l value.Listener) bool {
-		return smtp.TLSMode(l.TLSMode()) != smtp.TLSOff && certs.ServerConfig(l.Certificate) == nil
+		return smtp.TLSMode(l.TLSMode()) != smtp.TLSOff && certificates.ServerConfig(l.Certificate) == nil
 	}
 	if f.Cluster.Witness == n.startConfig.Cluster.Witness && !slices.ContainsFunc(f.Listeners, lacksCertificate) {
 		return newListenerSet(f), nil

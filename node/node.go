@@ -94,8 +94,8 @@ type component struct {
 	err    error // valid once ended is closed
 }
 
-// startComponent runs f in a goroutine. If f fails before it is stopped, the error is sent to broken, which
-// stops the node.
+// startComponent runs f in a goroutine, whose context is canceled only by stopping the component. If f fails before
+// that, the error is sent to failures, which stops the node.
 func startComponent(ctx context.Context, failures chan<- error, name string, f func(context.Context) error) *component {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	r := &component{cancel: cancel, done: make(chan struct{})}

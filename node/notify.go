@@ -32,6 +32,7 @@ func (n *node) runWatchdog(ctx context.Context) error {
 	if err != nil || intervalMicros < 3 {
 		return nil // no watchdog is configured
 	}
+	// Ping three times per watchdog interval.
 	tick := time.NewTicker(time.Duration(intervalMicros) * time.Microsecond / 3)
 	defer tick.Stop()
 	for {

@@ -19,7 +19,7 @@ func (n *node) wireTokens() (err error) {
 	n.oauthTokens, err = oauth.New(oauth.Options{
 		Cluster: n.cluster, Name: n.startConfig.Node,
 		IsAlive: func(name string) bool {
-			return slices.ContainsFunc(n.cluster.Nodes(), func(x health.NodeStatus) bool { return x.Name == name && x.Alive })
+			return slices.ContainsFunc(n.cluster.Nodes(), func(member health.NodeStatus) bool { return member.Name == name && member.Alive })
 		},
 		IsIsolated: func() bool { return n.fallback.Len() > 0 && (!n.reachesQuorum() || !n.queue.CanCommit(0)) },
 		Dir:        filepath.Join(n.startConfig.DataDir, "oauth"), Now: n.queue.Now, Log: n.log, Meter: n.telemetry.Meter("delivery"),

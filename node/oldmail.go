@@ -121,8 +121,8 @@ func (s *oldMailScanner) isCurrent(ledShards []uint16) bool {
 	return true
 }
 
-// scanOldMail finds the old mail of the led shards. It may read the followed ones too, because the messages of one
-// device may be spread over them.
+// scanOldMail finds the old mail in ledShards, which this node leads. It may read followedShards too, because the
+// messages of one device may be spread over them.
 func (n *node) scanOldMail(ctx context.Context, ledShards, followedShards []uint16) *oldMailScan {
 	scan := &oldMailScan{
 		seen: map[alert.OldMail]bool{}, applications: map[string]bool{}, routineDeferrals: map[oldEnvelope]*routineDeferral{},
@@ -156,7 +156,8 @@ func (n *node) scanOldMail(ctx context.Context, ledShards, followedShards []uint
 	return scan
 }
 
-// addUnwarned adds the mail that keeps being deferred for one recipient, and whose delay warning has failed.
+// addUnwarned adds the mail that keeps being deferred for one recipient, and whose delay warning has failed. It makes
+// up to maxWarningLookups queries, and caches their results in s.warnings.
 func (s *oldMailScanner) addUnwarned(ctx context.Context, scan *oldMailScan) {
 	ctx, cancel := context.WithTimeout(ctx, warningLookupTimeout)
 	defer cancel()
@@ -164,14 +165,14 @@ func (s *oldMailScanner) addUnwarned(ctx context.Context, scan *oldMailScan) {
 	now := time.Now()
 	lookups := 0
 	for e, d := range scan.routineDeferrals {
-		w := s.warnings[e]
-		due := now.Sub(w.last) >= w.last.Sub(w.first) // the intervals double
-		if d.repeated && !w.failed && due && lookups < maxWarningLookups {
+		lookup := s.warnings[e]
+		due := now.Sub(lookup.last) >= lookup.last.Sub(lookup.first) // the intervals double
+		if d.repeated && !lookup.failed && due && lookups < maxWarningLookups {
 			lookups++
-			w = warningLookup{failed: s.node.queue.DelayWarningFailed(ctx, d.id), first: cmp.Or(w.first, now), last: now}
-			s.warnings[e] = w
+			lookup = warningLookup{failed: s.node.queue.DelayWarningFailed(ctx, d.id), first: cmp.Or(lookup.first, now), last: now}
+			s.warnings[e] = lookup
 		}
-		if w.failed && scan.markIfNew(d.old) {
+		if lookup.failed && scan.markIfNew(d.old) {
 			scan.found = append(scan.found, d.old)
 		}
 	}

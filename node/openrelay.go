@@ -65,7 +65,8 @@ type exposureCache struct {
 	found    []relayExposure
 }
 
-// get returns the result of find, and computes it only if the rules or the tables have changed.
+// get returns the relay exposures that c.find reports, and computes them again only if the rules or the tables have
+// changed.
 func (c *exposureCache) get(f *config.File, clients *rules.Clients, tables []compile.TableVersion, now time.Time) []relayExposure {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -53,6 +53,7 @@ func reapChildren(child int) (status int, exited bool) {
 		case err != nil || pid <= 0:
 			return status, exited
 		case pid == child && s.Signaled():
+			// Shells report a fatal signal in the same way.
 			status = 128 + int(s.Signal())
 			exited = true
 		case pid == child:

@@ -125,11 +125,13 @@ func (n *node) newAttribution(lastGood []byte) (rollout.Attribution, error) {
 // periods in which they were in effect. They share the budget, which may be nil.
 func (n *node) earlierConfigs(running string, budget *lookup.Budget) (all []preview.EarlierConfig) {
 	var previous api.StoredConfiguration // the zero value stands for the file that the first push replaced
+	// The extra entry ends the period of the newest configuration.
 	for _, next := range append(n.pushes.List(), api.StoredConfiguration{At: api.Time{Time: n.queue.Now()}}) {
 		if previous.Number == 0 && next.By == api.BaselineAuthor { // it was in effect before it was stored
 			previous = api.StoredConfiguration{Number: next.Number, Digest: next.Digest}
 			continue
 		}
+		// Both numbers are 0 only if nothing has ever been pushed.
 		if number := previous.Number; previous.Digest != running && number+next.Number > 0 {
 			rolledBack := strings.HasSuffix(next.By, api.RollbackAuthor("", number))
 			all = append(all, preview.EarlierConfig{From: previous.At.Time, Until: next.At.Time, RolledBack: rolledBack, Open: func(ctx context.Context) (*preview.Configuration, error) {

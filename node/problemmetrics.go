@@ -48,7 +48,9 @@ type problemGauge struct {
 	firstReplies map[string]string
 }
 
-// observe implements metric.Float64Callback. It omits most of the cluster's notices, since there can be one per domain.
+// observe implements metric.Float64Callback. It reports the age in seconds of each problem of this node or of the
+// cluster, labeled with the first reply seen for it. It omits most of the cluster's notices, since there can be one per
+// domain.
 func (g *problemGauge) observe(_ context.Context, observer metric.Float64Observer) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()

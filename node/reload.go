@@ -186,7 +186,7 @@ func changedKeys(a, b *config.File) []string {
 	return diffFields(reflect.ValueOf(a).Elem(), reflect.ValueOf(b).Elem(), "")
 }
 
-// diffFields returns the YAML keys of the fields that differ between two structs, prefixed with above. It
+// diffFields returns the YAML keys of the fields that differ between two structs, each after prefix. It
 // descends one level into sections that are not reloadable as a whole.
 func diffFields(a, b reflect.Value, prefix string) []string {
 	var keys []string

@@ -33,7 +33,8 @@ const (
 var replyLine = regexp.MustCompile(`(?m)^< (\d{3}.*)$`)
 
 // runSampleSession tries a sample in a test session, which stores nothing. o must have one listener, and neither rate
-// limits nor greylisting. replies recognizes those of filters and policy services.
+// limits nor greylisting. replies recognizes the throttling replies of filters and policy services, which are not
+// failures of this node.
 func runSampleSession(ctx context.Context, o smtp.Options, replies *providers.Table, s readiness.Sample) readiness.SampleOutcome {
 	addr, err := netip.ParseAddr(s.IP)
 	if err != nil {

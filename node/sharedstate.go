@@ -83,7 +83,8 @@ func newTLSReportLedger(q *queue.Queue) tlsReportLedger {
 // tlsReportDayPrefix returns the key prefix of a day's counts.
 func tlsReportDayPrefix(day tlsrpt.Day) string { return fmt.Sprintf("tls-rpt/%d/", day) }
 
-// Publish implements tlsrpt.Ledger.
+// Publish implements tlsrpt.Ledger. It stores this process's counts for a domain and day in the replicated key-value
+// store, unless the day has too many entries. Errors are ignored.
 func (l tlsReportLedger) Publish(ctx context.Context, day tlsrpt.Day, domain string, counts tlsrpt.Counts) {
 	key := tlsReportDayPrefix(day) + domain + "/" + l.runID
 	if _, known := l.queue.GetEntry(key); !known && len(l.queue.ListEntries(tlsReportDayPrefix(day))) >= maxTLSReportEntriesPerDay {
@@ -99,18 +100,18 @@ func (l tlsReportLedger) Publish(ctx context.Context, day tlsrpt.Day, domain str
 // its name reports only its own counts.
 func (l tlsReportLedger) Collect(ctx context.Context, day tlsrpt.Day) (counts map[string]tlsrpt.Counts, complete bool) {
 	key := fmt.Sprintf("tls-rpt-by/%d", day)
-	if by, ok := l.queue.GetEntry(key); ok && by.Value != l.runID {
+	if reporter, ok := l.queue.GetEntry(key); ok && reporter.Value != l.runID {
 		return nil, true
 	}
 	localOnly := l.queue.SetEntry(ctx, key, l.runID, day.End().Add(tlsReportRetention)) != nil
-	if by, ok := l.queue.GetEntry(key); ok && by.Value != l.runID {
+	if reporter, ok := l.queue.GetEntry(key); ok && reporter.Value != l.runID {
 		return nil, true
 	}
 	counts = map[string]tlsrpt.Counts{}
 	for _, entry := range l.queue.ListEntries(tlsReportDayPrefix(day)) {
-		domain, node, _ := strings.Cut(strings.TrimPrefix(entry.Key, tlsReportDayPrefix(day)), "/")
+		domain, runID, _ := strings.Cut(strings.TrimPrefix(entry.Key, tlsReportDayPrefix(day)), "/")
 		var nodeCounts tlsrpt.Counts
-		if (!localOnly || node == l.runID) && decodeSharedValue(entry.Value, &nodeCounts) == nil {
+		if (!localOnly || runID == l.runID) && decodeSharedValue(entry.Value, &nodeCounts) == nil {
 			counts[domain] = counts[domain].Add(nodeCounts)
 		}
 	}

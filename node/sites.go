@@ -43,7 +43,8 @@ func (n *node) wireSites() {
 	})
 }
 
-// lookupSiteName implements admin.Sites.Lookup.
+// lookupSiteName implements admin.Sites.Lookup. It reports whether name is a next hop, which kind of setting has that
+// name, if any, and the next hops of the router or transport with that name.
 func (n *node) lookupSiteName(name string) (isHop bool, setting string, hosts []string) {
 	for router, keys := range n.delivery.Routes() {
 		for _, key := range keys {
@@ -98,8 +99,8 @@ func (l *destinationLister) listAll() []api.Site {
 	return sortSites(list)
 }
 
-// listNotable returns, sorted by key, the configured destinations, those with the given keys, and enough of the
-// troubled ones to include the limit worst. It examines no others in detail.
+// listNotable returns, sorted by key, the configured destinations, those with the given keys, and the failing ones with
+// the most waiting mail, until limit of these are problems. It examines no others in detail.
 func (l *destinationLister) listNotable(keys []string, limit int) (list []api.Site) {
 	type candidate struct {
 		site *site.Site

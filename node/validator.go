@@ -130,7 +130,7 @@ func (n *node) inspectConfig(f *config.File) reload.Findings {
 	return found
 }
 
-// emptyCertificates returns a fault for each empty file among the certificates and keys that a start needs.
+// emptyCertificates returns an error for each empty file among the certificates and keys that a start needs.
 func emptyCertificates(f *config.File) (configErrs strict.ConfigErrors) {
 	for _, n := range f.FileRefs() {
 		if !slices.Contains([]string{"tls.cert", "tls.key", "cluster.tls.ca", "cluster.tls.cert", "cluster.tls.key"}, n.Key) && !strings.HasPrefix(n.Key, "certificates[") {
@@ -154,7 +154,7 @@ func checkUserExists(f *config.File) error {
 	return nil
 }
 
-// checkUserPermitted returns a fault if this process cannot become the user of f.
+// checkUserPermitted returns an error if this process cannot become the user of f.
 func checkUserPermitted(f *config.File) strict.ConfigErrors {
 	runAs, err := runas.LookupUser(f.User)
 	if f.User == "" || err != nil || runAs.IsCurrent() || runAs.CheckPermitted() == nil {

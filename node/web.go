@@ -346,11 +346,11 @@ func (p *peerURLs) current() map[string]string {
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			next := map[string]string{}
-			for name, at := range p.byNode {
-				next[name] = at // an unresponsive node may return
+			for name, url := range p.byNode {
+				next[name] = url // an unresponsive node may return
 			}
-			for name, at := range found {
-				next[name] = cmp.Or(at, next[name])
+			for name, url := range found {
+				next[name] = cmp.Or(url, next[name])
 			}
 			p.byNode = next
 		}()
@@ -366,8 +366,9 @@ func callOthers[Q, A any](ctx context.Context, c *cluster.Node, method rpc.Metho
 	return rpc.Responses(method.CallAll(ctx, c.Call, c.LivePeers(), peerTimeout, q))
 }
 
-// hasAccessSince reports whether the administrator by, as the admin port names callers, has had access
-// continuously since the given time. Callers on the local socket need no grant.
+// hasAccessSince reports whether an administrator has had access continuously since the given time. administrator is a
+// caller as the admin port names it, such as "certificate NAME" or "token NAME". Callers on the local socket and
+// unrestricted members need no grant.
 func hasAccessSince(m control.Map, administrator string, since time.Time) bool {
 	kind, name, named := strings.Cut(administrator, " ")
 	if kind == "certificate" && m.Restricted(name) {

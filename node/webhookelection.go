@@ -24,8 +24,8 @@ type webhookElection struct {
 	isElected bool
 }
 
-// shouldPost reports whether this node posts webhooks: it leads the first shard, or substitutes for that
-// leader.
+// shouldPost reports whether this node posts webhooks: it leads the first shard, or substitutes for that leader. The
+// result of a substitute's election is cached for electionTTL.
 func (e *webhookElection) shouldPost() bool {
 	shards := e.node.Shards()
 	if len(shards) == 0 {

@@ -82,6 +82,7 @@ var numericEnvMax = map[string]int{
 func (s envSettings) unsetInvalidNumbers() {
 	for _, name := range slices.Sorted(maps.Keys(numericEnvMax)) {
 		v := strings.TrimSpace(s.getenv(name))
+		// A limit may be 0 or negative.
 		if n, err := strconv.Atoi(v); v != "" && (err != nil || (n < 1 && !strings.HasSuffix(name, "_LIMIT")) || n > numericEnvMax[name]) {
 			s.warn(fmt.Sprintf("%s=%s: expected a number between 1 and %d; ignoring it", name, v, numericEnvMax[name]))
 			_ = os.Unsetenv(name)
@@ -191,8 +192,8 @@ func (s envSettings) addEndpointSchemes() {
 	}
 }
 
-// applyInsecure gives a signal's endpoint the scheme that its INSECURE variable asks for. The exporters ignore
-// that variable if the scheme is http or https, so they would drop TLS despite INSECURE=false.
+// applyInsecure sets a signal's endpoint in the environment, with the scheme that its INSECURE variable asks for. The
+// exporters ignore that variable if the scheme is http or https, so they would drop TLS despite INSECURE=false.
 func (s envSettings) applyInsecure(signal string, p protocol) {
 	_, insecure := s.exporterSetting(signal, "INSECURE")
 	name, _ := s.exporterSetting(signal, "ENDPOINT")

@@ -90,7 +90,8 @@ func (l *lineWriter) enqueue(priority string, p []byte) {
 	}
 }
 
-// enqueueLocked is enqueue for callers that hold l.mu.
+// enqueueLocked buffers the line p, preceded by priority, and schedules a write. If the buffer is full, it drops and
+// counts the line when the writer has stalled, too many buffers are waiting, or the line is too long.
 func (l *lineWriter) enqueueLocked(priority string, p []byte) {
 	if len(l.current)+len(p) > maxBufferedBytes {
 		stalled := !l.writingSince.IsZero() && time.Since(l.writingSince) >= stallTimeout

@@ -20,10 +20,10 @@ func newLog(o Options) (*slog.Logger, *lineWriter, error) {
 	if o.LogTo != nil {
 		out = o.LogTo
 	}
-	to := newLineWriter(out)
-	to.journal = o.LogPriorityPrefix || (o.LogTo == nil && isJournalStream(os.Stderr, os.Getenv))
+	writer := newLineWriter(out)
+	writer.journal = o.LogPriorityPrefix || (o.LogTo == nil && isJournalStream(os.Stderr, os.Getenv))
 	if o.LogTo != nil {
-		to.onError = func(err error) {
+		writer.onError = func(err error) {
 			fmt.Fprintln(os.Stderr, "quorumta: cannot write the log, so log lines are being lost:", err)
 		}
 	}
@@ -31,22 +31,22 @@ func newLog(o Options) (*slog.Logger, *lineWriter, error) {
 	var h slog.Handler
 	switch {
 	case o.LogHandler != nil:
-		h = o.LogHandler(to.WriteLevel, options)
+		h = o.LogHandler(writer.WriteLevel, options)
 	case o.LogFormat == "" || o.LogFormat == "json":
-		h = newJSONHandler(to, o.LogLevel)
+		h = newJSONHandler(writer, o.LogLevel)
 	case o.LogFormat == "text":
-		h = slog.NewTextHandler(to, options)
+		h = slog.NewTextHandler(writer, options)
 	default:
 		return nil, nil, fmt.Errorf("unknown log format %q: use json or text", o.LogFormat)
 	}
-	log := slog.New(handler{Handler: h, startFlush: to.StartFlush, usedKeys: []string{slog.TimeKey, slog.LevelKey, slog.MessageKey, traceKey, spanKey}})
+	log := slog.New(handler{Handler: h, startFlush: writer.StartFlush, usedKeys: []string{slog.TimeKey, slog.LevelKey, slog.MessageKey, traceKey, spanKey}})
 	if o.Node != "" {
 		log = log.With("node", o.Node)
 	}
-	to.onDropped = func(n int64) {
+	writer.onDropped = func(n int64) {
 		log.Warn("log lines were dropped because the log destination was too slow or unavailable", "dropped", n)
 	}
-	return log, to, nil
+	return log, writer, nil
 }
 
 // The log keys for the current trace and span.
@@ -77,8 +77,8 @@ func (h handler) Handle(ctx context.Context, r slog.Record) error {
 
 // renameDuplicateKeys returns r with unique keys, because most JSON parsers keep only one of two equal keys.
 func (h handler) renameDuplicateKeys(r slog.Record) slog.Record {
-	var own [16]string
-	keys := own[:0]
+	var keyBuffer [16]string
+	keys := keyBuffer[:0]
 	duplicate := false
 	r.Attrs(func(a slog.Attr) bool {
 		duplicate = duplicate || slices.Contains(h.usedKeys, a.Key) || slices.Contains(keys, a.Key)

@@ -70,6 +70,7 @@ func appendPlain(line []byte, a slog.Attr) ([]byte, bool) {
 	}
 	line = append(append(append(line, `,"`...), a.Key...), `":`...)
 	kind := a.Value.Kind()
+	// keyType is 0 for keys with string values.
 	wanted := keyType(a.Key)
 	switch {
 	case wanted == 0 && kind == slog.KindString && !needsEscape(a.Value.String()):

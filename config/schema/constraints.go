@@ -94,6 +94,7 @@ func (k *Key) readConstraints() {
 	}
 }
 
+// readBound returns the number, duration or size in a tag, or nil if the tag is absent. It panics for other types.
 func (k *Key) readBound(tag string) *float64 {
 	if k.tag(tag) == "" {
 		return nil
@@ -112,6 +113,8 @@ func toFloat(x reflect.Value) float64 {
 	return x.Float()
 }
 
+// isMissing reports whether the key is required and its value x is unset. An empty list or map counts as unset, unless
+// the required tag is "present".
 func (k *Key) isMissing(x reflect.Value) bool {
 	if !k.required {
 		return false
@@ -155,6 +158,7 @@ func (c constraints) inRange(n float64) bool {
 	return (c.minimum == nil || n >= *c.minimum) && (c.exclusiveMinimum == nil || n > *c.exclusiveMinimum) && (c.maximum == nil || n <= *c.maximum)
 }
 
+// rangeViolation returns the violation for a value at path that is outside the key's range.
 func (k *Key) rangeViolation(path, section string) Violation {
 	name := k.FullName()
 	if k.isInEntry() {
@@ -173,11 +177,11 @@ func (k *Key) rangeViolation(path, section string) Violation {
 // has no range.
 func (k *Key) describeRange(quote string) string {
 	bound := func(tag string) string { return quote + k.tag(tag) + quote }
-	closed := k.minimum != nil && k.maximum != nil
+	hasBothBounds := k.minimum != nil && k.maximum != nil
 	switch {
-	case closed && k.field.Type.Kind() == reflect.Int && *k.maximum == *k.minimum+1:
+	case hasBothBounds && k.field.Type.Kind() == reflect.Int && *k.maximum == *k.minimum+1:
 		return "must be " + bound("min") + " or " + bound("max")
-	case closed:
+	case hasBothBounds:
 		return "must be between " + bound("min") + " and " + bound("max")
 	case k.exclusiveMinimum != nil && k.maximum != nil:
 		return "must be greater than " + bound("above") + " and at most " + bound("max")

@@ -129,10 +129,12 @@ func valueSchema(k *Key, typ reflect.Type) *jsonSchema {
 	return anyOf(enumSchema(k.Choices), variable)
 }
 
-// numberSchema returns the schema of a number in the range of k. In quotes, it only has to match pattern.
+// numberSchema returns the JSON schema of a number in the range of k. kind is its JSON type. A number in quotes only
+// has to match pattern, and a variable reference is allowed too.
 func numberSchema(k *Key, kind, pattern string) *jsonSchema {
 	inRange := &jsonSchema{Type: []string{kind, "string"}, Pattern: pattern, Minimum: k.minimum, ExclusiveMinimum: k.exclusiveMinimum, Maximum: k.maximum}
 	s := anyOf(inRange, definitionRef("variable"))
+	// 0 means unset, so it is valid although it is outside the range.
 	if k.zeroIsUnset && k.field.Type.Kind() != reflect.Slice && !k.inRange(0) {
 		s.AnyOf = append(s.AnyOf, enumSchema([]string{"0"}))
 	}

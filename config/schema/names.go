@@ -74,6 +74,7 @@ func (s *Schema) rename(n *yaml.Node, path string, newName func(*Key) string, se
 	return &copied
 }
 
+// hasKey reports whether a YAML mapping has a key with this name.
 func hasKey(mapping *yaml.Node, name string) bool {
 	for i := 0; i < len(mapping.Content); i += 2 {
 		if mapping.Content[i].Value == name {

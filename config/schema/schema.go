@@ -122,7 +122,7 @@ func (s *Schema) declareKeys(section *Key) {
 	}
 }
 
-// readBehaviorTags reads the tags that say how the program treats the key.
+// readBehaviorTags reads the tags that say how the program treats the key. It panics if a tag is invalid.
 func (k *Key) readBehaviorTags() {
 	k.LegacyName = k.tag("legacy")
 	k.Choices = strings.Fields(k.tag("choices"))
@@ -140,6 +140,7 @@ func (k *Key) readBehaviorTags() {
 	if k.tag("apply") != "" && !topLevel && (!k.parent.isGroup() || k.parent.parent.parent != nil) {
 		k.panicInvalid("a reload compares only top-level keys and the keys of top-level groups")
 	}
+	// The path tag is a PathKind followed by flags.
 	for i, word := range strings.Fields(k.tag("path")) {
 		flag := map[string]*bool{"secret": &k.PathUse.Secret, "own": &k.PathUse.IsNodeIdentity, "table": &k.PathUse.Table, "per_domain": &k.PathUse.PerDomain}[word]
 		switch {
@@ -153,8 +154,10 @@ func (k *Key) readBehaviorTags() {
 	}
 }
 
-// readDocumentation reads the tags that describe the key, and derives its form from the type.
+// readDocumentation reads the tags that describe the key, and derives its form from the type. It inserts the allowed
+// range after the first sentence of the description, and panics if the doc tag is missing.
 func (k *Key) readDocumentation() {
+	// A struct tag cannot contain a backquote, so ~ stands for one.
 	markdown := func(tag string) string { return strings.ReplaceAll(k.tag(tag), "~", "`") }
 	k.Description = markdown("doc")
 	k.Type = cmp.Or(markdown("type"), k.impliedType())

@@ -31,6 +31,7 @@ func (v Value) IsPath() bool {
 		return false
 	}
 	if v.Key.PathUse.Kind == Program {
+		// Only the first word of a command names the program.
 		return strings.HasSuffix(v.Path, "[0]") && filepath.IsAbs(v.Text) && !strings.Contains(v.Text, "${")
 	}
 	section, ok := v.section.Addr().Interface().(mixedPaths)

@@ -101,21 +101,21 @@ func (c *snapshotBuilder) relativePath(path string) string {
 }
 
 // addFileRef adds or excludes the files that one setting names.
-func (c *snapshotBuilder) addFileRef(n config.FileRef) {
-	name := c.relativePath(n.Path)
+func (c *snapshotBuilder) addFileRef(ref config.FileRef) {
+	name := c.relativePath(ref.Path)
 	switch {
-	case n.Key == "encryption.key_file":
+	case ref.Key == "encryption.key_file":
 		c.excluded[name] = "encryption keys are never backed up"
 		return
-	case n.IsNodeIdentity, n.Key == "include", n.Kind != schema.File && n.Kind != schema.Directory:
+	case ref.IsNodeIdentity, ref.Key == "include", ref.Kind != schema.File && ref.Kind != schema.Directory:
 		return
 	case filepath.IsAbs(name):
 		c.excluded[name] = "outside the configuration directory"
 		return
-	case n.Kind == schema.Directory && !IsReservedPath(c.File.Path(), name):
+	case ref.Kind == schema.Directory && !IsReservedPath(c.File.Path(), name):
 		c.out.Dirs = append(c.out.Dirs, name)
 	}
-	paths, err := n.Files()
+	paths, err := ref.Files()
 	if err != nil {
 		c.excluded[name] = err.Error()
 	}
@@ -123,14 +123,14 @@ func (c *snapshotBuilder) addFileRef(n config.FileRef) {
 		if IsReservedPath(c.File.Path(), c.relativePath(path)) || strings.HasPrefix(path, c.File.DataDir+"/") {
 			continue
 		}
-		if err := c.addFile(n, path); err != nil {
+		if err := c.addFile(ref, path); err != nil {
 			c.excluded[c.relativePath(path)] = err.Error()
 		}
 	}
 }
 
 // addFile adds a file unless the stored version has it. An error is the reason for leaving it out.
-func (c *snapshotBuilder) addFile(n config.FileRef, path string) error {
+func (c *snapshotBuilder) addFile(ref config.FileRef, path string) error {
 	name := c.relativePath(path)
 	stored, versioned := c.manifest.Find(name)
 	if versioned && c.hasSum(path, stored.Sum) {
@@ -140,7 +140,7 @@ func (c *snapshotBuilder) addFile(n config.FileRef, path string) error {
 	switch {
 	case err != nil:
 		return err
-	case n.Pushed && c.HasStoredVersion && c.Members > 1:
+	case ref.Pushed && c.HasStoredVersion && c.Members > 1:
 		return errors.New("an edit that has not been applied; the backup has the cluster's version")
 	case c.totalBytes+info.Size() > maxSnapshotBytes:
 		return errors.New("too large")
@@ -149,8 +149,9 @@ func (c *snapshotBuilder) addFile(n config.FileRef, path string) error {
 	if err != nil {
 		return err
 	}
-	switch sensitivity := c.classify(n, path, content); {
+	switch sensitivity := c.classify(ref, path, content); {
 	case sensitivity == sensitivityIdentity:
+		// The reason is empty because a restore does not miss the file.
 		c.excluded[name] = ""
 	case sensitivity == sensitivitySecret && !c.WithSecrets && versioned:
 		return errors.New("the backup has an older version of this " + secretReason)
@@ -174,19 +175,20 @@ func (c *snapshotBuilder) hasSum(path, want string) bool {
 	return err == nil && sum == want
 }
 
-// addSettings adds the configuration, without the secrets that are written in it unless they are wanted.
+// addSettings adds the text of the configuration to the snapshot. Unless c.WithSecrets is set, it redacts the inline
+// secrets, and lists those that the stored version cannot supply in c.excluded.
 func (c *snapshotBuilder) addSettings() error {
 	c.out.Text = string(c.Text)
-	pending := map[string]bool{}
+	unredacted := map[string]bool{}
 	keys := config.Schema()
 	for _, s := range c.File.InlineSecrets() {
 		section := strings.FieldsFunc(s.Key, func(r rune) bool { return r == '.' || r == '[' })[0]
-		pending[withoutFirstIndexes(s.Key)] = true
+		unredacted[withoutFirstIndexes(s.Key)] = true
 		if !c.WithSecrets && (!c.HasStoredVersion || (keys.IsNodeSpecific(section) && !c.File.SharesSection(section))) {
 			c.excluded[s.Key] = secretReason
 		}
 	}
-	if c.WithSecrets || len(pending) == 0 {
+	if c.WithSecrets || len(unredacted) == 0 {
 		return nil
 	}
 	root, err := parseMapping(c.Text)
@@ -195,13 +197,13 @@ func (c *snapshotBuilder) addSettings() error {
 	}
 	visitScalars(root, "", func(path string, value *yaml.Node) {
 		path = withoutFirstIndexes(path)
-		if pending[path] {
+		if unredacted[path] {
 			value.SetString(RedactedSecret)
-			delete(pending, path)
+			delete(unredacted, path)
 		}
 	})
-	if len(pending) > 0 {
-		return fmt.Errorf("cannot remove the secrets in %s; --with-secrets includes them", slices.Sorted(maps.Keys(pending)))
+	if len(unredacted) > 0 {
+		return fmt.Errorf("cannot remove the secrets in %s; --with-secrets includes them", slices.Sorted(maps.Keys(unredacted)))
 	}
 	text, err := config.MarshalYAML(root)
 	c.out.Text = string(text)

@@ -134,6 +134,7 @@ func differingParts(a, b *io.SectionReader) (partA, partB *io.SectionReader, err
 		return err == nil && bytes.Equal(blockA, blockB)
 	}
 	shorter := min(a.Size(), b.Size())
+	// head and tail are the lengths of the common start and end, in whole lines.
 	var head, tail int64
 	for at := int64(0); at+blockBytes < shorter && isCommon(at, at); at += blockBytes {
 		if i := bytes.LastIndexByte(blockA, '\n'); i >= 0 {

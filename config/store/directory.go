@@ -160,51 +160,52 @@ func (d *Directory) Close() error { return d.root.Close() }
 // localAdvice says how to keep a file out of a push.
 const localAdvice = "use an absolute path for a file that is installed on each node"
 
-// addFileRef adds the files that one setting refers to.
-func (d *Directory) addFileRef(n config.FileRef) error {
-	if !n.IsPushable() {
-		if !n.NodeSpecific && n.Key != "include" && (n.Kind == schema.File || n.Kind == schema.Directory) && strings.HasPrefix(n.Path, d.path+"/") {
-			reason := n.Key + " names it by an absolute path"
-			if !filepath.IsAbs(n.ConfiguredPath) {
+// addFileRef adds the files that one setting refers to. It adds a note for those that are not pushed, and fails if a
+// required file is missing or outside the directory.
+func (d *Directory) addFileRef(ref config.FileRef) error {
+	if !ref.IsPushable() {
+		if !ref.NodeSpecific && ref.Key != "include" && (ref.Kind == schema.File || ref.Kind == schema.Directory) && strings.HasPrefix(ref.Path, d.path+"/") {
+			reason := ref.Key + " names it by an absolute path"
+			if !filepath.IsAbs(ref.ConfiguredPath) {
 				reason = "it belongs to this node's own certificate, which you must renew on each node"
 			}
-			d.addNote("%s is not pushed, because %s.", n.Path, reason)
+			d.addNote("%s is not pushed, because %s.", ref.Path, reason)
 		}
 		return nil
 	}
-	name := filepath.Clean(n.ConfiguredPath)
+	name := filepath.Clean(ref.ConfiguredPath)
 	if _, ok := d.edited[name]; ok {
-		return d.addFile(n, name)
+		return d.addFile(ref, name)
 	}
-	d.preferPushed(n, name)
+	d.preferPushed(ref, name)
 	_, err := d.root.Stat(d.sourcePath(name))
 	switch missing := errors.Is(err, fs.ErrNotExist); {
-	case n.NodeSpecific && (missing || !filepath.IsLocal(name)):
-		d.addNote("%s (%s) is not in the directory, so each node uses its own.", name, n.Key)
+	case ref.NodeSpecific && (missing || !filepath.IsLocal(name)):
+		d.addNote("%s (%s) is not in the directory, so each node uses its own.", name, ref.Key)
 		return nil
 	case !filepath.IsLocal(name):
-		return fmt.Errorf("%s is outside the directory; move it there, or %s", n.ConfiguredPath, localAdvice)
-	case missing && n.Optional:
-		d.addNote("%s (%s) is not in the directory, so no node will have it.", name, n.Key)
+		return fmt.Errorf("%s is outside the directory; move it there, or %s", ref.ConfiguredPath, localAdvice)
+	case missing && ref.Optional:
+		d.addNote("%s (%s) is not in the directory, so no node will have it.", name, ref.Key)
 		return nil
-	case missing && d.isLoginTable(n):
+	case missing && d.isLoginTable(ref):
 		return fmt.Errorf("%s is not in the directory; add it, or %s. For a new login backend, quorumta user add creates the password file", name, localAdvice)
 	case missing:
 		return fmt.Errorf("%s is not in the directory; add it, or %s", name, localAdvice)
 	case err != nil:
 		return unreadableFileError(name, err)
-	case n.Kind == schema.File:
-		return d.addFile(n, name)
+	case ref.Kind == schema.File:
+		return d.addFile(ref, name)
 	}
 	if name != "." {
 		d.dirs = append(d.dirs, name)
 	}
-	names, err := d.matchingFiles(n, name)
+	names, err := d.matchingFiles(ref, name)
 	for _, name := range names {
-		err = errors.Join(err, d.addFile(n, name))
+		err = errors.Join(err, d.addFile(ref, name))
 	}
-	if len(names) == 0 && err == nil && n.Pattern != "" {
-		d.addNote("No file matches %s (%s).", path.Join(name, n.Pattern), n.Key)
+	if len(names) == 0 && err == nil && ref.Pattern != "" {
+		d.addNote("No file matches %s (%s).", path.Join(name, ref.Pattern), ref.Key)
 	}
 	return err
 }
@@ -242,11 +243,12 @@ func (d *Directory) matchingFiles(n config.FileRef, dir string) (names []string,
 		n.Pattern = "" // the computed part may contain slashes
 	}
 	found, err := n.Files()
-	flat := strings.NewReplacer("/", "\x00")
+	// Hiding the slashes from path.Match lets * match across directories.
+	hideSlashes := strings.NewReplacer("/", "\x00")
 	for _, file := range found {
 		name := strings.TrimPrefix(file, strings.TrimSuffix(d.path, "/")+"/")
 		parts := strings.Split(name, "/")
-		matches, _ := path.Match(flat.Replace(pattern), flat.Replace(strings.TrimPrefix(file, n.Path+"/")))
+		matches, _ := path.Match(hideSlashes.Replace(pattern), hideSlashes.Replace(strings.TrimPrefix(file, n.Path+"/")))
 		if (pattern != "" && !matches) || IsReservedPath(d.config.Path(), name) || slices.Contains(parts, ".git") {
 			continue
 		}
@@ -287,20 +289,21 @@ func (d *Directory) isKey(name string) bool {
 	return path.Ext(name) == ".key" || bytes.Contains(text, []byte(privateKeyMarker))
 }
 
-// addFile adds one of the files that n refers to.
+// addFile adds one of the files that n refers to. The key of a node or of the cluster's CA is never added: that is an
+// error if n names the file itself, and otherwise a note.
 func (d *Directory) addFile(n config.FileRef, name string) error {
 	text, size, err := d.readHead(name)
 	if err != nil {
 		return err
 	}
-	if own := d.identityKeys.includes(filepath.Join(d.path, name), text); own && n.Kind == schema.File {
+	if isIdentityKey := d.identityKeys.includes(filepath.Join(d.path, name), text); isIdentityKey && n.Kind == schema.File {
 		return fmt.Errorf("%s is the key of a node or of the cluster's CA, which is never pushed; %s", name, localAdvice)
-	} else if own {
+	} else if isIdentityKey {
 		d.addNote("%s is left out, because it is the key of a node or of the cluster's CA.", name)
 		return nil
 	}
-	f := d.files[name]
-	d.files[name] = File{Path: name, Size: size, Secret: f.Secret || d.secretTables.isSecretFile(n, name, text), Overrides: f.Overrides || n.NodeSpecific}
+	existing := d.files[name]
+	d.files[name] = File{Path: name, Size: size, Secret: existing.Secret || d.secretTables.isSecretFile(n, name, text), Overrides: existing.Overrides || n.NodeSpecific}
 	return nil
 }
 

@@ -46,13 +46,13 @@ type installation struct {
 	// previous is the state before the switch, or nil, and incoming the state during it.
 	previous *config.DirectoryState
 	incoming config.DirectoryState
-	// setID is the ID of the files to unpack, and manifest their list. If set is "", the directory's files stay.
+	// setID is the ID of the files to unpack, and manifest their list. If setID is "", the directory's files stay.
 	setID    string
 	manifest *Manifest
-	// oldText is the content of the configuration file, and current its shared part. after replaces it.
+	// oldText is the content of the configuration file, and current its shared part. newText replaces it.
 	oldText, newText []byte
 	current          config.Part
-	// old and next are decoded from before and after. old is nil if the file is invalid.
+	// old and next are decoded from oldText and newText. old is nil if the file is invalid.
 	old, next *config.File
 	// loadFailed is set if the node could not load the version.
 	loadFailed bool
@@ -104,31 +104,32 @@ func (c *WorkingCopy) Install(v InstallOptions) error {
 	return nil
 }
 
-// commit performs steps 1 and 2, and undoes them if the node cannot load the version.
+// commit records the incoming state, saves a copy of edited settings, replaces the configuration file and reloads the
+// node if necessary. If the node cannot load the version, commit restores the file and the previous state.
 func (in *installation) commit() error {
-	recorded := len(in.incoming.Changed) > 0 && !reflect.DeepEqual(&in.incoming, in.previous)
-	if recorded {
+	stateChanged := len(in.incoming.Changed) > 0 && !reflect.DeepEqual(&in.incoming, in.previous)
+	if stateChanged {
 		if err := in.writeState(&in.incoming); err != nil {
 			return err
 		}
 	}
-	saved, err := in.saveSettings()
+	savedPath, err := in.saveSettings()
 	if err == nil {
 		err = in.replaceSettings(in.oldText, in.newText)
 	}
-	if err == nil && (recorded || in.RunningDigest != in.Shared.Digest || in.current.Digest != in.Shared.Digest) {
+	if err == nil && (stateChanged || in.RunningDigest != in.Shared.Digest || in.current.Digest != in.Shared.Digest) {
 		err = in.reload()
 		if err != nil {
 			in.loadFailed = true
-			if failure := in.replaceSettings(in.newText, in.oldText); failure != nil {
-				return errors.Join(err, failure)
+			if restoreErr := in.replaceSettings(in.newText, in.oldText); restoreErr != nil {
+				return errors.Join(err, restoreErr)
 			}
-			if saved != "" { // the edit is back in its place
-				err = errors.Join(err, in.withConfinedDir(func(t confinedDir) error { return t.Remove(saved) }))
+			if savedPath != "" { // the edit is back in its place
+				err = errors.Join(err, in.withConfinedDir(func(t confinedDir) error { return t.Remove(savedPath) }))
 			}
 		}
 	}
-	if err != nil && recorded {
+	if err != nil && stateChanged {
 		return errors.Join(err, in.writeState(in.previous))
 	}
 	return err

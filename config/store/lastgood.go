@@ -34,14 +34,14 @@ func (s LastGood) CopiesDir() string { return s.copiesDir }
 // ReadSettings returns the stored settings. It refuses those of an account that could not replace the configuration file
 // itself, because they choose the user and the commands of a node that root starts.
 func (s LastGood) ReadSettings() ([]byte, error) {
-	top := filepath.Dir(filepath.Dir(s.settingsPath))
-	var ownStat, dir syscall.Stat_t
-	if err := errors.Join(syscall.Stat(top, &ownStat), syscall.Stat(filepath.Dir(top), &dir)); err != nil {
+	storeDir := filepath.Dir(filepath.Dir(s.settingsPath))
+	var storeStat, parentStat syscall.Stat_t
+	if err := errors.Join(syscall.Stat(storeDir, &storeStat), syscall.Stat(filepath.Dir(storeDir), &parentStat)); err != nil {
 		return nil, err
 	}
-	groupWrites := dir.Mode&(syscall.S_IWGRP|syscall.S_ISVTX) == syscall.S_IWGRP && ownStat.Gid == dir.Gid
-	if ownStat.Uid != 0 && ownStat.Uid != dir.Uid && !groupWrites {
-		return nil, fmt.Errorf("%s belongs to an account that cannot write the configuration", top)
+	groupCanReplace := parentStat.Mode&(syscall.S_IWGRP|syscall.S_ISVTX) == syscall.S_IWGRP && storeStat.Gid == parentStat.Gid
+	if storeStat.Uid != 0 && storeStat.Uid != parentStat.Uid && !groupCanReplace {
+		return nil, fmt.Errorf("%s belongs to an account that cannot write the configuration", storeDir)
 	}
 	return os.ReadFile(s.settingsPath)
 }

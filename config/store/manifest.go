@@ -66,7 +66,8 @@ func ParseManifest(text []byte) (*Manifest, error) {
 	return m, m.validate()
 }
 
-// validate checks the limits, and that every path stays within the set's directory.
+// validate checks the checksum key, the limits, that the files are sorted by path, and that every path stays within the
+// set's directory.
 func (m *Manifest) validate() error {
 	if len(m.Key) != keyBytes {
 		return errors.New("the list of the configuration's files has no valid checksum key")

@@ -57,8 +57,8 @@ func readIdentityKeys(f *config.File) (keys identityKeys) {
 	return keys
 }
 
-// includes reports whether the file at path, which begins with text, is such a key. init writes each of them next
-// to a certificate of the cluster.
+// includes reports whether the file at path, which begins with text, is the key of a node, of the cluster's CA or for
+// encryption at rest. A key of another node is recognized by the cluster certificate that init writes next to it.
 func (id identityKeys) includes(path string, text []byte) bool {
 	if slices.ContainsFunc(id, func(key []byte) bool { return bytes.Equal(key, text) }) || filepath.Base(path) == "ca.key" {
 		return true
@@ -94,17 +94,18 @@ func (m *Manifest) RejectKeysOf(f *config.File) error {
 // that may have secrets although the schema cannot tell: by their name, or because a hidden value reads them.
 type secretTables []string
 
-// findSecretTables returns the secrecy of a configuration's files.
+// findSecretTables returns the key path prefixes of the lookup tables that may hold secrets, because their name
+// suggests it or a hidden value reads them.
 func findSecretTables(f *config.File) (tables secretTables) {
-	var hidden []string
+	var hiddenValues []string
 	schema.Visit(config.Schema(), f, func(v schema.Value) {
 		if v.Key.Display == schema.DisplayHidden || v.Key.Secret != "" || config.NamesSecret(v.Text) || strings.HasPrefix(v.Path, "logins[") {
-			hidden = append(hidden, v.Text)
+			hiddenValues = append(hiddenValues, v.Text)
 		}
 	})
 	for i, l := range f.Lookups {
-		reads := func(text string) bool { return strings.Contains(text, "lookups") && strings.Contains(text, l.Name) }
-		if config.NamesSecret(l.Name) || slices.ContainsFunc(hidden, reads) {
+		readsTable := func(text string) bool { return strings.Contains(text, "lookups") && strings.Contains(text, l.Name) }
+		if config.NamesSecret(l.Name) || slices.ContainsFunc(hiddenValues, readsTable) {
 			tables = append(tables, fmt.Sprintf("lookups[%d].", i))
 		}
 	}

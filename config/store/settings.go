@@ -42,8 +42,8 @@ func (in *installation) planSettings() (err error) {
 	return err
 }
 
-// keepFormatting makes the replacement a patched copy of the current file, whose decoded content is text, if that
-// yields the same configuration.
+// keepFormatting sets in.newText to a patched copy of the current file, which preserves its comments and layout, if
+// that yields the same configuration. text is the decoded content of that file.
 func (in *installation) keepFormatting(text []byte) {
 	switch {
 	case in.current.Digest == in.Shared.Digest && (in.SettingsOnly || in.current.FileSetID == ""):
@@ -68,21 +68,21 @@ func (in *installation) planNewID(text []byte) (err error) {
 }
 
 // saveSettings saves the configuration file if the version replaces an edit in it. It returns the path of the copy
-// among the saved edits, or "".
+// among the saved edits, or "". A file that is no known version is also copied next to itself, with PreviousSuffix.
 func (in *installation) saveSettings() (saved string, err error) {
 	if in.KeepEdits {
 		return "", nil
 	}
-	known := in.current.Digest != "" && slices.Contains([]string{in.Shared.Digest, in.AppliedDigest, in.incoming.Digest}, in.current.Digest)
-	if !known {
+	isKnownVersion := in.current.Digest != "" && slices.Contains([]string{in.Shared.Digest, in.AppliedDigest, in.incoming.Digest}, in.current.Digest)
+	if !isKnownVersion {
 		if err := WriteWithPermissionsOf(in.path, in.path+PreviousSuffix, in.oldText); err != nil {
 			return "", fmt.Errorf("cannot save a copy of the previous configuration file: %w", err)
 		}
 	}
 	// The file that a node runs before its first version is no edit of anything.
 	initial := in.previous == nil && in.AppliedDigest == "" && (in.Reload == nil || in.current.Digest == in.RunningDigest)
-	lost := !known && !initial && in.current.SettingsDigest != in.Shared.SettingsDigest
-	if in.SettingsOnly || (!lost && !in.dropsComments()) {
+	losesEdit := !isKnownVersion && !initial && in.current.SettingsDigest != in.Shared.SettingsDigest
+	if in.SettingsOnly || (!losesEdit && !in.dropsComments()) {
 		return "", nil
 	}
 	defer in.notifyStep()

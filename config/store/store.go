@@ -189,8 +189,8 @@ func strayEntries(root *os.Root, id string, m *Manifest) (names []string) {
 		if err != nil || name == id {
 			return nil // the files of an unreadable directory are found to be missing
 		}
-		inside := strings.TrimPrefix(name, id+"/")
-		if _, listed := m.Find(inside); (e.IsDir() && !dirs[inside]) || (!e.IsDir() && !(listed && e.Type().IsRegular())) {
+		relativePath := strings.TrimPrefix(name, id+"/")
+		if _, listed := m.Find(relativePath); (e.IsDir() && !dirs[relativePath]) || (!e.IsDir() && !(listed && e.Type().IsRegular())) {
 			names = append(names, name)
 		}
 		return nil
@@ -222,7 +222,8 @@ func (s *FileSets) copiesLocked(root *os.Root, except string) map[string][]store
 	return all
 }
 
-// isIntactLocked reports whether a file exists with the right content, and nobody else can access it.
+// isIntactLocked reports whether a file exists with the right content, and nobody else can access it. It caches a
+// successful checksum comparison in s.verified.
 func (s *FileSets) isIntactLocked(root *os.Root, l storedFile) bool {
 	info, err := root.Lstat(l.storePath())
 	if err != nil || !info.Mode().IsRegular() || info.Size() != l.file.Size || info.Mode().Perm()&^fileMode != 0 {

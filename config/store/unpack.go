@@ -25,18 +25,19 @@ const (
 	maxDisplaceAttempts = 3
 )
 
-// planFiles selects the set to unpack and the files that it changes.
+// planFiles selects the file set to unpack and the files that it changes, and stores them in in.setID, in.manifest and
+// in.incoming. Before the first set is unpacked, it also stores the current files for a rollback.
 func (in *installation) planFiles() (err error) {
 	if in.SettingsOnly {
 		return nil
 	}
-	s := &in.incoming
+	state := &in.incoming
 	if in.previous != nil {
-		*s = *in.previous
+		*state = *in.previous
 	}
 	in.setID = in.previous.FileSetID(in.Shared.Digest, in.Shared.FileSetID)
 	sets := map[string]string{}
-	maps.Copy(sets, s.Incoming)
+	maps.Copy(sets, state.Incoming)
 	if _, err := in.store.Manifest(in.current.FileSetID); err == nil && in.previous == nil && in.current.FileSetID != "" {
 		sets[in.current.FileSetID] = in.current.FileSetID // an earlier release has switched to it without unpacking it
 	}
@@ -46,29 +47,29 @@ func (in *installation) planFiles() (err error) {
 		return err
 	}
 	if in.setID == "" {
-		s.Changed = nil
+		state.Changed = nil
 		return nil
 	}
-	if s.UnpackedSetID == "" && len(sets) == 0 && in.RunningDigest != "" && in.old != nil {
+	if state.UnpackedSetID == "" && len(sets) == 0 && in.RunningDigest != "" && in.old != nil {
 		if err := in.withConfinedDir(in.storeOriginals); err != nil {
 			return fmt.Errorf("cannot keep the current files for a rollback: %w", err)
 		}
 	}
 	sets[in.Shared.FileSetID] = in.setID
-	s.Incoming = sets
-	base, err := in.store.Manifest(s.UnpackedSetID)
+	state.Incoming = sets
+	base, err := in.store.Manifest(state.UnpackedSetID)
 	if err != nil {
 		base = &Manifest{} // every file that differs then counts as an edit
 	}
-	changed := slices.Clone(s.Changed)
+	changed := slices.Clone(state.Changed)
 	for _, m := range in.knownSets() {
 		changed = append(changed, ChangedFiles(base, m)...)
 	}
-	if in.DiscardEdits || s.UnpackedSetID == "" {
+	if in.DiscardEdits || state.UnpackedSetID == "" {
 		changed = slices.Concat(changed, ChangedFiles(&Manifest{}, in.manifest), ReferencedFiles(in.next))
 	}
 	slices.Sort(changed)
-	s.Changed = slices.Compact(changed)
+	state.Changed = slices.Compact(changed)
 	return nil
 }
 
@@ -169,6 +170,7 @@ func (in *installation) isUsedLocally(name string) bool {
 func (in *installation) installFile(t confinedDir, file File) error {
 	mode := fs.FileMode(privateMode)
 	if info, err := t.Lstat(file.Path); err == nil && info.Mode().IsRegular() && !file.Secret {
+		// Keep the read permissions of the group and of others.
 		mode |= info.Mode().Perm() & 0o044
 	}
 	content, err := in.store.Open(in.setID, file.Path)
@@ -179,6 +181,7 @@ func (in *installation) installFile(t confinedDir, file File) error {
 		return err
 	}
 	defer in.notifyStep()
+	// Another process may create the file again after it has been moved aside.
 	for attempt := 1; ; attempt++ {
 		if err := in.moveAside(t, file.Path); err != nil {
 			return err

@@ -112,32 +112,33 @@ func (c *WorkingCopy) notifyStep() {
 	}
 }
 
-// hasContent reports whether the file at the relative path location has the content that m gives to name.
+// hasContent reports whether the file at the relative path location has the content that m gives to name. It caches the
+// checksums of large files.
 func (c *WorkingCopy) hasContent(t confinedDir, location string, m *Manifest, name string) bool {
 	file, listed := m.Find(name)
 	info, err := t.Stat(location)
 	if !listed || err != nil || !info.Mode().IsRegular() || info.Size() != file.Size {
 		return false
 	}
-	now := cachedChecksum{fileutil.StampOf(info), file.Sum}
+	entry := cachedChecksum{fileutil.StampOf(info), file.Sum}
 	c.mu.Lock()
-	cached := c.checksums[location] == now
+	cached := c.checksums[location] == entry
 	c.mu.Unlock()
 	if cached {
 		return true
 	}
-	in, err := t.Open(location)
+	reader, err := t.Open(location)
 	if err != nil {
 		return false
 	}
-	defer func() { _ = in.Close() }()
-	if sum, err := m.Sum(in); err != nil || sum != file.Sum {
+	defer func() { _ = reader.Close() }()
+	if sum, err := m.Sum(reader); err != nil || sum != file.Sum {
 		return false
 	}
 	if location == name && file.Size > maxUncachedBytes && time.Since(info.ModTime()) > time.Second {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.checksums[name] = now
+		c.checksums[name] = entry
 	}
 	return true
 }

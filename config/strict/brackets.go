@@ -20,7 +20,7 @@ type flowScanner struct {
 	line int
 }
 
-// findBracketError looks for a syntax error inside [...] or {...}.
+// findBracketError looks for a syntax error inside [...] or {...}. message is the error of the YAML library.
 func (s *syntaxDiagnoser) findBracketError(message string) (SyntaxError, bool) {
 	if !strings.Contains(message, "did not find expected") && !strings.Contains(message, "unexpected end of stream") {
 		return SyntaxError{}, false
@@ -35,11 +35,11 @@ func (s *syntaxDiagnoser) findBracketError(message string) (SyntaxError, bool) {
 			if text[i] == ' ' || text[i] == '\t' {
 				continue
 			}
-			m, ok, next := f.scanChar(text, i)
+			syntaxErr, ok, lastIndex := f.scanChar(text, i)
 			if ok {
-				return m, true
+				return syntaxErr, true
 			}
-			i = next
+			i = lastIndex
 		}
 		if len(f.open) == 0 {
 			if f.line >= s.errorLine {
@@ -51,52 +51,53 @@ func (s *syntaxDiagnoser) findBracketError(message string) (SyntaxError, bool) {
 	return f.unclosedError()
 }
 
-// scanChar processes the character at text[i], or the whole quoted string that starts there. It returns any
-// mistake found and the index of the last byte consumed.
-func (f *flowScanner) scanChar(text string, i int) (m SyntaxError, invalid bool, next int) {
+// scanChar processes the character at text[i], or the whole quoted string that starts there, and updates f.open and
+// f.last. It returns any syntax error found and the index of the last byte consumed.
+func (f *flowScanner) scanChar(text string, i int) (syntaxErr SyntaxError, invalid bool, lastIndex int) {
 	c := text[i]
-	inside := len(f.open) > 0
-	begins := f.last == 0 || f.last == ':' || (inside && strings.IndexByte("[{,", f.last) >= 0) || (!inside && f.last == '-')
+	// In f.last, ')' stands for the end of a quoted or bracketed value, and 'x' for any other text.
+	inBrackets := len(f.open) > 0
+	startsValue := f.last == 0 || f.last == ':' || (inBrackets && strings.IndexByte("[{,", f.last) >= 0) || (!inBrackets && f.last == '-')
 	switch {
-	case inside && f.last == ')' && strings.IndexByte(",:]}", c) < 0:
+	case inBrackets && f.last == ')' && strings.IndexByte(",:]}", c) < 0:
 		if strings.TrimSpace(text[:i]) == "" { // a new line
-			m, invalid = f.unclosedError()
-			return m, invalid, i
+			syntaxErr, invalid = f.unclosedError()
+			return syntaxErr, invalid, i
 		}
-		m, invalid = syntaxErrorAt(f.line, i, "unexpected text after a closing quote or bracket", "enclose the whole value in single quotes")
-		return m, invalid, i
-	case (c == '"' || c == '\'') && begins:
+		syntaxErr, invalid = syntaxErrorAt(f.line, i, "unexpected text after a closing quote or bracket", "enclose the whole value in single quotes")
+		return syntaxErr, invalid, i
+	case (c == '"' || c == '\'') && startsValue:
 		line, end := f.findClosingQuote(f.line, i)
 		if line != f.line {
-			m, invalid = syntaxErrorAt(f.line, i, "the closing quote is missing on this line", "")
-			return m, invalid, i
+			syntaxErr, invalid = syntaxErrorAt(f.line, i, "the closing quote is missing on this line", "")
+			return syntaxErr, invalid, i
 		}
 		f.last = ')'
-		return m, false, end
-	case (c == '[' || c == '{') && begins:
+		return syntaxErr, false, end
+	case (c == '[' || c == '{') && startsValue:
 		f.open = append(f.open, bracket{char: c, line: f.line, index: i})
-	case (c == '[' || c == '{') && inside:
-		m, invalid = syntaxErrorAt(f.line, i, "a value that contains "+string(c)+" must be quoted inside "+bracketPairs[f.top().char], "enclose the whole value in single quotes")
-		return m, invalid, i
-	case (c == ']' || c == '}') && inside:
+	case (c == '[' || c == '{') && inBrackets:
+		syntaxErr, invalid = syntaxErrorAt(f.line, i, "a value that contains "+string(c)+" must be quoted inside "+bracketPairs[f.top().char], "enclose the whole value in single quotes")
+		return syntaxErr, invalid, i
+	case (c == ']' || c == '}') && inBrackets:
 		if !strings.HasSuffix(bracketPairs[f.top().char], string(c)) {
-			m, invalid = f.unclosedError()
-			return m, invalid, i
+			syntaxErr, invalid = f.unclosedError()
+			return syntaxErr, invalid, i
 		}
 		f.open = f.open[:len(f.open)-1]
 		c = ')'
-	case c == ',' && inside:
+	case c == ',' && inBrackets:
 		f.top().hasKey = false
-	case c == '!' && begins && inside && !strings.HasPrefix(text[i:], "!!"):
-		m, invalid = syntaxErrorAt(f.line, i, "a value that starts with ! must be quoted", "enclose the whole value in single quotes")
-		return m, invalid, i
-	case c == ':' && inside && f.last == 'x' && i+1 < len(text) && strings.IndexByte(",]}", text[i+1]) >= 0:
-		m, invalid = syntaxErrorAt(f.line, i, "a value that ends with a colon must be quoted inside "+bracketPairs[f.top().char], "enclose the whole value in single quotes")
-		return m, invalid, i
-	case c == ':' && inside && (i+1 == len(text) || text[i+1] == ' '):
+	case c == '!' && startsValue && inBrackets && !strings.HasPrefix(text[i:], "!!"):
+		syntaxErr, invalid = syntaxErrorAt(f.line, i, "a value that starts with ! must be quoted", "enclose the whole value in single quotes")
+		return syntaxErr, invalid, i
+	case c == ':' && inBrackets && f.last == 'x' && i+1 < len(text) && strings.IndexByte(",]}", text[i+1]) >= 0:
+		syntaxErr, invalid = syntaxErrorAt(f.line, i, "a value that ends with a colon must be quoted inside "+bracketPairs[f.top().char], "enclose the whole value in single quotes")
+		return syntaxErr, invalid, i
+	case c == ':' && inBrackets && (i+1 == len(text) || text[i+1] == ' '):
 		if f.top().hasKey {
-			m, invalid = syntaxErrorAt(f.line, i, `this entry contains a second ": "`, "add the missing comma, or enclose the value in single quotes")
-			return m, invalid, i
+			syntaxErr, invalid = syntaxErrorAt(f.line, i, `this entry contains a second ": "`, "add the missing comma, or enclose the value in single quotes")
+			return syntaxErr, invalid, i
 		}
 		f.top().hasKey = true
 	case c == ':' && i+1 < len(text) && text[i+1] != ' ':
@@ -106,7 +107,7 @@ func (f *flowScanner) scanChar(text string, i int) (m SyntaxError, invalid bool,
 		c = 'x'
 	}
 	f.last = c
-	return m, false, i
+	return syntaxErr, false, i
 }
 
 // bracketPairs maps an opening bracket to the form shown in messages.

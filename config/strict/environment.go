@@ -97,7 +97,8 @@ func (e *Environment) OriginalText(path, expanded string) string {
 // UnsetVariables returns the variables for which StandIn has supplied a value.
 func (e *Environment) UnsetVariables() []UnsetVariable { return slices.Clone(e.unset) }
 
-// lookupOrStandIn is like lookup, but asks StandIn about an unset variable at a key path.
+// lookupOrStandIn is like lookup, but gets a placeholder for an unset variable at a key path from e.StandIn, and then
+// records the variable in e.unset.
 func (e *Environment) lookupOrStandIn(path, name string) (string, bool) {
 	value, ok := e.lookup(name)
 	if ok || e.StandIn == nil {
@@ -160,11 +161,12 @@ func (d *Decoder) expandVariables(n *yaml.Node, path string) (string, bool) {
 // expandReference returns the replacement for one variable reference, given its submatches, or else an error
 // message and a hint.
 func (e *Environment) expandReference(path string, form Form, m []string) (text, reason, hint string) {
+	// The submatches of envReference are the name, ":-DEFAULT" and DEFAULT.
 	name := m[1]
 	hasDefault := m[2] != ""
-	value, set := e.lookup(name)
-	if !set && !hasDefault {
-		value, set = e.lookupOrStandIn(path, name)
+	value, isSet := e.lookup(name)
+	if !isSet && !hasDefault {
+		value, isSet = e.lookupOrStandIn(path, name)
 	}
 	switch {
 	case form == Expression:
@@ -173,7 +175,7 @@ func (e *Environment) expandReference(path string, form Form, m []string) (text,
 		return "${" + strconv.Quote(m[3]) + "}", "", ""
 	case value == "" && hasDefault:
 		return m[3], "", ""
-	case !set:
+	case !isSet:
 		return "", "the environment variable " + name + " is not set", "set it in the node's environment, or give a default with ${env." + name + ":-DEFAULT}"
 	case !utf8.ValidString(value) || strings.ContainsRune(value, 0):
 		return "", "the environment variable " + name + " is not valid UTF-8", ""
@@ -195,8 +197,9 @@ func (e *Environment) recordNamedVariables(path, text string) {
 // failedAt reports whether variable expansion failed for the value at p.
 func (e *Environment) failedAt(p Position) bool { return e != nil && e.missing[p] }
 
-// expandToCollection converts a scalar with variable references to a list, or to a mapping of NAME=VALUE
-// pairs, if v expects one. Items are separated by white space or commas. Other nodes are returned unchanged.
+// expandToCollection converts a scalar with variable references to a list, or to a mapping of NAME=VALUE pairs, if v
+// expects one. Items are separated by white space or commas. Other nodes are returned unchanged. It records the items
+// as substitutions in d.Environment, and an error for an invalid pair.
 func (d *Decoder) expandToCollection(n *yaml.Node, v reflect.Value, path string) *yaml.Node {
 	if d.Environment == nil || n.Kind != yaml.ScalarNode || !envReference.MatchString(n.Value) || !isScalarCollection(v) || d.Environment.form(path) != Plain {
 		return n
@@ -243,9 +246,9 @@ func isScalarCollection(v reflect.Value) bool {
 	if v.Kind() != reflect.Slice && v.Kind() != reflect.Map {
 		return false
 	}
-	item := reflect.New(v.Type().Elem())
-	_, ok := item.Interface().(Scalar)
-	return ok || item.Elem().Kind() == reflect.String || item.Elem().Kind() == reflect.Int
+	element := reflect.New(v.Type().Elem())
+	_, ok := element.Interface().(Scalar)
+	return ok || element.Elem().Kind() == reflect.String || element.Elem().Kind() == reflect.Int
 }
 
 // explainEmptyVariable rewrites an error message to name the variable if the value at p came from an empty

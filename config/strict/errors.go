@@ -32,7 +32,7 @@ func (f ConfigError) String() string {
 // ConfigErrors is a list of configuration errors.
 type ConfigErrors []ConfigError
 
-// Error returns one line per fault.
+// Error returns one line per error.
 func (fs ConfigErrors) Error() string {
 	lines := make([]string, len(fs))
 	for i, f := range fs {
@@ -41,7 +41,7 @@ func (fs ConfigErrors) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// Sorted sorts the faults in place by file, line and column, and returns them.
+// Sorted sorts the errors in place by file, line and column, and returns them.
 func (fs ConfigErrors) Sorted() ConfigErrors {
 	slices.SortStableFunc(fs, func(a, b ConfigError) int {
 		return cmp.Or(cmp.Compare(a.File, b.File), a.Line-b.Line, a.Column-b.Column)

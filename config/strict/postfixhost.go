@@ -27,6 +27,7 @@ func explainBracketedHost(host, port string) (message, hint string) {
 func (s *syntaxDiagnoser) findBracketedHost(string) (SyntaxError, bool) {
 	line := s.lines[s.errorLine]
 	for _, m := range bracketedHost.FindAllStringSubmatchIndex(line, -1) {
+		// Skip a match inside quotes or a comment. The submatches are the whole address, the host and the port.
 		if before := line[:m[2]]; strings.Count(before, `"`)%2 == 0 && strings.Count(before, "'")%2 == 0 && !strings.Contains(before, "#") {
 			message, hint := explainBracketedHost(line[m[4]:m[5]], line[m[6]:m[7]])
 			return syntaxErrorAt(s.errorLine, m[2], message, hint)

@@ -137,31 +137,31 @@ func (r *includeReader) expandListIncludes(n *yaml.Node, f *includedFile) {
 		return
 	}
 	for i := 0; i < len(n.Content); i++ {
-		row := n.Content[i]
-		at := -1
-		if row.Kind == yaml.MappingNode {
-			at = keyIndex(row, includeKey)
+		entry := n.Content[i]
+		includeIndex := -1
+		if entry.Kind == yaml.MappingNode {
+			includeIndex = keyIndex(entry, includeKey)
 		}
 		switch {
-		case at < 0:
-			r.expandListIncludes(row, f)
+		case includeIndex < 0:
+			r.expandListIncludes(entry, f)
 			continue
-		case len(row.Content) > 2:
-			r.AddError(r.PositionOf(row.Content[at]), "\"include\" must be the only key in its list entry", "move the other keys to a separate list entry")
-			row.Content = slices.Delete(row.Content, at, at+2)
+		case len(entry.Content) > 2:
+			r.AddError(r.PositionOf(entry.Content[includeIndex]), "\"include\" must be the only key in its list entry", "move the other keys to a separate list entry")
+			entry.Content = slices.Delete(entry.Content, includeIndex, includeIndex+2)
 			continue
 		}
-		var rows []*yaml.Node
-		for _, other := range r.readIncludes(row.Content[at+1], f) {
+		var includedEntries []*yaml.Node
+		for _, included := range r.readIncludes(entry.Content[includeIndex+1], f) {
 			switch {
-			case other.Kind == yaml.SequenceNode:
-				rows = append(rows, other.Content...)
-			case other.Tag != "!!null":
-				r.AddError(r.PositionOf(other), "this included file must contain a list", "the file is included in the list at "+r.location(row)+`, so start each entry with "- "`)
+			case included.Kind == yaml.SequenceNode:
+				includedEntries = append(includedEntries, included.Content...)
+			case included.Tag != "!!null":
+				r.AddError(r.PositionOf(included), "this included file must contain a list", "the file is included in the list at "+r.location(entry)+`, so start each entry with "- "`)
 			}
 		}
-		n.Content = slices.Replace(n.Content, i, i+1, rows...)
-		i += len(rows) - 1
+		n.Content = slices.Replace(n.Content, i, i+1, includedEntries...)
+		i += len(includedEntries) - 1
 	}
 }
 
@@ -170,26 +170,26 @@ func (r *includeReader) expandSectionIncludes(root *yaml.Node, f *includedFile) 
 	if root.Kind != yaml.MappingNode {
 		return
 	}
-	at := keyIndex(root, includeKey)
-	if at < 0 {
+	includeIndex := keyIndex(root, includeKey)
+	if includeIndex < 0 {
 		return
 	}
-	patterns := root.Content[at+1]
-	root.Content = slices.Delete(root.Content, at, at+2)
-	for _, other := range r.readIncludes(patterns, f) {
-		if other.Kind != yaml.MappingNode {
-			if other.Tag != "!!null" {
-				r.AddError(r.PositionOf(other), "this included file must contain top-level sections", "the file is included at the top level at "+r.location(patterns)+` (to include list entries, put "- include: …" in that list)`)
+	patterns := root.Content[includeIndex+1]
+	root.Content = slices.Delete(root.Content, includeIndex, includeIndex+2)
+	for _, included := range r.readIncludes(patterns, f) {
+		if included.Kind != yaml.MappingNode {
+			if included.Tag != "!!null" {
+				r.AddError(r.PositionOf(included), "this included file must contain top-level sections", "the file is included at the top level at "+r.location(patterns)+` (to include list entries, put "- include: …" in that list)`)
 			}
 			continue
 		}
-		for i := 0; i+1 < len(other.Content); i += 2 {
-			name := other.Content[i]
+		for i := 0; i+1 < len(included.Content); i += 2 {
+			name := included.Content[i]
 			if existingIndex := keyIndex(root, name.Value); existingIndex >= 0 && r.Files[root.Content[existingIndex]] != r.Files[name] {
 				r.AddError(r.PositionOf(name), "the section "+strconv.Quote(name.Value)+" is already defined at "+r.location(root.Content[existingIndex]), `define each section in one file, and use "- include: …" to add list entries from other files`)
 				continue
 			}
-			root.Content = append(root.Content, name, other.Content[i+1])
+			root.Content = append(root.Content, name, included.Content[i+1])
 		}
 	}
 }
@@ -276,8 +276,9 @@ func errorWithoutPath(err error) string {
 	return err.Error()
 }
 
-// matchingFiles returns the sorted paths that match an include pattern. A pattern without wildcards is
-// returned as a single path.
+// matchingFiles returns the sorted paths that match an include pattern. A pattern without wildcards is returned as a
+// single path. Wildcards match no directories, and hidden files only if the pattern starts with a dot. Errors are
+// recorded in r.
 func (r *includeReader) matchingFiles(n *yaml.Node, f *includedFile) []string {
 	r.Positions[includeKey] = r.PositionOf(n)
 	pattern, ok := r.ScalarText(n, includeKey)
@@ -303,10 +304,10 @@ func (r *includeReader) matchingFiles(n *yaml.Node, f *includedFile) []string {
 		r.AddError(r.PositionOf(n), strconv.Quote(n.Value)+" is not a valid glob pattern", "the wildcards are * (any characters), ? (one character) and [ab] (one of those listed)")
 		return nil
 	}
-	hidden := strings.HasPrefix(filepath.Base(pattern), ".")
+	matchesHidden := strings.HasPrefix(filepath.Base(pattern), ".")
 	found = slices.DeleteFunc(found, func(path string) bool {
 		info, err := os.Stat(path)
-		return (!hidden && strings.HasPrefix(filepath.Base(path), ".")) || (err == nil && info.IsDir())
+		return (!matchesHidden && strings.HasPrefix(filepath.Base(path), ".")) || (err == nil && info.IsDir())
 	})
 	if len(found) == 0 {
 		r.explainNoMatch(n, filepath.Dir(pattern))

@@ -144,7 +144,8 @@ func (d *Decoder) AddErrorAt(path, message, hint string) {
 	}
 }
 
-// Decode decodes n into v, which must be addressable. path is the key path of n.
+// Decode decodes n into v, which must be addressable. path is the key path of n. It records the position of each key in
+// d.Positions, and any errors in d.Errors.
 func (d *Decoder) Decode(n *yaml.Node, v reflect.Value, path string) {
 	d.Positions[path] = d.PositionOf(n)
 	d.recordTypographyHint(n)

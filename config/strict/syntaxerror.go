@@ -71,7 +71,7 @@ type syntaxDiagnoser struct {
 }
 
 // firstBadLine returns the first line at which the text so far produces the same error as the whole text. This
-// works because the library stops reading at the mistake.
+// works because the library stops reading at the error.
 func (s *syntaxDiagnoser) firstBadLine(fullTextErr error) int {
 	n := sort.Search(len(s.lines), func(n int) bool {
 		var doc yaml.Node
@@ -163,6 +163,7 @@ func (s *syntaxDiagnoser) findClosingQuote(n, open int) (line, index int) {
 		for text := s.lines[n]; i < len(text); i++ {
 			switch {
 			case text[i] == '\\' && quote == '"', text[i] == quote && quote == '\'' && i+1 < len(text) && text[i+1] == quote:
+				// Skip the character after a backslash, or the second of two single quotes.
 				i++
 			case text[i] == quote:
 				return n, i
@@ -181,29 +182,30 @@ func (s *syntaxDiagnoser) findColonError(message string) (SyntaxError, bool) {
 	if !strings.Contains(message, "mapping values are not allowed") && !strings.Contains(message, "expected ':'") {
 		return SyntaxError{}, false
 	}
-	current := keyValueLine.FindStringSubmatch(s.lines[s.errorLine])
-	if current != nil && current[3] != "" && current[3][0] != '"' && current[3][0] != '\'' {
-		if i := strings.Index(current[3], ": "); i >= 0 {
-			return syntaxErrorAt(s.errorLine, strings.LastIndex(s.lines[s.errorLine], current[3]), `the unquoted value contains ": ", which YAML reads as another key`, "enclose the value in single quotes")
+	// Submatch 3 is the value.
+	keyValue := keyValueLine.FindStringSubmatch(s.lines[s.errorLine])
+	if keyValue != nil && keyValue[3] != "" && keyValue[3][0] != '"' && keyValue[3][0] != '\'' {
+		if i := strings.Index(keyValue[3], ": "); i >= 0 {
+			return syntaxErrorAt(s.errorLine, strings.LastIndex(s.lines[s.errorLine], keyValue[3]), `the unquoted value contains ": ", which YAML reads as another key`, "enclose the value in single quotes")
 		}
 	}
-	before := s.previousLine(s.errorLine)
-	if current == nil && strings.Contains(message, "expected ':'") {
-		before = s.errorLine
+	suspectLine := s.previousLine(s.errorLine)
+	if keyValue == nil && strings.Contains(message, "expected ':'") {
+		suspectLine = s.errorLine
 	}
-	if before < 0 {
+	if suspectLine < 0 {
 		return SyntaxError{}, false
 	}
-	text := strings.TrimLeft(s.lines[before], " -")
-	switch has := keyValueLine.MatchString(s.lines[before]); {
-	case has && s.textColumn(s.errorLine) > s.textColumn(before):
-		return syntaxErrorAt(s.errorLine, s.textColumn(s.errorLine)-1, "the line is indented more than the previous key, which already has a value", "align it with the other keys of its section, at column "+strconv.Itoa(s.textColumn(before)))
-	case !has && strings.Contains(text, ":\u00A0"):
-		return syntaxErrorAt(before, strings.Index(s.lines[before], ":")+1, "the colon is followed by a non-breaking space", "replace it with a normal space (this often happens with text pasted from a web page)")
-	case !has && strings.Contains(text, ":"):
-		return syntaxErrorAt(before, strings.Index(s.lines[before], ":"), "a space is missing after the colon", "write key: value")
-	case !has:
-		return syntaxErrorAt(before, len(s.lines[before])-len(text), "a colon is missing", "write key: value")
+	text := strings.TrimLeft(s.lines[suspectLine], " -")
+	switch hasKey := keyValueLine.MatchString(s.lines[suspectLine]); {
+	case hasKey && s.textColumn(s.errorLine) > s.textColumn(suspectLine):
+		return syntaxErrorAt(s.errorLine, s.textColumn(s.errorLine)-1, "the line is indented more than the previous key, which already has a value", "align it with the other keys of its section, at column "+strconv.Itoa(s.textColumn(suspectLine)))
+	case !hasKey && strings.Contains(text, ":\u00A0"):
+		return syntaxErrorAt(suspectLine, strings.Index(s.lines[suspectLine], ":")+1, "the colon is followed by a non-breaking space", "replace it with a normal space (this often happens with text pasted from a web page)")
+	case !hasKey && strings.Contains(text, ":"):
+		return syntaxErrorAt(suspectLine, strings.Index(s.lines[suspectLine], ":"), "a space is missing after the colon", "write key: value")
+	case !hasKey:
+		return syntaxErrorAt(suspectLine, len(s.lines[suspectLine])-len(text), "a colon is missing", "write key: value")
 	}
 	return SyntaxError{}, false
 }
@@ -238,11 +240,12 @@ func (s *syntaxDiagnoser) findIndentError(message string) (SyntaxError, bool) {
 		return SyntaxError{}, false
 	}
 	var columns []string
-	current := s.textColumn(s.errorLine)
-	inList := false
+	errorColumn := s.textColumn(s.errorLine)
+	alignedWithDash := false
 	if d := s.dashColumn(s.errorLine); d > 0 {
-		current = d
+		errorColumn = d
 	}
+	// Walk upward, and collect the column of each enclosing section until the top level is reached.
 	for n, minIndent := s.previousLine(s.errorLine), 1<<30; n >= 0 && minIndent > 1; n = s.previousLine(n) {
 		if c := s.textColumn(n); c < minIndent {
 			minIndent = c
@@ -250,15 +253,15 @@ func (s *syntaxDiagnoser) findIndentError(message string) (SyntaxError, bool) {
 		}
 		if d := s.dashColumn(n); d > 0 && d < minIndent {
 			minIndent = d
-			inList = inList || d == current
+			alignedWithDash = alignedWithDash || d == errorColumn
 		}
 	}
 	switch {
 	case len(columns) == 0:
 		return SyntaxError{}, false
-	case inList && s.dashColumn(s.errorLine) == 0:
-		return syntaxErrorAt(s.errorLine, current-1, `the key is aligned with the "- " of the list above it`, "align it with the other keys of its section, at column "+columns[0])
+	case alignedWithDash && s.dashColumn(s.errorLine) == 0:
+		return syntaxErrorAt(s.errorLine, errorColumn-1, `the key is aligned with the "- " of the list above it`, "align it with the other keys of its section, at column "+columns[0])
 	}
-	return syntaxErrorAt(s.errorLine, current-1, fmt.Sprintf("the line starts in column %d, which does not match the indentation of any enclosing section", current),
+	return syntaxErrorAt(s.errorLine, errorColumn-1, fmt.Sprintf("the line starts in column %d, which does not match the indentation of any enclosing section", errorColumn),
 		"align it with the other keys of its section, at column "+strings.Join(columns, " or "))
 }

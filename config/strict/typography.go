@@ -25,10 +25,10 @@ var (
 	literalText = lazyregexp.New(`"(?:[^"\\]|\\.)*"|'[^']*'|(?:^|\s)#.*`)
 )
 
-// findTypographicCharacter detects typographic punctuation near the error, which another diagnosis has blamed on a
-// zero-based line.
-func (s *syntaxDiagnoser) findTypographicCharacter(blamed int) (SyntaxError, bool) {
-	for _, n := range []int{s.previousLine(s.errorLine), blamed, s.errorLine} {
+// findTypographicCharacter detects a typographic dash or quote near the error. blamedLine is the zero-based line at
+// which another diagnosis has located it.
+func (s *syntaxDiagnoser) findTypographicCharacter(blamedLine int) (SyntaxError, bool) {
+	for _, n := range []int{s.previousLine(s.errorLine), blamedLine, s.errorLine} {
 		if n < 0 {
 			continue
 		}
@@ -36,10 +36,12 @@ func (s *syntaxDiagnoser) findTypographicCharacter(blamed int) (SyntaxError, boo
 			return syntaxErrorAt(n, m[2], "the line starts with "+s.lines[n][m[2]:m[3]], dashHint)
 		}
 	}
-	for _, n := range []int{blamed, s.errorLine} {
+	for _, n := range []int{blamedLine, s.errorLine} {
+		// Mask quoted strings and comments, in which any character is allowed.
 		line := literalText.ReplaceAllStringFunc(s.lines[n], func(text string) string { return strings.Repeat("x", len(text)) })
 		for _, pattern := range []*lazyregexp.Regexp{openingQuote, closingQuote} {
 			if m := pattern.FindStringSubmatchIndex(line); m != nil {
+				// Only one of the first and last groups has matched. The indexes of the other are -1.
 				start := max(m[2], m[len(m)-2])
 				end := max(m[3], m[len(m)-1])
 				return syntaxErrorAt(n, start, line[start:end]+" is not a quotation mark in YAML", quotesHint)
@@ -52,6 +54,7 @@ func (s *syntaxDiagnoser) findTypographicCharacter(blamed int) (SyntaxError, boo
 // recordTypographyHint records the hint for errors at n or its direct children, if they start with typographic punctuation.
 func (d *Decoder) recordTypographyHint(n *yaml.Node) {
 	for _, x := range append([]*yaml.Node{n}, n.Content...) {
+		// Only unquoted scalars that start with a non-ASCII character are of interest.
 		if x.Kind != yaml.ScalarNode || x.Style != 0 || x.Value == "" || x.Value[0] < 0x80 {
 			continue
 		}

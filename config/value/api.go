@@ -47,7 +47,7 @@ type Checker interface {
 	CheckChoice(path, value string, allowed ...string)
 }
 
-// Check validates the settings that do not depend on other sections. certified is true if a TLS certificate is
+// Check validates the settings that do not depend on other sections. hasCertificate is true if a TLS certificate is
 // available.
 func (a *API) Check(c Checker, hasCertificate bool) {
 	if a.Listen == "" {

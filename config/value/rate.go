@@ -21,6 +21,7 @@ var errReply = errors.New("expected a 4xx or 5xx code, an enhanced status code a
 func (r *Reply) Parse(s string) error {
 	fields := strings.SplitN(s, " ", 3)
 	code, err := strconv.Atoi(fields[0])
+	// Give a specific error if only the classes of the two codes disagree.
 	if err == nil && len(fields) == 3 && len(fields[1]) > 0 && strings.Count(fields[1], ".") == 2 && (code/100 == 4 || code/100 == 5) && fields[1][:1] != fields[0][:1] {
 		return fmt.Errorf("the reply code and the enhanced status code must start with the same digit, as in %d %d%s", code, code/100, s[5:])
 	}
@@ -87,25 +88,25 @@ type RateLimit struct {
 	MinCount int64
 }
 
-// Parse parses text as a value for this kind of limit. A connection limit without a period, such as "5",
-// limits concurrent connections and has Window 0.
-func (l Limit) Parse(text string) (b RateLimit, err error) {
+// Parse parses text as a value for this kind of limit. A connection limit without a period, such as "5", limits
+// concurrent connections and has Window 0. "unlimited" has Max -1.
+func (l Limit) Parse(text string) (limit RateLimit, err error) {
 	if l.Key == "failures" {
 		return parseFailureLimit(text)
 	}
 	if l.Key != "connections" || strings.Contains(text, "/") {
-		b.Max, b.Window, err = ParseRate(text)
-		return b, err
+		limit.Max, limit.Window, err = ParseRate(text)
+		return limit, err
 	}
 	text = strings.TrimSpace(text)
 	if text == "unlimited" {
 		return RateLimit{Max: -1}, nil
 	}
-	b.Max, err = strconv.ParseInt(text, 10, 32)
-	if err != nil || b.Max < 0 {
+	limit.Max, err = strconv.ParseInt(text, 10, 32)
+	if err != nil || limit.Max < 0 {
 		return RateLimit{}, fmt.Errorf("invalid connection limit %q: use a number of concurrent connections, such as 5, or a rate, such as 60/1m", text)
 	}
-	return b, nil
+	return limit, nil
 }
 
 // CheckWhole returns an error if Parse ignores part of text.
@@ -119,25 +120,25 @@ func (Limit) CheckWhole(text string) error {
 
 // parseFailureLimit parses "30% of 50/1h": 30% of recipients may fail within an hour, once there are at least
 // 50.
-func parseFailureLimit(text string) (b RateLimit, err error) {
+func parseFailureLimit(text string) (limit RateLimit, err error) {
 	share, minimum, ok := strings.Cut(text, "of")
 	if !ok { // unlimited/1h
-		b.Max, b.Window, err = ParseRate(text)
-		if err == nil && b.Max == -1 {
-			return b, nil
+		limit.Max, limit.Window, err = ParseRate(text)
+		if err == nil && limit.Max == -1 {
+			return limit, nil
 		}
 		return RateLimit{}, failureLimitError(text)
 	}
-	number, percent := strings.CutSuffix(strings.TrimSpace(share), "%")
-	b.Max, err = strconv.ParseInt(strings.TrimSpace(number), 10, 32)
-	if err != nil || !percent || b.Max < 0 || b.Max > 100 {
+	number, hasPercentSign := strings.CutSuffix(strings.TrimSpace(share), "%")
+	limit.Max, err = strconv.ParseInt(strings.TrimSpace(number), 10, 32)
+	if err != nil || !hasPercentSign || limit.Max < 0 || limit.Max > 100 {
 		return RateLimit{}, failureLimitError(text)
 	}
-	b.MinCount, b.Window, err = ParseRate(minimum)
-	if err != nil || b.MinCount < 1 {
+	limit.MinCount, limit.Window, err = ParseRate(minimum)
+	if err != nil || limit.MinCount < 1 {
 		return RateLimit{}, failureLimitError(text)
 	}
-	return b, nil
+	return limit, nil
 }
 
 // failureLimitError returns the error for a malformed failure limit.

@@ -74,6 +74,7 @@ func ParseSize(s string) (Size, error) {
 	digits := strings.TrimRight(s, "kKMGTB")
 	factor, ok := map[string]float64{"": 1, "B": 1, "kB": 1e3, "KB": 1e3, "MB": 1e6, "GB": 1e9, "TB": 1e12}[s[len(digits):]]
 	n, err := strconv.ParseFloat(digits, 64)
+	// !(n >= 0) also rejects NaN.
 	if !ok || err != nil || !(n >= 0) || n*factor > math.MaxInt64/2 {
 		return 0, errSize
 	}

@@ -100,7 +100,7 @@ func (v *Web) Files() map[string]*string {
 	return all
 }
 
-// Check validates the web section and calls addError for each error. certified is true if a TLS certificate is
+// Check validates the web section and calls addError for each error. hasCertificate is true if a TLS certificate is
 // available.
 func (v *Web) Check(addError func(key, message, hint string), hasCertificate bool) {
 	if v.TLS != "" && v.TLS != "on" && v.TLS != "off" {

@@ -70,7 +70,7 @@ func (a *Service) addPin() error {
 	return nil
 }
 
-// Write writes a backup to w at up to rate bytes per second (0 means unlimited). It fails with
+// Write writes a backup to w at up to bytesPerSecond (0 means unlimited). It fails with
 // group.ErrNotLeader if a shard has no leader.
 // A node's encoded settings, unless they are nil, go at the start of the backup's attachment.
 func (a *Service) Write(ctx context.Context, w io.Writer, settings []byte, bytesPerSecond int64, progress func(api.BackupProgress)) error {

@@ -27,7 +27,7 @@ type Listeners struct {
 	rsa *rsaFallback
 }
 
-// LoadListeners loads the listener certificates of f. issued supplies the ACME certificates and may be nil.
+// LoadListeners loads the listener certificates of f. acmeManager supplies the ACME certificates and may be nil.
 func LoadListeners(f *config.File, acmeManager *ACMEManager, log *slog.Logger) (c Listeners, err error) {
 	c.named = map[string]*Certificate{}
 	c.rsa = &rsaFallback{dir: f.DataDir, log: log}
@@ -36,12 +36,12 @@ func LoadListeners(f *config.File, acmeManager *ACMEManager, log *slog.Logger) (
 		list = append([]config.Certificate{{Cert: f.TLS.Cert, Key: f.TLS.Key}}, list...)
 	}
 	for _, x := range list {
-		read, err := Load(x.Cert, x.Key, log)
+		cert, err := Load(x.Cert, x.Key, log)
 		if err != nil {
 			return c, err
 		}
-		c.named[x.Name] = read
-		c.all = append(c.all, read)
+		c.named[x.Name] = cert
+		c.all = append(c.all, cert)
 	}
 	c.acme = acmeManager
 	c = c.WithACME(f.ACME)
@@ -127,19 +127,20 @@ func (ls Listeners) ServerConfig(name string) *tls.Config {
 	return config
 }
 
-// choose returns the certificate for a client. Among the certificates that it can use, the first one for the
-// requested name is best, then own, then one for the same host as own. Any other still beats a failed handshake.
-func (ls Listeners) choose(own *tls.Certificate, hello *tls.ClientHelloInfo) *tls.Certificate {
-	if own == nil {
+// choose returns the certificate for a client. Among those that the client supports, it prefers the first for the
+// requested name, then the listener's configured one, then one for the same host as that, and then any other. The last
+// resort is an RSA counterpart of the default certificate, which may be generated now.
+func (ls Listeners) choose(configured *tls.Certificate, hello *tls.ClientHelloInfo) *tls.Certificate {
+	if configured == nil {
 		return nil
 	}
-	anyName := *hello
-	anyName.ServerName = ""
-	usable := func(p *tls.Certificate) bool { return p != nil && anyName.SupportsCertificate(p) == nil }
-	if (hello.ServerName == "" || own.Leaf.VerifyHostname(hello.ServerName) == nil) && usable(own) {
-		return own
+	helloWithoutName := *hello
+	helloWithoutName.ServerName = ""
+	usable := func(p *tls.Certificate) bool { return p != nil && helloWithoutName.SupportsCertificate(p) == nil }
+	if (hello.ServerName == "" || configured.Leaf.VerifyHostname(hello.ServerName) == nil) && usable(configured) {
+		return configured
 	}
-	candidates := []*tls.Certificate{own}
+	candidates := []*tls.Certificate{configured}
 	for _, other := range ls.all {
 		candidates = append(candidates, other.Get())
 	}
@@ -147,7 +148,7 @@ func (ls Listeners) choose(own *tls.Certificate, hello *tls.ClientHelloInfo) *tl
 		candidates = append(candidates, ls.acme.ForHost(hello.ServerName))
 	}
 	candidates = slices.DeleteFunc(candidates, func(p *tls.Certificate) bool { return !usable(p) })
-	for _, name := range append([]string{hello.ServerName}, own.Leaf.DNSNames...) {
+	for _, name := range append([]string{hello.ServerName}, configured.Leaf.DNSNames...) {
 		for _, p := range candidates {
 			if p.Leaf.VerifyHostname(name) == nil {
 				return p
@@ -163,7 +164,7 @@ func (ls Listeners) choose(own *tls.Certificate, hello *tls.ClientHelloInfo) *tl
 			return pair
 		}
 	}
-	return own
+	return configured
 }
 
 // List returns the expiry time of each certificate, by file or configured name.

@@ -118,7 +118,8 @@ func (h *certState) cancelBackoff(directory string) {
 	}
 }
 
-// NewACMEManager returns a ACMEManager for the certificates in wanted, which may be nil.
+// NewACMEManager returns an ACMEManager for the certificates in settings, which may be nil. It registers the RPC
+// handler that receives challenges from other nodes.
 func NewACMEManager(o ACMEOptions, settings *value.ACME) (*ACMEManager, error) {
 	k := &ACMEManager{o: o, wake: make(chan struct{}, 1), states: map[string]*certState{}, unfinished: map[string]*unfinishedOrder{}}
 	methodChallenge.Handle(o.Node, func(_ context.Context, c challenge) (struct{}, error) {
@@ -431,9 +432,10 @@ func retryDelay(failures int, remainingValidity, requestedDelay time.Duration) t
 	return max(pause, requestedDelay)
 }
 
-// tryOrder obtains a certificate to replace h and stores it in the cluster. Without acme.dns, it alternates between
-// the available challenge types on retries.
-func (k *ACMEManager) tryOrder(ctx context.Context, settings *value.ACME, x value.ACMECertificate, h *certState) error {
+// tryOrder obtains a certificate to replace current and stores it in the cluster. Without acme.dns, it alternates
+// between the available challenge types on retries. An unfinished order is kept in k.unfinished, and resumed by the
+// next call.
+func (k *ACMEManager) tryOrder(ctx context.Context, settings *value.ACME, wanted value.ACMECertificate, current *certState) error {
 	key, err := k.accountKey(ctx)
 	if err != nil {
 		return err
@@ -445,40 +447,40 @@ func (k *ACMEManager) tryOrder(ctx context.Context, settings *value.ACME, x valu
 	if err := registerAccount(ctx, client, settings); err != nil {
 		return err
 	}
-	kinds := []string{http01}
+	challengeTypes := []string{http01}
 	switch {
 	case settings.DNS != nil:
-		kinds = []string{dns01}
+		challengeTypes = []string{dns01}
 	case k.o.Listen.HTTP == "":
-		kinds = []string{alpn01}
+		challengeTypes = []string{alpn01}
 	case k.o.Listen.TLS != "":
-		kinds = append(kinds, alpn01)
+		challengeTypes = append(challengeTypes, alpn01)
 	}
-	o := order{client: client, challengeType: kinds[h.failures%len(kinds)], publish: k.publishChallenges}
+	o := order{client: client, challengeType: challengeTypes[current.failures%len(challengeTypes)], publish: k.publishChallenges}
 	o.dns = dnsPublisher{Settings: settings.DNS, Log: k.o.Log}
 	if k.o.Commands != nil {
 		o.dns.Start = k.o.Commands.Start
 	}
-	if h.directory == settings.Directory && !h.renewalInfo.renewAt.IsZero() {
-		o.replaces = certificateID(h.pair.Leaf)
+	if current.directory == settings.Directory && !current.renewalInfo.renewAt.IsZero() {
+		o.replaces = certificateID(current.pair.Leaf)
 	}
-	if !h.isSelfSigned && !x.RotateKey { // TLSA records may name the key
-		o.key, _ = h.pair.PrivateKey.(crypto.Signer)
+	if !current.isSelfSigned && !wanted.RotateKey { // TLSA records may name the key
+		o.key, _ = current.pair.PrivateKey.(crypto.Signer)
 	}
-	if earlier := k.unfinished[x.Name]; earlier != nil {
+	if earlier := k.unfinished[wanted.Name]; earlier != nil {
 		o = earlier.order
 		o.client = client
-		delete(k.unfinished, x.Name)
+		delete(k.unfinished, wanted.Name)
 	}
-	text, err := o.obtainCertificate(ctx, x.Names)
+	text, err := o.obtainCertificate(ctx, wanted.Names)
 	if o.url != "" {
-		k.unfinished[x.Name] = &unfinishedOrder{order: o, settings: settings, itemNumber: h.itemNumber}
+		k.unfinished[wanted.Name] = &unfinishedOrder{order: o, settings: settings, itemNumber: current.itemNumber}
 	}
 	if err != nil {
 		return err
 	}
-	name := certificateItem + x.Name
-	item := control.Item{Name: name, Label: namesLabel(x), By: k.o.Node.Name()}
+	name := certificateItem + wanted.Name
+	item := control.Item{Name: name, Label: namesLabel(wanted), By: k.o.Node.Name()}
 	return k.o.Node.StoreItem(ctx, item, withDirectory(text, settings.Directory), k.o.Node.Map().NewestItem(name).Number, 1)
 }
 

@@ -65,13 +65,13 @@ func certificateID(leaf *x509.Certificate) string {
 	return base64.RawURLEncoding.EncodeToString(leaf.AuthorityKeyId) + "." + base64.RawURLEncoding.EncodeToString(serial.Bytes)
 }
 
-// refresh returns the CA's current advice about leaf. After an error, it returns a with a new time for the next
-// query.
-func (a renewalInfo) refresh(ctx context.Context, ca *value.ACME, leaf *x509.Certificate, now time.Time) (renewalInfo, error) {
-	a.nextQueryAt = now.Add(renewalInfoRetryDelay)
+// refresh returns the CA's current advice about when to renew leaf (ACME Renewal Information), with a random renewal
+// time within the suggested window. After an error, it returns the previous advice with a new time for the next query.
+func (advice renewalInfo) refresh(ctx context.Context, ca *value.ACME, leaf *x509.Certificate, now time.Time) (renewalInfo, error) {
+	advice.nextQueryAt = now.Add(renewalInfoRetryDelay)
 	transport, err := newTransport(ca)
 	if err != nil {
-		return a, err
+		return advice, err
 	}
 	defer transport.CloseIdleConnections()
 	client := &http.Client{Transport: transport, Timeout: requestTimeout}
@@ -79,7 +79,7 @@ func (a renewalInfo) refresh(ctx context.Context, ca *value.ACME, leaf *x509.Cer
 		RenewalInfo string `json:"renewalInfo"`
 	}
 	if _, err := getJSON(ctx, client, ca.Directory, &directory); err != nil {
-		return a, err
+		return advice, err
 	}
 	id := certificateID(leaf)
 	if directory.RenewalInfo == "" || id == "" {
@@ -91,23 +91,23 @@ func (a renewalInfo) refresh(ctx context.Context, ca *value.ACME, leaf *x509.Cer
 	}
 	delay, err := getJSON(ctx, client, strings.TrimSuffix(directory.RenewalInfo, "/")+"/"+id, &info)
 	if delay > 0 {
-		a.nextQueryAt = now.Add(min(max(delay, acmeCheckInterval), maxRenewalInfoInterval))
+		advice.nextQueryAt = now.Add(min(max(delay, acmeCheckInterval), maxRenewalInfoInterval))
 	}
 	w := info.Window
 	switch {
 	case err != nil:
-		return a, err
+		return advice, err
 	case w.Start.IsZero() || !w.End.After(w.Start):
-		return a, errors.New("the ACME server suggested an empty renewal window")
+		return advice, errors.New("the ACME server suggested an empty renewal window")
 	case delay == 0:
-		a.nextQueryAt = now.Add(renewalInfoInterval)
+		advice.nextQueryAt = now.Add(renewalInfoInterval)
 	}
-	if !w.Start.Equal(a.window.Start) || !w.End.Equal(a.window.End) {
-		a.window = w
-		a.explanation = info.Explanation
-		a.renewAt = w.Start.Add(rand.N(w.End.Sub(w.Start)))
+	if !w.Start.Equal(advice.window.Start) || !w.End.Equal(advice.window.End) {
+		advice.window = w
+		advice.explanation = info.Explanation
+		advice.renewAt = w.Start.Add(rand.N(w.End.Sub(w.Start)))
 	}
-	return a, nil
+	return advice, nil
 }
 
 // getJSON decodes the document at url into v. It returns the delay in the Retry-After header, or 0.

@@ -33,7 +33,8 @@ type rsaFallback struct {
 	pair     func() *tls.Certificate
 }
 
-// get returns the counterpart of model, or nil. An administrator's own certificate has none.
+// get returns the RSA counterpart of a generated certificate, which it loads or creates on first use. It returns nil
+// for an RSA certificate and for one that an administrator has supplied.
 func (f *rsaFallback) get(original *x509.Certificate) *tls.Certificate {
 	if original.PublicKeyAlgorithm == x509.RSA || !pki.IsGenerated(original) {
 		return nil
@@ -48,7 +49,8 @@ func (f *rsaFallback) get(original *x509.Certificate) *tls.Certificate {
 	return pair()
 }
 
-// loadOrCreate returns the stored pair if it is the counterpart of model, and otherwise replaces it.
+// loadOrCreate returns the stored pair if it is the counterpart of original, and otherwise generates and stores a new
+// one. It returns nil if none can be generated.
 func (f *rsaFallback) loadOrCreate(original *x509.Certificate) *tls.Certificate {
 	certPath := filepath.Join(f.dir, rsaCertFile)
 	keyPath := filepath.Join(f.dir, rsaKeyFile)

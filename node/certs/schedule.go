@@ -59,18 +59,20 @@ func (k *ACMEManager) isOrderer() bool {
 	return orderer == k.o.Node.Name()
 }
 
-// maintain orders a certificate if that is due.
-func (k *ACMEManager) maintain(ctx context.Context, settings *value.ACME, x value.ACMECertificate) {
-	h := k.state(x.Name)
-	if h.itemNumber != 0 && h.directory == settings.Directory && !time.Now().Before(h.renewalInfo.nextQueryAt) {
-		k.refreshRenewalInfo(ctx, settings, x.Name, &h)
+// maintain orders a certificate if that is due. It also refreshes the CA's renewal advice, and records the CA of a
+// stored certificate that lacks one.
+func (k *ACMEManager) maintain(ctx context.Context, settings *value.ACME, wanted value.ACMECertificate) {
+	current := k.state(wanted.Name)
+	// itemNumber is 0 until the cluster has stored a certificate.
+	if current.itemNumber != 0 && current.directory == settings.Directory && !time.Now().Before(current.renewalInfo.nextQueryAt) {
+		k.refreshRenewalInfo(ctx, settings, wanted.Name, &current)
 	}
 	switch {
-	case k.isOrderDue(x, settings.Directory, k.o.Node.Now()):
-		k.runOrder(ctx, settings, x)
-	case h.itemNumber != 0 && h.directory == "":
-		if err := k.recordDirectory(ctx, x.Name, settings.Directory); err != nil {
-			k.o.Log.Warn("failed to record the CA of an ACME certificate; retrying later", "name", x.Name, "error", err)
+	case k.isOrderDue(wanted, settings.Directory, k.o.Node.Now()):
+		k.runOrder(ctx, settings, wanted)
+	case current.itemNumber != 0 && current.directory == "":
+		if err := k.recordDirectory(ctx, wanted.Name, settings.Directory); err != nil {
+			k.o.Log.Warn("failed to record the CA of an ACME certificate; retrying later", "name", wanted.Name, "error", err)
 		}
 	}
 }
@@ -105,26 +107,26 @@ func (k *ACMEManager) refreshRenewalInfo(ctx context.Context, settings *value.AC
 // isOrderDue reports whether a certificate is missing, has other names, comes from another CA, or is due for
 // renewal: at the time that the CA suggests, or else when a third of its lifetime is left. It is false during a
 // backoff. now is the cluster's time.
-func (k *ACMEManager) isOrderDue(x value.ACMECertificate, directory string, now time.Time) bool {
-	h := k.state(x.Name)
-	if time.Now().Before(h.retryAt) {
+func (k *ACMEManager) isOrderDue(wanted value.ACMECertificate, directory string, now time.Time) bool {
+	current := k.state(wanted.Name)
+	if time.Now().Before(current.retryAt) {
 		return false
 	}
-	if h.itemNumber == 0 || h.names != namesLabel(x) || (h.directory != "" && h.directory != directory) {
+	if current.itemNumber == 0 || current.names != namesLabel(wanted) || (current.directory != "" && current.directory != directory) {
 		return true
 	}
-	leaf := h.pair.Leaf
+	leaf := current.pair.Leaf
 	lifetime := leaf.NotAfter.Sub(leaf.NotBefore)
 	margin := lifetime / 3
-	if at := h.renewalInfo.renewAt; !at.IsZero() {
-		if !now.Before(at) && time.Since(h.advisedRenewalAt) >= min(minEarlyRenewalInterval, lifetime/3) {
+	if at := current.renewalInfo.renewAt; !at.IsZero() {
+		if !now.Before(at) && time.Since(current.advisedRenewalAt) >= min(minEarlyRenewalInterval, lifetime/3) {
 			return true
 		}
 		margin = lifetime / 5 // whatever the CA suggests, renew before the alert, which ExpiryWarningPeriod schedules
 	}
 	// To a clock that is ahead, every new certificate looks expired. Ordering again at once would exhaust the
 	// CA's rate limit for days.
-	return leaf.NotAfter.Sub(now) < margin && time.Since(h.renewedAt) >= lifetime/3
+	return leaf.NotAfter.Sub(now) < margin && time.Since(current.renewedAt) >= lifetime/3
 }
 
 // ExpiryWarningPeriod returns how long before its expiry a certificate with the given validity raises an alert. It is

@@ -11,7 +11,7 @@ import (
 // Check validates the parts of f that only their components can parse: retry rules, DSN templates, transports
 // and filters. Configuration errors are strict.ConfigErrors.
 func Check(f *config.File) error {
-	var all strict.ConfigErrors
+	var configErrs strict.ConfigErrors
 	_, retryErr := Retry(f)
 	_, dsnErr := DSN(f, slog.Default())
 	_, transportErr := Transports(f)
@@ -21,10 +21,10 @@ func Check(f *config.File) error {
 		if err != nil && !errors.As(err, &errs) {
 			return err
 		}
-		all = append(all, errs...)
+		configErrs = append(configErrs, errs...)
 	}
-	if len(all) > 0 {
-		return all
+	if len(configErrs) > 0 {
+		return configErrs
 	}
 	return nil
 }

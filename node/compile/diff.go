@@ -144,6 +144,7 @@ func (v *settingValues) find(id string) *settingValue {
 // differsFrom reports whether v differs from its counterpart in another text, which is nil if there is none.
 // The order of a list differs only if the entries that both lists have are in a different order.
 func (v *settingValue) differsFrom(other *settingValue) bool {
+	// names is nil unless v is a list with named entries. Such a list differs only by their order.
 	if other == nil || v.names == nil {
 		return v.names == nil && (other == nil || v.text != other.text)
 	}
@@ -188,13 +189,14 @@ func (v *settingValues) affectedBy(changed []Setting, seen map[Setting]bool) (af
 			return seen[x.Setting] || strings.HasSuffix(x.Key, ".name") || tablePlace.MatchString(x.Location)
 		})
 	})
-	tables := map[string]bool{}
+	handledTables := map[string]bool{}
 	for _, s := range changed {
+		// The submatches are the section and the name, as in "nets" and "trusted".
 		m := tablePlace.FindStringSubmatch(s.Location)
-		if m == nil || tables[m[0]] {
+		if m == nil || handledTables[m[0]] {
 			continue
 		}
-		tables[m[0]] = true
+		handledTables[m[0]] = true
 		name := m[2]
 		qualified := m[1] + "." + m[2]
 		indexed := m[1] + "["
@@ -227,22 +229,23 @@ func Diff(beforeName, afterName string, before, after []byte) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	// Redact the old side first, because the new side is compared with its displayed values.
 	for _, pair := range [][2]*settingValues{{old, updated}, {updated, old}} {
-		v := pair[0]
-		if v.root != nil {
-			redactNode(v.keys, v.root, "")
+		side := pair[0]
+		if side.root != nil {
+			redactNode(side.keys, side.root, "")
 		}
-		for i := range v.list {
-			x := &v.list[i]
-			if x.node.Kind != yaml.ScalarNode || !x.differsFrom(pair[1].find(x.id)) {
+		for i := range side.list {
+			setting := &side.list[i]
+			if setting.node.Kind != yaml.ScalarNode || !setting.differsFrom(pair[1].find(setting.id)) {
 				continue
 			}
-			previous := old.find(x.id)
-			if mode := v.keys.modes[x.Key]; isExpression(mode) && !config.HasPassword(x.text) {
-				setScalar(x.node, displayChangedExpression(mode, x, previous))
+			previous := old.find(setting.id)
+			if mode := side.keys.modes[setting.Key]; isExpression(mode) && !config.HasPassword(setting.text) {
+				setScalar(setting.node, displayChangedExpression(mode, setting, previous))
 			}
-			if v == updated && previous != nil && previous.node.Value == x.node.Value {
-				setScalar(x.node, strings.ReplaceAll(x.node.Value, redactedText, redactedAndChanged))
+			if side == updated && previous != nil && previous.node.Value == setting.node.Value {
+				setScalar(setting.node, strings.ReplaceAll(setting.node.Value, redactedText, redactedAndChanged))
 			}
 		}
 	}
@@ -257,7 +260,9 @@ func Diff(beforeName, afterName string, before, after []byte) (string, error) {
 // patternCall matches the text before the argument of a function that takes a pattern.
 var patternCall = lazyregexp.New(`\.(matches|startsWith|endsWith|contains)\(\s*[rR]?$`)
 
-// displayChangedExpression returns the expression x for a diff, in the display mode mode. previous is its old version, or nil.
+// displayChangedExpression returns the expression x for a diff, with its string literals redacted according to mode.
+// Patterns stay visible, and a literal that previous lacks is marked as changed. previous is the old version of x, or
+// nil.
 func displayChangedExpression(mode schema.DisplayMode, x, previous *settingValue) string {
 	return redactLiterals(mode, x.Location, hideDefaults(x.text), func(before, content string) string {
 		switch {

@@ -21,6 +21,7 @@ func DSN(f *config.File, log *slog.Logger) (*dsn.Builder, error) {
 		BounceCopyTo: mail.Address(d.CopyTo), DoubleBounces: d.DoubleBounce == "postmaster" || d.DoubleBounce == "alert", Log: log,
 	}
 	getsWarnings := func(c config.AlertChannel) bool { return c.Severity != "critical" }
+	// An alert can replace the double bounce only if undelivered mail is retained and a channel receives warnings.
 	b.OmitOwnDoubleBounces = d.DoubleBounce == "alert" && f.Keep.Undelivered > 0 && slices.ContainsFunc(f.Alerts.Channels, getsWarnings)
 	if d.Return == "full" {
 		b.Return = mail.ReturnFull

@@ -21,6 +21,7 @@ var (
 func ReferencedHeaders(f *config.File) (names []string) {
 	walkStrings(reflect.ValueOf([]any{f.Policy.Content, f.Priorities, f.Routers}), func(text string) {
 		for _, m := range headerReference.FindAllStringSubmatch(text, -1) {
+			// Each group is one way to name a header, and only one has matched.
 			names = append(names, strings.ToLower(m[1]+m[2]+m[3]))
 		}
 	})

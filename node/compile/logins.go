@@ -75,37 +75,38 @@ type OpenedLogins struct {
 
 // Open builds the backends of f, reusing unchanged ones. It makes no queries.
 func (l *Logins) Open(f *config.File) (*OpenedLogins, error) {
-	o := &OpenedLogins{parent: l, next: map[string]backend{}}
+	opened := &OpenedLogins{parent: l, next: map[string]backend{}}
 	for i, settings := range f.Logins {
 		path := fmt.Sprintf("logins[%d]", i)
-		s := &login.Source{Name: settings.Name, Timeout: time.Duration(strict.WithDefaults(settings).Timeout), Exact: settings.ExactNames}
+		source := &login.Source{Name: settings.Name, Timeout: time.Duration(strict.WithDefaults(settings).Timeout), Exact: settings.ExactNames}
 		b, err := l.openBackend(f, path, settings)
 		if err == nil {
-			o.next[settings.Name] = b
-			s.Backend = b.Backend
-			s.Senders, err = compileSenders(f, path, settings, s.Timeout)
+			opened.next[settings.Name] = b
+			source.Backend = b.Backend
+			source.Senders, err = compileSenders(f, path, settings, source.Timeout)
 		}
 		if err == nil && settings.ExactNames && (settings.Password != "" || settings.LDAP != nil) {
 			err = f.ErrorAt(path+".exact_names", `"exact_names" applies only to "dovecot", "saslauthd" and "command"; remove it`)
 		}
 		if err != nil {
-			o.Discard()
+			opened.Discard()
 			return nil, err
 		}
-		o.sources = append(o.sources, s)
+		opened.sources = append(opened.sources, source)
 	}
+	// The HTTP API gets a source of its own, which restricts the senders of its applications.
 	if f.API.Senders != "" {
 		settings := value.Login{Name: ApplicationLoginPrefix, Senders: f.API.Senders}
-		s := &login.Source{Name: settings.Name, Backend: login.Certificate{}, Timeout: time.Duration(strict.WithDefaults(value.Login{}).Timeout)}
+		source := &login.Source{Name: settings.Name, Backend: login.Certificate{}, Timeout: time.Duration(strict.WithDefaults(value.Login{}).Timeout)}
 		var err error
-		s.Senders, err = compileSenders(f, "api", settings, s.Timeout)
+		source.Senders, err = compileSenders(f, "api", settings, source.Timeout)
 		if err != nil {
-			o.Discard()
+			opened.Discard()
 			return nil, err
 		}
-		o.sources = append(o.sources, s)
+		opened.sources = append(opened.sources, source)
 	}
-	return o, nil
+	return opened, nil
 }
 
 // ApplicationLoginPrefix is the backend name for API clients, used if api.senders is set. Their keys authenticate them,
@@ -196,7 +197,7 @@ func lookupContextFields(ctx context.Context) policy.Fields {
 	return policy.Fields{Queries: policy.NewQueryCache(ctx, time.Until(deadline), nil)}
 }
 
-// compileSenders compiles the expression that says who may use a sender address. It returns nil if row has
+// compileSenders compiles the expression that says who may use a sender address. It returns nil if settings has
 // none.
 func compileSenders(f *config.File, path string, settings value.Login, timeout time.Duration) (func(context.Context, string, mail.Address) (string, error), error) {
 	if settings.Senders == "" {
@@ -212,19 +213,20 @@ func compileSenders(f *config.File, path string, settings value.Login, timeout t
 }
 
 // ldapBackend returns a backend that authenticates by LDAP bind.
-func ldapBackend(f *config.File, path string, d value.LoginLDAP, secret string) (login.Backend, error) {
-	o := config.LoginDNLookup(d)
+func ldapBackend(f *config.File, path string, settings value.LoginLDAP, secret string) (login.Backend, error) {
+	dnLookup := config.LoginDNLookup(settings)
 	source, err := lookup.OpenLDAP(lookup.LDAPOptions{
-		Servers: d.Servers, StartTLS: d.StartTLS, TLS: &tls.Config{MinVersion: tls.VersionTLS12}, CA: d.CA,
-		BindDN: d.BindDN, Password: secret, Base: d.Base, Scope: d.Scope, Filter: o.LDAP.Filter, Attributes: o.LDAP.Attributes, Connections: o.Connections,
+		Servers: settings.Servers, StartTLS: settings.StartTLS, TLS: &tls.Config{MinVersion: tls.VersionTLS12}, CA: settings.CA,
+		BindDN: settings.BindDN, Password: secret, Base: settings.Base, Scope: settings.Scope, Filter: dnLookup.LDAP.Filter, Attributes: dnLookup.LDAP.Attributes, Connections: dnLookup.Connections,
 	})
-	if err == nil && d.DN != "" {
-		_, _, err = lookup.ExpandDN(d.DN, "x@x")
+	if err == nil && settings.DN != "" {
+		// Validate the template with a dummy login.
+		_, _, err = lookup.ExpandDN(settings.DN, "x@x")
 	}
 	if err != nil {
 		return nil, f.ErrorAt(path, err.Error())
 	}
-	return login.NewLDAP(source, login.LDAPOptions{DN: d.DN, LoginAttribute: d.LoginAttribute, WindowsDomain: d.WindowsDomain}), nil
+	return login.NewLDAP(source, login.LDAPOptions{DN: settings.DN, LoginAttribute: settings.LoginAttribute, WindowsDomain: settings.WindowsDomain}), nil
 }
 
 // commandBackend returns a backend that runs a command as the node's user, who must not be root.

@@ -246,22 +246,22 @@ func (o *OpenedTables) Discard() {
 	}
 }
 
-// openTable returns the open table with these settings, or a new one. With single, each line of its file is an
-// entry.
-func (d *TableCache) openTable(store *memo.Store, key string, l config.Lookup, single bool) (cachedTable, error) {
-	x := cachedTable{settings: l}
-	old, open := d.open[key]
+// openTable returns the cached table for key if its settings and its file or credentials are unchanged, and otherwise
+// opens a new one. With singleLine, each line of its file is an entry.
+func (d *TableCache) openTable(store *memo.Store, key string, l config.Lookup, singleLine bool) (cachedTable, error) {
+	opened := cachedTable{settings: l}
+	old, isOpen := d.open[key]
 	if l.IsLocal() {
-		if open && reflect.DeepEqual(old.settings, l) && (d.isRejected(key) || table.IsUnchanged(old.table.Local)) {
+		if isOpen && reflect.DeepEqual(old.settings, l) && (d.isRejected(key) || table.IsUnchanged(old.table.Local)) {
 			return old, nil
 		}
-		t, err := openGuardedTable(store, &l, single, d.admit)
+		t, err := openGuardedTable(store, &l, singleLine, d.admit)
 		if err != nil {
-			return x, err
+			return opened, err
 		}
-		x.table = &Table{Table: localTable{t}, Items: redirectTable{t}, Local: t}
-		x.closer, _ = t.(io.Closer)
-		return x, nil
+		opened.table = &Table{Table: localTable{t}, Items: redirectTable{t}, Local: t}
+		opened.closer, _ = t.(io.Closer)
+		return opened, nil
 	}
 	path := ""
 	if l.SQL != nil {
@@ -272,29 +272,29 @@ func (d *TableCache) openTable(store *memo.Store, key string, l config.Lookup, s
 	if path != "" {
 		text, err := textfile.Read(path)
 		if err != nil {
-			return x, fmt.Errorf("cannot read the credentials file: %w", err)
+			return opened, fmt.Errorf("cannot read the credentials file: %w", err)
 		}
-		x.secret = strings.TrimRight(string(text), "\r\n")
+		opened.secret = strings.TrimRight(string(text), "\r\n")
 	}
-	if open && old.secret == x.secret && reflect.DeepEqual(old.settings, l) {
+	if isOpen && old.secret == opened.secret && reflect.DeepEqual(old.settings, l) {
 		return old, nil
 	}
-	source, err := openRemoteSource(l, x.secret)
+	source, err := openRemoteSource(l, opened.secret)
 	if err != nil {
-		return x, err
+		return opened, err
 	}
 	o := lookup.Options{
 		Name: l.Name, Source: source, Timeout: time.Duration(l.Timeout),
 		CacheTTL: time.Duration(l.CacheTTL), NegativeTTL: time.Duration(l.NegativeTTL), Queries: d.queries,
 	}
 	t := lookup.NewTable(d.Budget.Restrict(o))
-	x.table = &Table{Table: remoteTable{t, l.Find}, Items: t}
-	x.closer = t
+	opened.table = &Table{Table: remoteTable{t, l.Find}, Items: t}
+	opened.closer = t
 	if s, ok := source.(*lookup.LDAPSource); ok && slices.ContainsFunc(l.LDAP.Attributes, lookup.HasTypedAddresses) {
 		o.Source = s.ForDelivery() // expressions see the values as they are stored
-		x.table.Items = lookup.NewTable(d.Budget.Restrict(o))
+		opened.table.Items = lookup.NewTable(d.Budget.Restrict(o))
 	}
-	return x, nil
+	return opened, nil
 }
 
 // openRemoteSource opens the SQL or LDAP source of l. secret is the content of its credentials file.

@@ -16,7 +16,8 @@ func NoMailReason(f *config.File) string {
 	if len(f.Routers) == 0 {
 		return "no routers are defined, so all mail would bounce"
 	}
-	accepted := func(entries []value.Rule) (open bool, by string) {
+	// scanRules reports whether a rule may accept mail, or else names the first rule that stops all of it.
+	scanRules := func(entries []value.Rule) (mayAccept bool, blockingRule string) {
 		for i := range entries {
 			r := &entries[i]
 			condition := strings.TrimSpace(r.If)
@@ -33,17 +34,17 @@ func NoMailReason(f *config.File) string {
 		return false, ""
 	}
 	withoutHolds := slices.DeleteFunc(slices.Clone(f.Policy.RCPT), func(r value.Rule) bool { return r.Action == "hold" })
-	if open, by := accepted(withoutHolds); by != "" {
-		return "policy.rcpt accepts no recipients because of rule " + by
-	} else if !open {
+	if mayAccept, blockingRule := scanRules(withoutHolds); blockingRule != "" {
+		return "policy.rcpt accepts no recipients because of rule " + blockingRule
+	} else if !mayAccept {
 		return "no rule in policy.rcpt accepts any recipient"
 	}
 	for _, stage := range []struct {
 		name    string
 		entries []value.Rule
 	}{{"policy.connect", f.Policy.Connect}, {"policy.content", f.Policy.Content}} {
-		if _, by := accepted(stage.entries); by != "" && !slices.ContainsFunc(stage.entries, func(r value.Rule) bool { return r.Name == by && r.Action == "hold" }) {
-			return stage.name + " accepts no mail because of rule " + by
+		if _, blockingRule := scanRules(stage.entries); blockingRule != "" && !slices.ContainsFunc(stage.entries, func(r value.Rule) bool { return r.Name == blockingRule && r.Action == "hold" }) {
+			return stage.name + " accepts no mail because of rule " + blockingRule
 		}
 	}
 	return ""

@@ -89,27 +89,30 @@ func Outgoing(f *config.File, keys *outgoing.Keys, lookup dkim.TXTLookup) (*outg
 // signerExpressions holds the source text of a signer's expressions.
 type signerExpressions struct{ condition, domain, selector, identity, key string }
 
-// compileInto compiles the expressions into s and loads a key with a constant name. path locates the rule in
-// errors.
+// compileInto compiles the expressions into the fields of s, and gives s the key cache and the directory of its key
+// files. If the key expression is a constant file name, it reads that key now, so that an unusable one is a
+// configuration error. path is the key path of the rule, such as "dkim[0]".
 func (e signerExpressions) compileInto(f *config.File, path string, s *outgoing.Signer, keys *outgoing.Keys) error {
 	s.Keys = keys
 	s.Directory = f.BaseDir(path + ".key")
-	groups := outgoing.SignerVariableGroups()
+	variableGroups := outgoing.SignerVariableGroups()
+	// One error for the condition, and one for each of the four string expressions.
 	var errs [5]error
-	s.If, errs[0] = f.Env().Condition(e.condition, groups...)
-	for i, text := range []struct {
+	s.If, errs[0] = f.Env().Condition(e.condition, variableGroups...)
+	for i, field := range []struct {
 		expr string
 		into **policy.Text
 	}{{e.domain, &s.Domain}, {e.selector, &s.Selector}, {e.identity, &s.Identity}, {e.key, &s.Key}} {
-		if text.expr != "" {
-			*text.into, errs[i+1] = f.Env().Text(text.expr, groups...)
+		if field.expr != "" {
+			*field.into, errs[i+1] = f.Env().Text(field.expr, variableGroups...)
 		}
 	}
 	if err := errors.Join(errs[:]...); err != nil {
 		return fmt.Errorf("%s (%s): %w", path, s.Name, err)
 	}
-	if name, ok := stringConstant(e.key); ok {
-		if _, err := s.ReadKey(name); err != nil && !(s.Optional && errors.Is(err, fs.ErrNotExist)) {
+	if keyFile, ok := stringConstant(e.key); ok {
+		// An optional signer may lack its key file.
+		if _, err := s.ReadKey(keyFile); err != nil && !(s.Optional && errors.Is(err, fs.ErrNotExist)) {
 			return f.ErrorAt(path+".key", err.Error())
 		}
 	}

@@ -88,7 +88,8 @@ func keyBelow(keys keyTable, path, name string) string {
 	return child
 }
 
-// redactNode hides potential secrets under n, whose key has the given path.
+// redactNode hides potential secrets under n, whose key has the given path. It edits n in place, and removes all
+// comments.
 func redactNode(keys keyTable, n *yaml.Node, path string) {
 	n.HeadComment = ""
 	n.LineComment = ""
@@ -102,6 +103,7 @@ func redactNode(keys keyTable, n *yaml.Node, path string) {
 			name.FootComment = ""
 			child := keyBelow(keys, path, name.Value)
 			if name.Value == "include" { // may name files in any list
+				// Display the value like the path in the key "data".
 				child = "data"
 			}
 			redactNode(keys, n.Content[i+1], child)
@@ -152,7 +154,7 @@ var (
 	plainNumber = lazyregexp.New(`^\d{1,5}[smhdwkKMG]?B?$`)
 )
 
-// displayValue returns value with the parts hidden that the display mode how does not allow. Whatever it
+// displayValue returns value with the parts hidden that the display mode does not allow. Whatever it
 // omits leaves a placeholder, so that RedactedLocations recognizes the result.
 func displayValue(mode schema.DisplayMode, path, value string) string {
 	if mode != schema.DisplayPlain && !isExpression(mode) && mode != schema.DisplayURL && mode != schema.DisplayHost && mode != schema.DisplayCommand {
@@ -163,6 +165,7 @@ func displayValue(mode schema.DisplayMode, path, value string) string {
 	case schema.DisplayExpression, schema.DisplayResult:
 		value = redactLiterals(mode, path, value, func(_, _ string) string { return redactedText })
 	case schema.DisplayURL, schema.DisplayHost:
+		// The submatches are the scheme (1), credentials (2), host and port (3), path (4) and remainder (5).
 		m := urlParts.FindStringSubmatch(value)
 		switch {
 		case m == nil && (mode == schema.DisplayHost || strings.ContainsAny(value, "@?")):
@@ -198,11 +201,11 @@ func isExpression(mode schema.DisplayMode) bool {
 
 // redactLiterals replaces the content of each string literal in an expression that may be a secret with the
 // result of replace, which receives the text before the literal and the literal's content. before is "" if the
-// expression or its place names a secret. how is the display mode.
+// expression or its place names a secret.
 func redactLiterals(mode schema.DisplayMode, place, expression string, replace func(before, content string) string) string {
 	secret := config.NamesSecret(place) || config.NamesSecret(expression)
 	var out strings.Builder
-	done := 0
+	copiedUpTo := 0
 	for _, at := range stringLiteral.FindAllStringIndex(expression, -1) {
 		before := expression[:at[0]]
 		content := expression[at[0]+1 : at[1]-1]
@@ -211,10 +214,10 @@ func redactLiterals(mode schema.DisplayMode, place, expression string, replace f
 		} else if !isHarmless(content) && !(mode == schema.DisplayResult && isResult(before, expression[at[1]:])) {
 			content = replace(before, content)
 		}
-		out.WriteString(expression[done:at[0]+1] + content)
-		done = at[1] - 1
+		out.WriteString(expression[copiedUpTo:at[0]+1] + content)
+		copiedUpTo = at[1] - 1
 	}
-	return out.String() + expression[done:]
+	return out.String() + expression[copiedUpTo:]
 }
 
 // isResult reports whether the literal between two parts of an expression goes into its result, as opposed to

@@ -40,12 +40,12 @@ func UnusableEntries(f *config.File) (lines []string) {
 // onePerLine sorts findings by position, and keeps only the first defect about each line of a file, or else the first
 // warning. Several lookups or routers may read the same file.
 func onePerLine(found []strict.Finding) []strict.Finding {
-	rank := map[bool]int{true: 0, false: 1}
+	defectsFirst := map[bool]int{true: 0, false: 1}
 	slices.SortStableFunc(found, func(a, b strict.Finding) int {
 		if order := cmp.Or(cmp.Compare(a.File, b.File), a.Line-b.Line); order != 0 {
 			return order
 		}
-		return rank[a.IsDefect] - rank[b.IsDefect]
+		return defectsFirst[a.IsDefect] - defectsFirst[b.IsDefect]
 	})
 	found = slices.CompactFunc(found, func(a, b strict.Finding) bool {
 		return a.InTable && a.Line > 0 && a.Line == b.Line && a.File == b.File

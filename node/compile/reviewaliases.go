@@ -42,6 +42,7 @@ func (v *tableReview) firstForeignAlias(r *config.Router, table *aliases.Table) 
 	if v.analyzer.Analyze(r.If).Text != "rcpt.domain in hostnames" || r.Redirect.Key != "" {
 		return "", 0
 	}
+	// foreignTo is the key under which the result is cached with the table.
 	type foreignTo struct{ hostname string }
 	type alias struct {
 		key  string

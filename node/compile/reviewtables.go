@@ -20,6 +20,7 @@ func (v *tableReview) tableFindings(all bool) (found []strict.Finding) {
 			found = append(found, v.lineFindings(v.Lookup(l.Name), l, i, all)...)
 		}
 	}
+	// Networks and lists are not lookups, so their index is -1.
 	for _, name := range slices.Sorted(maps.Keys(f.Nets)) {
 		if l := (&config.Lookup{File: f.Nets[name].File, Form: "nets"}); l.File != "" && !f.HasStandIn("nets."+name) {
 			found = append(found, v.lineFindings(v.open("nets."+name, l, true), l, -1, all)...)

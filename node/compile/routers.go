@@ -37,23 +37,24 @@ func Routers(f *config.File, o route.Options, tables map[string]*Table, log *slo
 		return nil, err
 	}
 	o.Rewrite = recipientRewriter(rewrites)
-	own, err := newOwnDomains(f)
+	ownDomains, err := newOwnDomains(f)
 	if err != nil {
 		return nil, err
 	}
 	for i := range f.Routers {
 		r, err := compileRouter(f, &f.Routers[i], tables)
-		if x := f.Routers[i].Redirect; err == nil && r.Redirect != nil && (x == nil || x.Rewrite == nil || *x.Rewrite) {
+		if redirect := f.Routers[i].Redirect; err == nil && r.Redirect != nil && (redirect == nil || redirect.Rewrite == nil || *redirect.Rewrite) {
 			r.Redirect.Rewrite = o.Rewrite
 		}
 		if err != nil {
 			return nil, &route.RouterError{Router: f.Routers[i].Name, Err: err}
 		}
 		if r.Redirect != nil && r.Redirect.Data == nil {
-			r.Redirect.TakesBareKeys = own.forRouter(f, &f.Routers[i], r.If)
+			r.Redirect.TakesBareKeys = ownDomains.forRouter(f, &f.Routers[i], r.If)
 		}
 		o.Routers = append(o.Routers, r)
 	}
+	// Add the built-in router for the next hop that a FILTER action names.
 	const hop = "${vars." + policy.FilterVar + "}"
 	if slices.ContainsFunc(f.Routers, func(r config.Router) bool { return r.Name == policy.FilterVar }) {
 		return route.New(o) // the configuration defines its own filter router

@@ -61,7 +61,8 @@ func (t remoteTable) Get(ctx context.Context, key string) (text string, found bo
 	return strings.Join(values, ", "), len(values) > 0, err
 }
 
-// LookupExcept implements policy.SkippingTable.
+// LookupExcept implements policy.SkippingTable. It returns the first value that skip does not reject. With fallbacks,
+// it also tries the table's other forms of the key.
 func (t remoteTable) LookupExcept(ctx context.Context, key string, fallbacks bool, skip func(string) bool) (string, bool, error) {
 	if !fallbacks || t.forms == nil {
 		text, found, err := t.Get(ctx, key)
@@ -143,11 +144,11 @@ func toAliasSyntax(text string) string {
 		return text
 	}
 	reply := route.ParseErrorReply(text[6:], "5.1.1")
-	desc := ":fail:"
+	directive := ":fail:"
 	if reply.Code < 500 {
-		desc = ":defer:"
+		directive = ":defer:"
 	}
-	return fmt.Sprintf("%s %d %s %s", desc, reply.Code, reply.Enhanced, reply.Text)
+	return fmt.Sprintf("%s %d %s %s", directive, reply.Code, reply.Enhanced, reply.Text)
 }
 
 // openLocalTable opens a table in a file, a directory or inline pairs. With single, each line of the file is
@@ -157,8 +158,8 @@ func openLocalTable(store *memo.Store, l *config.Lookup, single bool) (table.Tab
 }
 
 // openGuardedTable is like openLocalTable, with a value for table.Options.Admit.
-func openGuardedTable(store *memo.Store, l *config.Lookup, single bool, admit func(path string) error) (table.Table, error) {
-	o := table.Options{Form: table.FormNamed(l.Form), Tag: l.Tag, Subdomains: l.Subdomains, FallbackForms: l.Find, SingleLine: single, Admit: admit, Memo: store}
+func openGuardedTable(store *memo.Store, l *config.Lookup, singleLine bool, admit func(path string) error) (table.Table, error) {
+	o := table.Options{Form: table.FormNamed(l.Form), Tag: l.Tag, Subdomains: l.Subdomains, FallbackForms: l.Find, SingleLine: singleLine, Admit: admit, Memo: store}
 	switch {
 	case l.Dir != "":
 		return table.OpenDir(l.Dir)

@@ -91,7 +91,7 @@ func RunsAsOtherUsers(f *config.File, node runas.User) bool {
 	return false
 }
 
-// CheckTransportUsers returns a fault for each transport whose user this process cannot act as. describe supplies the
+// CheckTransportUsers returns an error for each transport whose user this process cannot act as. describe supplies the
 // text.
 func CheckTransportUsers(f *config.File, describe func(runas.User) string) strict.ConfigErrors {
 	var all strict.ConfigErrors

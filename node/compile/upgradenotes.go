@@ -65,7 +65,8 @@ func (u *upgradeReview) addNote(path, format string, args ...any) {
 	u.notes = append(u.notes, u.ErrorAt(path, "note: after the upgrade, "+fmt.Sprintf(format, args...)).Error())
 }
 
-// reviewAliases notes the keys without a domain that a router has applied to every domain.
+// reviewAliases adds an upgrade note if router r has alias keys without a domain and can match a recipient in any
+// domain. Such keys apply only to our own domains.
 func (u *upgradeReview) reviewAliases(path string, r *config.Router) {
 	if r.Redirect == nil || r.Redirect.Key != "" || r.Redirect.Data != "" {
 		return
@@ -81,14 +82,14 @@ func (u *upgradeReview) reviewAliases(path string, r *config.Router) {
 		return
 	}
 	slices.Sort(keys)
-	named := ""
+	keyList := ""
 	if len(keys) > maxNamedKeys {
 		keys = append(keys[:maxNamedKeys], "...")
 	}
 	if len(keys) > 0 {
-		named = " (" + mail.Printable(strings.Join(keys, ", ")) + ")"
+		keyList = " (" + mail.Printable(strings.Join(keys, ", ")) + ")"
 	}
-	u.addNote(path, `router %s applies alias keys without a domain%s only to host names, qualify_domain and domains that you accept from the internet; name any other domain in its "if"`, r.Name, named)
+	u.addNote(path, `router %s applies alias keys without a domain%s only to host names, qualify_domain and domains that you accept from the internet; name any other domain in its "if"`, r.Name, keyList)
 }
 
 // bareKeys returns the keys without a domain in a router's files. complete is false if a table cannot be listed.
@@ -134,9 +135,10 @@ func (u *upgradeReview) reviewTLS(path string, r *config.Router) {
 // impliesVerification reports whether a router without tls may use a transport that has a CA for a named host.
 func (u *upgradeReview) impliesVerification(r *config.Router) bool {
 	hosts := slices.Concat(slices.Concat(r.Hosts...), r.Fallback)
-	named := slices.ContainsFunc(hosts, func(host string) bool { return !strings.HasSuffix(strings.ToLower(host), "/mx") })
+	hasNamedHost := slices.ContainsFunc(hosts, func(host string) bool { return !strings.HasSuffix(strings.ToLower(host), "/mx") })
+	// A computed host may select another transport.
 	maySwitch := slices.ContainsFunc(hosts, config.HasExpression)
-	return r.TLS == "" && named && slices.ContainsFunc(u.Transports, func(t config.Transport) bool {
+	return r.TLS == "" && hasNamedHost && slices.ContainsFunc(u.Transports, func(t config.Transport) bool {
 		return t.SMTP != nil && t.SMTP.TLS.CA != "" && (maySwitch || t.Name == cmp.Or(r.Transport, "smtp"))
 	})
 }

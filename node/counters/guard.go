@@ -35,7 +35,8 @@ func NewLoginGuard(l smtp.Logins, t *rules.RateTable, shared Shared, lockouts *l
 // errLockedOut is returned after too many failed logins.
 var errLockedOut = errors.New("too many failed login attempts")
 
-// Check implements smtp.Logins. A wrong password counts once, however often the client repeats it.
+// Check implements smtp.Logins. It refuses a locked-out client, and otherwise verifies the password and records the
+// attempt. It returns the account, or "" for a wrong password, which counts once however often the client repeats it.
 func (g *LoginGuard) Check(ctx context.Context, logins []string, name, password string) (string, error) {
 	client := smtp.ClientAddr(ctx)
 	lockedOut, err := g.IsLockedOut(ctx, client, name)

@@ -49,7 +49,8 @@ type connectionLimitStage struct {
 	offersAuth map[string]bool
 }
 
-// Decide implements smtp.Stage.
+// Decide implements smtp.Stage. It applies the rate limits for failed logins and for connections, and then the next
+// stage. The connection counts until the client disconnects.
 func (c connectionLimitStage) Decide(ctx context.Context, m *smtp.StageInput) (d smtp.Decision, err error) {
 	var logEntries []rules.LogEntry
 	if c.offersAuth[m.Input.Listener] {
@@ -59,11 +60,11 @@ func (c connectionLimitStage) Decide(ctx context.Context, m *smtp.StageInput) (d
 		}
 	}
 	if err == nil && d.Verdict == "" {
-		var more []rules.LogEntry
-		var entered rules.RateReceipt
-		d.Decision, entered, more, err = c.rates.Count(ctx, rules.Connections, 1, m.Input)
-		m.OnDisconnect(func() { c.rates.Release(entered) })
-		logEntries = append(logEntries, more...)
+		var connectionEntries []rules.LogEntry
+		var receipt rules.RateReceipt
+		d.Decision, receipt, connectionEntries, err = c.rates.Count(ctx, rules.Connections, 1, m.Input)
+		m.OnDisconnect(func() { c.rates.Release(receipt) })
+		logEntries = append(logEntries, connectionEntries...)
 	}
 	if err == nil && d.Verdict == "" && c.next != nil {
 		d, err = c.next.Decide(ctx, m)

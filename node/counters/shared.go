@@ -103,20 +103,21 @@ func (s Shared) listCounts(ctx context.Context, q api.RatesRequest) (*api.Rates,
 		out.Unresponsive = strings.ReplaceAll(err.Error(), "\n", "; ")
 	}
 	for _, x := range slices.DeleteFunc(list, isKnownLoginCount) {
-		n := api.RateCount{Key: x.Name, Used: x.Used, PerSeconds: int64(x.Window.Seconds()), Until: api.Time{Time: x.Expires}}
-		n.Rate = x.Set
+		count := api.RateCount{Key: x.Name, Used: x.Used, PerSeconds: int64(x.Window.Seconds()), Until: api.Time{Time: x.Expires}}
+		// Set is the name of the rate limit, optionally followed by a dot and the unit.
+		count.Rate = x.Set
 		if i := strings.LastIndexByte(x.Set, '.'); i >= 0 {
-			n.Rate = x.Set[:i]
-			n.Unit = x.Set[i+1:]
+			count.Rate = x.Set[:i]
+			count.Unit = x.Set[i+1:]
 		}
 		// Failures have no absolute limit, only a percentage.
 		if x.Window > 0 && (x.Limit > 0 || (x.Limit == 0 && x.Used == 0)) {
-			n.Limit = &x.Limit
+			count.Limit = &x.Limit
 		}
 		if !x.FirstSeen.IsZero() {
-			n.First = &api.Time{Time: x.FirstSeen}
+			count.First = &api.Time{Time: x.FirstSeen}
 		}
-		out.Counts = append(out.Counts, n)
+		out.Counts = append(out.Counts, count)
 	}
 	return out, nil
 }

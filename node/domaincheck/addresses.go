@@ -51,38 +51,38 @@ func (c *checker) checkReverse(ctx context.Context, x *sourceAddress) bool {
 	reverse := dns.ReverseName(x.addr)
 	label := describeAddresses(map[netip.Addr]string{x.addr: x.owners[0]})
 	records, origin, err := c.resolver.LookupRecords(ctx, reverse, "PTR")
-	confirmed := ""
+	confirmedName := ""
 	if !isLookupFailure(err) {
-		confirmed, err = c.resolver.LookupAddr(ctx, x.addr)
+		confirmedName, err = c.resolver.LookupAddr(ctx, x.addr)
 	}
 	if err != nil {
 		c.add(lookupFailureFinding(checkPTR, "reverse", label, err))
 		return true
 	}
-	isHelo := pointsTo(records, x.names...)
+	matchesHelo := pointsTo(records, x.names...)
 	var f finding
 	switch {
 	case len(records) == 0:
 		f = errorFinding(checkPTR, "%s has no reverse DNS name.", label)
-	case confirmed == "":
+	case confirmedName == "":
 		f = errorFinding(checkPTR, "The reverse DNS name of %s is %s, which does not resolve to that address.", label, dns.Canonical(records[0].Value))
-	case isHelo || len(x.names) == 0:
-		f = passedFinding(checkPTR, "The reverse DNS name of %s is %s.", label, confirmed)
+	case matchesHelo || len(x.names) == 0:
+		f = passedFinding(checkPTR, "The reverse DNS name of %s is %s.", label, confirmedName)
 	default:
-		f = warningFinding(checkPTR, "The reverse DNS name of %s is %s, but its EHLO name is %s.", label, confirmed, x.names[0])
+		f = warningFinding(checkPTR, "The reverse DNS name of %s is %s, but its EHLO name is %s.", label, confirmedName, x.names[0])
 	}
 	switch {
 	case len(x.names) == 0:
 		c.add(unknownFinding(checkEHLO, "No public EHLO name is known for %s, so none was compared with its reverse DNS.", label))
-	case isHelo && confirmed == "":
+	case matchesHelo && confirmedName == "":
 		f = f.withAdvice("The finding about the EHLO name says what to do.")
-	case !isHelo && confirmed != "":
+	case !matchesHelo && confirmedName != "":
 		f = f.withAdvice("Keep the record if another server shares the address. Otherwise ask the provider of the address to change it.")
-	case !isHelo:
+	case !matchesHelo:
 		f = c.proposeReverse(ctx, f, x, records, origin.Name)
 	}
 	c.add(f)
-	return confirmed != ""
+	return confirmedName != ""
 }
 
 // proposeReverse returns f with a PTR record at owner that replaces the unconfirmed records, if that is safe.

@@ -51,32 +51,33 @@ func (c *checker) checkDKIM(ctx context.Context) {
 	}
 }
 
-// checkSelector checks the records at one DKIM name.
+// checkSelector checks the records at one DKIM name. It adds a finding for each of our keys, and stores its result in
+// c.keys.
 func (c *checker) checkSelector(ctx context.Context, name string, use *selectorUse) {
 	records, origin, ok := c.lookUpTXT(ctx, checkDKIM, name, func(string) bool { return true })
 	if !ok {
 		return
 	}
-	h, _ := c.wildcardFor(ctx, name) // lookUpTXT has reported any error
-	for _, ours := range slices.Sorted(maps.Keys(use.nodes)) {
-		wrong := slices.DeleteFunc(slices.Clone(records), func(r dns.Record) bool { return dkim.CompareRecords(r.Value, ours) == nil })
+	wildcard, _ := c.wildcardFor(ctx, name) // lookUpTXT has reported any error
+	for _, ourRecord := range slices.Sorted(maps.Keys(use.nodes)) {
+		wrong := slices.DeleteFunc(slices.Clone(records), func(r dns.Record) bool { return dkim.CompareRecords(r.Value, ourRecord) == nil })
 		var f finding
 		switch {
 		case len(records) > 0 && len(wrong) == 0:
 			f = passedFinding(checkDKIM, "%s has our key.", name)
 		case len(use.nodes) > 1:
-			f = errorFinding(checkDKIM, "The nodes have different keys for %s, and this one is not the published key.", name).forNodes(use.nodes[ours]...).
+			f = errorFinding(checkDKIM, "The nodes have different keys for %s, and this one is not the published key.", name).forNodes(use.nodes[ourRecord]...).
 				withAdvice("Install the same key on all nodes. Keep the one that is published, if any is.")
-		case slices.ContainsFunc(wrong, isUsableKey) && !h.isCovered():
+		case slices.ContainsFunc(wrong, isUsableKey) && !wildcard.isCovered():
 			f = errorFinding(checkDKIM, "%s has a different key, with which another server may sign.", name).
 				withAdvice("Give the nodes a new selector with quorumta dkim create. If that key is out of use, remove its record instead and repeat the check.")
-		case len(wrong) < len(records) && !h.isCovered():
+		case len(wrong) < len(records) && !wildcard.isCovered():
 			f = errorFinding(checkDKIM, "%s has other records besides our key, and receivers may pick any of them.", name).withReplacement(keyRecords(wrong))
 		default:
-			f = unpublishedKeyFinding(name, keyRecords(wrong), dns.NewRecord(origin.Name, "TXT", ours))
+			f = unpublishedKeyFinding(name, keyRecords(wrong), dns.NewRecord(origin.Name, "TXT", ourRecord))
 		}
 		c.mu.Lock()
-		c.keys[publishedKey{name, ours}] = f.Result
+		c.keys[publishedKey{name, ourRecord}] = f.Result
 		c.mu.Unlock()
 		if !use.active && f.Result == api.DomainError {
 			f.Text += " The key is staged, and signs nothing until this is corrected."

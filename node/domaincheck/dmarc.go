@@ -102,22 +102,24 @@ func (c *checker) identities(f *flow, s source) (actual, intended []dmarc.Identi
 	return actual, intended
 }
 
-// checkAlignment returns the DMARC result of a flow from one source. It adds the tag that causes a failure to strict.
-func (c *checker) checkAlignment(ctx context.Context, f *flow, s source, strict map[string][]string) finding {
+// checkAlignment returns the DMARC result of a flow from one source. If strict alignment causes a failure, it adds the
+// responsible tag to strictTags, under the owner of the DMARC record.
+func (c *checker) checkAlignment(ctx context.Context, f *flow, s source, strictTags map[string][]string) finding {
 	subject := "mail from " + f.Author
 	if f.Bounce {
 		subject = "bounces from " + f.Author
 	}
-	clients := c.resolver.ForClients()
+	resolver := c.resolver.ForClients()
 	actual, intended := c.identities(f, s)
-	found := dmarc.Check(ctx, clients, f.Author, actual)
-	hidden := !s.Addr.IsValid() || (f.Sender == "" && s.Helo == "")
+	found := dmarc.Check(ctx, resolver, f.Author, actual)
+	isSourceUnknown := !s.Addr.IsValid() || (f.Sender == "" && s.Helo == "")
 	switch {
 	case found.Result == dmarc.Pass:
 		return passedFinding(checkDMARC, "DMARC passes for %s.", subject)
-	case found.Result != dmarc.Fail && !hidden:
+	case found.Result != dmarc.Fail && !isSourceUnknown:
 		return temporaryFinding(checkDMARC, "The DMARC result for %s is unknown because a lookup failed.", subject)
-	case found.Result != dmarc.Fail, f.Uncertain, s.Smarthost && !f.Bounce, hidden && !s.Smarthost && f.Sender == "" && s.Helo == "":
+	case found.Result != dmarc.Fail, f.Uncertain, s.Smarthost && !f.Bounce, isSourceUnknown && !s.Smarthost && f.Sender == "" && s.Helo == "":
+		// A failure is not conclusive if the mail may get another sender or signature, or its SPF identity is unknown.
 		return unknownFinding(checkDMARC, "The DMARC result for %s is unknown: no aligned signature of ours was verified, and the rest cannot be checked from here.", subject)
 	}
 	// A smarthost may sign bounces, although few do.
@@ -126,11 +128,11 @@ func (c *checker) checkAlignment(ctx context.Context, f *flow, s source, strict 
 	if s.Smarthost {
 		result.Text += " Only a signature by the smarthost could change that."
 	}
-	if dmarc.Check(ctx, clients, f.Author, intended).Result == dmarc.Pass {
+	if dmarc.Check(ctx, resolver, f.Author, intended).Result == dmarc.Pass {
 		return result.withAdvice("Correct the SPF and DKIM records above.")
 	}
-	if tag, owner := dmarc.StrictTag(ctx, clients, f.Author, intended); tag != "" {
-		strict[owner] = appendNew(strict[owner], tag)
+	if tag, owner := dmarc.StrictTag(ctx, resolver, f.Author, intended); tag != "" {
+		strictTags[owner] = appendNew(strictTags[owner], tag)
 		return result
 	}
 	if f.Bounce {

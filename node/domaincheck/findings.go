@@ -131,7 +131,7 @@ func newReport(domain string, nodes []string, findings []finding) *api.DomainRep
 	}
 	slices.SortStableFunc(findings, order)
 	listed := map[api.DNSRecord]bool{}
-	unlisted := func(records []api.DNSRecord) []api.DNSRecord {
+	takeUnlisted := func(records []api.DNSRecord) []api.DNSRecord {
 		return slices.DeleteFunc(slices.Clone(records), func(x api.DNSRecord) bool {
 			repeated := listed[x]
 			listed[x] = true
@@ -144,8 +144,8 @@ func newReport(domain string, nodes []string, findings []finding) *api.DomainRep
 		}
 		last := &r.Findings[len(r.Findings)-1]
 		last.Nodes = slices.Compact(slices.Sorted(slices.Values(append(last.Nodes, f.Nodes...))))
-		last.Remove = append(last.Remove, unlisted(f.Remove)...)
-		last.Add = append(last.Add, unlisted(f.Add)...)
+		last.Remove = append(last.Remove, takeUnlisted(f.Remove)...)
+		last.Add = append(last.Add, takeUnlisted(f.Add)...)
 	}
 	for _, f := range r.Findings {
 		r.Incomplete = r.Incomplete || f.Temporary

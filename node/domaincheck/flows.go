@@ -46,28 +46,28 @@ func (p *profiler) addFlows(ctx context.Context) {
 // addRoutes adds a flow for each MX router that may take the mail, and for each smarthost that may take it if the
 // recipient is in an arbitrary domain. Fixed hosts for particular domains are not judged by public DNS.
 func (p *profiler) addRoutes(ctx context.Context, s sample) {
-	flows := len(p.Flows)
-	arbitrary := true // arbitrary is set while mail for such a domain can reach the router
+	initialFlowCount := len(p.Flows)
+	reachesRouter := true // whether mail for an arbitrary domain gets as far as this router
 	for i := range p.File.Routers {
 		r := &p.File.Routers[i]
-		canMatch, canFail := s.EvalCondition(r.If)
+		canMatch, canBeFalse := s.EvalCondition(r.If)
 		if !canMatch {
 			continue
 		}
 		isFinal := len(r.Prefix)+len(r.Suffix) == 0 && !r.Unseen && !r.PassOnTimeout && !canPass(r.HostFindFailed) && !canPass(r.Self)
 		hosts, isComputed := p.smarthosts(r, s)
-		if matchesMail, leaves := s.withKnown("rcpt.domain").EvalCondition(r.If); arbitrary && matchesMail && len(hosts)+len(r.Upstreams) > 0 {
+		if matchesArbitraryDomain, mayNotMatch := s.withKnown("rcpt.domain").EvalCondition(r.If); reachesRouter && matchesArbitraryDomain && len(hosts)+len(r.Upstreams) > 0 {
 			p.addSmarthostFlows(ctx, s, r, hosts)
-			arbitrary = leaves || !isFinal
+			reachesRouter = mayNotMatch || !isFinal
 		}
 		if transport := cmp.Or(r.Transport, "smtp"); r.MX != nil && p.smtpSettings(transport) != nil {
 			p.addFlow(ctx, s, r, transport, p.sources(s, transport))
 		}
-		if delivers := r.MX != nil || r.Accept != "" || len(r.Upstreams) > 0 || (len(r.Hosts) > 0 && !isComputed); delivers && isFinal && !canFail {
+		if delivers := r.MX != nil || r.Accept != "" || len(r.Upstreams) > 0 || (len(r.Hosts) > 0 && !isComputed); delivers && isFinal && !canBeFalse {
 			break
 		}
 	}
-	if len(p.Flows) == flows && !s.bounce {
+	if len(p.Flows) == initialFlowCount && !s.bounce {
 		p.addFinding(unknownFinding(checkSetup, "No router delivers this domain's mail to arbitrary other domains, so no source address was checked."))
 		p.addFlow(ctx, s, &config.Router{}, "smtp", []source{{Smarthost: true}})
 	}
@@ -76,18 +76,20 @@ func (p *profiler) addRoutes(ctx context.Context, s sample) {
 // canPass reports whether a router's action leaves the recipient to a later router.
 func canPass(action string) bool { return action == "pass" || action == "decline" }
 
-// smarthosts returns the hosts and fallback hosts of r for the sample, and whether any contains an expression.
+// smarthosts returns the hosts and fallback hosts of r as they are configured, without the templates that evaluate to
+// an empty string for the sample. isComputed reports whether any host, even an omitted one, contains an expression.
 func (p *profiler) smarthosts(r *config.Router, s sample) (hosts []string, isComputed bool) {
-	for _, name := range append(slices.Concat(r.Hosts...), r.Fallback...) {
-		if config.HasExpression(name) {
+	for _, host := range append(slices.Concat(r.Hosts...), r.Fallback...) {
+		if config.HasExpression(host) {
 			isComputed = true
-			if t, err := s.Env.Template(name, config.RouterVariableGroups()...); err == nil {
-				if value, err := t.Eval(s.Input); err == nil && strings.TrimSpace(value) == "" {
+			// A template that cannot be evaluated may still yield a host, so it is kept.
+			if template, err := s.Env.Template(host, config.RouterVariableGroups()...); err == nil {
+				if value, err := template.Eval(s.Input); err == nil && strings.TrimSpace(value) == "" {
 					continue
 				}
 			}
 		}
-		hosts = append(hosts, name)
+		hosts = append(hosts, host)
 	}
 	return hosts, isComputed
 }
@@ -114,7 +116,7 @@ func (p *profiler) addSmarthostFlows(ctx context.Context, s sample, r *config.Ro
 // addFlow adds the flow of the sample through a router and a transport.
 func (p *profiler) addFlow(ctx context.Context, s sample, r *config.Router, transport string, sources []source) {
 	f := flow{Bounce: s.bounce, Sources: sources}
-	l := outgoing.Input{
+	input := outgoing.Input{
 		Content: strings.NewReader("From: <" + s.author.String() + ">\r\n\r\n"), PolicyInput: s.Input, From: s.Input.Sender, Transport: transport, Now: time.Now(),
 	}
 	if r.ErrorsTo != nil && !s.bounce {
@@ -123,13 +125,13 @@ func (p *profiler) addFlow(ctx context.Context, s sample, r *config.Router, tran
 		if f.Uncertain {
 			p.addFinding(unknownFinding(checkSPF, "Router %s chooses the envelope sender for each message. Only senders in %s were checked.", r.Name, p.domain))
 		} else if from, err := mail.ParseAddress(values[0]); err == nil {
-			l.From = from
+			input.From = from
 		}
 	}
-	sender, err := p.Outgoing.ReturnPath(l)
+	sender, err := p.Outgoing.ReturnPath(input)
 	author := s.author
 	if err == nil {
-		author, err = p.Outgoing.Author(ctx, l)
+		author, err = p.Outgoing.Author(ctx, input)
 	}
 	if err != nil {
 		p.addFinding(temporaryFinding(checkSetup, "The sender of mail through router %s cannot be determined: %v.", r.Name, err))

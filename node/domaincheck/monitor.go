@@ -215,30 +215,31 @@ func (m *Monitor) collectProfiles(ctx context.Context, c *checker, q profileRequ
 	}
 }
 
-// recordReport updates the state of a configured domain. The errors of a check that has become unknown remain.
+// recordReport stores the error counts of a configured domain, and logs the errors of each check whose count has
+// changed. A check that is inconclusive, or depends on one that is, keeps its previous errors.
 func (m *Monitor) recordReport(r *api.DomainReport) {
-	now := domainStatus{errors: map[string]int{}, incomplete: r.Incomplete}
-	unknown := map[string]bool{}
+	status := domainStatus{errors: map[string]int{}, incomplete: r.Incomplete}
+	inconclusive := map[string]bool{}
 	for _, f := range r.Findings {
-		unknown[f.Check] = unknown[f.Check] || f.Temporary
+		inconclusive[f.Check] = inconclusive[f.Check] || f.Temporary
 		if f.Result == api.DomainError {
-			now.errors[f.Check]++
+			status.errors[f.Check]++
 		}
 	}
 	m.mu.Lock()
 	before := m.latest[r.Domain]
 	for check, n := range before.errors {
-		if unknown[check] || unknown[checkSetup] || unknown[dependsOn[check]] {
-			now.errors[check] = max(n, now.errors[check])
+		if inconclusive[check] || inconclusive[checkSetup] || inconclusive[dependsOn[check]] {
+			status.errors[check] = max(n, status.errors[check])
 		}
 	}
 	configured := slices.Contains(m.settings.Load().domains(), r.Domain)
 	if configured {
-		m.latest[r.Domain] = now
+		m.latest[r.Domain] = status
 	}
 	m.mu.Unlock()
 	for _, f := range r.Findings {
-		if configured && f.Result == api.DomainError && before.errors[f.Check] != now.errors[f.Check] {
+		if configured && f.Result == api.DomainError && before.errors[f.Check] != status.errors[f.Check] {
 			m.o.Log.Warn("a domain check found an error", "domain", r.Domain, "check", f.Check, "nodes", f.Nodes, "problem", f.Text)
 		}
 	}

@@ -30,14 +30,14 @@ func (c *checker) checkSTS(ctx context.Context, hosts []mxHost) bool {
 		c.add(passedFinding(checkSTS, "%s has no MTA-STS record, which is optional.", c.domain))
 		return false
 	}
-	renewed := dns.NewRecord(origin.Name, "TXT", "v=STSv1; id="+time.Now().UTC().Format("20060102150405"))
-	policy := c.fetchPolicy(ctx, renewed, records)
-	fits := policy != nil && c.checkSTSPolicy(policy, hosts, records, renewed)
+	validRecord := dns.NewRecord(origin.Name, "TXT", "v=STSv1; id="+time.Now().UTC().Format("20060102150405"))
+	policy := c.fetchPolicy(ctx, validRecord, records)
+	policyMatches := policy != nil && c.checkSTSPolicy(policy, hosts, records, validRecord)
 	if _, err := mtasts.ParseRecord(recordValues(records)); err != nil {
 		f := errorFinding(checkSTS, "Senders ignore the record at %s: %v.", name, err)
-		unchecked := slices.ContainsFunc(hosts, func(x mxHost) bool { return len(x.endpoints) == 0 || !c.areAllOurs(x.addrs) })
-		if fits && (policy.Mode != mtasts.Enforce || !unchecked) {
-			f = f.withReplacement(records, renewed).withCNAMENote(name, origin)
+		hasUncheckedHost := slices.ContainsFunc(hosts, func(x mxHost) bool { return len(x.endpoints) == 0 || !c.areAllOurs(x.addrs) })
+		if policyMatches && (policy.Mode != mtasts.Enforce || !hasUncheckedHost) {
+			f = f.withReplacement(records, validRecord).withCNAMENote(name, origin)
 		} else {
 			f = f.withAdvice("A valid record puts the policy into effect, so first make sure that every MX host satisfies it, or use the mode testing.")
 		}

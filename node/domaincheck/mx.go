@@ -66,8 +66,8 @@ type endpoint struct {
 	chains [][]*x509.Certificate
 	// hasAddress is set if the MX host resolves to the listener's address.
 	hasAddress bool
-	// certain is set unless the MX host may be another server that shares a NAT address or a certificate.
-	certain bool
+	// isKnownOurs is set unless the MX host may be another server that shares a NAT address or a certificate.
+	isKnownOurs bool
 }
 
 // checkInbound checks the MX, MTA-STS and TLSA records.
@@ -92,34 +92,37 @@ func (c *checker) checkInbound(ctx context.Context, mx mxRecords) {
 	}
 }
 
-// resolveMXHost looks up an MX host and finds the listeners behind it: those that have its address or, failing
-// that, its name as their node's host name or in their certificate, as behind NAT or a load balancer.
+// resolveMXHost looks up an MX host and finds our listeners behind it: those that have one of its addresses, and those
+// whose node has its name. If there are none, as behind NAT or a load balancer, it takes those whose certificate has
+// the name. A lookup error is returned in the field err.
 func (c *checker) resolveMXHost(ctx context.Context, name string, record dns.Record) mxHost {
-	x := mxHost{name: name, record: record}
-	x.addrs, x.origin, x.err = c.resolver.LookupHost(ctx, name)
+	host := mxHost{name: name, record: record}
+	host.addrs, host.origin, host.err = c.resolver.LookupHost(ctx, name)
 	var byAddress, byHostname, byCertificate []endpoint
-	for _, p := range c.profiles {
-		for _, in := range p.Inbound {
-			e := endpoint{node: p.Node, inboundListener: in, chains: parseChains(in.Chains[name])}
-			e.certain = p.Hostname == name || slices.ContainsFunc(x.addrs, func(a netip.Addr) bool {
-				return slices.Contains(in.Addrs, a) && !slices.Contains(in.Translated, a)
+	for _, nodeProfile := range c.profiles {
+		for _, listener := range nodeProfile.Inbound {
+			e := endpoint{node: nodeProfile.Node, inboundListener: listener, chains: parseChains(listener.Chains[name])}
+			// A NAT gateway may forward port 25 to another server, so its address proves nothing.
+			e.isKnownOurs = nodeProfile.Hostname == name || slices.ContainsFunc(host.addrs, func(a netip.Addr) bool {
+				return slices.Contains(listener.Addrs, a) && !slices.Contains(listener.Translated, a)
 			})
 			switch {
-			case slices.ContainsFunc(x.addrs, func(a netip.Addr) bool { return slices.Contains(in.Addrs, a) }):
+			case slices.ContainsFunc(host.addrs, func(a netip.Addr) bool { return slices.Contains(listener.Addrs, a) }):
 				e.hasAddress = true
 				byAddress = append(byAddress, e)
-			case p.Hostname == name || p.Hostname == x.origin.Name:
+			case nodeProfile.Hostname == name || nodeProfile.Hostname == host.origin.Name:
 				byHostname = append(byHostname, e)
 			case len(e.chains) > 0 && slices.Contains(e.chains[0][0].DNSNames, name):
+				// chains[0][0] is the leaf certificate that a modern client gets.
 				byCertificate = append(byCertificate, e)
 			}
 		}
 	}
-	x.endpoints = append(byAddress, byHostname...)
-	if len(x.endpoints) == 0 {
-		x.endpoints = byCertificate
+	host.endpoints = append(byAddress, byHostname...)
+	if len(host.endpoints) == 0 {
+		host.endpoints = byCertificate
 	}
-	return x
+	return host
 }
 
 // parseChains parses certificate chains, and omits those that cannot be parsed.
@@ -146,12 +149,12 @@ func (c *checker) ownMXRecords(owner string) (records []dns.Record) {
 // missingMXFinding returns the finding for a domain without MX hosts. Receivers reject mail whose sender cannot be
 // answered, but behind a smarthost that is for the smarthost to decide.
 func (c *checker) missingMXFinding(ctx context.Context, mx mxRecords) finding {
-	own := c.ownMXRecords(mx.origin.Name)
-	direct := false
+	proposedRecords := c.ownMXRecords(mx.origin.Name)
+	sendsDirectly := false
 	for _, f := range c.flows() {
-		direct = direct || (f.Sender == c.domain && !slices.ContainsFunc(f.Sources, func(s source) bool { return s.Smarthost }))
+		sendsDirectly = sendsDirectly || (f.Sender == c.domain && !slices.ContainsFunc(f.Sources, func(s source) bool { return s.Smarthost }))
 	}
-	f := errorFinding(checkMX, "%s has no MX record, so it gets no replies or bounces, and many receivers reject its mail.", c.domain).errorIf(direct || len(own) > 0)
+	f := errorFinding(checkMX, "%s has no MX record, so it gets no replies or bounces, and many receivers reject its mail.", c.domain).errorIf(sendsDirectly || len(proposedRecords) > 0)
 	if len(mx.records) > 0 {
 		f.Text = c.domain + " has a null MX record, so it gets no replies or bounces, and many receivers reject its mail."
 	} else if addrs, _, err := c.resolver.LookupHost(ctx, c.domain); isLookupFailure(err) {
@@ -162,57 +165,57 @@ func (c *checker) missingMXFinding(ctx context.Context, mx mxRecords) finding {
 			return f.withAdvice("Add an MX record for the server that receives this domain's mail.")
 		}
 	}
-	if len(own) == 0 {
+	if len(proposedRecords) == 0 {
 		return f.withAdvice("Add an MX record for the server that receives this domain's mail. The nodes' policy does not appear to accept it from the Internet.")
 	}
-	return f.withReplacement(mx.records, own...).withCNAMENote(c.domain, mx.origin)
+	return f.withReplacement(mx.records, proposedRecords...).withCNAMENote(c.domain, mx.origin)
 }
 
 // checkMXHost checks that an MX host resolves, and what its listeners offer.
-func (c *checker) checkMXHost(ctx context.Context, x *mxHost, all []mxHost, usesSTS bool) {
+func (c *checker) checkMXHost(ctx context.Context, host *mxHost, all []mxHost, usesSTS bool) {
 	switch {
-	case parseAddr(x.name).IsValid(), x.err != nil && !isLookupFailure(x.err):
-		c.add(c.danglingMXFinding(ctx, x, all))
+	case parseAddr(host.name).IsValid(), host.err != nil && !isLookupFailure(host.err):
+		c.add(c.danglingMXFinding(ctx, host, all))
 		return
-	case x.err != nil:
-		c.add(lookupFailureFinding(checkMX, "address", x.name, x.err))
+	case host.err != nil:
+		c.add(lookupFailureFinding(checkMX, "address", host.name, host.err))
 		return
-	case x.origin.Name != x.name:
-		f := warningFinding(checkMX, "The MX host %s is an alias (CNAME), which RFC 2181 forbids and some senders reject.", x.name)
+	case host.origin.Name != host.name:
+		f := warningFinding(checkMX, "The MX host %s is an alias (CNAME), which RFC 2181 forbids and some senders reject.", host.name)
 		// An MTA-STS policy or TLSA records would have to change first, and a provider may change its target.
-		_, _, err := c.resolver.LookupTLSA(ctx, x.name, 25)
-		h, probeErr := c.wildcardFor(ctx, x.name)
+		_, _, err := c.resolver.LookupTLSA(ctx, host.name, 25)
+		wildcard, probeErr := c.wildcardFor(ctx, host.name)
 		lacksTLSA := err != nil && !isLookupFailure(err)
-		if h.isCovered() {
+		if wildcard.isCovered() {
 			f = f.withAdvice("Only a wildcard answers for the name. Give it an address record.")
-		} else if !usesSTS && lacksTLSA && probeErr == nil && isWithin(x.origin.Name, c.domain) {
-			preference, _ := splitMX(x.record)
-			f = f.withReplacement([]dns.Record{x.record}, dns.NewRecord(x.record.Name, "MX", preference+" "+x.origin.Name+"."))
+		} else if !usesSTS && lacksTLSA && probeErr == nil && isWithin(host.origin.Name, c.domain) {
+			preference, _ := splitMX(host.record)
+			f = f.withReplacement([]dns.Record{host.record}, dns.NewRecord(host.record.Name, "MX", preference+" "+host.origin.Name+"."))
 		}
 		c.add(f)
 	}
-	if len(x.endpoints) == 0 {
-		c.add(unknownFinding(checkMX, "The MX host %s is not recognizably one of the nodes checked, so its certificate was not checked.", x.name))
+	if len(host.endpoints) == 0 {
+		c.add(unknownFinding(checkMX, "The MX host %s is not recognizably one of the nodes checked, so its certificate was not checked.", host.name))
 	}
-	for _, e := range x.endpoints {
-		f := passedFinding(checkMX, "The MX host %s is listener %s, which has a certificate for that name.", x.name, e.Name)
+	for _, e := range host.endpoints {
+		f := passedFinding(checkMX, "The MX host %s is listener %s, which has a certificate for that name.", host.name, e.Name)
 		if len(e.chains) == 0 {
-			f = warningFinding(checkMX, "The MX host %s is listener %s, which does not offer STARTTLS.", x.name, e.Name)
-		} else if e.chains[0][0].VerifyHostname(x.name) != nil {
-			f = warningFinding(checkMX, "The MX host %s is listener %s, whose certificate is not for that name.", x.name, e.Name)
+			f = warningFinding(checkMX, "The MX host %s is listener %s, which does not offer STARTTLS.", host.name, e.Name)
+		} else if e.chains[0][0].VerifyHostname(host.name) != nil {
+			f = warningFinding(checkMX, "The MX host %s is listener %s, whose certificate is not for that name.", host.name, e.Name)
 		} else if !e.hasAddress {
-			f = unknownFinding(checkMX, "Listener %s has a certificate for the MX host %s, but not its address. It is assumed to be behind NAT or a load balancer.", e.Name, x.name)
+			f = unknownFinding(checkMX, "Listener %s has a certificate for the MX host %s, but not its address. It is assumed to be behind NAT or a load balancer.", e.Name, host.name)
 		}
 		c.add(f.forNodes(e.node))
-		if !slices.ContainsFunc(x.endpoints, func(other endpoint) bool { return other.node == e.node && !other.Refuses }) {
-			c.add(c.rejectingMXFinding(x.name, e).forNodes(e.node))
+		if !slices.ContainsFunc(host.endpoints, func(other endpoint) bool { return other.node == e.node && !other.Refuses }) {
+			c.add(c.rejectingMXFinding(host.name, e).forNodes(e.node))
 		}
 	}
 }
 
 // rejectingMXFinding returns the finding for an MX host whose listener rejects the domain's mail.
 func (c *checker) rejectingMXFinding(host string, e endpoint) finding {
-	if !e.certain {
+	if !e.isKnownOurs {
 		return unknownFinding(checkMX, "Listener %s rejects mail for %s from the Internet, so the MX host %s must lead to another server.", e.Name, c.domain, host)
 	}
 	return errorFinding(checkMX, "The MX host %s is listener %s, which rejects mail for %s from the Internet.", host, e.Name, c.domain).

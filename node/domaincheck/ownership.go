@@ -35,7 +35,7 @@ func (c *checker) addressConflict(ctx context.Context, name string, addr netip.A
 	if slices.Contains(addrs, addr) {
 		return ""
 	}
-	h, probeErr := c.wildcardFor(ctx, name)
+	wildcard, probeErr := c.wildcardFor(ctx, name)
 	if isLookupFailure(err) || probeErr != nil || c.mxLookupFailed {
 		return lookupAdvice
 	}
@@ -47,18 +47,18 @@ func (c *checker) addressConflict(ctx context.Context, name string, addr netip.A
 		return name + " is an MX host, and the nodes would reject its mail. Give them their own EHLO name."
 	}
 	isMailDomain := isWithin(c.domain, name)
-	if h.isCovered() && !isMailDomain {
+	if wildcard.isCovered() && !isMailDomain {
 		return ""
 	}
 	isNode := slices.ContainsFunc(c.profiles, func(p profile) bool { return p.Hostname == name })
 	for _, other := range slices.DeleteFunc(addrs, c.isOurs) {
 		// The record is evidently out of date if reverse DNS assigns the name to addr, and other has no valid name.
-		ours, _, ourErr := c.resolver.LookupRecords(ctx, dns.ReverseName(addr), "PTR")
-		theirs, theirErr := c.resolver.LookupAddr(ctx, other)
+		ourPTRs, _, ourErr := c.resolver.LookupRecords(ctx, dns.ReverseName(addr), "PTR")
+		theirName, theirErr := c.resolver.LookupAddr(ctx, other)
 		if isLookupFailure(ourErr) || theirErr != nil {
 			return lookupAdvice
 		}
-		if (isMX && !isNode) || isMailDomain || origin.Name != name || theirs != "" || !pointsTo(ours, name) {
+		if (isMX && !isNode) || isMailDomain || origin.Name != name || theirName != "" || !pointsTo(ourPTRs, name) {
 			return name + " resolves to " + other.String() + ", which may be another server. If so, give the nodes their own EHLO name; otherwise remove that record and repeat the check."
 		}
 	}

@@ -114,19 +114,21 @@ func (m *Monitor) profile(ctx context.Context, q profileRequest) (profile, error
 
 // refusesDomain reports whether no rule can accept a recipient in the domain from an untrusted client of a listener.
 func (p *profiler) refusesDomain(listener string) bool {
+	// The address is from a documentation network (RFC 5737), and stands for an untrusted client.
 	s := policy.PartialEvaluator{
 		Env: p.File.Env(), KnownVariables: []string{"rcpt.domain", "client.ip", "client.login", "client.listener", "client.certificate"},
 		Input: &policy.Input{ClientIP: netip.MustParseAddr("203.0.113.77"), Listener: listener, Rcpt: mail.Address{Local: "anybody", Domain: p.domain}},
 	}
 	for _, r := range p.File.Policy.RCPT {
-		canMatch, canFail := s.EvalCondition(r.If)
+		canMatch, canBeFalse := s.EvalCondition(r.If)
+		// The verdict rcpt.refusal can only reject.
 		if !canMatch || r.DryRun || r.Verdict == "rcpt.refusal" {
 			continue
 		}
 		switch {
 		case r.Verdict != "" || r.Action == "accept" || r.Action == "hold" || r.Action == "discard":
 			return false
-		case !canFail && (r.Action == "reject" || r.Action == "defer"):
+		case !canBeFalse && (r.Action == "reject" || r.Action == "defer"):
 			return true
 		}
 	}
@@ -148,6 +150,7 @@ func mxListeners(all []Listener) []Listener {
 		case strings.HasSuffix(s.Address, ":25"):
 			standard = append(standard, l)
 		case len(s.Logins) == 0 && (s.Submission == nil || s.Submission.From != "") && !strings.HasSuffix(s.Address, ":587"):
+			// A listener that is only for submission does not serve as an MX host.
 			forwarded = append(forwarded, l)
 		}
 	}

@@ -19,7 +19,8 @@ func (p *profiler) smtpSettings(transport string) *config.SMTPTransport {
 	return &config.SMTPTransport{} // the built-in transport
 }
 
-// sources returns the clients that MX hosts can see when a transport delivers the sample's class of mail.
+// sources returns the clients that MX hosts can see when a transport delivers the sample's class of mail. A zero source
+// stands for an unknown client. A finding is added for everything that cannot be determined.
 func (p *profiler) sources(s sample, transport string) (all []source) {
 	t := p.smtpSettings(transport)
 	pools, complete := s.EvalText(t.Pool)
@@ -41,15 +42,15 @@ func (p *profiler) sources(s sample, transport string) (all []source) {
 		return []source{{}}
 	}
 	names, complete := s.EvalText(t.Helo)
-	varies := !complete || len(names) != 1
-	if varies {
+	heloVaries := !complete || len(names) != 1
+	if heloVaries {
 		names = []string{""}
 		p.addFinding(unknownFinding(checkEHLO, "Transport %s chooses the EHLO name for each message, so the name was not checked.", transport))
 	}
 	for i := range all {
 		x := &all[i]
 		x.Helo = dns.Canonical(cmp.Or(names[0], x.Helo))
-		if varies {
+		if heloVaries {
 			x.Helo = ""
 		}
 		if public, ok := publicAddress(p.File, x.Addr); ok {
@@ -81,13 +82,14 @@ func (p *profiler) isThrottlePool(name string) bool {
 	return false
 }
 
-// poolSources returns all addresses of a pool, including those of nodes that are down.
+// poolSources returns all addresses of a pool, including those of nodes that are down. It marks the pool as used.
 func (p *profiler) poolSources(pool *config.AddressPool) (all []source) {
 	p.usedPools[pool.Name] = true
 	local := p.host.addresses()
 	for _, member := range pool.Addresses {
 		for _, text := range member.Source {
 			x := source{Addr: parseAddr(text), Helo: member.Helo, Pool: pool.Name + "/" + member.Name}
+			// An address of this node without its own EHLO name uses the node's host name.
 			if x.Helo == "" && (slices.Contains(member.Nodes, p.File.Node) || (len(member.Nodes) == 0 && (slices.Contains(local, x.Addr) || x.Addr.IsLoopback()))) {
 				x.Helo = p.Hostname
 			}

@@ -41,6 +41,7 @@ func (c *checker) checkSPF(ctx context.Context) {
 	for node, f := range c.flows() {
 		for _, s := range f.Sources {
 			for _, name := range []string{f.Sender, s.Helo} {
+				// An EHLO name is checked only if it is public and its address is known.
 				if name == "" || (name != f.Sender && !(isPublicName(name) && s.Addr.IsValid())) {
 					continue
 				}
@@ -110,27 +111,27 @@ func (c *checker) checkSPFRecord(ctx context.Context, name string, use *spfUse) 
 	if len(results[api.DomainUnknown]) > 0 {
 		c.add(temporaryFinding(checkSPF, "A lookup failed while the SPF record of %s was evaluated for %s.", name, describeAddresses(results[api.DomainUnknown])))
 	}
-	a := spf.Amend(ctx, c.resolver.ForClients(), name, recordValues(records), rejected)
-	if a.Err != nil {
-		c.add(temporaryFinding(checkSPF, "The lookups of the SPF record of %s could not be counted: %s.", name, dns.FailureReason(a.Err)))
+	amendment := spf.Amend(ctx, c.resolver.ForClients(), name, recordValues(records), rejected)
+	if amendment.Err != nil {
+		c.add(temporaryFinding(checkSPF, "The lookups of the SPF record of %s could not be counted: %s.", name, dns.FailureReason(amendment.Err)))
 	}
 	var problems []string
-	if len(a.Problems) > 0 {
-		problems = append(problems, "is invalid ("+strings.Join(a.Problems, "; ")+")")
+	if len(amendment.Problems) > 0 {
+		problems = append(problems, "is invalid ("+strings.Join(amendment.Problems, "; ")+")")
 	}
 	if len(rejected) > 0 {
 		problems = append(problems, "does not allow "+describeAddresses(results[api.DomainError]))
 	}
 	switch {
 	case len(problems) > 0:
-		f := errorFinding(checkSPF, "The SPF record of %s %s.", name, strings.Join(problems, " and ")).errorIf(len(rejected) > 0 || use.hasUnknownClients).withAdvice(a.Cautions...)
-		if a.Record != "" {
-			f = f.withReplacement(records, dns.NewRecord(origin.Name, "TXT", a.Record))
+		f := errorFinding(checkSPF, "The SPF record of %s %s.", name, strings.Join(problems, " and ")).errorIf(len(rejected) > 0 || use.hasUnknownClients).withAdvice(amendment.Cautions...)
+		if amendment.Record != "" {
+			f = f.withReplacement(records, dns.NewRecord(origin.Name, "TXT", amendment.Record))
 		}
 		c.add(f.withCNAMENote(name, origin))
 	case len(results[api.DomainOK]) > 0:
 		c.add(passedFinding(checkSPF, "The SPF record of %s allows %s.", name, describeAddresses(results[api.DomainOK])))
-	case len(use.owners) == 0 && a.Err == nil:
+	case len(use.owners) == 0 && amendment.Err == nil:
 		c.add(unknownFinding(checkSPF, "The SPF record of %s is valid, but the addresses that it must allow are unknown.", name))
 	}
 	if terms := strings.Fields(strings.ToLower(records[0].Value)); slices.Contains(terms, "+all") || slices.Contains(terms, "all") {

@@ -61,7 +61,7 @@ func (c *checker) matchTLSA(x *mxHost, policy tlspolicy.DANEPolicy, records []dn
 	case policy.Kind != tlspolicy.DANEAuthenticate:
 		f = warningFinding(checkTLSA, "None of the TLSA records of %s is usable for SMTP, so senders do not authenticate the host.", policy.Base).
 			withAdvice("Add the records of all servers with this name at the same time.")
-		if !c.areAllOurs(x.addrs) || slices.ContainsFunc(x.endpoints, func(e endpoint) bool { return !e.certain }) {
+		if !c.areAllOurs(x.addrs) || slices.ContainsFunc(x.endpoints, func(e endpoint) bool { return !e.isKnownOurs }) {
 			return f // the first usable record would lock out the other servers
 		}
 	case err != nil:

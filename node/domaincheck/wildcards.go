@@ -148,12 +148,13 @@ func (c *checker) preserveWildcardRecords(ctx context.Context) error {
 	return nil
 }
 
-// recordsToPreserve returns the records that take the wildcard's place once name exists, given all changes of the report.
+// recordsToPreserve returns the records that must be added to keep the wildcard's effect, because it stops covering
+// name and its subdomains once name exists. added and removed are all changes that the report proposes.
 func (h wildcardMatch) recordsToPreserve(name string, added, removed []api.DNSRecord) []dns.Record {
-	gets := map[string]bool{}
+	addedTypes := map[string]bool{}
 	for _, r := range added {
 		if r.Name == name {
-			gets[r.Type] = true
+			addedTypes[r.Type] = true
 		}
 	}
 	kept := slices.DeleteFunc(slices.Clone(h.records), func(r dns.Record) bool { return slices.Contains(removed, api.DNSRecord(r)) })
@@ -161,10 +162,10 @@ func (h wildcardMatch) recordsToPreserve(name string, added, removed []api.DNSRe
 	case strings.HasPrefix(name, "_domainkey.") && slices.ContainsFunc(kept, isUsableKey):
 		return h.copyTo("*." + name)
 	case strings.Contains("."+name, "._"): // such a name serves only one purpose (RFC 8552)
-		return slices.DeleteFunc(kept, func(r dns.Record) bool { return r.Type != "TLSA" || !gets["TLSA"] })
-	case gets["A"] || gets["AAAA"]: // it becomes a node's own name
+		return slices.DeleteFunc(kept, func(r dns.Record) bool { return r.Type != "TLSA" || !addedTypes["TLSA"] })
+	case addedTypes["A"] || addedTypes["AAAA"]: // it becomes a node's own name
 		return slices.DeleteFunc(kept, func(r dns.Record) bool { return r.Type == "A" || r.Type == "AAAA" })
-	case len(gets) == 0:
+	case len(addedTypes) == 0:
 		kept = h.copyTo(name)
 	}
 	return append(kept, h.copyTo("*."+name)...)

@@ -23,15 +23,16 @@ const rejectionRetryDelay = 3 * time.Minute
 func (r *testRun) recordResults(key string, hops []*hop) {
 	before := r.failuresOf(key)
 	failing := map[string]site.CheckFailure{}
-	var retry time.Duration
+	var retryDelay time.Duration
 	for _, h := range hops {
 		name := cmp.Or(h.Hop, "router "+cmp.Or(h.Router, "(none)"))
 		old, wasFailing := before[name]
 		switch {
 		case h.failure != nil:
 			failing[name] = r.updateFailure(name, old, h)
+			// Tools such as fail2ban count rejections. Other failures are checked again in the next round.
 			if h.failure.Reply.Code != 0 && h.failedStage != api.StageLogin {
-				retry = rejectionRetryDelay
+				retryDelay = rejectionRetryDelay
 			}
 		case wasFailing && !h.hasPassed(api.TestStage(old.Stage)):
 			failing[name] = old
@@ -46,7 +47,7 @@ func (r *testRun) recordResults(key string, hops []*hop) {
 	}
 	wait := time.Duration(r.File.NextHopCheck.Interval)
 	if len(failing) > 0 {
-		wait = min(wait, retry)
+		wait = min(wait, retryDelay)
 	}
 	r.o.Sites.SetCheckFailures(key, slices.Collect(maps.Values(failing)))
 	r.mu.Lock()

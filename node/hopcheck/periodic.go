@@ -36,7 +36,8 @@ func (c *Checker) Run(ctx context.Context) error {
 	return nil
 }
 
-// runDueChecks is a task that runs one round.
+// runDueChecks runs the checks that are due: all of them after a reload, and the failing ones if a recheck was
+// requested. It returns the delay until the next round.
 func (c *Checker) runDueChecks(ctx context.Context) (nextDelay time.Duration) {
 	r := testRun{Checker: c, Settings: c.settings.Load(), purpose: limit.WithCheckLogin()}
 	reloaded := r.Settings != c.lastChecked.Load()

@@ -104,7 +104,7 @@ func expandAlias(m *message, n uint32, d *route.Decision) []*hop {
 	return nil
 }
 
-// unroutedHops explains why routing has failed or deferred recipient n.
+// unroutedHops returns the failed hops that explain why the decision d has rejected or deferred recipient n of m.
 func (r *testRun) unroutedHops(ctx context.Context, m *message, n uint32, d *route.Decision) []*hop {
 	if hops := r.unusableHops(ctx, m, n, d.Router); len(hops) > 0 && d.DependsOnNode() {
 		return hops

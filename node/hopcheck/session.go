@@ -114,23 +114,25 @@ func (h *hop) addLogin(t *site.Diagnostic) {
 }
 
 // addSetupFailure records the steps of a session that could not be set up.
-func (h *hop) addSetupFailure(t *site.Diagnostic, f *site.Failure) {
+func (h *hop) addSetupFailure(diagnostic *site.Diagnostic, f *site.Failure) {
 	stage := failureStage(f)
-	if stage != api.StageConnection && t.Host.Addr.String() == f.IP {
-		h.addConnection(t)
+	// First record the stages that succeeded before the failure.
+	if stage != api.StageConnection && diagnostic.Host.Addr.String() == f.IP {
+		h.addConnection(diagnostic)
 	}
-	if stage == api.StageLogin && t.Negotiated {
-		h.addTLS(t)
+	if stage == api.StageLogin && diagnostic.Negotiated {
+		h.addTLS(diagnostic)
 	}
-	if t.CredentialsWithheld {
+	if diagnostic.CredentialsWithheld {
 		h.addStep(stage, api.TestUnknown, f.Reply.Text)
 	} else {
-		h.addFailure(t, stage, f)
+		h.addFailure(diagnostic, stage, f)
 	}
 }
 
 // failureStage returns the stage at which the setup of a session has failed.
 func failureStage(f *site.Failure) api.TestStage {
+	// This is how package site reports a missing OAuth token.
 	lacksToken := f.Kind == event.ErrorConnect && f.Reply.Enhanced == "4.7.0"
 	switch {
 	case f.Kind == event.ErrorAuth || lacksToken:
@@ -176,7 +178,8 @@ func (r *testRun) offerEnvelope(ctx context.Context, h *hop, t *site.Diagnostic,
 	}
 }
 
-// prepare rewrites and signs the message for peer. It returns the closed form and the rewritten recipient.
+// prepare rewrites and signs the message for peer. It returns the prepared message, whose content is already closed,
+// and the rewritten recipient.
 func (r *testRun) prepare(ctx context.Context, h *hop, peer transport.Peer) (outgoing.Prepared, mail.Address, error) {
 	a := &h.message.Accepted
 	input := recipient.PolicyVariables(h.message.Message, h.recipientIndex)

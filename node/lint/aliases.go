@@ -131,6 +131,7 @@ func isPlainList(list string) bool {
 			hasBareWord = hasBareWord || isBare
 		}
 	}
+	// A bare word beside a display name may be part of that name, as in Doe, Jane <jane@example.com>.
 	return !hasBareWord || !hasName
 }
 

@@ -34,7 +34,7 @@ type expressionError struct {
 	mayBeIntended bool
 }
 
-// CheckConditions returns the findings about the expressions of f, which z analyzes.
+// CheckConditions returns the findings about the expressions of f.
 func CheckConditions(f *config.File, analyzer *policy.Analyzer, o ConditionOptions) (all []strict.Finding) {
 	for _, x := range conditionFindings(f, analyzer, o) {
 		located := f.FindingAt(x.path, x.message, "condition", x.subject)
@@ -44,21 +44,22 @@ func CheckConditions(f *config.File, analyzer *policy.Analyzer, o ConditionOptio
 	return all
 }
 
-// conditionFindings implements CheckConditions.
+// conditionFindings returns the findings about the expressions of f, its inline lists and the order of its rules.
 func conditionFindings(f *config.File, analyzer *policy.Analyzer, o ConditionOptions) (all []conditionFinding) {
 	defined := newDefinitions(f, o)
 	uses := routerListUses(f)
 	for _, e := range f.Expressions() {
-		s := analyzedExpression{analyzer.Analyze(e.Text), e.Text}
+		expr := analyzedExpression{analyzer.Analyze(e.Text), e.Text}
 		role := defined.roleOf(e.Path, analyzer)
-		if s.IsFalse() {
+		if expr.IsFalse() {
 			role = roleTuning
 		}
-		for _, m := range slices.Concat(s.literalProblems(), s.conflicts(), defined.problems(e.Path, s)) {
-			isDefect := !m.mayBeIntended && (role == roleProtecting || (role == rolePermitting && m.negated))
-			all = append(all, conditionFinding{e.Path, m.message, m.subject, isDefect})
+		for _, problem := range slices.Concat(expr.literalProblems(), expr.conflicts(), defined.problems(e.Path, expr)) {
+			// A problem is a defect if it disables a protection, or makes a rule accept more mail.
+			isDefect := !problem.mayBeIntended && (role == roleProtecting || (role == rolePermitting && problem.negated))
+			all = append(all, conditionFinding{e.Path, problem.message, problem.subject, isDefect})
 		}
-		for _, use := range s.TableUses {
+		for _, use := range expr.TableUses {
 			if list, ok := strings.CutPrefix(use.Table, "lists."); ok {
 				uses[list] = append(uses[list], listUse{newOperand(use.Key), role})
 			}

@@ -45,24 +45,25 @@ func (c *settingChecker) unboundLogins() (all []unboundLogin) {
 	return all
 }
 
-// hopsWithLogin implements unboundLogin.hops for an entry of a transport, below the earlier ones.
+// hopsWithLogin returns the next hops for which the auth entry l of a transport can be selected, each with the hosts
+// that none of the earlier entries takes.
 func (c *settingChecker) hopsWithLogin(transport string, earlier []config.RelayLogin, l *config.RelayLogin) (hops []routerHop) {
-	selected := c.analyze(l.If)
-	var last *config.Router
+	loginCondition := c.analyze(l.If)
+	var finalRouter *config.Router
 	for _, h := range c.hops {
-		if last != nil && h.router != last {
+		if finalRouter != nil && h.router != finalRouter {
 			break // later routers do not see this mail
 		}
-		routed := c.analyze(h.router.If)
-		if l.If != "" && selected.Implies(routed) && c.endsRouting(h.router) {
-			last = h.router
+		routerCondition := c.analyze(h.router.If)
+		if l.If != "" && loginCondition.Implies(routerCondition) && c.endsRouting(h.router) {
+			finalRouter = h.router
 		}
-		if h.transport != transport || routed.Excludes(selected) {
+		if h.transport != transport || routerCondition.Excludes(loginCondition) {
 			continue
 		}
 		h.hosts = slices.DeleteFunc(slices.Clone(h.hosts), func(host string) bool {
 			return slices.ContainsFunc(earlier, func(other config.RelayLogin) bool {
-				return (len(other.Hosts) == 0 || netutil.MatchHost(other.Hosts, parseHost(host))) && routed.Implies(c.analyze(other.If))
+				return (len(other.Hosts) == 0 || netutil.MatchHost(other.Hosts, parseHost(host))) && routerCondition.Implies(c.analyze(other.If))
 			})
 		})
 		hops = append(hops, h)

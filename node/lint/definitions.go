@@ -89,7 +89,8 @@ func newDefinitions(f *config.File, o ConditionOptions) *definitions {
 	return d
 }
 
-// problems returns the names and values that the expression at path expects in vain.
+// problems returns the variables and values that the expression at path tests but that can never occur. It also reports
+// a rule that would store private subjects in a variable.
 func (d *definitions) problems(path string, s analyzedExpression) (found []expressionError) {
 	for _, name := range s.Variables {
 		for _, message := range []string{d.checkVariable(path, name), checkHeaderName(path, name), checkAvailability(path, name)} {
@@ -137,20 +138,20 @@ func (d *definitions) checkVariable(path, name string) string {
 	return fmt.Sprintf(`%s is always "" here, because rule %s in %s sets it later; move this rule below that one`, name, setter.rules[first[1]].Name, setter.path)
 }
 
-// checkValue returns a mistake if t compares a variable with a value that it never has, and otherwise the zero value.
+// checkValue returns an error if t compares a variable with a value that it never has, and otherwise the zero value.
 func (d *definitions) checkValue(t literalTest) expressionError {
-	values, isClosed := d.values[t.name]
-	if !isClosed || t.function != policy.Equals || t.conversion != "" || t.literal == "" || slices.Contains(values, t.literal) {
+	values, hasFixedValues := d.values[t.name]
+	if !hasFixedValues || t.function != policy.Equals || t.conversion != "" || t.literal == "" || slices.Contains(values, t.literal) {
 		return expressionError{}
 	}
 	values = slices.Compact(slices.Sorted(slices.Values(values)))
 	suggestion := closestSpelling(t.literal, values)
-	m := expressionError{subject: t.String()}
+	problem := expressionError{subject: t.String()}
 	reason := "it is not a possible value"
 	switch {
 	case t.name == "client.listener":
-		m.mayBeIntended = !isMisspelling(t.literal, suggestion) // the listener may have been removed, or be on another node
-		if d.foreignListeners && m.mayBeIntended {
+		problem.mayBeIntended = !isMisspelling(t.literal, suggestion) // the listener may have been removed, or be on another node
+		if d.foreignListeners && problem.mayBeIntended {
 			return expressionError{}
 		}
 		reason = "no listener has that name"
@@ -159,18 +160,19 @@ func (d *definitions) checkValue(t literalTest) expressionError {
 	case strings.HasPrefix(t.name, "vars."):
 		reason = "no rule sets that value"
 	}
-	m.message = t.neverMatches(reason, "").reason
+	problem.message = t.neverMatches(reason, "").reason
 	if suggestion != "" {
-		m.message += "; write " + t.withLiteral(suggestion).String()
-		return m
+		problem.message += "; write " + t.withLiteral(suggestion).String()
+		return problem
 	}
 	values = slices.DeleteFunc(values, func(value string) bool { return value == policy.FilterVar })
-	m.message += fmt.Sprintf("; use one of %q", values)
-	return m
+	problem.message += fmt.Sprintf("; use one of %q", values)
+	return problem
 }
 
 // closestSpelling returns the candidate that name most likely misspells, or "".
 func closestSpelling(name string, candidates []string) (best string) {
+	// Allow no edit for names of up to 2 characters, one for up to 5, and otherwise two.
 	limit := min(3, 1+len(name)/3)
 	for _, candidate := range candidates {
 		if distance := textutil.EditDistance(strings.ToLower(name), strings.ToLower(candidate)); distance < limit {

@@ -25,9 +25,9 @@ var (
 
 // checkHeaderEdits checks the entries of "header_edits".
 func (c *settingChecker) checkHeaderEdits() {
-	var named []string
+	var listedTransports []string
 	for _, e := range c.HeaderEdits {
-		named = append(named, e.Transports...)
+		listedTransports = append(listedTransports, e.Transports...)
 	}
 	for i, e := range c.HeaderEdits {
 		if c.analyze(e.If).IsFalse() {
@@ -35,7 +35,8 @@ func (c *settingChecker) checkHeaderEdits() {
 		}
 		path := entryPath("header_edits", i)
 		c.checkPatterns(path+".match", e.Name, e.Match)
-		c.checkTransportList(path, "header edit "+e.Name, e.Transports, named)
+		c.checkTransportList(path, "header edit "+e.Name, e.Transports, listedTransports)
+		// $$ is a literal dollar sign.
 		text := strings.ReplaceAll(e.Text, "$$", " ")
 		switch m := foreignGroupReference.FindStringSubmatch(text); {
 		case m != nil:

@@ -166,7 +166,8 @@ func (c *settingChecker) checkScanner(path string, f *value.Filter) {
 	}
 }
 
-// checkLookup checks the settings of a lookup table against its uses.
+// checkLookup checks the TLS settings of an LDAP lookup, and reports subdomains and find if all queries of the table
+// are exact.
 func (c *settingChecker) checkLookup(path string, l *config.Lookup) {
 	if l.LDAP != nil {
 		c.checkDirectoryTLS(path+".ldap", l.LDAP.Servers, l.LDAP.StartTLS, l.LDAP.CA)

@@ -10,7 +10,7 @@ import (
 	"quorumta/policy/table"
 )
 
-// isPlainASCII reports whether text has only printable ASCII characters other than quotation marks.
+// isPlainASCII reports whether text has only tabs and printable ASCII characters other than quotation marks.
 func isPlainASCII(text string) bool {
 	for i := range len(text) {
 		if c := text[i]; (c < ' ' && c != '\t') || c > '~' || c == '\'' || c == '"' || c == '`' {

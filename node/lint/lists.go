@@ -38,16 +38,16 @@ func listFindings(f *config.File, uses map[string][]listUse) (all []conditionFin
 				operands = append(operands, use.operand)
 			}
 		}
-		matters := slices.ContainsFunc(uses[name], func(use listUse) bool { return use.role != roleTuning })
+		affectsMail := slices.ContainsFunc(uses[name], func(use listUse) bool { return use.role != roleTuning })
 		holdsNames := allSatisfy(operands, func(o operand) bool {
 			return o.kind() != kindOther && o.kind() != kindFileName && o.kind() != kindLogin
 		})
 		for i, entry := range f.Lists[name].List {
-			x := conditionFinding{path: fmt.Sprintf("lists.%s[%d]", name, i), subject: entry, isDefect: matters}
+			x := conditionFinding{path: fmt.Sprintf("lists.%s[%d]", name, i), subject: entry, isDefect: affectsMail}
 			problem := entryProblem(strings.TrimSpace(entry), operands)
 			if reason := mail.SyntaxProblem(entry); reason != "" && strings.TrimSpace(entry) != "<>" { // the null sender
 				problem = "can never match an address, domain or name: " + reason
-				x.isDefect = matters && holdsNames && hasWord(entry) && !strings.HasPrefix(entry, "[") && !isNormalizedAway(entry)
+				x.isDefect = affectsMail && holdsNames && hasWord(entry) && !strings.HasPrefix(entry, "[") && !isNormalizedAway(entry)
 			}
 			if problem != "" {
 				x.message = fmt.Sprintf("lists.%s: %q %s", name, entry, problem)
@@ -66,7 +66,7 @@ func entryProblem(entry string, operands []operand) string {
 	if !hasWord(entry) || mail.SyntaxProblem(entry) != "" { // listFindings reports the latter
 		return ""
 	}
-	only := func(is func(operand) bool) bool {
+	allOperands := func(is func(operand) bool) bool {
 		return len(operands) > 0 && allSatisfy(operands, is)
 	}
 	hasKind := func(k operandKind) func(operand) bool { return func(o operand) bool { return o.kind() == k } }
@@ -81,21 +81,22 @@ func entryProblem(entry string, operands []operand) string {
 	local, domain, hasAt := strings.Cut(rest, "@")
 	isPattern := strings.HasPrefix(local, "*") || strings.HasSuffix(local, "*") || strings.Contains(domain, "*") || (!hasAt && strings.Contains(local, "*"))
 	switch {
-	case only(hasKind(kindExtension)) && strings.Contains(entry, "."):
+	case allOperands(hasKind(kindExtension)) && strings.Contains(entry, "."):
 		return fmt.Sprintf("never matches, because an extension is what follows the last dot; write %q", entry[strings.LastIndexByte(entry, '.')+1:])
-	case isPattern && (hasAt || only(func(o operand) bool { return o.kind() != kindOther })):
+	case isPattern && (hasAt || allOperands(func(o operand) bool { return o.kind() != kindOther })):
 		if tested.isDomainName() && local == "*" && hasAt {
 			return fmt.Sprintf(`never matches, because the only wildcard in a list is a leading "*."; write %q`, domain)
 		}
 		return `never matches, because the only wildcard in a list is a leading "*."; remove it, and let the condition also test ` + wildcardCorrection(tested, entry)
 	case isSubtree:
-	case only(hasKind(kindAddress)) && (local == "" || (hasAt && domain == "")):
+		// A leading "*." or "." is the wildcard that lists support.
+	case allOperands(hasKind(kindAddress)) && (local == "" || (hasAt && domain == "")):
 		return wholeAddressesMessage + wildcardCorrection(tested, entry)
-	case only(hasKind(kindAddress)) && !hasAt && strings.Contains(entry, "."):
+	case allOperands(hasKind(kindAddress)) && !hasAt && strings.Contains(entry, "."):
 		return wholeAddressesMessage + wildcardCorrection(tested, "@"+entry) + ", or keep it and test the list against " + tested.partVariable("domain") + " too"
-	case only(hasKind(kindDomain)) && hasAt && local != "":
+	case allOperands(hasKind(kindDomain)) && hasAt && local != "":
 		return "never matches, because the list is tested only against domains; test it against " + tested.addressVariable() + " too"
-	case only(hasKind(kindLocal)) && hasAt && local != "":
+	case allOperands(hasKind(kindLocal)) && hasAt && local != "":
 		return "never matches, because the list is tested only against local parts; test it against " + tested.addressVariable() + " too"
 	}
 	return ""

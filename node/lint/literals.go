@@ -52,14 +52,14 @@ func (s analyzedExpression) literalProblems() (found []expressionError) {
 			found = append(found, expressionError{message: message, subject: pattern, negated: s.HasNegation()})
 		}
 	}
-	written := map[string]bool{}
+	presentTests := map[string]bool{}
 	for _, c := range s.Comparisons {
-		written[newLiteralTest(c).String()] = true
+		presentTests[newLiteralTest(c).String()] = true
 	}
 	for _, c := range s.Comparisons {
 		t := newLiteralTest(c)
 		// A test is merely redundant if the expression also has the spelling that works.
-		if p := s.check(t); p.reason != "" && !written[p.correction] {
+		if p := s.check(t); p.reason != "" && !presentTests[p.correction] {
 			matchesUnencoded := strings.HasSuffix(p.reason, missesEncodedMessage)
 			found = append(found, expressionError{p.reason + "; write " + p.correction, t.String(), c.Negated, matchesUnencoded})
 		}
@@ -337,6 +337,7 @@ func (s analyzedExpression) checkEncoding(t literalTest) literalProblem {
 		decoded.source = "message.subject"
 		return literalProblem{t.String() + missesEncodedMessage, decoded.String()}
 	case isSubject, t.function == policy.Equals && t.isFolded(), s.hasLiteralWith("xn--"):
+		// The expression handles the encoded form too, or the comparison normalizes it.
 	case t.function == policy.Matches:
 		return literalProblem{t.String() + missesPunycodeMessage, `the labels in both forms, or put the domains in a named list, which matches either`}
 	default:

@@ -147,20 +147,21 @@ var actionCorrections = map[string]string{
 // of the conditions that query the table up to that router.
 type nextHopUse struct{ router, tested string }
 
-// nextHopUseOf returns the nextHopUse of the named table, or the zero value if there is no such router.
+// nextHopUseOf returns the first router that takes its hosts unchanged from the named table, with the literals of the
+// conditions that query the table up to that router. It returns the zero value if there is no such router.
 func (c *tableChecker) nextHopUseOf(lookup string) nextHopUse {
 	isUnchanged := func(host string) bool {
 		expressions := policy.TemplateExpressions(host)
 		isWhole := len(expressions) == 1 && strings.HasPrefix(host, "${") && strings.HasSuffix(host, "}")
 		return isWhole && c.analyzer.Analyze(expressions[0]).ResultTable == "lookups."+lookup
 	}
-	tested := ""
+	testedLiterals := ""
 	for _, r := range c.file.Routers {
 		if condition := c.analyzer.Analyze(r.If); condition.Uses("lookups." + lookup) {
-			tested += strings.ToLower(strings.Join(condition.Literals, " ")) + " "
+			testedLiterals += strings.ToLower(strings.Join(condition.Literals, " ")) + " "
 		}
 		if slices.ContainsFunc(append(slices.Concat(r.Hosts...), r.Fallback...), isUnchanged) {
-			return nextHopUse{r.Name, tested}
+			return nextHopUse{r.Name, testedLiterals}
 		}
 	}
 	return nextHopUse{}

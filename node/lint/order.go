@@ -108,19 +108,21 @@ func (c *settingChecker) routerShadows(i, j int) bool {
 	return !slices.ContainsFunc(c.Routers[i+1:j+1], func(r config.Router) bool { return c.jumpTargets[r.Name] })
 }
 
-// isRouterMissed implements firstMatchList.harms for routers. A router that is hidden by a copy of itself changes nothing.
-// One that lets no mail leave is put first on purpose, and so is one that replaces the route for all remaining mail.
+// isRouterMissed implements firstMatchList.isDefect for routers. It reports whether it is harmful that router i hides
+// the later router j. It is not if j is a copy of i, if i deliberately lets no mail leave, or if i replaces the route
+// for all remaining mail, provided that no TLS requirement is lost.
 func (c *settingChecker) isRouterMissed(i, j int) bool {
 	earlier := c.Routers[i]
 	later := c.Routers[j]
 	if connectsToHosts(&earlier) && tlsStrength(&later) > tlsStrength(&earlier) {
 		return true
 	}
-	isLeftOver := c.analyze(later.If).IsTrue() && c.endsRouting(&later)
-	isStopgap := earlier.Redirect != nil && c.analyze(earlier.If).IsTrue()
+	laterIsCatchAll := c.analyze(later.If).IsTrue() && c.endsRouting(&later)
+	earlierRedirectsAll := earlier.Redirect != nil && c.analyze(earlier.If).IsTrue()
+	// Compare the other settings. later is a copy.
 	later.Name = earlier.Name
 	later.If = earlier.If
-	return !isLeftOver && !isStopgap && !reflect.DeepEqual(earlier, later)
+	return !laterIsCatchAll && !earlierRedirectsAll && !reflect.DeepEqual(earlier, later)
 }
 
 // requiresTLS reports whether r forbids plaintext.

@@ -14,9 +14,9 @@ import (
 
 // checkRewrites checks the address rewriting rules.
 func (c *settingChecker) checkRewrites() {
-	var named []string
+	var listedTransports []string
 	for _, r := range c.Rewrites {
-		named = append(named, r.Transports...)
+		listedTransports = append(listedTransports, r.Transports...)
 	}
 	selectsAddresses := false // an earlier rule with "stop" can act as the condition of later ones
 	for i := range c.Rewrites {
@@ -32,7 +32,7 @@ func (c *settingChecker) checkRewrites() {
 		}
 		selectsAddresses = selectsAddresses || (r.Stop && readsAddress)
 		c.checkConstantResult(path, r)
-		c.checkTransportList(path, "rewrite rule "+r.Name, r.Transports, named)
+		c.checkTransportList(path, "rewrite rule "+r.Name, r.Transports, listedTransports)
 	}
 }
 
@@ -89,15 +89,15 @@ func (c *settingChecker) checkConstantResult(path string, r *value.Rewrite) {
 	}
 }
 
-// checkTransportList checks the key "transports" of a rewrite rule or header edit. named holds the transports that any
+// checkTransportList checks the key "transports" of a rewrite rule or header edit. listedTransports holds the transports that any
 // entry of the same section lists.
-func (c *settingChecker) checkTransportList(path, subject string, transports, named []string) {
+func (c *settingChecker) checkTransportList(path, subject string, transports, listedTransports []string) {
 	if len(transports) == 0 {
 		return
 	}
 	var skipped []string
 	for _, h := range c.hops {
-		if c.findSMTP(h.transport) != nil && !slices.Contains(named, h.transport) && !slices.Contains(skipped, h.transport) {
+		if c.findSMTP(h.transport) != nil && !slices.Contains(listedTransports, h.transport) && !slices.Contains(skipped, h.transport) {
 			skipped = append(skipped, h.transport)
 		}
 	}

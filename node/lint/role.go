@@ -24,7 +24,7 @@ const (
 // protectiveSections are the lists, other than the policy stages, whose conditions have the stakes protects.
 var protectiveSections = []string{"routers", "transports", "rewrites", "header_edits", "dkim", "rates"}
 
-// roleOf classifies the expression at a key path.
+// roleOf returns whether the expression at a key path stops or routes mail, accepts it, or only tunes its handling.
 func (d *definitions) roleOf(path string, analyzer *policy.Analyzer) expressionRole {
 	section, rest, _ := strings.Cut(path, "[")
 	number, key, _ := strings.Cut(rest, "].")
@@ -38,6 +38,7 @@ func (d *definitions) roleOf(path string, analyzer *policy.Analyzer) expressionR
 		case r.DryRun || analyzer.Analyze(r.If).IsFalse() || !slices.Contains([]string{"if", "verdict", "redirect", "copy", "journal"}, key):
 			return roleTuning
 		case isProtective(r) || len(r.Set) > 0 || (r.Action == "accept" && index < d.lastDiscard[section]):
+			// A rule that accepts mail ahead of a discarding rule protects that mail from being lost.
 			return roleProtecting
 		case r.Action == "accept":
 			return rolePermitting

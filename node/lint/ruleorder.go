@@ -93,10 +93,10 @@ func (c *ruleOrderCheck) findShadowingRule(i int) conditionFinding {
 	// A closing rejection states the default. Below a refusal, nothing is lost or let through.
 	isDefault := condition.IsTrue() && r.Action == "reject" && i == len(c.rules)-1
 	letsThrough := earlier.Action == "accept" && (isProtective(r) || len(r.Set) > 0) && !isDefault
-	loses := earlier.Action == "discard" && (r.Action == "accept" || r.Action == "hold" || r.Redirect+r.Copy+r.Journal != "") && !condition.IsTrue()
+	losesMail := earlier.Action == "discard" && (r.Action == "accept" || r.Action == "hold" || r.Redirect+r.Copy+r.Journal != "") && !condition.IsTrue()
 	return conditionFinding{
 		message:  fmt.Sprintf("rule %s never applies, because rule %s already %ss all mail that it matches; %s", r.Name, earlier.Name, earlier.Action, advice),
-		isDefect: letsThrough || loses,
+		isDefect: letsThrough || losesMail,
 	}
 }
 
@@ -106,6 +106,7 @@ func (c *ruleOrderCheck) findShadowingRule(i int) conditionFinding {
 func (c *ruleOrderCheck) findLateRejection(i int) conditionFinding {
 	r := &c.rules[i]
 	condition := c.analyzer.Analyze(r.If)
+	// acceptsBy has the key "" if an accepting rule does not end the stage, so that its mail still reaches this rule.
 	if i <= c.lastAccepting || len(c.accepting) == 0 || c.acceptsBy[""] || condition.IsFalse() {
 		return conditionFinding{}
 	}

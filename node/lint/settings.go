@@ -121,7 +121,7 @@ func (c *settingChecker) warnIgnored(path, reason string, keys ...settingKey) {
 	c.reportIgnored(false, path, reason, keys...)
 }
 
-// reportIgnored is like warnIgnored, but the findings are defects if harmful is set.
+// reportIgnored is like warnIgnored, but the findings are defects if isDefect is set.
 func (c *settingChecker) reportIgnored(isDefect bool, path, reason string, keys ...settingKey) {
 	for _, k := range keys {
 		if k.isSet {

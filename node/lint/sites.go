@@ -89,7 +89,8 @@ func (c *settingChecker) checkSharedDestination(path string, s *value.Site) {
 	}
 }
 
-// warnSharedDestination adds the finding that a site rule matches mail of the hop inside, but not all mail of outside.
+// warnSharedDestination adds the finding that a site rule matches mail of matchedHop, but not all mail of unmatchedHop,
+// which has the same destination.
 func (c *settingChecker) warnSharedDestination(path string, s *value.Site, matchedHop, unmatchedHop routerHop) {
 	sharing := "other mail of router " + unmatchedHop.router.Name
 	remedy := "give this mail its own router, and that router"
@@ -183,7 +184,7 @@ func (c *settingChecker) routeSample(mail domainSample, condition *policy.Analys
 			}
 			return c.evalRecipientTest(e, mail)
 		})
-		own := slices.DeleteFunc(slices.Clone(c.hops), func(h routerHop) bool { return h.router != r })
+		routerHops := slices.DeleteFunc(slices.Clone(c.hops), func(h routerHop) bool { return h.router != r })
 		// The router may be meant for this mail, and describe it in another way.
 		mayOverlap := mail.member != nil && c.analyze(r.If).Uses("rcpt") && (r.Transport != "" || len(mail.member.Patterns) > 0)
 		if result == policy.Never && mayOverlap {
@@ -191,14 +192,14 @@ func (c *settingChecker) routeSample(mail domainSample, condition *policy.Analys
 		}
 		switch {
 		case result == policy.Never:
-		case result == policy.Unknown || slices.ContainsFunc(own, routerHop.isComputed):
+		case result == policy.Unknown || slices.ContainsFunc(routerHops, routerHop.isComputed):
 			if mayBeListed {
 				return hops
 			}
 		case result == policy.Always && c.endsRouting(r):
-			return append(hops, own...)
+			return append(hops, routerHops...)
 		default:
-			hops = append(hops, own...)
+			hops = append(hops, routerHops...)
 		}
 	}
 	return hops

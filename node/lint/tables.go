@@ -31,7 +31,7 @@ type TableProblem struct {
 	IsDefect bool `json:"Harmful"`
 }
 
-// CheckTables returns the problems in the tables of f, with at most one for each line and use of a file. z analyzes its expressions.
+// CheckTables returns the problems in the tables of f, with at most one for each line and use of a file.
 func CheckTables(f *config.File, analyzer *policy.Analyzer, files TableFiles) []TableProblem {
 	c := &tableChecker{file: f, files: files, analyzer: analyzer, usage: findUsage(f, analyzer), checked: map[string]bool{}}
 	for i := range f.Lookups {

@@ -116,6 +116,7 @@ func (c *settingChecker) checkTransportTLS(path string, s *config.SMTPTransport,
 		c.addWarning(path+".ca", `router %s does not check certificates against "ca", because "tls: %s" accepts any certificate; set "tls: verify" there`,
 			router, hops[0].tls)
 	}
+	// Port 465 uses implicit TLS.
 	mayUsePlaintext := func(h routerHop) bool {
 		return h.tls == "try" && h.router.MX == nil && h.router.DANE != "require" && allSatisfy(h.hosts, func(host string) bool { return parseHost(host).Port != 465 })
 	}
@@ -140,12 +141,13 @@ func (c *settingChecker) checkLogin(path string, s *config.SMTPTransport, j int,
 	l := &s.Auth[j]
 	c.checkMechanisms(path, l)
 	reached := slices.DeleteFunc(slices.Clone(hops), func(h routerHop) bool {
-		isOpen := h.router.MX != nil && (len(l.Hosts) > 0 || c.SelectsByHost(l))
-		return !isOpen && !slices.ContainsFunc(h.hosts, func(host string) bool { return mayReceive(l, host) })
+		mayReachMXHost := h.router.MX != nil && (len(l.Hosts) > 0 || c.SelectsByHost(l))
+		return !mayReachMXHost && !slices.ContainsFunc(h.hosts, func(host string) bool { return mayReceive(l, host) })
 	})
 	if len(reached) == 0 {
 		c.checkUnsentLogin(path, l, hops)
 	}
+	// Warn about an insecure hop only if the entry is surely meant for it, or if no hop is secure.
 	isSecure := func(h routerHop) bool { return maySendLogin(s, l, h) }
 	isSelective := j > 0 || l.If != "" || config.HasExpression(l.User)
 	isNamed := func(h routerHop) bool {
@@ -155,8 +157,8 @@ func (c *settingChecker) checkLogin(path string, s *config.SMTPTransport, j int,
 		reached = slices.DeleteFunc(reached, func(h routerHop) bool { return !isNamed(h) })
 	}
 	for _, h := range reached {
-		isCertain := !isSelective && h.router.MX == nil && (isNamed(h) || (len(l.Hosts) == 0 && !h.isComputed()))
-		if isSecure(h) || (!isCertain && slices.ContainsFunc(reached, isSecure)) {
+		isMeantForHop := !isSelective && h.router.MX == nil && (isNamed(h) || (len(l.Hosts) == 0 && !h.isComputed()))
+		if isSecure(h) || (!isMeantForHop && slices.ContainsFunc(reached, isSecure)) {
 			continue
 		}
 		effect := "so its mail waits"

@@ -50,7 +50,7 @@ func keyKindOf(key policy.Operand) keyKind {
 
 // tableUsage describes all queries of one file, or of one table of pairs. Several lists, lookups and routers may share a file.
 type tableUsage struct {
-	// triedShapes holds the shapes that some query can match, and broader those that it would match with find instead of get.
+	// triedShapes holds the shapes that some query can match, and findShapes those that it would match with find instead of get.
 	triedShapes, findShapes table.Shapes
 	// isOpaque is set if the key of a query is computed, and so may be any text.
 	isOpaque bool
@@ -141,7 +141,8 @@ func (uf usageFinder) addRedirect(source, key string) {
 	u.triedShapes |= table.AddressShape | table.NameShape | table.AtDomainShape
 }
 
-// addQuery records a query in an expression.
+// addQuery records which shapes of keys a query of a list or lookup table tries. rewrites is true if a rewrite rule
+// takes its result from the query.
 func (uf usageFinder) addQuery(use policy.TableUse, rewrites bool) {
 	section, name, _ := strings.Cut(use.Table, ".")
 	if list := uf.file.Lists[name]; section == "lists" && list != nil {

@@ -48,14 +48,14 @@ type DirectSender struct {
 
 // Send delivers a message to a recipient, or to all members if it is an alias. It returns the number of
 // addresses that have accepted the message, and the errors of the others.
-func (s *DirectSender) Send(ctx context.Context, from, to mail.Address, content []byte, why limit.Purpose) (accepted int, err error) {
+func (s *DirectSender) Send(ctx context.Context, from, to mail.Address, content []byte, purpose limit.Purpose) (accepted int, err error) {
 	input := &policy.Input{ClientIP: netip.AddrFrom4([4]byte{127, 0, 0, 1}), Sender: from, Rcpt: to, Size: int64(len(content)), Recipients: 1}
 	input.Header = func() (map[string]string, error) { return header.ValuesByName(content), nil }
 	err = errors.Join(s.rewriteAddress(input, &input.Sender, rewrite.EnvelopeFrom), s.rewriteAddress(input, &input.Rcpt, rewrite.EnvelopeTo))
 	if err != nil {
 		return 0, err
 	}
-	options := s.siteOptions(why)
+	options := s.siteOptions(purpose)
 	options.ConnectTimeout = directConnectTimeout
 	sites := site.New(options)
 	sites.SetTransports(s.Transports)
@@ -71,8 +71,8 @@ func (s *DirectSender) Send(ctx context.Context, from, to mail.Address, content 
 		}
 		routed := *q.Input
 		routed.Data = d.Handling.Data
-		a := directDelivery{DirectSender: s, sites: sites, id: id, content: content, decision: d, address: routed.Rcpt, input: s.Router.VariablesFor(d.Router, &routed)}
-		if err := a.deliver(ctx); err != nil {
+		delivery := directDelivery{DirectSender: s, sites: sites, id: id, content: content, decision: d, address: routed.Rcpt, input: s.Router.VariablesFor(d.Router, &routed)}
+		if err := delivery.deliver(ctx); err != nil {
 			failures = append(failures, err)
 			return
 		}

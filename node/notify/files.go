@@ -15,7 +15,7 @@ import (
 	"quorumta/internal/textfile"
 )
 
-// CheckFiles returns a fault for each file or program in the alerts section of f that a notification could not use.
+// CheckFiles returns an error for each file or program in the alerts section of f that a notification could not use.
 func CheckFiles(f *config.File) (all strict.ConfigErrors) {
 	for _, need := range f.FileRefs() {
 		if !strings.HasPrefix(need.Key, "alerts.") || f.Cluster.Witness || f.HasStandIn(need.Key) {

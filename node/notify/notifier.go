@@ -140,7 +140,8 @@ func (n *Notifier) Run(ctx context.Context) error {
 	}
 }
 
-// fetchImpact returns the verdict, or "" if that takes too long. The call then continues in running.
+// fetchImpact returns the result of Options.Impact, or "" if that takes longer than impactTimeout. The call then
+// continues in a goroutine of running.
 func (n *Notifier) fetchImpact(ctx context.Context, running *sync.WaitGroup) string {
 	result := make(chan string, 1)
 	running.Go(func() { result <- n.o.Impact(ctx) })

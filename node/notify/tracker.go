@@ -72,24 +72,25 @@ type tracker struct {
 }
 
 // observe records the active alerts that the destination wants or has been told of.
-func (t *tracker) observe(v clusterSnapshot, wants func(api.Alert) bool) {
+func (t *tracker) observe(snapshot clusterSnapshot, wants func(api.Alert) bool) {
+	// Adopt the alerts that have been announced but that this process has not seen.
 	for key, e := range t.ledger {
 		if e.Firing != nil && t.observed[key] == nil {
-			t.observed[key] = &observation{alert: *e.Firing, firstSeen: v.now, lastSeen: v.now, inherited: true}
+			t.observed[key] = &observation{alert: *e.Firing, firstSeen: snapshot.now, lastSeen: snapshot.now, inherited: true}
 		}
 	}
-	for _, a := range v.active {
+	for _, a := range snapshot.active {
 		if alert.IsOutage(a) {
-			t.outageAt = v.now
+			t.outageAt = snapshot.now
 		}
 	}
-	for key, a := range v.active {
+	for key, a := range snapshot.active {
 		old := t.observed[key]
-		due := old != nil || alert.IsNotificationDue(a, t.outageAt, v.now)
+		due := old != nil || alert.IsNotificationDue(a, t.outageAt, snapshot.now)
 		if (!wants(a) || !due) && t.ledger[key].Firing == nil {
 			continue
 		}
-		o := &observation{alert: a, firstSeen: v.now, lastSeen: v.now, causeSince: v.now, version: t.ledger[key].Version}
+		o := &observation{alert: a, firstSeen: snapshot.now, lastSeen: snapshot.now, causeSince: snapshot.now, version: t.ledger[key].Version}
 		if old != nil {
 			o.firstSeen = old.firstSeen
 			if !old.inherited && alert.FailureCause(old.alert) == alert.FailureCause(a) {
@@ -100,8 +101,8 @@ func (t *tracker) observe(v clusterSnapshot, wants func(api.Alert) bool) {
 	}
 	for _, o := range t.observed {
 		// The list of alerts retains those of a node that is down, but only if it has ever had them.
-		if o.inherited && v.lacksReporters(o.alert) {
-			o.lastSeen = v.now
+		if o.inherited && snapshot.lacksReporters(o.alert) {
+			o.lastSeen = snapshot.now
 		}
 	}
 }
@@ -111,21 +112,23 @@ func (t *tracker) observe(v clusterSnapshot, wants func(api.Alert) bool) {
 func (t *tracker) pending(now time.Time) []alertChange {
 	var changes, missed []alertChange
 	for key, o := range t.observed {
-		e := t.ledger[key]
+		entry := t.ledger[key]
 		switch {
 		case o.lastSeen.Equal(now) && !o.inherited:
-			causes, isNew := e.withCause(alert.FailureCause(o.alert))
-			if e.Firing == nil || isWorse(o.alert, *e.Firing) || (isNew && now.Sub(o.causeSince) >= causeWait) {
+			// The alert is active: announce it if it is new, is worse or has a lasting new cause.
+			causes, isNew := entry.withCause(alert.FailureCause(o.alert))
+			if entry.Firing == nil || isWorse(o.alert, *entry.Firing) || (isNew && now.Sub(o.causeSince) >= causeWait) {
 				changes = append(changes, alertChange{alert: o.alert, causes: causes})
 			}
-		case e.Firing == nil && e.Version != o.version: // its end has been announced
+		case entry.Firing == nil && entry.Version != o.version: // its end has been announced
 			delete(t.observed, key)
 		case now.Sub(o.lastSeen) < endWait: // too early to consider the alert resolved
-		case e.Firing != nil:
-			changes = append(changes, alertChange{alert: *e.Firing, endedAt: o.lastSeen, causes: e.Causes})
+		case entry.Firing != nil:
+			changes = append(changes, alertChange{alert: *entry.Firing, endedAt: o.lastSeen, causes: entry.Causes})
 		case o.inherited || o.lastSeen.Sub(o.firstSeen) < groupWait:
 			delete(t.observed, key)
 		default:
+			// It has ended before its start was announced.
 			missed = append(missed, alertChange{alert: o.alert, endedAt: o.lastSeen, missed: true})
 		}
 	}

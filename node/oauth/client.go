@@ -130,7 +130,7 @@ func (c *client) run(ctx context.Context) {
 }
 
 // step performs the next step of renewal and returns the time until the next one. A token request and the
-// saving of its result use work; everything else uses ctx.
+// saving of its result use requestCtx; everything else uses ctx.
 func (c *client) step(ctx, requestCtx context.Context) (wait time.Duration, err error) {
 	credentials, readErr := c.settings.Load()
 	if readErr == nil && (c.store == nil || c.store.name != credentials.Name()) {
@@ -152,6 +152,7 @@ func (c *client) step(ctx, requestCtx context.Context) (wait time.Duration, err 
 		return pollInterval, nil
 	}
 	c.scheduleTest(credentials.Digest())
+	// This node has just won the lease, so it makes the request.
 	if (c.lease != lease{}) && c.lease == c.store.committed.Lease && time.Since(c.leaseSeenAt) < leaseStartWindow {
 		c.lease = lease{}
 		result := c.requestToken(requestCtx, credentials, c.store.committed)
@@ -161,12 +162,12 @@ func (c *client) step(ctx, requestCtx context.Context) (wait time.Duration, err 
 		return pollInterval, c.store.save(requestCtx)
 	}
 	s, _ := c.currentStatus()
-	r := c.store.committed
-	r.Rejected = r.Rejected || (s.rejectedSerial != 0 && s.rejectedSerial == r.Serial)
-	if wait := c.untilDue(&r, s.retry); wait > 0 {
+	record := c.store.committed
+	record.Rejected = record.Rejected || (s.rejectedSerial != 0 && s.rejectedSerial == record.Serial)
+	if wait := c.untilDue(&record, s.retry); wait > 0 {
 		return wait, nil
 	}
-	return pollInterval, c.acquireLease(ctx, r)
+	return pollInterval, c.acquireLease(ctx, record)
 }
 
 // scheduleTest makes the token due if the credentials have changed, so that a mistake is reported while the old
@@ -213,45 +214,47 @@ func (c *client) publishStatus() {
 	})
 }
 
-// untilDue returns how long this node should wait before requesting a turn. Zero or less means now.
+// untilDue returns how long this node should wait before it tries to acquire the lease for a token request. Zero or
+// less means now. retry skips the backoff after a failure.
 func (c *client) untilDue(r *tokenRecord, retry bool) time.Duration {
-	age := time.Since(c.store.seenAt)
+	recordAge := time.Since(c.store.seenAt)
 	now := c.o.Now()
 	switch {
 	case r.Lease != lease{}:
-		// A node that seems dead may only be slow, and a refresh token may be single-use. Take over its turn
+		// A node that seems dead may only be slow, and a refresh token may be single-use. Take over its lease
 		// early only if mail would otherwise be delayed.
 		urgent := r.Rejected || r.Expires.Sub(now) < 2*leaseDuration
 		restarted := r.Lease.Node == c.o.Name && r.Lease.Process != c.runID
 		if restarted || r.Lease == c.lease || (urgent && r.Lease.Node != c.o.Name && !c.o.IsAlive(r.Lease.Node)) {
 			return 0
 		}
-		return min(leaseDuration-age, pollInterval)
+		return min(leaseDuration-recordAge, pollInterval)
 	case r.Error != "" && retry:
 		return 0
 	case r.Error != "" && r.FailedNode == c.o.Name:
-		return r.Backoff + r.Backoff/4 - age // let others go first, in case the problem is local
+		return r.Backoff + r.Backoff/4 - recordAge // let others go first, in case the problem is local
 	case r.Error != "":
-		return r.Backoff - age
+		return r.Backoff - recordAge
 	case r.Rejected || r.AccessToken == "", !c.testAt.IsZero() && !time.Now().Before(c.testAt):
 		return 0
 	}
-	half := r.Expires.Sub(r.RequestedAt) / 2
+	// Renew the token after half of its lifetime.
+	halfLifetime := r.Expires.Sub(r.RequestedAt) / 2
 	elapsed := now.Sub(r.RequestedAt)
 	// The token is at least as old as the record, even if it was requested under a clock that was far ahead.
 	// Small differences are ignored, or the node with the slowest clock would renew as early as the others.
-	if age-elapsed > half/2 {
-		elapsed = age
+	if recordAge-elapsed > halfLifetime/2 {
+		elapsed = recordAge
 	}
-	return max(half-elapsed, pollInterval-age)
+	return max(halfLifetime-elapsed, pollInterval-recordAge)
 }
 
-// acquireLease tries to write this node's turn into the record. The next step sees whether it won.
+// acquireLease tries to write this node's lease into the record. The next step sees whether it won.
 func (c *client) acquireLease(ctx context.Context, r tokenRecord) error {
 	if err := c.o.Cluster.Map().CheckItemsSupported(); err != nil {
 		return err
 	}
-	// The last requested turn may be committed but not yet visible in the map.
+	// The last requested lease may be committed but not yet visible in the map.
 	if c.lease == (lease{}) || c.lease == r.Lease || time.Since(c.leaseSeenAt) >= leaseStartWindow {
 		c.lease = lease{Node: c.o.Name, Process: c.runID, ID: rand.Text()}
 		c.leaseSeenAt = time.Now()
@@ -280,6 +283,7 @@ func (c *client) requestToken(ctx context.Context, credentials *egress.OAuthCred
 			CredentialsDigest: credentials.Digest(), Replacement: r.Rejected,
 		}
 	}
+	// Even a failed request may have replaced the refresh token.
 	if r.RefreshToken != token.Refresh {
 		r.Serial++
 		r.RefreshToken = token.Refresh

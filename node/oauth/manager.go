@@ -74,6 +74,7 @@ func New(o Options) (*Manager, error) {
 		for _, t := range k.List() {
 			attrs := metric.WithAttributes(attribute.String("token", t.Name))
 			to.ObserveInt64(remaining, int64(max(0, t.Expires.Sub(o.Now())).Seconds()), attrs)
+			// The value is 1 if there is an error, and otherwise 0.
 			to.ObserveInt64(failing, int64(min(len(t.Error), 1)), attrs)
 		}
 		return nil
@@ -164,6 +165,7 @@ func (k *Manager) Replace(ctx context.Context, name, rejected string) (string, e
 	}
 	var old status
 	c.updateStatus(func(s *status) {
+		// A token that is itself a replacement is replaced only after minReplaceInterval.
 		if s.AccessToken == rejected && (!s.Replacement || k.o.Now().Sub(s.RequestedAt).Abs() >= minReplaceInterval) {
 			s.rejectedSerial = s.Serial
 		}

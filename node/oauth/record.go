@@ -56,7 +56,7 @@ type recordStore struct {
 	committed  tokenRecord
 	itemNumber uint64
 	seenAt     time.Time
-	// unsaved is the result of this node's request in the turn unsavedLease, until the cluster has stored it.
+	// unsaved is the result of this node's request under unsavedLease, until the cluster has stored it.
 	unsaved      *tokenRecord
 	unsavedLease lease
 }
@@ -122,7 +122,7 @@ func (s *recordStore) write(ctx context.Context, r tokenRecord) error {
 	return nil
 }
 
-// stageResult keeps the result of a request in the committed turn for save. A new refresh token is written to
+// stageResult keeps the result of a request under the committed lease for save. A new refresh token is written to
 // disk immediately.
 func (s *recordStore) stageResult(r tokenRecord) {
 	s.unsaved = &r
@@ -139,8 +139,9 @@ func (s *recordStore) stageResult(r tokenRecord) {
 	}
 }
 
-// save stores the staged result in the cluster. New tokens replace older ones regardless of whose turn it is,
-// since the refresh token may be the only valid one. A failure is stored only during its own turn.
+// save stores the staged result in the cluster, and removes its local file. New tokens replace older ones whoever holds
+// the lease, since the refresh token may be the only valid one. A failure is stored only while its own lease is
+// current.
 func (s *recordStore) save(ctx context.Context) error {
 	if s.unsaved.Serial > s.committed.Serial || (s.unsavedLease != (lease{}) && s.unsavedLease == s.committed.Lease) {
 		if err := s.write(ctx, *s.unsaved); err != nil {

@@ -121,12 +121,12 @@ var ErrNoCAKey = errors.New("this member does not have the cluster's CA key (clu
 // Signer returns the CA with its key, or ErrNoCAKey.
 func (r *Keyring) Signer() (*Authority, error) {
 	r.mu.Lock()
-	g := r.activeLocked()
+	credentials := r.activeLocked()
 	r.mu.Unlock()
-	hasIssuedCA := g != nil && g.CA != ""
+	hasIssuedCA := credentials != nil && credentials.CA != ""
 	switch {
-	case hasIssuedCA && g.CAKey != "":
-		return ParseAuthority([]byte(g.CA), []byte(g.CAKey))
+	case hasIssuedCA && credentials.CAKey != "":
+		return ParseAuthority([]byte(credentials.CA), []byte(credentials.CAKey))
 	case hasIssuedCA || r.keyFile == "":
 		return nil, ErrNoCAKey
 	}
@@ -168,7 +168,7 @@ func (r *Keyring) Activate(cert, ca, caKey string) error {
 	return nil
 }
 
-// save adds the private key to g and writes g durably to CredentialsFile.
+// save adds the private key to credentials and writes them durably to CredentialsFile.
 func (r *Keyring) save(credentials *issuedCredentials, privateKey *ecdsa.PrivateKey) error {
 	key, err := KeyPEM(privateKey)
 	if err != nil {

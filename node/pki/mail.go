@@ -51,7 +51,7 @@ func IsGenerated(cert *x509.Certificate) bool {
 	return slices.Equal(cert.Subject.Organization, control.Certificate{}.Subject().Organization)
 }
 
-// NewRSAMailCertificate returns a self-signed certificate with the names and validity of model, and its new RSA key,
+// NewRSAMailCertificate returns a self-signed certificate with the names and validity of original, and its new RSA key,
 // in PEM.
 func NewRSAMailCertificate(original *x509.Certificate) (cert, key []byte, err error) {
 	private, err := rsa.GenerateKey(rand.Reader, 2048)

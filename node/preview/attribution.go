@@ -60,7 +60,7 @@ func (a *Attribution) Close() {
 	a.lastGood.config.Close()
 }
 
-// replayLocked returns the fates of m under both configurations.
+// replayLocked returns the outcomes of m under both configurations.
 func (a *Attribution) replayLocked(ctx context.Context, m *recordedMail) (trial, lastGood []recipientOutcome, err error) {
 	if m.At.Before(a.lastReplayAt) {
 		m.At = a.lastReplayAt
@@ -73,12 +73,13 @@ func (a *Attribution) replayLocked(ctx context.Context, m *recordedMail) (trial,
 	return trial, lastGood, err
 }
 
-// isAccepted reports whether a fate is known and not a rejection.
+// isAccepted reports whether an outcome is known and not a rejection.
 func isAccepted(f recipientOutcome) bool { return f.Action != "" && !isRejected(&f.RecipientOutcome) }
 
-// CausedRejection reports whether the last confirmed configuration would have accepted the rejected mail. An
-// outsider's rejection counts only if the configuration on trial fails most of the baseline, or if it is an
-// internal failure and the client has had no more of them than it had recipients in the baseline.
+// CausedRejection reports whether the last confirmed configuration would have accepted the rejected mail. The rejection
+// of an untrusted client counts only if the configuration on trial fails most of the baseline (the mail accepted before
+// the push), or if it is an internal failure (451 4.3.x) and the client has had no more of them than it had recipients
+// in the baseline. Each such failure is counted against the client.
 func (a *Attribution) CausedRejection(ctx context.Context, r *rejectlog.Rejection) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -88,19 +89,20 @@ func (a *Attribution) CausedRejection(ctx context.Context, r *rejectlog.Rejectio
 	case err != nil, isAccepted(trial[0]): // the replay does not explain the rejection, as with an unchanged rate limit
 		return false
 	case lastGood[0].Action == "" && trial[0].Action == "", lastGood[0].Action != "" && !slices.ContainsFunc(lastGood, isAccepted):
+		// Action is "" if the outcome is unknown.
 		return false
 	case a.isTrustedLocked(ctx, m):
 		return true
 	}
 	b := a.baselineLocked(ctx)
-	c := b.clients[clientKey(r.Client)]
+	client := b.clients[clientKey(r.Client)]
 	switch {
 	case b.mostlyFails: // if the record does not show that the mail would have been accepted, the client must be known
-		return c != nil || (lastGood[0].Action != "" && len(m.To) > 0)
-	case c == nil, c.counted >= c.accepted, !strings.HasPrefix(r.Reply, "451 4.3."):
+		return client != nil || (lastGood[0].Action != "" && len(m.To) > 0)
+	case client == nil, client.counted >= client.accepted, !strings.HasPrefix(r.Reply, "451 4.3."):
 		return false
 	}
-	c.counted++
+	client.counted++
 	return true
 }
 
@@ -115,28 +117,29 @@ func (a *Attribution) CausedLoginFailure(ctx context.Context, backends []string,
 	return err == nil && account != ""
 }
 
-// CausedDeliveryFailure reports whether the last confirmed configuration would have delivered a message
-// differently, for which an attempt with the named router and transport has failed. An outsider's message counts
-// only if the host failed, the recipient had mail delivered in the baseline, or the configuration on trial fails
-// most of the baseline. Bounces do not count, since outsiders can choose their recipients.
+// CausedDeliveryFailure reports whether the last confirmed configuration would have delivered a message differently,
+// for which an attempt with the named router and transport has failed. The message of an untrusted client counts only
+// if the host failed, the recipient had mail delivered in the baseline (the mail accepted before the push), or the
+// configuration on trial fails most of the baseline. Bounces do not count, since untrusted clients can choose their
+// recipients.
 func (a *Attribution) CausedDeliveryFailure(ctx context.Context, id mail.MessageID, router, transport string) bool {
-	unevaluated := a.unevaluated.affectAny("routers["+router+"]", "transports["+transport+"]", "pools", "dns")
+	hasUnevaluatedChange := a.unevaluated.affectAny("routers["+router+"]", "transports["+transport+"]", "pools", "dns")
 	m := a.readMessage(ctx, id)
 	if m == nil {
-		return unevaluated || a.changes.affectAny("routers")
+		return hasUnevaluatedChange || a.changes.affectAny("routers")
 	}
 	kind, to, recorded := firstFailure(m.history, router)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	switch {
-	case m.generated != nil, !unevaluated && !a.deliversDifferentlyLocked(ctx, m, router, kind):
+	case m.generated != nil, !hasUnevaluatedChange && !a.deliversDifferentlyLocked(ctx, m, router, kind):
 		return false
 	case recorded && retry.ClassOf(kind) == retry.Host, a.isTrustedLocked(ctx, m):
 		return true
 	}
 	b := a.baselineLocked(ctx)
-	addressed := kind == event.ErrorSender || kind == event.ErrorRecipient // by the next hop, not by a router
-	return b.mostlyFails || (addressed && slices.ContainsFunc(to, func(r mail.Address) bool { return b.delivered[r] }))
+	addressRejected := kind == event.ErrorSender || kind == event.ErrorRecipient // by the next hop, not by a router
+	return b.mostlyFails || (addressRejected && slices.ContainsFunc(to, func(r mail.Address) bool { return b.delivered[r] }))
 }
 
 // ChangedNextHop reports whether the named router sends a recipient of the message to hosts that the last known
@@ -151,12 +154,12 @@ func (a *Attribution) ChangedNextHop(ctx context.Context, id mail.MessageID, rou
 	defer a.mu.Unlock()
 	trial, lastGood, err := a.replayLocked(ctx, m)
 	for i := 0; err == nil && i < len(trial); i++ {
-		g := &lastGood[i]
+		good := &lastGood[i]
 		hops := slices.DeleteFunc(trial[i].hops, func(h nextHop) bool { return h.router != router })
 		usedBefore := func(h nextHop) bool {
-			return slices.ContainsFunc(g.hops, func(old nextHop) bool { return old.host == h.host && old.port == h.port })
+			return slices.ContainsFunc(good.hops, func(old nextHop) bool { return old.host == h.host && old.port == h.port })
 		}
-		if g.unknownReason == "" && countUndeliverable(&g.RecipientOutcome) < len(g.To) && len(hops) > 0 && !slices.ContainsFunc(hops, usedBefore) {
+		if good.unknownReason == "" && countUndeliverable(&good.RecipientOutcome) < len(good.To) && len(hops) > 0 && !slices.ContainsFunc(hops, usedBefore) {
 			return true
 		}
 	}
@@ -166,19 +169,19 @@ func (a *Attribution) ChangedNextHop(ctx context.Context, id mail.MessageID, rou
 // deliversDifferentlyLocked reports whether the configurations differ in how m leaves by the router. If the replay
 // cannot tell, it reports whether they differ in the settings that can cause a failure of this kind.
 func (a *Attribution) deliversDifferentlyLocked(ctx context.Context, m *recordedMail, router string, kind event.ErrorKind) bool {
-	suspect := a.changes.affectAny("routers") || (kind == event.ErrorInternal && a.changes.affectAny("dkim", "arc", "rewrites", "srs", "batv"))
+	hasRelevantChange := a.changes.affectAny("routers") || (kind == event.ErrorInternal && a.changes.affectAny("dkim", "arc", "rewrites", "srs", "batv"))
 	if m.unreplayable {
-		return suspect
+		return hasRelevantChange
 	}
 	trial, lastGood, err := a.replayLocked(ctx, m)
 	for i := 0; err == nil && i < len(trial); i++ {
-		t := &trial[i]
-		g := &lastGood[i]
-		if t.unknownReason != "" || g.unknownReason != "" || (kind == event.ErrorInternal && (t.uncertainReason != "" || !isAccepted(*t))) {
-			if suspect {
+		onTrial := &trial[i]
+		good := &lastGood[i]
+		if onTrial.unknownReason != "" || good.unknownReason != "" || (kind == event.ErrorInternal && (onTrial.uncertainReason != "" || !isAccepted(*onTrial))) {
+			if hasRelevantChange {
 				return true
 			}
-		} else if slices.ContainsFunc(t.To, func(w api.RecipientRoute) bool { return w.Router == router }) && len(diffOutcomes(&g.RecipientOutcome, &t.RecipientOutcome)) > 0 {
+		} else if slices.ContainsFunc(onTrial.To, func(w api.RecipientRoute) bool { return w.Router == router }) && len(diffOutcomes(&good.RecipientOutcome, &onTrial.RecipientOutcome)) > 0 {
 			return true
 		}
 	}

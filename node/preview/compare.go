@@ -28,7 +28,7 @@ var verdictDescriptions = map[string]string{"accept": "accepted", "hold": "held"
 // isRejected reports whether f rejects or defers the recipient.
 func isRejected(f *api.RecipientOutcome) bool { return f.Action == "reject" || f.Action == "defer" }
 
-// compareOutcomes returns the differences between two fates. If they cannot be determined, it returns one change
+// compareOutcomes returns the differences between two outcomes. If they cannot be determined, it returns one change
 // of the kind unknown, and unknownReason names the missing information.
 func compareOutcomes(before, after *recipientOutcome) (list []change, unknownReason string) {
 	unknownReason = cmp.Or(after.unknownReason, before.unknownReason)
@@ -90,6 +90,7 @@ func diffOutcomes(before, after *api.RecipientOutcome) (list []change) {
 		}
 		list = append(list, c)
 	}
+	// Compare each route with the earlier route for the same address, or with the only one.
 	for i := range after.To {
 		a := &after.To[i]
 		j, exists := slices.BinarySearchFunc(before.To, a.Address, func(w api.RecipientRoute, address string) int { return strings.Compare(w.Address, address) })
@@ -97,14 +98,15 @@ func diffOutcomes(before, after *api.RecipientOutcome) (list []change) {
 			j = 0
 			exists = true
 		}
-		same := func(b api.RecipientRoute) bool {
+		isSameRoute := func(b api.RecipientRoute) bool {
 			return b.Address == before.To[j].Address && describeRoute(&b) == describeRoute(a)
 		}
 		if !exists {
 			continue
 		}
+		// If one of the address's earlier routes is the same, only the outbound rules can differ.
 		found := []change{routeChange(&before.To[j], a)}
-		if k := slices.IndexFunc(before.To[j:min(j+maxRoutesPerAddress, len(before.To))], same); k >= 0 {
+		if k := slices.IndexFunc(before.To[j:min(j+maxRoutesPerAddress, len(before.To))], isSameRoute); k >= 0 {
 			found = outboundChanges(&before.To[j+k], a)
 		}
 		for _, c := range found {

@@ -37,6 +37,7 @@ func (s *configReplayer) authenticate(ctx context.Context, m *recordedMail) *smt
 	if name == "" || len(backends) == 0 {
 		return nil
 	}
+	// The configuration that handled the mail is replayed first, and records the login's origin and password in m.
 	if s.isOriginal {
 		m.login.origin = login.Origin(m.LoginOrigin())
 		if m.login.origin == "" {
@@ -47,12 +48,12 @@ func (s *configReplayer) authenticate(ctx context.Context, m *recordedMail) *smt
 		return &smtp.ReplayedRecipient{MissingInput: "which authentication backend accepted the login"}
 	}
 	source := m.login.origin.Source()
-	password, known, err := s.config.Logins.PasswordFingerprint(ctx, source, name)
+	fingerprint, known, err := s.config.Logins.PasswordFingerprint(ctx, source, name)
 	if s.isOriginal {
-		m.login.password = password
+		m.login.password = fingerprint
 	}
-	removed := known && password == ""
-	changed := password != m.login.password
+	removed := known && fingerprint == ""
+	changed := fingerprint != m.login.password
 	switch {
 	case err != nil:
 		return &smtp.ReplayedRecipient{MissingInput: "the stored password, and backend " + source + " cannot look it up now"}
@@ -62,7 +63,7 @@ func (s *configReplayer) authenticate(ctx context.Context, m *recordedMail) *smt
 		failed.Reply.Enhanced = "5.7.8"
 		failed.Reply.Text = "Authentication failed"
 		return failed
-	case s.assumesNewPasswords && password != "" && changed && !s.backendChanged(source):
+	case s.assumesNewPasswords && fingerprint != "" && changed && !s.backendChanged(source):
 		m.login.assumed = true
 	case removed, changed, !s.isOriginal && s.backendChanged(source):
 		return &smtp.ReplayedRecipient{MissingInput: unknownPasswordReason}

@@ -123,6 +123,7 @@ func (m *recordedMail) wasDelivered(f *recipientOutcome) bool {
 	if len(m.deliveries) == 0 {
 		return false
 	}
+	// outcomes[0] has one entry for each recipient under the current configuration.
 	if len(m.outcomes[0]) == 1 || m.diverged { // an earlier configuration may have delivered to other addresses
 		return true
 	}

@@ -76,12 +76,12 @@ func (r *Result) Gaps() (gaps []string) {
 // recordedMail is a message or rejection passing through both replays.
 type recordedMail struct {
 	smtp.RecordedMail
-	// history is nil for a rejection. report is set for a message that we generated.
+	// history is nil for a rejection. generated is set for a message that we generated.
 	history   *query.History
 	generated *event.Accepted
 	// greylisted records whether each greylist key that the current configuration queried was new.
 	greylisted map[string]bool
-	// count is the number of rejections represented. unplayable means that the rule inputs were not recorded.
+	// count is the number of rejections represented. unreplayable means that the rule inputs were not recorded.
 	count        int
 	unreplayable bool
 	// routes and deliveries are the results of recordedRoutes.

@@ -158,17 +158,17 @@ func (s *configReplayer) assume(a route.Assumption) error {
 // withRecordedRejections wraps the lookup behind rcpt.known so that it uses the recorded result if the routers
 // would need DNS.
 func (s *configReplayer) withRecordedRejections(query func(context.Context, *policy.Input) (string, error)) func(context.Context, *policy.Input) (string, error) {
-	return func(ctx context.Context, f *policy.Input) (string, error) {
-		missed := s.Past.LastMissing
+	return func(ctx context.Context, input *policy.Input) (string, error) {
+		previousMissing := s.Past.LastMissing
 		s.dependsOnDNS = false
 		s.Past.LastMissing = ""
-		reply, err := query(ctx, f)
+		reply, err := query(ctx, input)
 		uncertain := s.dependsOnDNS || (err != nil && s.Past.LastMissing != "")
-		s.Past.LastMissing = cmp.Or(s.Past.LastMissing, missed)
+		s.Past.LastMissing = cmp.Or(s.Past.LastMissing, previousMissing)
 		if !uncertain {
 			return reply, err
 		}
-		if reply, stored := s.Past.Recorded.RecordedRejection(f); stored {
+		if reply, stored := s.Past.Recorded.RecordedRejection(input); stored {
 			return reply, nil
 		}
 		return "", s.Past.RecordMissing("the DNS result for the recipient domain, which rcpt.known needs")
@@ -182,7 +182,8 @@ type greylist struct {
 	rule string
 }
 
-// Seen implements decide.Memory.
+// Seen implements decide.Memory. It infers the greylisting state from the record: a key is new if this rule rejected
+// the mail, and otherwise was seen long ago. It fails for a key that the original configuration did not query.
 func (g greylist) Seen(_ context.Context, _, key string, _ time.Duration) (time.Duration, bool, error) {
 	const longAgo = 365 * 24 * time.Hour
 	m := g.mail
@@ -227,7 +228,7 @@ type nextHop struct {
 	port         uint16
 }
 
-// replay replays acceptance and routing, and returns a fate for each recipient that the client gave. For the
+// replay replays acceptance and routing, and returns an outcome for each recipient that the client gave. For the
 // configuration that handled the mail, differs reports whether the result contradicts the record.
 func (s *configReplayer) replay(ctx context.Context, m *recordedMail) (outcomes []recipientOutcome, differs bool, err error) {
 	if m.unreplayable {
@@ -287,14 +288,15 @@ func (s *configReplayer) replay(ctx context.Context, m *recordedMail) (outcomes 
 	return outcomes, s.isOriginal && s.contradicts(m, p, outcomes), ctx.Err()
 }
 
-// route routes recipient n of p, and adds the destinations and header changes to f.
-func (s *configReplayer) route(ctx context.Context, p *smtp.ReplayResult, n uint32, f *recipientOutcome) error {
+// route routes recipient n of p, and adds the destinations, header changes, holds and journal archives to outcome. For
+// the original configuration, it also records the possible hosts in s.routed.
+func (s *configReplayer) route(ctx context.Context, p *smtp.ReplayResult, n uint32, outcome *recipientOutcome) error {
 	for i := range p.PolicyActions {
 		if t := &p.PolicyActions[i]; t.AppliesTo(n) {
-			f.Header = appendHeaderChanges(f.Header, &t.Handling)
-			if t.Hold && f.Action == string(policy.Accept) {
-				f.Action = string(policy.Hold)
-				f.Rule = t.Rule
+			outcome.Header = appendHeaderChanges(outcome.Header, &t.Handling)
+			if t.Hold && outcome.Action == string(policy.Accept) {
+				outcome.Action = string(policy.Hold)
+				outcome.Rule = t.Rule
 			}
 		}
 	}
@@ -304,12 +306,13 @@ func (s *configReplayer) route(ctx context.Context, p *smtp.ReplayResult, n uint
 	input.Recipients = len(p.Recipients)
 	err := s.routers.EachFinalDecision(ctx, &input, func(q route.Request, d route.Decision) {
 		apiRoute := api.RecipientRoute{Address: q.Input.Rcpt.String(), Router: d.Router}
+		// "by " marks the copy of an unseen router, which keeps the recipient's address.
 		if q.Item != "" && !strings.HasPrefix(q.Item, "by ") {
 			apiRoute.Address = q.Item
 		}
 		switch {
 		case d.Kind == route.Defer && s.Past.LastMissing != "":
-			f.unknownReason = s.Past.LastMissing
+			outcome.unknownReason = s.Past.LastMissing
 		case d.Kind == route.Defer, d.Kind == route.Fail:
 			apiRoute.Reply = d.Reply.String()
 		case d.Kind == route.Expand:
@@ -319,42 +322,42 @@ func (s *configReplayer) route(ctx context.Context, p *smtp.ReplayResult, n uint
 		default:
 			apiRoute.Via = d.Target.Key
 			for _, h := range d.Target.Hosts {
-				f.hops = append(f.hops, nextHop{d.Router, strings.ToLower(h.Name), h.Port})
+				outcome.hops = append(outcome.hops, nextHop{d.Router, strings.ToLower(h.Name), h.Port})
 			}
 		}
 		if d.Kind == route.Deliver {
-			s.prepareOutbound(ctx, p, &q, &d, &apiRoute, f)
+			s.prepareOutbound(ctx, p, &q, &d, &apiRoute, outcome)
 		}
 		for _, a := range q.Ancestors {
-			f.expandedBy = appendName(f.expandedBy, a.Router)
+			outcome.expandedBy = appendName(outcome.expandedBy, a.Router)
 		}
 		if d.Kind == route.Expand || (d.Kind == route.Deliver && s.discards(d.Target.Transport)) {
-			f.discards++
+			outcome.discards++
 		} else if apiRoute.Reply == "" {
-			f.deliveries++
-			f.reached = append(f.reached, apiRoute.Address)
+			outcome.deliveries++
+			outcome.reached = append(outcome.reached, apiRoute.Address)
 			if d.Target.TLS != "" {
-				f.security = append(f.security, securityOf(&d, &apiRoute))
+				outcome.security = append(outcome.security, securityOf(&d, &apiRoute))
 			}
 		}
 		if s.isOriginal {
 			key := routedRecipient{q.Input.Rcpt, d.Router}
 			s.routed[key] = append(s.routed[key], possibleHosts(&d.Target)...)
 		}
-		f.To = append(f.To, apiRoute)
-		f.Header = appendHeaderChanges(f.Header, &d.Handling)
+		outcome.To = append(outcome.To, apiRoute)
+		outcome.Header = appendHeaderChanges(outcome.Header, &d.Handling)
 	})
 	if err == nil && s.routers.Journals() {
 		_, archives, _ := s.routers.Preview(ctx, &input) // EachFinalDecision has already reported a deferral
-		f.Journal = appendArchives(f.Journal, archives)
+		outcome.Journal = appendArchives(outcome.Journal, archives)
 	}
 	if err != nil && ctx.Err() == nil { // the expansion is too large, as it would be in real delivery
-		f.To = []api.RecipientRoute{{Address: input.Rcpt.String(), Reply: "451 " + err.Error()}}
+		outcome.To = []api.RecipientRoute{{Address: input.Rcpt.String(), Reply: "451 " + err.Error()}}
 		err = nil
-		f.reached = nil
-		f.security = nil
+		outcome.reached = nil
+		outcome.security = nil
 	}
-	slices.SortStableFunc(f.To, func(a, b api.RecipientRoute) int { return strings.Compare(a.Address, b.Address) })
+	slices.SortStableFunc(outcome.To, func(a, b api.RecipientRoute) int { return strings.Compare(a.Address, b.Address) })
 	return err
 }
 

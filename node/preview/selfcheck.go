@@ -40,7 +40,8 @@ func (rec *recordedMail) recordedRoutes() (all []routingAttempt, delivered []rou
 	recipients := slices.Clip(rec.history.Accepted().Envelope.Recipients)
 	edited := false
 	last := map[uint32]routingAttempt{}
-	add := func(numbers []uint32, a *event.Attempt, decided bool) {
+	// setLast replaces the last decision for the recipients, or removes it if no router made the attempt's decision.
+	setLast := func(numbers []uint32, a *event.Attempt, decided bool) {
 		for _, n := range numbers {
 			delete(last, n)
 			if decided && !edited && a.Router != route.OverrideName && int(n) < len(recipients) {
@@ -61,17 +62,17 @@ func (rec *recordedMail) recordedRoutes() (all []routingAttempt, delivered []rou
 			}
 		case *event.Deferred:
 			if e.Attempt.Router != "" && e.Attempt.Host != "" {
-				add(e.Recipients, &e.Attempt, true)
+				setLast(e.Recipients, &e.Attempt, true)
 			}
 		case *event.Delivered:
-			add(e.Recipients, &e.Attempt, e.Attempt.Router != "")
+			setLast(e.Recipients, &e.Attempt, e.Attempt.Router != "")
 			for _, n := range e.Recipients {
 				if int(n) < len(recipients) {
 					delivered = append(delivered, routedRecipient{recipients[n].Address, e.Attempt.Router})
 				}
 			}
 		case *event.Failed:
-			add(e.Recipients, &e.Attempt, e.Attempt.Router != "" || e.Error == event.ErrorRouting)
+			setLast(e.Recipients, &e.Attempt, e.Attempt.Router != "" || e.Error == event.ErrorRouting)
 		}
 	}
 	return slices.Collect(maps.Values(last)), delivered
@@ -112,6 +113,7 @@ func (s *configReplayer) contradicts(m *recordedMail, p *smtp.ReplayResult, outc
 	if slices.ContainsFunc(p.GivenRecipients, func(n smtp.ReplayedRecipient) bool { return n.MissingInput != "" }) {
 		return false
 	}
+	// The record is a rejection, so the replay must reject every recipient with the same code.
 	if m.history == nil {
 		code, _, _ := strings.Cut(m.Rejection.Reply, " ")
 		return slices.ContainsFunc(outcomes, func(f recipientOutcome) bool {

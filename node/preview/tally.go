@@ -93,13 +93,13 @@ func (t *tally) add(m *recordedMail) {
 	t.countDifferences(m, m.outcomes[0], m.outcomes[1])
 }
 
-// countUnreplayable counts n decisions as unknown because what was not recorded.
-func (t *tally) countUnreplayable(m *recordedMail, n int, desc string) {
+// countUnreplayable counts n decisions as unknown. missingInput describes the input that was not recorded.
+func (t *tally) countUnreplayable(m *recordedMail, n int, missingInput string) {
 	t.Decisions += n
 	t.Unknown += n
 	d := newDecision(m, strings.Join(m.To[:min(len(m.To), 1)], ""))
-	d.Unknown = desc
-	t.addToEffect(change{kind: unknownVerdict, description: desc}, m, &d, n)
+	d.Unknown = missingInput
+	t.addToEffect(change{kind: unknownVerdict, description: missingInput}, m, &d, n)
 	if t.keepsDetails {
 		t.details = append(t.details, d)
 	}
@@ -114,7 +114,8 @@ func newDecision(m *recordedMail, to string) api.Decision {
 	return d
 }
 
-// countDifferences counts the differences between the fates under the two configurations.
+// countDifferences counts the differences between the outcomes for the recipients of m under the current configuration
+// (before) and the proposed one (after).
 func (t *tally) countDifferences(m *recordedMail, before, after []recipientOutcome) {
 	t.Decisions += len(before)
 	if m.diverged && !m.unreproduced {
@@ -122,38 +123,39 @@ func (t *tally) countDifferences(m *recordedMail, before, after []recipientOutco
 	}
 	t.assumedLogins += boolToInt(m.login.assumed && !m.unreproduced)
 	for i := range before {
-		b := &before[i]
-		a := &after[i]
-		usesRecord := m.isNewlyBlocked(b, a)
+		current := &before[i]
+		proposed := &after[i]
+		usesRecord := m.isNewlyBlocked(current, proposed)
+		// The current outcome is unknown, but the history shows that the recipient was accepted.
 		if usesRecord {
-			b = &recipientOutcome{RecipientOutcome: api.RecipientOutcome{Action: string(policy.Accept)}, address: b.address, deliveries: 1}
+			current = &recipientOutcome{RecipientOutcome: api.RecipientOutcome{Action: string(policy.Accept)}, address: current.address, deliveries: 1}
 		}
-		changes, unknownReason := compareOutcomes(b, a)
+		changes, unknownReason := compareOutcomes(current, proposed)
 		if unknownReason == "" {
-			changes = append(changes, m.tlsChanges(b, a)...)
+			changes = append(changes, m.tlsChanges(current, proposed)...)
 		}
 		if m.login.assumed && len(changes) == 0 { // the login itself may fail
-			a.unknownReason = unknownPasswordReason
-			changes, unknownReason = compareOutcomes(b, a)
+			proposed.unknownReason = unknownPasswordReason
+			changes, unknownReason = compareOutcomes(current, proposed)
 		}
 		if m.unreproduced {
 			changes = []change{{kind: unknownVerdict, description: notReproducedReason}}
 			unknownReason = notReproducedReason
 		}
-		if a.outboundErr != "" && !slices.ContainsFunc(changes, func(c change) bool { return c.after == a.outboundErr }) {
-			t.outboundErrs = appendName(t.outboundErrs, a.outboundErr)
+		if proposed.outboundErr != "" && !slices.ContainsFunc(changes, func(c change) bool { return c.after == proposed.outboundErr }) {
+			t.outboundErrs = appendName(t.outboundErrs, proposed.outboundErr)
 		}
 		if len(changes) == 0 {
 			continue
 		}
-		d := newDecision(m, b.address)
-		if b.unknownReason == "" && !m.unreproduced {
-			d.Before = &b.RecipientOutcome
+		decision := newDecision(m, current.address)
+		if current.unknownReason == "" && !m.unreproduced {
+			decision.Before = &current.RecipientOutcome
 		}
-		if a.unknownReason == "" && !m.unreproduced {
-			d.After = &a.RecipientOutcome
+		if proposed.unknownReason == "" && !m.unreproduced {
+			decision.After = &proposed.RecipientOutcome
 		}
-		d.Unknown = unknownReason
+		decision.Unknown = unknownReason
 		switch {
 		case unknownReason != "":
 			t.Unknown++
@@ -161,17 +163,17 @@ func (t *tally) countDifferences(m *recordedMail, before, after []recipientOutco
 			t.Changed++
 		default:
 			t.Changed++
-			t.netRejected += boolToInt(isRejected(d.After)) - boolToInt(isRejected(d.Before))
-			t.newlyRejected += boolToInt(m.history != nil && isRejected(d.After) && !isRejected(d.Before))
-			t.netUndelivered += countUndeliverable(d.After) - countUndeliverable(d.Before)
+			t.netRejected += boolToInt(isRejected(decision.After)) - boolToInt(isRejected(decision.Before))
+			t.newlyRejected += boolToInt(m.history != nil && isRejected(decision.After) && !isRejected(decision.Before))
+			t.netUndelivered += countUndeliverable(decision.After) - countUndeliverable(decision.Before)
 		}
 		for _, c := range changes {
-			e := t.addToEffect(c, m, &d, 1)
-			e.Severity = max(e.Severity, severityOf(c, b, a, m.history != nil))
-			e.LosesMail = e.LosesMail || m.losesMail(c, b, a)
+			e := t.addToEffect(c, m, &decision, 1)
+			e.Severity = max(e.Severity, severityOf(c, current, proposed, m.history != nil))
+			e.LosesMail = e.LosesMail || m.losesMail(c, current, proposed)
 		}
 		if t.keepsDetails {
-			t.details = append(t.details, d)
+			t.details = append(t.details, decision)
 		}
 	}
 }

@@ -56,8 +56,8 @@ func clientKey(ip string) string {
 	return ip
 }
 
-// isTrustedLocked reports whether the client of m is authenticated, local, in nets.trusted, or allowed to relay
-// by the last confirmed configuration.
+// isTrustedLocked reports whether the client of m is authenticated, local, in nets.trusted, or allowed to relay by the
+// last confirmed configuration. It caches the clients that may relay in a.relayClients.
 func (a *Attribution) isTrustedLocked(ctx context.Context, m *recordedMail) bool {
 	addr, err := netip.ParseAddr(m.Client.IP)
 	file := a.lastGood.config.File
@@ -68,6 +68,7 @@ func (a *Attribution) isTrustedLocked(ctx context.Context, m *recordedMail) bool
 	probe.At = a.lastReplayAt
 	lastGood, _, err := a.lastGood.replay(ctx, probe)
 	if err != nil || !isAccepted(lastGood[0]) {
+		// If the outcome is unknown, only a loopback client is trusted.
 		return err == nil && lastGood[0].Action == "" && addr.IsLoopback()
 	}
 	if len(a.relayClients) < maxBaselineEntries {
@@ -76,7 +77,8 @@ func (a *Attribution) isTrustedLocked(ctx context.Context, m *recordedMail) bool
 	return true
 }
 
-// baselineLocked returns the baseline, which it reads and replays on first use.
+// baselineLocked returns the summary of the mail that was accepted before the push, which it reads and replays on first
+// use.
 func (a *Attribution) baselineLocked(ctx context.Context) *baseline {
 	if a.baseline != nil {
 		return a.baseline
@@ -118,7 +120,7 @@ func (b *baseline) add(m *recordedMail) {
 }
 
 // failsMostLocked reports whether the configuration on trial fails more than half of the baseline's recipients,
-// and most of the mail of more than half of its outsiders. It releases the samples.
+// and most of the mail of more than half of its untrusted clients. It releases the samples.
 func (a *Attribution) failsMostLocked(ctx context.Context, b *baseline) bool {
 	var recipients, lostRecipients float64
 	var untrusted, lostUntrusted int
@@ -127,24 +129,24 @@ func (a *Attribution) failsMostLocked(ctx context.Context, b *baseline) bool {
 			continue
 		}
 		lost := 0
-		all := 0
+		total := 0
 		for _, m := range c.samples {
 			lost = lost + a.countLostLocked(ctx, m)
-			all += len(m.To)
+			total += len(m.To)
 		}
-		part := fraction(lost, all)
+		lostShare := fraction(lost, total)
 		recipients += float64(c.accepted)
-		lostRecipients = lostRecipients + part*float64(c.accepted)
+		lostRecipients = lostRecipients + lostShare*float64(c.accepted)
 		if !a.isTrustedLocked(ctx, c.samples[0]) {
 			untrusted++
-			lostUntrusted = lostUntrusted + boolToInt(part > 0.5)
+			lostUntrusted = lostUntrusted + boolToInt(lostShare > 0.5)
 		}
 		c.samples = nil
 	}
 	return 2*lostRecipients > recipients && 2*lostUntrusted > untrusted
 }
 
-// isFailure reports whether a fate is a rejection or has a route that cannot be delivered.
+// isFailure reports whether an outcome is a rejection or has a route that cannot be delivered.
 func isFailure(f recipientOutcome) bool {
 	return isRejected(&f.RecipientOutcome) || countUndeliverable(&f.RecipientOutcome) > 0
 }
@@ -157,18 +159,18 @@ func (a *Attribution) countLostLocked(ctx context.Context, m *recordedMail) (los
 	if err != nil || !slices.ContainsFunc(trial, isFailure) {
 		return 0
 	}
-	other, err := a.replayAnonymouslyLocked(ctx, m)
-	for i := 0; err == nil && i < min(len(trial), len(other)); i++ {
+	anonymous, err := a.replayAnonymouslyLocked(ctx, m)
+	for i := 0; err == nil && i < min(len(trial), len(anonymous)); i++ {
 		limited := slices.ContainsFunc(a.trial.config.File.Rates, func(r value.Rate) bool { return r.Name == trial[i].Rule })
 		unchanged := isFailure(lastGood[i]) && lastGood[i].Rule == trial[i].Rule
 		byDefault := trial[i].Rule == "" || strings.HasSuffix(trial[i].Rule, policy.HoldDeniesRelayNote)
-		noRuleMatched := other[i].Action == "" && byDefault // unknown for another client, but no rule blocks this one
-		lost += boolToInt(isFailure(trial[i]) && !unchanged && !limited && (isFailure(other[i]) || noRuleMatched))
+		noRuleMatched := anonymous[i].Action == "" && byDefault // unknown for another client, but no rule blocks this one
+		lost += boolToInt(isFailure(trial[i]) && !unchanged && !limited && (isFailure(anonymous[i]) || noRuleMatched))
 	}
 	return lost
 }
 
-// replayAnonymouslyLocked returns the fates under the configuration on trial of a message like m from an unknown
+// replayAnonymouslyLocked returns the outcomes under the configuration on trial of a message like m from an unknown
 // sender and client. It keeps the client's address if the last confirmed configuration rejects other clients.
 func (a *Attribution) replayAnonymouslyLocked(ctx context.Context, m *recordedMail) (trial []recipientOutcome, err error) {
 	for _, ip := range []string{"", m.Client.IP} {

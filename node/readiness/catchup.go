@@ -65,7 +65,8 @@ func (c *CatchUp) Err() error {
 	return err
 }
 
-// checkLocked returns why the node's replica of a shard has not caught up, or nil.
+// checkLocked returns why the node's replica of a shard has not caught up, or nil. It records when the replica was last
+// in sync.
 func (c *CatchUp) checkLocked(status *api.Status, shard api.Shard) error {
 	if shard.StopReason != "" || !shard.ReplicaOn(c.node).Voter {
 		delete(c.lastInSyncAt, shard.ID)
@@ -74,13 +75,13 @@ func (c *CatchUp) checkLocked(status *api.Status, shard api.Shard) error {
 		return fmt.Errorf("the replica of shard %d has stopped", shard.ID)
 	}
 	reason := c.goal.Obstacle(shard, c.node)
-	last, caughtUp := c.lastInSyncAt[shard.ID]
+	last, wasInSync := c.lastInSyncAt[shard.ID]
 	switch {
-	case reason == "", caughtUp && shard.ReplicaOn(shard.Leader).Applied == 0: // without a leader, nothing is written
+	case reason == "", wasInSync && shard.ReplicaOn(shard.Leader).Applied == 0: // without a leader, nothing is written
 		c.lastInSyncAt[shard.ID] = time.Now()
 		c.caughtUp[shard.ID] = true
 	case c.settled && !c.caughtUp[shard.ID]: // a new assignment, which all nodes get at once when a cluster shrinks
-	case caughtUp && time.Since(last) < lagGrace: // a brief lag is tolerated
+	case wasInSync && time.Since(last) < lagGrace: // a brief lag is tolerated
 	case !isFullyReplicatedWithout(status, shard, c.node):
 		return errors.New(reason)
 	}

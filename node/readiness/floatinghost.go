@@ -78,25 +78,25 @@ func (h *floatingHost) describe(address netip.Addr, routerID int) api.NodeAddres
 
 // assessKeepalived completes the report about the installed address.
 func (h *floatingHost) assessKeepalived(a *api.NodeAddress) {
-	run := "Run " + h.node.setupCommand(a.Address) + " on that node"
-	silent := time.Since(h.checkedAt) > maxHealthCheckGap
+	runAdvice := "Run " + h.node.setupCommand(a.Address) + " on that node"
+	checkOverdue := time.Since(h.checkedAt) > maxHealthCheckGap
 	a.State = api.AddressFaulty
 	switch {
 	case !h.hasInterface():
 		a.Obstacle = fmt.Sprintf("keepalived's interface %s is missing, down or in another subnet", h.file.Interface)
-		a.Repair = run + " if the interface has been renamed. Otherwise bring it up."
-	case silent && (h.stopping || time.Since(h.expectedSince) <= maxHealthCheckGap):
+		a.Repair = runAdvice + " if the interface has been renamed. Otherwise bring it up."
+	case checkOverdue && (h.stopping || time.Since(h.expectedSince) <= maxHealthCheckGap):
 		a.State = api.AddressUnchecked
 		a.Obstacle = "keepalived is not checking the node yet, or the node is stopping"
-	case silent && h.node.MetricsAddress == "":
+	case checkOverdue && h.node.MetricsAddress == "":
 		a.Obstacle = fmt.Sprintf("keepalived checks %s, but admin.metrics is not set", h.file.Metrics)
 		a.Repair = fmt.Sprintf("Set admin.metrics to %q, and run systemctl restart quorumta on that node.", h.file.Metrics)
-	case silent && !h.file.HealthCheckReaches(h.node.MetricsAddress):
+	case checkOverdue && !h.file.HealthCheckReaches(h.node.MetricsAddress):
 		a.Obstacle = fmt.Sprintf("keepalived checks %s, but admin.metrics is %s", h.file.Metrics, h.node.MetricsAddress)
-		a.Repair = run + " to update keepalived's file. If you have edited admin.metrics since the node started, restart the node first."
-	case silent:
+		a.Repair = runAdvice + " to update keepalived's file. If you have edited admin.metrics since the node started, restart the node first."
+	case checkOverdue:
 		a.Obstacle = "keepalived is stopped, or its health check does not run"
-		a.Repair = run + " to start keepalived. If it is already running, see journalctl -u keepalived, and run systemctl restart keepalived."
+		a.Repair = runAdvice + " to start keepalived. If it is already running, see journalctl -u keepalived, and run systemctl restart keepalived."
 	case h.acceptsMail:
 		a.State = api.AddressReady
 		a.CheckedMS = time.Since(h.checkedAt).Milliseconds()

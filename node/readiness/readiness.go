@@ -78,7 +78,7 @@ type Monitor struct {
 	running atomic.Bool
 
 	mu sync.Mutex // guards the fields below
-	// checkedAt is the time of the latest observation, and paused the length of all pauses before it. The times below
+	// checkedAt is the time of the latest observation, and totalPaused the length of all pauses before it. The times below
 	// exclude those pauses.
 	checkedAt   time.Time
 	totalPaused time.Duration
@@ -91,7 +91,7 @@ type Monitor struct {
 	// queue is unavailable soon after that, but the outage does not count yet.
 	resumedAt time.Time
 	undecided bool
-	// hadQuorum is set if the latest observation found a quorum, and rejects if it found an outage that counts.
+	// hadQuorum is set if the latest observation found a quorum, and rejectsConnections if it found an outage that counts.
 	hadQuorum, rejectsConnections bool
 	// waitLimit is Observation.MaxWait while clients may wait, and otherwise 0.
 	waitLimit time.Duration
@@ -216,8 +216,8 @@ func (m *Monitor) wakeLocked() {
 	}
 }
 
-// record updates the grace periods. It returns the outage of the queue, if there is one that counts, and
-// whether the disk has been slow for too long.
+// record updates the grace periods and the wait limit, and wakes the waiting clients if their wait is over. It returns
+// the outage of the queue, if there is one that counts, and whether the disk has been slow for too long.
 func (m *Monitor) record(o Observation) (outage *Problem, slowDisk bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -78,7 +78,7 @@ func (s *sampleSet) add(latest Sample) {
 	s.accepted = append(s.accepted, latest)
 }
 
-// list returns the latest deferral followed by the controls, or nil if there is no deferral to investigate.
+// list returns the latest deferral followed by the accepted samples, or nil if there is no deferral to investigate.
 func (s *sampleSet) list() []Sample {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -97,32 +97,34 @@ func (s *sampleSet) dismiss(deferred Sample) {
 	}
 }
 
-// compareOutcomes returns the peers that accept mail while this node defers all of its samples.
+// compareOutcomes returns the peers that accept mail while this node defers all of its samples. In that case it records
+// the deferral as a failure of this node. It dismisses a deferral that is not specific to this node.
 func (m *WithdrawalMonitor) compareOutcomes(ctx context.Context) (substitutes []string) {
-	all := m.samples.list()
-	if all == nil {
+	// The first sample is the latest deferral, and the others were accepted earlier.
+	samples := m.samples.list()
+	if samples == nil {
 		return nil
 	}
 	withdrawn := m.Err() != nil
 	if !withdrawn && !m.o.ServesClients() {
 		return nil
 	}
-	if !m.defersAll(ctx, all) {
-		m.samples.dismiss(all[0])
+	if !m.defersAll(ctx, samples) {
+		m.samples.dismiss(samples[0])
 		return nil
 	}
 	inboundPolicy := errutil.Dependency{Kind: "inbound", Name: "policy"} // no service has failed its own probe
-	m.setFailures(nil, map[errutil.Dependency]error{inboundPolicy: errors.New(all[0].Reply)})
-	substitutes = findSubstitutes(ctx, m, methodAccepts, all)
+	m.setFailures(nil, map[errutil.Dependency]error{inboundPolicy: errors.New(samples[0].Reply)})
+	substitutes = findSubstitutes(ctx, m, methodAccepts, samples)
 	if len(substitutes) == 0 && !withdrawn {
-		m.samples.dismiss(all[0]) // all nodes defer it
+		m.samples.dismiss(samples[0]) // all nodes defer it
 	}
 	return substitutes
 }
 
 // defersAll reports whether this node still defers the first sample and, after confirmDelay, all of them.
-func (m *WithdrawalMonitor) defersAll(ctx context.Context, all []Sample) bool {
-	if m.tryAll(ctx, all[:1])[0] != SampleDeferred {
+func (m *WithdrawalMonitor) defersAll(ctx context.Context, samples []Sample) bool {
+	if m.tryAll(ctx, samples[:1])[0] != SampleDeferred {
 		return false
 	}
 	select {
@@ -130,7 +132,7 @@ func (m *WithdrawalMonitor) defersAll(ctx context.Context, all []Sample) bool {
 	case <-ctx.Done():
 		return false
 	}
-	outcomes := m.tryAll(ctx, all)
+	outcomes := m.tryAll(ctx, samples)
 	return outcomes[0] == SampleDeferred && !slices.Contains(outcomes, SamplePassed) && !slices.Contains(outcomes, SampleRejected)
 }
 

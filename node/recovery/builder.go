@@ -123,6 +123,7 @@ func installData(f *config.File) error {
 		if err != nil {
 			return err
 		}
+		// This puts the "id" file first.
 		slices.Reverse(names)
 		if err := moveDurably(dataDir, old, names); err != nil {
 			return fmt.Errorf("cannot move the old data aside: %w", err)
@@ -144,7 +145,7 @@ func installData(f *config.File) error {
 	return os.RemoveAll(built)
 }
 
-// listEntries returns the names in dir except those in but, with "id" last.
+// listEntries returns the names in dir other than those in except, with "id" last.
 func listEntries(dir string, except ...string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {

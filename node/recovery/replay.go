@@ -96,29 +96,29 @@ const replayBatchBytes = 4 << 20
 // unknown, but keeping unacknowledged mail is better than losing it.
 func (o *oldShard) replay(m *control.Map) (count uint64, err error) {
 	applied, _ := o.state.Applied()
-	if label, _ := o.snapshots.LastIncluded(); applied < label {
-		return 0, fmt.Errorf("this replica cannot be recovered: its data ends at Raft log entry %d, before its snapshot at entry %d; run the recovery on another surviving node", applied, label)
+	if snapshotIndex, _ := o.snapshots.LastIncluded(); applied < snapshotIndex {
+		return 0, fmt.Errorf("this replica cannot be recovered: its data ends at Raft log entry %d, before its snapshot at entry %d; run the recovery on another surviving node", applied, snapshotIndex)
 	}
 	end, _ := o.log.Tail()
 	if first, err := o.log.FirstIndex(); err != nil || (end > applied && first > applied+1) {
 		return 0, errors.Join(err, fmt.Errorf("the Raft log is incomplete: it begins at entry %d, but the replica's data ends at entry %d", first, applied))
 	}
-	u := o.state.Update()
-	defer func() { u.Discard() }()
+	update := o.state.Update()
+	defer func() { update.Discard() }()
 	var l raft.Log
 	for index := applied + 1; index <= end; index++ {
 		if err := o.log.GetLog(index, &l); err != nil {
 			return count, fmt.Errorf("cannot read Raft log entry %d: %w", index, err)
 		}
 		if l.Type == raft.LogCommand && len(l.Data) > 0 {
-			if err := applyEntry(u, o.id, &l, m); err != nil {
+			if err := applyEntry(update, o.id, &l, m); err != nil {
 				return count, err
 			}
 			count++
 		}
-		if u.Len() >= replayBatchBytes || index == end {
-			u.Commit(l.Index, l.Term, o.state.RunningDigest())
-			u = o.state.Update()
+		if update.Len() >= replayBatchBytes || index == end {
+			update.Commit(l.Index, l.Term, o.state.RunningDigest())
+			update = o.state.Update()
 		}
 	}
 	return count, nil

@@ -70,16 +70,18 @@ func recipientRuleExpressions(f *config.File) []string {
 
 // sampleAddresses returns addresses that the recipient rules mention, directly or in a list or table.
 func sampleAddresses(f *config.File) []mail.Address {
-	all := recipientRuleExpressions(f)
+	expressions := recipientRuleExpressions(f)
 	actions := map[string]bool{"RELAY": true, "OK": true}
-	for _, expr := range all {
+	for _, expr := range expressions {
 		for _, m := range references(f, expr) {
+			// A match is either a string literal (m[1] or m[2]), or the section (m[3]) and name (m[4]) of a table.
 			actions[actionOf(m[1]+m[2])] = true
 		}
 	}
+	// The samples are those with a domain, then those that a client could forge to relay, and then bare words.
 	var domains, relaying, words []mail.Address
 	tables := map[string]map[entryClass][]string{}
-	for _, expr := range all {
+	for _, expr := range expressions {
 		forgeable := isForgeable(expr)
 		for _, m := range references(f, expr) {
 			keys := map[entryClass][]string{{}: {m[1] + m[2]}}
@@ -133,6 +135,7 @@ func patternTexts(expr string) (texts []string) {
 	}
 	for _, m := range patternArgument.FindAllStringSubmatch(expr, -1) {
 		pattern := m[2] + m[3]
+		// The string is not raw, so its backslashes are escaped.
 		if m[1] == "" {
 			pattern = strings.ReplaceAll(pattern, `\\`, `\`)
 		}
@@ -301,8 +304,9 @@ func (s classSamples) add(class entryClass, key string) {
 // maxClasses limits the classes of a table in which every action is distinguished.
 const maxClasses = 10_000
 
-// sampleClasses samples the entries, and distinguishes the given actions. If those are nil, it distinguishes all, so that the
-// result holds for any rules, and returns nil if there are too many.
+// sampleClasses returns sample keys for each class of entries, by the key's shape and its action. Only the given
+// actions form classes of their own. If actions is nil, all do, so that the result holds for any rules, and it returns
+// nil if there are too many.
 func sampleClasses(entries scanFunc, actions map[string]bool) classSamples {
 	samples := classSamples{}
 	entries(func(key, value string) {

@@ -42,6 +42,7 @@ func heldKeys(f *config.File, r *value.Rule) (keys []string) {
 			keys = append(keys, key)
 		}
 	}
+	// heldBy is the key under which summarize caches the result for a table.
 	type heldBy struct{ everyEntry bool }
 	held := heldBy{r.Action == "hold"}
 	firstHeld := func(entries scanFunc) (first []string) {
@@ -59,14 +60,15 @@ func heldKeys(f *config.File, r *value.Rule) (keys []string) {
 	}
 	expr := r.If + "\n" + r.Verdict
 	for _, m := range references(f, expr) {
+		// A match is either a string literal (m[1] or m[2]), or the section (m[3]) and name (m[4]) of a table.
 		if m[3] == "" {
 			add(m[1]+m[2], "")
 		} else {
 			addHeld(entriesOf(f, m[3], strings.Trim(m[4], "`")))
 		}
 	}
-	z := f.Env().NewAnalyzer()
-	for _, variable := range slices.Concat(z.Analyze(r.If).Variables, z.Analyze(r.Verdict).Variables) {
+	analyzer := f.Env().NewAnalyzer()
+	for _, variable := range slices.Concat(analyzer.Analyze(r.If).Variables, analyzer.Analyze(r.Verdict).Variables) {
 		name, isNetwork := strings.CutPrefix(variable, "nets.")
 		if n, ok := f.Nets[name]; ok && isNetwork {
 			for _, network := range n.List {

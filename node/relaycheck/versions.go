@@ -89,6 +89,7 @@ func sampleFirstEntries(f *config.File) (samples []mail.Address) {
 // firstEntries returns the string literals in an expression, and the first keys of its lists and tables.
 func firstEntries(f *config.File, expr string) (all []string) {
 	for _, m := range references(f, expr) {
+		// A match is either a string literal (m[1] or m[2]), or the section (m[3]) and name (m[4]) of a table.
 		keys := []string{m[1] + m[2]}
 		if m[3] != "" {
 			keys = firstKeys(f, m[3], strings.Trim(m[4], "`"))

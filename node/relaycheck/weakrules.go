@@ -35,6 +35,7 @@ func (a *Analysis) findWeakRule(l *value.Listener) (found weakRule) {
 		return weakRule{}
 	}
 	for _, addr := range unknownClients {
+		// Walk the rules twice: assuming that those with on_error: skip fail, and then that they work.
 		failing := a.walkRules(l, addr, true)
 		if failing.acceptingRule == "" {
 			return weakRule{}
@@ -79,10 +80,10 @@ type ruleWalk struct {
 	// assumeErrors assumes that the rules with on_error: skip fail.
 	assumeErrors bool
 
-	// acceptingRule names the first rule that can accept the mail, or is "". certain is set if it always does once reached.
+	// acceptingRule names the first rule that can accept the mail, or is "". alwaysAccepts is set if it does so once reached.
 	acceptingRule string
-	certain       bool
-	// avoidableRules names the earlier rules that refuse only some of the mail, and skipped the first that would refuse all.
+	alwaysAccepts bool
+	// avoidableRules names the earlier rules that refuse only some of the mail, and skippedRule the first that would refuse all.
 	avoidableRules []string
 	skippedRule    string
 	// delegated is set if an earlier rule leaves its verdict to a policy service.
@@ -115,15 +116,16 @@ func (a *Analysis) walkRules(l *value.Listener, addr netip.Addr, assumeErrors bo
 	return w
 }
 
-// walkStage returns the first rule that can accept the mail, or reports that an earlier one must refuse it.
+// walkStage returns the first rule that can accept the mail, or reports that an earlier one must refuse it. It records
+// the rules that it passes, and their effects, in w.
 func (w *ruleWalk) walkStage(stage []value.Rule) (accepting string, refused bool) {
 	for i := range stage {
 		r := &stage[i]
-		canMatch, canFail := w.partial.EvalCondition(r.If)
+		canMatch, canBeFalse := w.partial.EvalCondition(r.If)
 		if !canMatch || r.DryRun {
 			continue
 		}
-		w.applyEffects(r, !canFail)
+		w.applyEffects(r, !canBeFalse)
 		w.delegated = w.delegated || strings.Contains(r.Verdict, "policy_service")
 		actions := []string{r.Action}
 		complete := true
@@ -131,11 +133,11 @@ func (w *ruleWalk) walkStage(stage []value.Rule) (accepting string, refused bool
 			actions, complete = w.partial.EvalText(r.Verdict)
 		}
 		always := func(test func(string) bool) bool {
-			return !canFail && complete && !slices.ContainsFunc(actions, func(action string) bool { return !test(action) })
+			return !canBeFalse && complete && !slices.ContainsFunc(actions, func(action string) bool { return !test(action) })
 		}
 		switch {
 		case slices.ContainsFunc(actions, permitsRelaying) && (r.Final == nil || *r.Final):
-			w.certain = always(permitsRelaying)
+			w.alwaysAccepts = always(permitsRelaying)
 			return r.Name, false
 		case always(blocksDelivery) && (!w.assumeErrors || r.OnError != "skip"):
 			return "", true
@@ -151,10 +153,10 @@ func (w *ruleWalk) walkStage(stage []value.Rule) (accepting string, refused bool
 }
 
 // applyEffects records the variables and the application that a rule sets. They become unknown unless it must match.
-func (w *ruleWalk) applyEffects(r *value.Rule, matches bool) {
+func (w *ruleWalk) applyEffects(r *value.Rule, mustMatch bool) {
 	input := w.partial.Input
 	for _, name := range r.VariableNames() {
-		if value, ok := w.evalTemplate(r.Set[name]); ok && matches {
+		if value, ok := w.evalTemplate(r.Set[name]); ok && mustMatch {
 			input.Vars = input.Vars.With(name, value)
 		} else {
 			w.markUnknown("vars", "vars."+name)
@@ -163,7 +165,7 @@ func (w *ruleWalk) applyEffects(r *value.Rule, matches bool) {
 	if r.Application == "" || input.ApplicationAssigned {
 		return
 	}
-	if name, ok := w.evalTemplate(r.Application); ok && matches {
+	if name, ok := w.evalTemplate(r.Application); ok && mustMatch {
 		input.AssignApplication(name)
 	} else {
 		w.markUnknown("message.application")
@@ -254,7 +256,7 @@ func (w *ruleWalk) describeClaim() string {
 	switch {
 	case w.acceptingRule == "":
 		return ""
-	case !w.certain:
+	case !w.alwaysAccepts:
 		return "policy rule " + w.acceptingRule + " can accept mail for any domain only because of " + advice
 	case len(w.avoidableRules) > 0:
 		return fmt.Sprintf("policy rule %s accepts mail for any domain, and the refusals before it (%s) depend only on %s", w.acceptingRule, strings.Join(w.avoidableRules, ", "), advice)

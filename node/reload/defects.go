@@ -48,14 +48,14 @@ func (g *Validator) ClassifyVersionDefects(f *config.File, defects []strict.Find
 	r := g.newReview(TriggerReload, settings{})
 	added = append(r.withoutOld(defects), r.compareSettings(f)...)
 	editsOnlyTables := authored && f.Digest() == g.running.Digest()
-	for _, x := range g.accepted.Defects.unreported(defects) {
-		if editsOnlyTables || strings.HasPrefix(x.File, config.PushedFilesDir(f.Path())+"/") {
-			added = append(added, x)
+	for _, defect := range g.accepted.Defects.unreported(defects) {
+		if editsOnlyTables || strings.HasPrefix(defect.File, config.PushedFilesDir(f.Path())+"/") {
+			added = append(added, defect)
 		}
 	}
-	for _, x := range defects {
-		if g.accepted.Defects[x.Key] {
-			known = append(known, x.Key)
+	for _, defect := range defects {
+		if g.accepted.Defects[defect.Key] {
+			known = append(known, defect.Key)
 		}
 	}
 	return added, known
@@ -108,8 +108,9 @@ func (r *review) compareSettings(next *config.File) []strict.Finding {
 	return r.validator.o.Compare(previous, next)
 }
 
-// withoutOld returns the defects that the accepted configuration lacks. The record is not the last word, because the
-// checks of an older version, or of a node that had no peers yet, found less.
+// withoutOld returns the defects that the accepted configuration lacks. If the record does not list one, withoutOld may
+// build that configuration again, because the checks of an older version, or of a node that had no peers yet, found
+// less.
 func (r *review) withoutOld(defects []strict.Finding) []strict.Finding {
 	added := r.previous.Defects.filterNew(defects)
 	if len(added) == 0 || r.previousText == nil {
@@ -170,8 +171,9 @@ func (r *review) exposures() (found []string) {
 	return found
 }
 
-// blockingDefects returns the new defects for which the settings are refused. It records the new lines of tables that the
-// node would load without being asked, since refusing those would only hold back the rest.
+// blockingDefects returns the new defects for which the settings are refused. edited means that the settings have
+// changed. New defects in tables that the node would load by itself go to r.ineffectiveLines instead, since refusing
+// those would only hold back the rest.
 func (r *review) blockingDefects(edited bool) (refused []strict.Finding) {
 	if r.trigger == TriggerForce || r.previous.Profile == nil {
 		return nil
@@ -207,7 +209,8 @@ func (r *review) blockingDefects(edited bool) (refused []strict.Finding) {
 	return refused
 }
 
-// recordDefects returns the value of acceptedRecord.Defects after the review has been accepted.
+// recordDefects returns the keys of the reviewed configuration's defects, for acceptedRecord.Defects. A key's value is
+// false for a line of a table that the node has loaded by itself, until a command has reported it.
 func (r *review) recordDefects() knownDefects {
 	unattended := r.trigger == TriggerPoll || r.trigger == triggerStart || r.trigger == TriggerPartial
 	all := knownDefects{}

@@ -21,7 +21,7 @@ import (
 	"quorumta/policy/table"
 )
 
-// watchedPath is a file or directory that the gate watches, with all settings that name it.
+// watchedPath is a file or directory that the Validator watches, with all settings that name it.
 type watchedPath struct {
 	config.FileRef
 	// editPath is where administrators edit it. Path differs if it is read from a stored version.
@@ -34,34 +34,34 @@ type watchedPath struct {
 	excluded func(path string) bool
 }
 
-// watchedPathsOf returns the inputs of f. They omit the node's own keys, databases, and files outside the configuration's
-// directory other than tables.
+// watchedPathsOf returns the files and directories of f that are watched for edits. They omit the node's own keys,
+// databases, and files outside the configuration's directory other than tables.
 func watchedPathsOf(f *config.File, store *memo.Store) (all []*watchedPath) {
 	if f.Cluster.Witness {
 		return nil
 	}
 	excluded := nodeFiles(f)
 	byPath := map[string]*watchedPath{}
-	for _, n := range f.FileRefs() {
-		name, options := tableOf(f, n.Key)
-		isAliases := strings.Contains(n.Key, ".redirect.files[")
-		if (!n.IsPushable() && name == "" && !isAliases) || isQueriedLive(n) || (n.ConfiguredPath == "." && n.Pattern == "*" && name == "") {
+	for _, ref := range f.FileRefs() {
+		tableName, options := tableOf(f, ref.Key)
+		isAliases := strings.Contains(ref.Key, ".redirect.files[")
+		if (!ref.IsPushable() && tableName == "" && !isAliases) || isQueriedLive(ref) || (ref.ConfiguredPath == "." && ref.Pattern == "*" && tableName == "") {
 			continue
 		}
-		id := filepath.Join(n.Path, n.Pattern)
-		in := byPath[id]
-		if in == nil {
-			in = &watchedPath{FileRef: n, editPath: n.Path, tables: map[string]table.Options{}, excluded: excluded, memo: store}
-			if !filepath.IsAbs(n.ConfiguredPath) {
-				in.editPath = filepath.Join(filepath.Dir(f.Path()), n.ConfiguredPath)
+		id := filepath.Join(ref.Path, ref.Pattern)
+		watched := byPath[id]
+		if watched == nil {
+			watched = &watchedPath{FileRef: ref, editPath: ref.Path, tables: map[string]table.Options{}, excluded: excluded, memo: store}
+			if !filepath.IsAbs(ref.ConfiguredPath) {
+				watched.editPath = filepath.Join(filepath.Dir(f.Path()), ref.ConfiguredPath)
 			}
-			byPath[id] = in
-			all = append(all, in)
+			byPath[id] = watched
+			all = append(all, watched)
 		}
-		in.Secret = in.Secret || n.Secret
-		in.isAliasFile = in.isAliasFile || isAliases
-		if name != "" {
-			in.tables[name] = options
+		watched.Secret = watched.Secret || ref.Secret
+		watched.isAliasFile = watched.isAliasFile || isAliases
+		if tableName != "" {
+			watched.tables[tableName] = options
 		}
 	}
 	return all
@@ -164,7 +164,8 @@ type fileVersion struct {
 	Copied bool `json:"copied,omitempty"`
 }
 
-// inspect describes one of the input's files. The error says why it is unusable.
+// inspect parses one of the watched files, which has the given stamp, and returns its version. The error says why it is
+// unusable.
 func (in *watchedPath) inspect(path, stamp string) (v fileVersion, err error) {
 	v = fileVersion{Stamp: stamp, Input: in.editPath}
 	if stamp == missingStamp && (in.Optional || in.Kind == schema.Directory) {
@@ -232,14 +233,14 @@ func (v fileVersion) damageReason(previous fileVersion) string {
 	if reason := v.Table.DamageReason(previous.Table); reason != "" {
 		return reason
 	}
-	first := 0
+	firstBadLine := 0
 	for name, line := range v.BadAliases {
-		if previous.BadAliases[name] == 0 && (first == 0 || line < first) {
-			first = line
+		if previous.BadAliases[name] == 0 && (firstBadLine == 0 || line < firstBadLine) {
+			firstBadLine = line
 		}
 	}
-	if first != 0 {
-		return fmt.Sprintf("has an invalid alias on line %d, whose mail would be deferred", first)
+	if firstBadLine != 0 {
+		return fmt.Sprintf("has an invalid alias on line %d, whose mail would be deferred", firstBadLine)
 	}
 	return ""
 }

@@ -44,19 +44,19 @@ func ReadSigningKeys(f *config.File) *signingKeySet {
 		return k
 	}
 	store := compile.NewSigningKeyCache(slog.New(slog.DiscardHandler))
-	for _, n := range compile.FileRefs(f) {
-		mayLack, signs := optional[n.Key]
-		if !signs {
+	for _, ref := range compile.FileRefs(f) {
+		isOptional, isSigningKey := optional[ref.Key]
+		if !isSigningKey {
 			continue
 		}
-		k.fileRefs = append(k.fileRefs, n)
-		paths, err := signingKeyFiles(f, n)
-		if len(paths) == 0 && (err != nil || !mayLack) && n.Pattern != "*" {
-			k.byName[filepath.Join(n.ConfiguredPath, n.Pattern)] = signingKey{err: cmp.Or(err, fs.ErrNotExist)}
+		k.fileRefs = append(k.fileRefs, ref)
+		paths, err := signingKeyFiles(f, ref)
+		if len(paths) == 0 && (err != nil || !isOptional) && ref.Pattern != "*" {
+			k.byName[filepath.Join(ref.ConfiguredPath, ref.Pattern)] = signingKey{err: cmp.Or(err, fs.ErrNotExist)}
 		}
 		for _, file := range paths {
 			key, err := store.Get(file)
-			k.byName[filepath.Join(n.ConfiguredPath, strings.TrimPrefix(file, n.Path))] = signingKey{err, err == nil && key.IsWeak()}
+			k.byName[filepath.Join(ref.ConfiguredPath, strings.TrimPrefix(file, ref.Path))] = signingKey{err, err == nil && key.IsWeak()}
 		}
 	}
 	return k

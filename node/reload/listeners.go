@@ -36,7 +36,7 @@ func replacesListener(l, old value.Listener, running, next []value.Listener) boo
 }
 
 // CheckNewAddresses returns an error for each new address in the shared sections of next that this process cannot listen on.
-// open has the addresses that it already listens on.
+// running has the addresses that it already listens on.
 func CheckNewAddresses(next, running *config.File) (errs []error) {
 	own := slices.Concat(sectionAddresses(running, "listeners"), sectionAddresses(running, "web"), sectionAddresses(running, "api"))
 	for _, section := range next.SharedSections {
@@ -75,6 +75,7 @@ func probeAddress(address string, own []string) error {
 		return nil
 	}
 	if slices.ContainsFunc(own, func(used string) bool { return netutil.HasSamePort(used, address) }) {
+		// This process occupies the port, so test only the host.
 		address = net.JoinHostPort(host, "0")
 	}
 	l, err := net.Listen("tcp", address)

@@ -81,8 +81,8 @@ func (o *buildResult) openedRelays(previous *safetyProfile, strict bool) (found 
 			renamed := slices.ContainsFunc(o.file.Listeners, func(l value.Listener) bool { return l.Name == name && l.Address == old.Address })
 			return old.Open && (old.Name == name || renamed)
 		}
-		warning, upgraded := o.OlderOpenings[name][previous.RelayCheck]
-		if !upgraded || (strict && warning == "") {
+		warning, hasOlderResult := o.OlderOpenings[name][previous.RelayCheck]
+		if !hasOlderResult || (strict && warning == "") {
 			warning = o.OpenRelays[name]
 		}
 		if warning != "" && !slices.ContainsFunc(previous.Listeners, wasOpen) {

@@ -84,7 +84,8 @@ func (g *Validator) loadRecord() bool {
 	return false
 }
 
-// acceptLocked makes the result of a review the accepted configuration.
+// acceptLocked makes the result of a review the accepted configuration. It logs newly rejected files, and stores the
+// record and copies of the settings and files. A failure to store them is only logged.
 func (g *Validator) acceptLocked(r *review) {
 	next := acceptedRecord{Path: g.path, Node: g.o.Node, Settings: r.settings.digest, Profile: r.previous.Profile, Defects: r.previous.Defects, Files: r.files, Rejected: map[string]rejectedVersion{}}
 	if r.outcome.file != nil && len(r.rejectedWithoutCopy()) == 0 && !r.incomplete { // otherwise the node runs something else
@@ -116,7 +117,7 @@ func (g *Validator) acceptLocked(r *review) {
 	g.saveError = err.Error()
 }
 
-// copyFiles brings the copies up to date, and marks those that are in r.files.
+// copyFiles brings the stored copies of the accepted files up to date, removes all others, and sets Copied in r.files.
 func (g *Validator) copyFiles(r *review) (failure error) {
 	wanted := map[string]bool{}
 	for _, in := range r.inputs {

@@ -80,9 +80,11 @@ func (r *review) run() error {
 	return r.checkLoadable()
 }
 
-// compareFiles compares each changed file of an input with its accepted version.
+// compareFiles compares each changed file of a watched path with its accepted version, and accepts, rejects or
+// postpones it in r.
 func (r *review) compareFiles(in *watchedPath) {
 	stamps := in.stamps()
+	// Add the accepted files that have been deleted.
 	for path, old := range r.previous.Files {
 		if _, listed := stamps[path]; !listed && old.Input == in.editPath && old.Stamp != missingStamp && stampOf(in.sourcePath(path)) == missingStamp {
 			stamps[path] = missingStamp
@@ -203,7 +205,8 @@ func (r *review) hasCopy(in *watchedPath) bool {
 	return r.validator.store.HasCopy(in.editPath)
 }
 
-// build builds text with the copies of the rejected inputs and of some more.
+// build builds the configuration in text. It reads the rejected paths, and those in extraCopies, from their accepted
+// copies.
 func (r *review) build(text []byte, extraCopies []string) *buildResult {
 	o := &buildResult{}
 	options := config.Options{Node: r.node, NodeIsRunning: r.trigger != triggerStart, CopiesDir: r.validator.store.CopiesDir(), ReplacedPaths: slices.Concat(r.replaced, extraCopies)}
@@ -285,18 +288,18 @@ func (r *review) rejectUncopiedTables() {
 	if len(opened) == 0 {
 		return
 	}
-	var suspects, repeated []*watchedPath
+	var suspects, rejectedBefore []*watchedPath
 	for _, in := range r.inputs {
 		if len(r.changed[in]) == 0 || len(in.tables) == 0 || r.hasCopy(in) {
 			continue
 		}
 		suspects = append(suspects, in)
 		if x, ok := r.previous.Rejected[r.changed[in][0]]; ok && x.Stamp == r.stamps[r.changed[in][0]] {
-			repeated = append(repeated, in)
+			rejectedBefore = append(rejectedBefore, in)
 		}
 	}
-	if len(repeated) > 0 || r.settings.digest != r.previous.Settings {
-		suspects = repeated
+	if len(rejectedBefore) > 0 || r.settings.digest != r.previous.Settings {
+		suspects = rejectedBefore
 	}
 	for _, in := range suspects {
 		r.rejectChanges(in, opened)
@@ -322,21 +325,22 @@ func NeedsForce(err error) bool {
 	return ok
 }
 
-// checkLoadable returns an error if the settings must not be loaded by the review's route.
+// checkLoadable returns an error if the settings must not be loaded, by the rules for the review's trigger. It also
+// sets r.defective and r.ineffectiveLines.
 func (r *review) checkLoadable() error {
 	if r.trigger == TriggerPush || r.trigger == TriggerPoll || r.outcome.err != nil {
 		return r.outcome.err
 	}
 	edited := r.trigger != TriggerForce && r.settings.digest != r.previous.Settings
-	var caused []string
+	var newProblems []string
 	if edited {
-		caused = r.problems(r.outcome)
+		newProblems = r.problems(r.outcome)
 	}
-	if len(caused) > 0 && r.previousText != nil { // a certificate can expire without any change
-		caused = without(caused, r.problems(r.build(r.previousText, nil)))
+	if len(newProblems) > 0 && r.previousText != nil { // a certificate can expire without any change
+		newProblems = without(newProblems, r.problems(r.build(r.previousText, nil)))
 	}
-	harmless := len(caused) == 0 && (r.trigger == TriggerPartial || (r.trigger == TriggerReload && edited))
-	if err := r.outcome.startError(); err != nil && r.trigger != TriggerForce && !harmless {
+	toleratesStartError := len(newProblems) == 0 && (r.trigger == TriggerPartial || (r.trigger == TriggerReload && edited))
+	if err := r.outcome.startError(); err != nil && r.trigger != TriggerForce && !toleratesStartError {
 		return err
 	}
 	obstacles := r.rejected
@@ -350,7 +354,7 @@ func (r *review) checkLoadable() error {
 		}
 		reasons = append(reasons, x.Reason)
 	}
-	reasons = append(reasons, caused...)
+	reasons = append(reasons, newProblems...)
 	refused := r.blockingDefects(edited)
 	r.defective = len(refused) > 0
 	reasons = append(reasons, DescribeFindings(refused, "")...)

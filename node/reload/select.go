@@ -30,8 +30,9 @@ type startChoice struct {
 	refusal    error
 }
 
-// choose decides with which settings the node starts. try returns an error if some settings are unusable; unless choose
-// fails, the last ones that it has approved are chosen.
+// choose decides with which settings the node starts: those of the file, the last accepted ones if those are unusable,
+// or the last confirmed ones during a trial. try returns an error if some settings are unusable; unless choose fails,
+// the last ones that it has approved are chosen.
 func (g *Validator) choose(try func(StartSource, settings) error) (c startChoice, err error) {
 	s, err := readSettings(g.o.Path)
 	if err == nil {
@@ -91,7 +92,7 @@ type StartPrediction struct {
 }
 
 // PredictStart runs Select for another process, such as the check command. It predicts nothing unless a node has started with
-// this file before. The gate must not be used afterward.
+// this file before. The Validator must not be used afterward.
 func (g *Validator) PredictStart() (p StartPrediction) {
 	if !g.loadRecord() {
 		return p

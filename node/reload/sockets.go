@@ -16,11 +16,11 @@ import (
 // checkUnixSockets returns an error if this process could not create a Unix socket of f, other than the known ones.
 // starting means that root or systemd has already had its chance to create the admin socket's directory.
 func checkUnixSockets(f *config.File, known []string, starting bool) error {
-	home := filepath.Dir(f.Admin.Socket)
-	_, err := os.Stat(home)
-	awaited := errors.Is(err, fs.ErrNotExist) && !starting && (f.User != "" || home == filepath.Dir(config.Defaults().Admin.Socket))
+	adminSocketDir := filepath.Dir(f.Admin.Socket)
+	_, err := os.Stat(adminSocketDir)
+	dirWillBeCreated := errors.Is(err, fs.ErrNotExist) && !starting && (f.User != "" || adminSocketDir == filepath.Dir(config.Defaults().Admin.Socket))
 	for _, path := range listenAddresses(f) {
-		if !filepath.IsAbs(path) || slices.Contains(known, path) || (awaited && filepath.Dir(path) == home) {
+		if !filepath.IsAbs(path) || slices.Contains(known, path) || (dirWillBeCreated && filepath.Dir(path) == adminSocketDir) {
 			continue
 		}
 		if err := probeSocket(path); err != nil {

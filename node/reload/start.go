@@ -61,7 +61,8 @@ func (g *Validator) selectLocked(starting bool) (*Selection, error) {
 	return s, err
 }
 
-// trySources makes one attempt of selectLocked. tolerant is as in review.
+// trySources selects the settings for a start from the first usable source. allowNewDefects accepts settings that have
+// a new defect.
 func (g *Validator) trySources(starting, allowNewDefects bool) (s *Selection, err error) {
 	s = &Selection{}
 	s.startChoice, err = g.choose(func(source StartSource, candidate settings) error {

@@ -163,8 +163,8 @@ func (g *Validator) poll() bool {
 }
 
 // pollLocked reviews the running settings if a file has changed and settled, and returns the stamps of all files.
-// complete names a file that is known to have settled, or is "".
-func (g *Validator) pollLocked(complete string) map[string]string {
+// settledPath names a file that is known to have settled, or is "".
+func (g *Validator) pollLocked(settledPath string) map[string]string {
 	stamps := map[string]string{}
 	for path := range g.current.stamps {
 		stamps[path] = missingStamp
@@ -173,7 +173,7 @@ func (g *Validator) pollLocked(complete string) map[string]string {
 		maps.Copy(stamps, in.stamps())
 	}
 	isBeingWritten := func(path, stamp string) bool {
-		return path != complete && (g.polledStamps == nil || stamp != g.polledStamps[path])
+		return path != settledPath && (g.polledStamps == nil || stamp != g.polledStamps[path])
 	}
 	due := g.current.incomplete
 	for path, stamp := range stamps {
@@ -221,7 +221,8 @@ func (g *Validator) runStartCheckIf(due func(*startCheck) bool) {
 	g.runStartCheckLocked()
 }
 
-// runStartCheckLocked runs the start check, and logs a new error.
+// runStartCheckLocked checks whether the node would start with its current files, stores the result in g.check, and
+// logs a new error.
 func (g *Validator) runStartCheckLocked() {
 	c := &startCheck{checkedAt: time.Now(), stamps: g.startFileStamps()}
 	s, err := g.selectLocked(false)

@@ -140,25 +140,26 @@ func (k *Manager) Run(ctx context.Context) error {
 
 // update stores a new record if one is due. Only a node whose settings would change the record asks the others.
 func (k *Manager) update(ctx context.Context) error {
-	configured := *k.configured.Load() // before the standing, so that settings on trial never count as confirmed
+	configured := *k.configured.Load() // before the sync state, so that settings on trial never count as confirmed
 	syncState := k.o.SyncState()
 	if syncState != OutOfSync {
 		k.settled.Store(true)
 	}
 	m := k.o.Node.Map()
 	self, _ := m.Member(k.o.Name)
-	before, number := k.read()
-	if m.FormatVersion < formatversion.ClusterRetention || self.Witness || (number == 0 && syncState == OutOfSync) {
+	before, itemNumber := k.read()
+	if m.FormatVersion < formatversion.ClusterRetention || self.Witness || (itemNumber == 0 && syncState == OutOfSync) {
 		return nil
 	}
-	now, trusted := k.o.Now()
-	if alone, _ := before.advance(k.o.Node.ClusterID(), configured, now); alone.equal(before) {
+	now, clockTrusted := k.o.Now()
+	if localResult, _ := before.advance(k.o.Node.ClusterID(), configured, now); localResult.equal(before) {
 		return nil
 	}
-	configured, complete := k.highestConfiguredLimits(ctx, m, configured)
+	configured, allResponded := k.highestConfiguredLimits(ctx, m, configured)
 	next, changes := before.advance(k.o.Node.ClusterID(), configured, now)
-	mayReduce := trusted && (syncState == ManagedByPush || (syncState == ManagedByFile && complete))
-	if !mayReduce && number != 0 {
+	// A reduction needs a trusted clock, and settings that were pushed or that all full nodes have reported.
+	mayReduce := clockTrusted && (syncState == ManagedByPush || (syncState == ManagedByFile && allResponded))
+	if !mayReduce && itemNumber != 0 {
 		next = before
 		next.Limits = before.Limits.raisedTo(configured)
 		changes = nil
@@ -166,22 +167,23 @@ func (k *Manager) update(ctx context.Context) error {
 	if next.equal(before) {
 		return nil
 	}
-	return k.store(ctx, next, number, changes)
+	return k.store(ctx, next, itemNumber, changes)
 }
 
-// highestConfiguredLimits raises wanted to the settings of the full nodes, and reports whether all of them have responded.
-func (k *Manager) highestConfiguredLimits(ctx context.Context, m control.Map, configured Limits) (highest Limits, complete bool) {
-	var names []string
+// highestConfiguredLimits queries the full nodes for their configured limits, and returns the highest value of each
+// among the responses and configured, this node's own. allResponded is false if any node did not respond.
+func (k *Manager) highestConfiguredLimits(ctx context.Context, m control.Map, configured Limits) (highest Limits, allResponded bool) {
+	var fullNodes []string
 	for _, member := range m.Members {
 		if !member.Witness {
-			names = append(names, member.Name)
+			fullNodes = append(fullNodes, member.Name)
 		}
 	}
-	responses := rpc.Responses(methodConfiguredLimits.CallAll(ctx, k.o.Call, names, callTimeout, struct{}{}))
+	responses := rpc.Responses(methodConfiguredLimits.CallAll(ctx, k.o.Call, fullNodes, callTimeout, struct{}{}))
 	for _, limits := range responses {
 		configured = configured.raisedTo(limits)
 	}
-	return configured, len(responses) == len(names)
+	return configured, len(responses) == len(fullNodes)
 }
 
 // store replaces the item with the given number. It audits the changes first, so that a crash cannot hide one; a

@@ -98,26 +98,29 @@ func (r record) equal(other record) bool {
 	return r.Cluster == other.Cluster && maps.Equal(r.Limits, other.Limits) && maps.Equal(r.Pending, other.Pending)
 }
 
-// advance returns the record that follows r at now, if the members of a cluster want the given limits.
+// advance returns the record that follows r at now, given the limits that the members of a cluster have configured, and
+// the changes to audit. Increases apply at once. A reduction of the audit log's limits is delayed, and one in a record
+// that was restored from another cluster is ignored.
 func (r record) advance(cluster string, configured Limits, now time.Time) (record, []Change) {
 	next := record{Cluster: cluster, Limits: r.Limits.raisedTo(configured), Pending: map[Key]reduction{}}
 	var changes []Change
 	for _, key := range slices.Sorted(maps.Keys(configured)) {
 		to := configured[key]
-		pending, known := r.Pending[key]
-		same := known && pending.To == to
+		pending, isPending := r.Pending[key]
+		sameReduction := isPending && pending.To == to
 		details := "from " + key.format(r.Limits[key]) + " to " + key.format(to)
 		switch {
 		case to >= r.Limits[key]:
-			if known && pending.DueUnix != 0 {
+			if isPending && pending.DueUnix != 0 {
 				changes = append(changes, Change{key, "retention reduction canceled", "now " + key.format(to)})
 			}
-		case same && (pending.DueUnix == 0 || now.Unix() < pending.DueUnix):
+		case sameReduction && (pending.DueUnix == 0 || now.Unix() < pending.DueUnix):
+			// DueUnix is 0 for a reduction that is ignored.
 			next.Pending[key] = pending
-		case !same && r.Cluster != cluster:
+		case !sameReduction && r.Cluster != cluster:
 			next.Pending[key] = reduction{To: to}
 			changes = append(changes, Change{key, "retention reduction ignored", details + "; the restored limit applies until the setting changes"})
-		case !same && (key == Audit || key == AuditSize):
+		case !sameReduction && (key == Audit || key == AuditSize):
 			due := now.Add(auditDelay)
 			next.Pending[key] = reduction{To: to, DueUnix: due.Unix()}
 			changes = append(changes, Change{key, "retention reduction scheduled", details + "; at " + due.UTC().Format(time.RFC3339)})

@@ -23,20 +23,20 @@ const awaitInterval = 100 * time.Millisecond
 func (r *Manager) awaitApplied(ctx context.Context, out *api.PushResponse, partial bool) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	asked := map[string]bool{}
+	askedToReapply := map[string]bool{}
 	for deadline := time.Now().Add(applyTimeout); time.Now().Before(deadline); {
-		waits := false
+		anyPending := false
 		for i := range out.Nodes {
 			n := &out.Nodes[i]
 			if n.Down || n.Active {
 				continue
 			}
-			if r.checkApplied(ctx, n, out.Pushed.Digest, partial, asked) {
+			if r.checkApplied(ctx, n, out.Pushed.Digest, partial, askedToReapply) {
 				deadline = time.Now().Add(applyTimeout)
 			}
-			waits = waits || (!n.Active && !n.Down)
+			anyPending = anyPending || (!n.Active && !n.Down)
 		}
-		if !waits {
+		if !anyPending {
 			return
 		}
 		if newest := r.history().newest; newest.Number != out.Pushed.Number {
@@ -49,9 +49,10 @@ func (r *Manager) awaitApplied(ctx context.Context, out *api.PushResponse, parti
 	}
 }
 
-// checkApplied records in n whether the member runs the configuration with this digest, and reports whether it is working
-// on it. asked holds the members that have been told to replace their edited settings.
-func (r *Manager) checkApplied(ctx context.Context, n *api.NodePushResult, digest string, partial bool, asked map[string]bool) (progress bool) {
+// checkApplied records in n whether the member runs the configuration with this digest, and reports whether it is
+// working on it. Unless the push is partial, it tells a member that has kept edited settings to replace them, and notes
+// that in askedToReapply.
+func (r *Manager) checkApplied(ctx context.Context, n *api.NodePushResult, digest string, partial bool, askedToReapply map[string]bool) (progress bool) {
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
 	s, err := methodState.Call(ctx, r.failWhenDown(r.o.Node.Call), n.Name, struct{}{})
@@ -61,9 +62,9 @@ func (r *Manager) checkApplied(ctx context.Context, n *api.NodePushResult, diges
 	}
 	installed := s.Applied == digest
 	n.Active = !s.Switching && ((s.Digest == digest && !s.KeptEdits) || (partial && installed))
-	if installed && s.KeptEdits && !partial && !asked[n.Name] {
+	if installed && s.KeptEdits && !partial && !askedToReapply[n.Name] {
 		_, err := methodReapply.Call(ctx, r.failWhenDown(r.o.Node.Call), n.Name, struct{}{})
-		asked[n.Name] = err == nil
+		askedToReapply[n.Name] = err == nil
 	}
 	n.Error = s.Error
 	if n.Active && !s.Stuck {

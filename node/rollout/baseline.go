@@ -87,7 +87,8 @@ func (r *Manager) snapshot(q snapshotRequest) (out snapshotResponse, err error) 
 	return out, err
 }
 
-// findBaseline returns the baseline for a push of next. It has files if next does and a node can supply them.
+// findBaseline returns the configuration that the nodes run before a push of next, for a rollback. It has files if next
+// does and a node can supply them.
 func (r *Manager) findBaseline(ctx context.Context, next config.Part) (baseline, error) {
 	if next.FileSetID != "" && !r.o.Witness && r.o.Node.Map().FormatVersion >= formatversion.WorkingCopy {
 		m, err := r.files.Manifest(next.FileSetID)
@@ -180,6 +181,7 @@ func (r *Manager) storeBaseline(ctx context.Context, h *history, next config.Par
 	if stored.newest.Number != h.newest.Number || stored.last.Label != b.Digest {
 		return nil, b, control.ErrVersionConflict
 	}
+	// historyOf lists a baseline only once a push follows it, so add it here.
 	stored.newest = stored.last
 	stored.configs = append(stored.configs, stored.last)
 	stored.outdated = false

@@ -15,7 +15,8 @@ import (
 	"quorumta/internal/fileutil"
 )
 
-// checkLocally stores the files of a shared configuration, and validates it merged with this node's own settings.
+// checkLocally stores the files of a shared configuration, and validates it merged with this node's own settings. It
+// writes the merged text to a temporary file next to the configuration file.
 func (r *Manager) checkLocally(ctx context.Context, c checkRequest) (out checkResponse, err error) {
 	if err := r.refuseInFileMode(); err != nil {
 		return out, err
@@ -36,7 +37,7 @@ func (r *Manager) checkLocally(ctx context.Context, c checkRequest) (out checkRe
 	if err != nil {
 		return out, fmt.Errorf("cannot read this node's configuration file: %w", err)
 	}
-	text, first := config.MergeParts(node, shared, "the configuration that is being validated")
+	text, firstSharedLine := config.MergeParts(node, shared, "the configuration that is being validated")
 	path := r.pushedPath()
 	err = store.WriteWithPermissionsOf(r.o.File, path, text)
 	if err == nil {
@@ -52,7 +53,7 @@ func (r *Manager) checkLocally(ctx context.Context, c checkRequest) (out checkRe
 		if shared.FileSetID != "" { // name the files as the pushed directory does
 			line = strings.ReplaceAll(line, filepath.Join(config.PushedFilesDir(path), shared.FileSetID)+"/", "")
 		}
-		return remapPositions(strings.TrimSpace(line), path, r.o.File, first, nodePart)
+		return remapPositions(strings.TrimSpace(line), path, r.o.File, firstSharedLine, nodePart)
 	}
 	for line := range strings.Lines(found.Output) {
 		out.Output = append(out.Output, relocate(line))

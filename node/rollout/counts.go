@@ -65,9 +65,10 @@ func (o *outcomeCounts) add(more outcomeCounts) {
 
 // exceededLimit describes the failure rate that significantly exceeds its limit, or returns "".
 func (o outcomeCounts) exceededLimit(limits api.FailureRatios) string {
-	exceeds := func(failures, successes int, share float64) bool {
+	// The failures must exceed the expected number by minDeviations standard deviations of a binomial distribution.
+	exceeds := func(failures, successes int, maxRate float64) bool {
 		total := float64(failures + successes)
-		return failures >= minFailures && float64(failures) > total*share+minDeviations*math.Sqrt(total*share*(1-share))
+		return failures >= minFailures && float64(failures) > total*maxRate+minDeviations*math.Sqrt(total*maxRate*(1-maxRate))
 	}
 	switch {
 	case exceeds(o.Rejected, o.Accepted, limits.Rejected):
@@ -274,14 +275,15 @@ func (r *Manager) RecordLoginFailure(backends []string, attempt login.Attempt) {
 	}
 }
 
-// RecordAppliedEntry counts this node's accepted recipients and first attempts among the records of an applied entry. It
-// does not block.
+// RecordAppliedEntry counts this node's accepted recipients and first attempts among the records of an applied entry,
+// if a configuration is on trial. A failed attempt is queued, and counts only once a worker has attributed it to that
+// configuration. It does not block.
 func (r *Manager) RecordAppliedEntry(records []state.Record) {
 	m := r.trialCounter.current.Load()
 	if m == nil {
 		return
 	}
-	var more outcomeCounts
+	var counts outcomeCounts
 	name := r.o.Node.Name()
 	for i := range records {
 		id := records[i].ID
@@ -290,14 +292,14 @@ func (r *Manager) RecordAppliedEntry(records []state.Record) {
 			continue // a backlog says nothing about the new configuration
 		}
 		if a, ok := e.(*event.Accepted); ok && a.Submitter.Node == name && a.Client.Listener != "" {
-			more.Accepted += len(a.Envelope.Recipients)
-		} else if at := event.AttemptOf(e); at != nil && at.Node == name {
+			counts.Accepted += len(a.Envelope.Recipients)
+		} else if attempt := event.AttemptOf(e); attempt != nil && attempt.Node == name {
 			delivered, undelivered := event.CountFirstAttempt(e)
-			more.Delivered += delivered
+			counts.Delivered += delivered
 			if undelivered > 0 {
-				router := at.Router
-				transport := at.Transport
-				host := at.Host
+				router := attempt.Router
+				transport := attempt.Transport
+				host := attempt.Host
 				enqueueSuspect(m.deliveries, suspectFailure{outcomeCounts{Undelivered: undelivered}, func(ctx context.Context, a Attribution) bool {
 					if !a.CausedDeliveryFailure(ctx, id, router, transport) {
 						return false
@@ -311,7 +313,7 @@ func (r *Manager) RecordAppliedEntry(records []state.Record) {
 			}
 		}
 	}
-	m.add(more)
+	m.add(counts)
 }
 
 // clusterOutcomes sums the recent outcomes of all nodes that respond in time. It ignores older versions, which

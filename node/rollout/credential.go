@@ -71,7 +71,8 @@ func readCredentials(f *config.File) (credentialFiles, error) {
 // tableReference matches the use of a lookup table in an expression.
 var tableReference = lazyregexp.New("lookups\\s*\\.\\s*(?:`([^`]+)`|(\\w+))")
 
-// realmOf returns the realm of the credentials that n names, or "" if it names none.
+// realmOf returns the kind of credentials in the file that n names: "web.passwords", "api.keys" or "logins". It returns
+// "" for other files.
 func realmOf(f *config.File, n config.FileRef) string {
 	if n.Key == "web.passwords" || n.Key == "api.keys" {
 		return n.Key

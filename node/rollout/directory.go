@@ -62,28 +62,28 @@ func (r *Manager) discardEdits(ctx context.Context) (*api.PushResponse, error) {
 	}
 	node := api.NodePushResult{Name: r.o.Node.Name(), Active: true}
 	last := r.lastApplied()
-	x, err := r.history().find(last.Number)
+	version, err := r.history().find(last.Number)
 	if err != nil || last.Number == 0 {
 		if restored {
 			return &api.PushResponse{Nodes: []api.NodePushResult{node}}, nil
 		}
 		return nil, errors.New("this node has no stored configuration to return to; undo the edits by hand, or share them with quorumta apply")
 	}
-	shared, err := r.loadComplete(ctx, x)
+	shared, err := r.loadComplete(ctx, version)
 	if err != nil {
 		return nil, err
 	}
-	own, _ := r.loadedParts()
+	nodePart, _ := r.loadedParts()
 	r.writeMu.Lock()
 	defer r.writeMu.Unlock()
-	if !r.lastApplied().matches(x) {
+	if !r.lastApplied().matches(version) {
 		return nil, errConcurrentPush
 	}
 	unchanged := !restored && len(r.Edits().EditedNames()) == 0 && r.runningDigest() == shared.Digest && !r.fileDiffersFromRunning()
-	if err := r.installLocked(ctx, store.InstallOptions{Shared: shared, Provenance: provenance(x), AppliedDigest: last.Digest, DiscardEdits: true, NodePart: own}); err != nil {
+	if err := r.installLocked(ctx, store.InstallOptions{Shared: shared, Provenance: provenance(version), AppliedDigest: last.Digest, DiscardEdits: true, NodePart: nodePart}); err != nil {
 		return nil, err
 	}
-	return &api.PushResponse{Pushed: toAPIPushed(x), Unchanged: unchanged, Nodes: []api.NodePushResult{node}}, nil
+	return &api.PushResponse{Pushed: toAPIPushed(version), Unchanged: unchanged, Nodes: []api.NodePushResult{node}}, nil
 }
 
 // loadComplete returns the configuration x, after storing its files.

@@ -63,7 +63,8 @@ func compareInventories(byNode map[string]Inventory) (all []driftFinding) {
 	return slices.CompactFunc(all, func(a, b driftFinding) bool { return a.Text() == b.Text() && a.Required == b.Required })
 }
 
-// compareCopies compares the nodes' copies of one file. The most common content is taken to be right.
+// compareCopies compares the nodes' copies of one file. The most common content is taken to be right. found is true if
+// the copies differ, or if all nodes lack a required file.
 func compareCopies(nodes []string, copies map[string]InventoryFile) (f driftFinding, found bool) {
 	bySum := map[string][]string{}
 	for _, node := range nodes {

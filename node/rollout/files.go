@@ -215,23 +215,24 @@ func (r *Manager) BackUpFiles(ctx context.Context) (backup.Source, error) {
 
 // runFileMaintenance runs the upkeep of a full node's files after each push and at intervals, until ctx ends.
 func (r *Manager) runFileMaintenance(ctx context.Context) {
-	done := uint64(0)
-	logged := ""
+	maintainedNumber := uint64(0)
+	lastLogged := ""
 	tick := time.NewTicker(fileMaintenanceInterval)
 	defer tick.Stop()
 	for !r.o.Witness && ctx.Err() == nil {
 		changed := r.o.Node.MapChanged()
-		if number := r.history().newest.Number; number != done {
-			done = number
-			if err := r.maintainFiles(ctx); err != nil && ctx.Err() == nil && err.Error() != logged {
-				logged = err.Error()
+		if number := r.history().newest.Number; number != maintainedNumber {
+			maintainedNumber = number
+			if err := r.maintainFiles(ctx); err != nil && ctx.Err() == nil && err.Error() != lastLogged {
+				lastLogged = err.Error()
 				r.o.Log.Warn("failed to fetch or prune the files of pushed configurations; retrying", "error", err)
 			}
 		}
 		select {
 		case <-changed:
 		case <-tick.C:
-			done = ^uint64(0)
+			// No configuration has this number, so the next iteration runs the upkeep.
+			maintainedNumber = ^uint64(0)
 		case <-ctx.Done():
 		}
 	}

@@ -44,18 +44,19 @@ func (r *Manager) runClusterChecks(ctx context.Context, h *history, q *api.PushR
 
 // staleBaseReasons returns a reason to refuse a push from a directory that lacks the cluster's latest changes, or nil.
 func (r *Manager) staleBaseReasons(ctx context.Context, h *history, q *api.PushRequest, shared config.Part) []string {
-	bases := strings.Fields(q.BaseDigests)
+	// The Label of a stored configuration is its digest.
+	baseDigests := strings.Fields(q.BaseDigests)
 	last := r.lastApplied()
 	caughtUp := last.matches(h.newest) && !r.isRestored(h, last)
 	switch {
-	case h.newest.Number == 0, shared.Digest == h.newest.Label, slices.Contains(bases, h.newest.Label):
+	case h.newest.Number == 0, shared.Digest == h.newest.Label, slices.Contains(baseDigests, h.newest.Label):
 		return nil
-	case len(bases) == 0 && (!q.FromNodeDirectory || caughtUp), caughtUp && slices.Contains(bases, r.runningDigest()):
+	case len(baseDigests) == 0 && (!q.FromNodeDirectory || caughtUp), caughtUp && slices.Contains(baseDigests, r.runningDigest()):
 		return nil
 	}
 	var missed []string
 	for _, x := range slices.Backward(h.configs) {
-		if slices.Contains(bases, x.Label) || (len(bases) == 0 && len(missed) > 0) {
+		if slices.Contains(baseDigests, x.Label) || (len(baseDigests) == 0 && len(missed) > 0) {
 			break
 		}
 		missed = append(missed, fmt.Sprintf("%d by %s (%s)", x.Number, authorName(x), cmp.Or(r.summarize(ctx, h, x), "changes unknown")))
@@ -101,8 +102,9 @@ func (r *Manager) unknownNodeNotes(f *config.File) (notes []string) {
 	return notes
 }
 
-// findHazards adds to out what makes a valid version dangerous for this node. The version has been merged with own
-// into the file at r.pushedPath. current is the shared part of the node's file.
+// findHazards adds to out what makes a valid version dangerous for this node. The version has been merged with nodePart
+// into the file at r.pushedPath. current is the shared part of the node's file. With strict, files that cannot be
+// unpacked make the version invalid.
 func (r *Manager) findHazards(out *checkResponse, nodePart, current, shared config.Part, strict bool) error {
 	next, err := r.inspect(shared)
 	if err != nil || r.o.Witness {

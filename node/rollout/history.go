@@ -91,6 +91,7 @@ func historyOf(m control.Map) *history {
 		if x.Name != configItem {
 			continue
 		}
+		// A baseline counts only once the push for which it was stored follows it.
 		if x.By != api.BaselineAuthor {
 			if h.last.By == api.BaselineAuthor {
 				h.configs = append(h.configs, h.last)
@@ -100,8 +101,8 @@ func historyOf(m control.Map) *history {
 		}
 		h.last = x
 	}
-	mark := m.NewestItem(outdatedItem)
-	h.outdated = mark.Number > h.newest.Number && mark.Label == h.newest.Label
+	outdatedMarker := m.NewestItem(outdatedItem)
+	h.outdated = outdatedMarker.Number > h.newest.Number && outdatedMarker.Label == h.newest.Label
 	t := &h.trial
 	t.item = m.NewestItem(trialItem)
 	if t.item.Number == 0 || json.Unmarshal([]byte(t.item.Label), &t.trialLabel) != nil {

@@ -55,18 +55,18 @@ type InventoryFile struct {
 // Inventory lists a node's files that the other nodes should also have.
 type Inventory []InventoryFile
 
-// ListInventory returns the inventory of f, which has these needs, without checksums.
+// ListInventory returns the inventory of f, without checksums. refs lists the files that f refers to.
 func ListInventory(f *config.File, refs []config.FileRef) Inventory {
-	own := f.Files()
+	nodePaths := f.Files()
 	for _, n := range refs {
 		if !isSharedFileRef(n) {
-			own = append(own, n.Path)
+			nodePaths = append(nodePaths, n.Path)
 		}
 	}
 	all := Inventory{}
 	for _, n := range refs {
 		if isSharedFileRef(n) && isLocalInput(f, n) {
-			all = append(all, inventoryFilesOf(f, n, own)...)
+			all = append(all, inventoryFilesOf(f, n, nodePaths)...)
 		}
 	}
 	return slices.DeleteFunc(all, func(x InventoryFile) bool { return f.Cluster.IsDistinct(x.Name) })
@@ -157,7 +157,8 @@ func fileStateOf(path string) FileState {
 	return FilePresent
 }
 
-// missingRequiredFiles returns the paths of the files that f, which has these needs, requires but this machine lacks.
+// missingRequiredFiles returns the paths of the files that f requires but this machine lacks. refs lists the files that
+// f refers to.
 func missingRequiredFiles(f *config.File, refs []config.FileRef) (paths []string) {
 	for _, x := range ListInventory(f, refs) {
 		if x.versioned || !x.Required || x.State != FileMissing {

@@ -42,7 +42,8 @@ func (r *Manager) recordFiles() {
 	r.loadedFiles = files
 }
 
-// stampFiles returns the value of loadedFiles.stamps for f. It omits databases, and the node's own keys and data.
+// stampFiles returns the stamps of the configuration files of f and of the files that they refer to, by name. It omits
+// databases, and the node's own keys and data.
 func stampFiles(f *config.File) map[string]loadedFile {
 	dir := filepath.Dir(f.Path())
 	all := map[string]loadedFile{}
@@ -54,18 +55,18 @@ func stampFiles(f *config.File) map[string]loadedFile {
 	for _, path := range f.Files() {
 		add(path, strings.TrimPrefix(path, dir+"/"), true)
 	}
-	for _, n := range f.FileRefs() {
-		isLive := strings.HasSuffix(n.Key, ".dsn") || strings.HasSuffix(n.Key, "].folder")
-		if n.Key == "include" || isLive || (n.NodeSpecific && !n.IsPushable()) || (n.Kind == schema.Directory && (n.ConfiguredPath == "." || !n.IsPushable())) {
+	for _, ref := range f.FileRefs() {
+		isLive := strings.HasSuffix(ref.Key, ".dsn") || strings.HasSuffix(ref.Key, "].folder")
+		if ref.Key == "include" || isLive || (ref.NodeSpecific && !ref.IsPushable()) || (ref.Kind == schema.Directory && (ref.ConfiguredPath == "." || !ref.IsPushable())) {
 			continue
 		}
-		if !filepath.IsAbs(n.ConfiguredPath) {
-			n.Path = filepath.Join(dir, n.ConfiguredPath) // the node may read a copy
+		if !filepath.IsAbs(ref.ConfiguredPath) {
+			ref.Path = filepath.Join(dir, ref.ConfiguredPath) // the node may read a copy
 		}
-		paths, _ := n.Files() // validation reports the error
+		paths, _ := ref.Files() // validation reports the error
 		for _, path := range paths {
 			name := path
-			if n.IsPushable() {
+			if ref.IsPushable() {
 				name = strings.TrimPrefix(path, dir+"/")
 			}
 			add(path, name, false)

@@ -110,27 +110,29 @@ func (a appliedRecord) matches(x control.Item) bool {
 	return a.Number == x.Number && string(a.Hash) == string(x.Hash)
 }
 
-// shouldApply reports whether the node must apply the newest configuration now. If the node's file is newer, it
-// skips that configuration.
+// shouldApply reports whether the node must apply the newest configuration now. If the node's file is newer, it records
+// that configuration as skipped. last is what the node applied last, and synced means that h is not older than this
+// process.
 func (r *Manager) shouldApply(ctx context.Context, h *history, last appliedRecord, synced bool) (bool, error) {
-	x := h.newest
+	// The Label of a stored configuration is its digest.
+	newest := h.newest
 	runningDigest := r.runningDigest()
 	switch {
 	case synced && !h.outdated && !r.switching.Load() && r.isRestoredUnedited(h, last):
 		r.logRestored(h)
 		return true, nil
-	case last.matches(x):
-		return r.mode() == ModePush && synced && !h.outdated && runningDigest != x.Label, nil
-	case h.isOnTrial(), runningDigest == x.Label:
+	case last.matches(newest):
+		return r.mode() == ModePush && synced && !h.outdated && runningDigest != newest.Label, nil
+	case h.isOnTrial(), runningDigest == newest.Label:
 		return true, nil
 	case !synced && (h.outdated || runningDigest != last.Digest): // only the cluster knows whether the file is newer
 		return false, nil
 	case h.outdated:
-		return false, r.skip(x)
-	case r.mode() == ModePush, runningDigest == last.Digest, x.Number != r.newestAtStart:
+		return false, r.skip(newest)
+	case r.mode() == ModePush, runningDigest == last.Digest, newest.Number != r.newestAtStart:
 		return true, nil
-	case last.Number == 0 && editedAfterPush(r.o.File, runningDigest, h), r.replacedOnMembers(ctx, x, runningDigest):
-		return false, r.skip(x)
+	case last.Number == 0 && editedAfterPush(r.o.File, runningDigest, h), r.replacedOnMembers(ctx, newest, runningDigest):
+		return false, r.skip(newest)
 	}
 	return true, ctx.Err()
 }
@@ -147,6 +149,7 @@ func editedAfterPush(path, digest string, h *history) bool {
 		return false
 	}
 	text, err := os.ReadFile(path)
+	// A push writes its time into a comment, in a format that sorts as a string.
 	m := pushTimePattern.FindSubmatch(text)
 	return err == nil && (m == nil || string(m[1]) >= time.Unix(h.newest.At, 0).UTC().Format(time.DateTime))
 }

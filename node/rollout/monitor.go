@@ -181,7 +181,8 @@ func (m *DriftMonitor) compare(ctx context.Context) *api.Drift {
 	return d
 }
 
-// inventory returns this node's inventory, with checksums under key.
+// inventory returns this node's inventory, with checksums under key. Only one scan runs at a time, and it caches the
+// hashes for the next.
 func (m *DriftMonitor) inventory(ctx context.Context, key string) (Inventory, error) {
 	select {
 	case m.scanning <- struct{}{}:
@@ -190,41 +191,41 @@ func (m *DriftMonitor) inventory(ctx context.Context, key string) (Inventory, er
 		return nil, ctx.Err()
 	}
 	f := m.o.Config()
-	before := m.cache.Load()
-	now := &fileScan{config: f, fileRefs: before.fileRefs, tables: stampTables(before.fileRefs), hashes: map[string]fileHash{}}
-	if f != before.config || !maps.Equal(now.tables, before.tables) {
-		now.fileRefs = m.o.FileRefs(f)
-		now.tables = stampTables(now.fileRefs)
+	previous := m.cache.Load()
+	scan := &fileScan{config: f, fileRefs: previous.fileRefs, tables: stampTables(previous.fileRefs), hashes: map[string]fileHash{}}
+	if f != previous.config || !maps.Equal(scan.tables, previous.tables) {
+		scan.fileRefs = m.o.FileRefs(f)
+		scan.tables = stampTables(scan.fileRefs)
 	}
 	sum := func(hash []byte) string {
 		h := hmac.New(sha256.New, []byte(key))
 		_, _ = h.Write(hash) // a hash never fails
 		return hex.EncodeToString(h.Sum(nil)[:16])
 	}
-	all := ListInventory(f, now.fileRefs)
+	all := ListInventory(f, scan.fileRefs)
 	for i := range all {
 		x := &all[i]
 		if x.State != FilePresent || x.NoMatch || x.perNode {
 			continue
 		}
-		switch h, err := hashFile(x.path, before.hashes[x.path]); {
+		switch h, err := hashFile(x.path, previous.hashes[x.path]); {
 		case errors.Is(err, fs.ErrNotExist):
 			x.State = FileMissing
 		case err != nil:
 			x.State = FileUnreadable
 		default:
-			now.hashes[x.path] = h
+			scan.hashes[x.path] = h
 			x.Sum = sum(h.hash)
 		}
 	}
-	m.cache.Store(now)
+	m.cache.Store(scan)
 	if name := filepath.Base(f.Path()); !m.o.IsManagedByPush() && !f.Cluster.IsDistinct(name) {
 		all = append(all, InventoryFile{Name: name, Source: settingsSource, Local: true, Sum: sum([]byte(f.Digest()))})
 	}
 	return all, nil
 }
 
-// stampTables returns the stamps of the single files among needs.
+// stampTables returns the stamps of the single files among refs.
 func stampTables(refs []config.FileRef) map[string]fileutil.Stamp {
 	stamps := map[string]fileutil.Stamp{}
 	for _, n := range refs {

@@ -121,6 +121,7 @@ func (r *Manager) Push(ctx context.Context, q api.PushRequest) (*api.PushRespons
 	if err != nil {
 		return nil, err
 	}
+	// q.Number names the stored version to roll back to, and is 0 for a new configuration.
 	isApply := q.FromNodeDirectory && q.Interactive
 	request := checkRequest{Text: shared.Text, Strict: isApply, Proposed: q.Number == 0}
 	if q.FromNodeDirectory && (!q.Partial || h.newest.Number == 0) { // a standalone node reloads all its files
@@ -180,22 +181,23 @@ func (r *Manager) failedEarlierTrial(h *history, x control.Item) bool {
 	return actor != "" && slices.ContainsFunc(r.o.Node.Nodes(), func(n health.NodeStatus) bool { return n.Name == actor || strings.HasSuffix(actor, viaNode+n.Name) })
 }
 
-// commit makes shared the newest configuration, and describes it in out. before is the number of the newest one
+// commit makes shared the newest configuration, and describes it in out. previousNumber is the number of the newest one
 // when the push began, and edited holds the local edits that it applies.
 func (r *Manager) commit(ctx context.Context, previousNumber uint64, q *api.PushRequest, shared config.Part, edited edits, out *api.PushResponse) (err error) {
 	if err := r.syncMap(ctx); err != nil { // validation can take minutes
 		return err
 	}
 	h := r.history()
-	x := control.Item{Name: configItem, Label: shared.Digest, By: q.By}
+	item := control.Item{Name: configItem, Label: shared.Digest, By: q.By}
+	// The push is a rollback to a stored version.
 	if q.Number != 0 {
-		x.By = api.RollbackAuthor(q.By, previousNumber)
+		item.By = api.RollbackAuthor(q.By, previousNumber)
 	}
-	switch open := h.awaitsConfirmation(r.o.Now()); {
+	switch awaitsConfirmation := h.awaitsConfirmation(r.o.Now()); {
 	case h.newest.Number != previousNumber:
 		return control.ErrVersionConflict
-	case !h.isOnTrial(), open && x.Label == h.newest.Label: // there is no trial, or this push repeats the configuration on trial
-	case open && q.ConfirmSeconds > 0, q.Partial: // a partial change is built on the configuration on trial
+	case !h.isOnTrial(), awaitsConfirmation && item.Label == h.newest.Label: // there is no trial, or this push repeats the configuration on trial
+	case awaitsConfirmation && q.ConfirmSeconds > 0, q.Partial: // a partial change is built on the configuration on trial
 		return fmt.Errorf("configuration %d is still awaiting confirmation; first run quorumta cluster config confirm or quorumta cluster config rollback", previousNumber)
 	default:
 		h, err = r.endTrial(ctx, h, q.By+" replaced it")
@@ -203,7 +205,7 @@ func (r *Manager) commit(ctx context.Context, previousNumber uint64, q *api.Push
 			return err
 		}
 	}
-	if x.Label == h.newest.Label && (q.Partial || !h.outdated) {
+	if item.Label == h.newest.Label && (q.Partial || !h.outdated) {
 		if !q.Partial {
 			r.reapplyOnMembers(ctx, out.Nodes)
 		}
@@ -224,9 +226,9 @@ func (r *Manager) commit(ctx context.Context, previousNumber uint64, q *api.Push
 		}
 	}
 	if q.ConfirmSeconds > 0 {
-		err = r.pushOnTrial(ctx, h, q, x, shared)
+		err = r.pushOnTrial(ctx, h, q, item, shared)
 	} else {
-		err = r.pushWithoutTrial(ctx, h, x, shared)
+		err = r.pushWithoutTrial(ctx, h, item, shared)
 	}
 	if err != nil {
 		return err

@@ -217,25 +217,26 @@ func (r *Manager) RunsUnconfirmed() bool {
 
 // Run applies pushed configurations and performs rollbacks until ctx ends.
 func (r *Manager) Run(ctx context.Context) error {
-	var all sync.WaitGroup
-	defer all.Wait()
+	var workers sync.WaitGroup
+	defer workers.Wait()
 	defer r.trialCounter.stop()
-	all.Go(func() { r.watchTrials(ctx) })
-	all.Go(func() { r.runFileMaintenance(ctx) })
+	workers.Go(func() { r.watchTrials(ctx) })
+	workers.Go(func() { r.runFileMaintenance(ctx) })
 	syncing := make(chan struct{})
 	reconciled := make(chan struct{}, 1)
-	all.Go(func() { r.watchOutdated(ctx, reconciled) })
-	all.Go(func() {
+	workers.Go(func() { r.watchOutdated(ctx, reconciled) })
+	workers.Go(func() {
 		for ctx.Err() == nil && r.syncMap(ctx) != nil {
 		}
 		close(syncing)
 	})
 	var syncedAt time.Time
-	for pause, force, unsynced := minBackoff, false, syncing; ctx.Err() == nil; {
+	// unsynced becomes nil once the cluster map is known to be current.
+	for backoff, force, unsynced := minBackoff, false, syncing; ctx.Err() == nil; {
 		changed := r.o.Node.MapChanged()
 		h := r.history()
-		open := h.awaitsConfirmation(r.o.Now())
-		err := r.reconcile(ctx, h, unsynced == nil, open, force)
+		awaitsConfirmation := h.awaitsConfirmation(r.o.Now())
+		err := r.reconcile(ctx, h, unsynced == nil, awaitsConfirmation, force)
 		if err == nil {
 			err = r.resumeSwitch(ctx)
 		}
@@ -243,28 +244,28 @@ func (r *Manager) Run(ctx context.Context) error {
 			break
 		}
 		goroutine.Signal(reconciled)
-		missing := errors.Is(err, cluster.ErrNoContent)
-		starting := missing && (unsynced != nil || time.Since(syncedAt) < startupGrace)
+		contentMissing := errors.Is(err, cluster.ErrNoContent)
+		starting := contentMissing && (unsynced != nil || time.Since(syncedAt) < startupGrace)
 		if !starting {
 			r.recordFailure(h.newest.Number, err)
 		}
-		r.updateTrialMonitor(ctx, h, open && r.trialNumber == h.newest.Number && r.runningDigest() == h.trial.Digest)
-		if unsynced == nil && !starting && (open || !r.RunsUnconfirmed()) {
+		r.updateTrialMonitor(ctx, h, awaitsConfirmation && r.trialNumber == h.newest.Number && r.runningDigest() == h.trial.Digest)
+		if unsynced == nil && !starting && (awaitsConfirmation || !r.RunsUnconfirmed()) {
 			r.caughtUp.Store(true)
 		}
 		var retry, deadline <-chan time.Time
 		switch {
-		case missing && time.Since(syncedAt) < startupPeriod:
+		case contentMissing && time.Since(syncedAt) < startupPeriod:
 			retry = time.After(startupRetry)
-			pause = minBackoff
+			backoff = minBackoff
 		case err != nil:
-			retry = time.After(pause)
-			pause = timeutil.Backoff{Min: minBackoff, Max: maxBackoff}.Next(pause)
+			retry = time.After(backoff)
+			backoff = timeutil.Backoff{Min: minBackoff, Max: maxBackoff}.Next(backoff)
 		default:
-			pause = minBackoff
+			backoff = minBackoff
 			force = false
 		}
-		if open {
+		if awaitsConfirmation {
 			deadline = time.After(time.Unix(h.trial.UntilUnix, 0).Sub(r.o.Now()))
 		}
 		select {
@@ -301,8 +302,8 @@ func (r *Manager) recordFailure(number uint64, err error) {
 }
 
 // reconcile makes the node run the configuration that h prescribes. synced means that h is not older than this
-// process, and open that the newest configuration awaits confirmation. force overwrites manual edits.
-func (r *Manager) reconcile(ctx context.Context, h *history, synced, open, force bool) error {
+// process, and awaitsConfirmation that the newest configuration awaits confirmation. force overwrites manual edits.
+func (r *Manager) reconcile(ctx context.Context, h *history, synced, awaitsConfirmation, force bool) error {
 	if r.isRestrictedWitness() {
 		return errors.Join(r.followFiles(h), r.dropSecrets(ctx))
 	}
@@ -312,17 +313,18 @@ func (r *Manager) reconcile(ctx context.Context, h *history, synced, open, force
 	if r.mode() == ModeFiles {
 		return r.followFiles(h)
 	}
-	stuck := false // a later good configuration must get through even if the fallback no longer loads
-	if r.trialNumber == 0 || r.trialNumber != h.newest.Number || (h.isOnTrial() && !open) {
+	restoreFailed := false // a later good configuration must get through even if the fallback no longer loads
+	// Return to the last confirmed configuration, unless this process is running the current trial.
+	if r.trialNumber == 0 || r.trialNumber != h.newest.Number || (h.isOnTrial() && !awaitsConfirmation) {
 		err := r.restoreFallback(ctx)
-		stuck = err != nil
-		if stuck && (!synced || h.newest.Number == 0 || h.isOnTrial()) {
+		restoreFailed = err != nil
+		if restoreFailed && (!synced || h.newest.Number == 0 || h.isOnTrial()) {
 			return err
 		}
 	}
 	last := r.lastApplied()
 	switch {
-	case h.newest.Number == 0, h.isOnTrial() && !(open && synced):
+	case h.newest.Number == 0, h.isOnTrial() && !(awaitsConfirmation && synced):
 		return nil
 	case !synced && h.newest.Number <= last.Number: // the stored map may be older than the file
 		return nil
@@ -331,18 +333,18 @@ func (r *Manager) reconcile(ctx context.Context, h *history, synced, open, force
 			return err
 		}
 	}
-	due := force || stuck
+	due := force || restoreFailed
 	err := error(nil)
 	if !due {
 		due, err = r.shouldApply(ctx, h, last, synced)
 	}
 	if due && err == nil {
-		err = r.apply(ctx, h.newest, last, force || stuck || h.isOnTrial())
+		err = r.apply(ctx, h.newest, last, force || restoreFailed || h.isOnTrial())
 	}
 	if err != nil {
 		return err
 	}
-	if stuck || (!h.isOnTrial() && r.trialNumber != 0) {
+	if restoreFailed || (!h.isOnTrial() && r.trialNumber != 0) {
 		return r.removeFallback()
 	}
 	return nil

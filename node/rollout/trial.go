@@ -54,26 +54,26 @@ func (r *Manager) pushOnTrial(ctx context.Context, h *history, q *api.PushReques
 	ctx, cancel := context.WithTimeout(ctx, maxTrialSetupSeconds*time.Second/2)
 	defer cancel()
 	now := r.o.Now().Unix()
-	l := trialLabel{
+	label := trialLabel{
 		Digest: x.Label, After: h.last.Number, SinceUnix: now, UntilUnix: now + q.ConfirmSeconds, MaxAttributedRate: maxFailureRate(0, newlyRejected),
 		MaxFailureRates: api.FailureRatios{
 			Rejected:    maxFailureRate(predicted.Before.Rejected, predicted.After.Rejected),
 			Undelivered: maxFailureRate(predicted.Before.Undelivered, predicted.After.Undelivered),
 		},
 	}
-	if err := r.storeTrial(ctx, l, q.By, confirmed, h.trial.item); err != nil {
+	if err := r.storeTrial(ctx, label, q.By, confirmed, h.trial.item); err != nil {
 		return err
 	}
 	if err := r.syncMap(ctx); err != nil {
 		return err
 	}
-	if r.history().trial.trialLabel != l { // Keep takes a concurrent trial by the same author for a retry
+	if r.history().trial.trialLabel != label { // StoreItem takes a concurrent trial by the same author for a retry
 		return control.ErrVersionConflict
 	}
 	return r.storeConfig(ctx, x, shared.Text, h.last.Number)
 }
 
-// Confirm confirms the configuration on trial, or rolls it back if q.Back is set.
+// Confirm confirms the configuration on trial, or rolls it back if q.Rollback is set.
 func (r *Manager) Confirm(ctx context.Context, q api.ConfirmRequest) (*api.UnconfirmedPush, error) {
 	if err := r.refuseInFileMode(); err != nil {
 		return nil, err

@@ -114,12 +114,13 @@ func (r *Manager) RevokedUsers(f *config.File) (users []string) {
 	ctx, cancel := context.WithTimeout(context.Background(), surveyTimeout)
 	defer cancel()
 	content, err := r.o.Node.Content(ctx, item)
-	files, secondErr := readCredentials(f)
-	if err != nil || secondErr != nil {
+	files, readErr := readCredentials(f)
+	if err != nil || readErr != nil {
 		return nil // holding the files back would also hold back the removal of a user
 	}
 	revoked := slices.Sorted(strings.FieldsSeq(string(content)))
 	key := r.files.ChecksumKey(f.PushedFiles)
+	// Without(nil) lists all credentials.
 	for _, x := range files.Without(nil) {
 		if _, found := slices.BinarySearch(revoked, x.Fingerprint(key)); found {
 			users = append(users, x.User)

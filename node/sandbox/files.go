@@ -34,7 +34,7 @@ type testedUser struct {
 // maxFiles limits the unreadable files that are reported for one directory.
 const maxFiles = 20
 
-// unusablePaths returns a message, with the remedy, for each file, socket or program in needs that runAs cannot use.
+// unusablePaths returns a message, with the remedy, for each file, socket or program in refs that runAs cannot use.
 // It ignores paths under skipped. fatal reports whether any is a file or a socket.
 func unusablePaths(f *config.File, refs []config.FileRef, runAs testedUser, skipped ...string) (lines []string, fatal bool) {
 	runAs.configPath = f.Path()
@@ -90,9 +90,9 @@ func (a testedUser) checkReadable(path string, secret bool) []string {
 	if err != nil || (!info.Mode().IsRegular() && !info.IsDir()) {
 		return nil
 	}
-	real := fileutil.ResolveSymlinks(path)
+	resolved := fileutil.ResolveSymlinks(path)
 	commands := a.traverseCommands(path)
-	denied := isDenied(real, a.User, func(fd int) error {
+	denied := isDenied(resolved, a.User, func(fd int) error {
 		f, err := os.Open("/proc/self/fd/" + strconv.Itoa(fd))
 		if err == nil {
 			err = f.Close()
@@ -100,8 +100,8 @@ func (a testedUser) checkReadable(path string, secret bool) []string {
 		return err
 	})
 	if denied {
-		command := a.grantCommand(real, 0o040, "rX")
-		if of, err := runas.FileOwner(real); secret && err == nil && of.UID() != 0 {
+		command := a.grantCommand(resolved, 0o040, "rX")
+		if owner, err := runas.FileOwner(resolved); secret && err == nil && owner.UID() != 0 {
 			command = "" // a secret that a group can read must belong to root, and its owner may still need it
 		}
 		commands = slices.Compact(append(commands, command))
@@ -116,14 +116,14 @@ func (a testedUser) checkReadable(path string, secret bool) []string {
 	return []string{fmt.Sprintf("%s cannot be read by %s, the user that the node runs as%s", path, a.name, remedy)}
 }
 
-// copyRemedy ends the message about a path that cannot be opened to the user without closing it to someone else. It
-// has commands only for a file that the configuration names literally.
+// copyRemedy returns the end of the message about a path that the user cannot be given access to without taking it from
+// another account. It advises a copy, and has commands only for a file that the configuration names literally.
 func (a testedUser) copyRemedy(path string, info fs.FileInfo) string {
 	target := filepath.Join(filepath.Dir(a.configPath), filepath.Base(path)+".copy")
 	text, _ := os.ReadFile(a.configPath) // without it, there are no commands
 	pattern := regexp.MustCompile(regexp.QuoteMeta(path) + `([\s"',}\]]|$)`)
-	named := len(pattern.FindAll(text, -1))
-	if _, err := os.Lstat(target); err == nil || info.IsDir() || !sedSafe.MatchString(path+target) || named == 0 || named != strings.Count(string(text), path) {
+	mentions := len(pattern.FindAll(text, -1))
+	if _, err := os.Lstat(target); err == nil || info.IsDir() || !sedSafe.MatchString(path+target) || mentions == 0 || mentions != strings.Count(string(text), path) {
 		return "; another account needs it as it is, so configure a copy that belongs to root and that the group " + a.group() + " can read"
 	}
 	return fmt.Sprintf(" (another account needs it, so use a copy, and renew that when the file changes): install -m 640 -o root -g %s %s %s && sed -i --follow-symlinks 's|%s|%[3]s%[5]s",
@@ -233,12 +233,13 @@ func (a testedUser) traverseCommands(path string) (commands []string) {
 	return slices.Compact(commands)
 }
 
-// grantCommand returns the command that gives the user the permissions for path, but no new permission to write. If
-// another group has access, which it must keep, that is the result of addToGroupCommand for the bit.
-func (a testedUser) grantCommand(path string, bit fs.FileMode, permissions string) string {
+// grantCommand returns the command that gives the user the permissions for path, in chmod syntax, but no new permission
+// to write. If another group has access, which it must keep, it returns the command that adds the user to that group,
+// or "". groupBit is the permission that this group must have.
+func (a testedUser) grantCommand(path string, groupBit fs.FileMode, permissions string) string {
 	if info, err := os.Stat(path); err == nil && info.Mode().Perm()&0o070 != 0 {
-		if of, err := runas.FileOwner(path); err == nil && of.GID() != 0 && of.GID() != a.GID() {
-			return a.addToGroupCommand(path, bit)
+		if owner, err := runas.FileOwner(path); err == nil && owner.GID() != 0 && owner.GID() != a.GID() {
+			return a.addToGroupCommand(path, groupBit)
 		}
 	}
 	return "chgrp " + a.group() + " " + shellQuote(path) + " && chmod g+" + permissions + ",g-w " + shellQuote(path)
@@ -248,8 +249,8 @@ func (a testedUser) grantCommand(path string, bit fs.FileMode, permissions strin
 // lacks the permission, or if the user is configured with a group and therefore has no others.
 func (a testedUser) addToGroupCommand(path string, permission fs.FileMode) string {
 	if info, err := os.Stat(path); err == nil && info.Mode().Perm()&permission != 0 && !strings.Contains(a.Name, ":") {
-		if of, err := runas.FileOwner(path); err == nil && of.GID() != 0 {
-			if g, err := user.LookupGroupId(strconv.Itoa(of.GID())); err == nil {
+		if owner, err := runas.FileOwner(path); err == nil && owner.GID() != 0 {
+			if g, err := user.LookupGroupId(strconv.Itoa(owner.GID())); err == nil {
 				return "usermod -aG " + shellQuote(g.Name) + " " + shellQuote(a.name)
 			}
 		}

@@ -24,7 +24,7 @@ import (
 // checkTimeout limits the validation. Tables can be large.
 const checkTimeout = 5 * time.Minute
 
-// UnusablePaths returns messages about the paths that the node cannot use, with their remedies. needs is the result of
+// UnusablePaths returns messages about the paths that the node cannot use, with their remedies. refs is the result of
 // compile.FileRefs. fatal means that the node would not start, or could not reach a service.
 func UnusablePaths(ctx context.Context, f *config.File, refs []config.FileRef) (messages []string, fatal bool) {
 	refs = slices.Concat(refs, f.IndirectFileRefs())
@@ -53,7 +53,7 @@ func (b BlockedPath) stopsMail() bool {
 	return err == nil && b.Key != "log.to" && (!b.Optional || b.Kind == schema.Socket)
 }
 
-// DeniedPaths returns messages about the needs that the node's user lacks the permissions for. Unlike UnusablePaths, it does not
+// DeniedPaths returns messages about the paths in refs that the node's user lacks the permissions for. Unlike UnusablePaths, it does not
 // consider the systemd unit.
 func DeniedPaths(f *config.File, refs []config.FileRef) []string {
 	runAs, name, ok := nodeUser(f)
@@ -84,13 +84,14 @@ func deniedToNodeUser(ctx context.Context, f *config.File, refs []config.FileRef
 	}
 	messages, _ = unusablePaths(f, refs, testedUser{User: runAs, name: name})
 	_, fatal = unusablePaths(f, slices.DeleteFunc(slices.Clone(refs), func(n config.FileRef) bool { return n.Kind != schema.Socket }), testedUser{User: runAs, name: name})
+	// Run the check as that user, and add the permission errors whose paths have not been reported yet.
 	output, err := runCheckAs(ctx, f, runAs)
 	if err != nil {
 		output += err.Error()
 	}
-	known := strings.Join(messages, "\n")
+	reported := strings.Join(messages, "\n")
 	for line := range strings.Lines(output) {
-		if before, _, denied := strings.Cut(line, ": permission denied"); denied && !strings.Contains(known, before[strings.LastIndexByte(before, ' ')+1:]+" cannot be read") {
+		if before, _, denied := strings.Cut(line, ": permission denied"); denied && !strings.Contains(reported, before[strings.LastIndexByte(before, ' ')+1:]+" cannot be read") {
 			messages = append(messages, strings.TrimSpace(line)+": the node runs as user "+name)
 		}
 	}

@@ -109,7 +109,7 @@ type BlockedPath struct {
 	Reason string
 }
 
-// BlockedPaths returns the needs that the sandbox hides or makes read-only, each path once.
+// BlockedPaths returns those of refs that the sandbox hides or makes read-only, each path once.
 func (s Unit) BlockedPaths(refs []config.FileRef) (all []BlockedPath) {
 	for _, n := range refs {
 		reason := s.blockReason(fileutil.ResolveSymlinks(n.Path), writtenDir(n))
@@ -131,6 +131,7 @@ func writtenDir(n config.FileRef) string {
 	case n.Kind != schema.Output:
 		return ""
 	case n.Key == "log.to" || n.Key == "admin.socket" || n.Key == "admin.queue" || strings.HasSuffix(n.Key, ".address"):
+		// These keys name a file or a socket. Other outputs are directories.
 		return fileutil.ResolveSymlinks(filepath.Dir(n.Path))
 	}
 	return fileutil.ResolveSymlinks(n.Path)

@@ -51,7 +51,8 @@ func Bootstrap(f *config.File, absent []string) (changed bool, err error) {
 	return changed, chownToNode(f, path)
 }
 
-// bootstrapFile checks that the node may bootstrap, and returns its new first-start file.
+// bootstrapFile checks that the node may bootstrap, and returns its new first-start file. absent names the initial
+// members to start without.
 func bootstrapFile(f *config.File, dir string, absent []string) (FirstStart, error) {
 	if existingData(f) != "" {
 		id, err := identity.Open(identity.Options{FS: vfs.Default, Dir: f.DataDir, Name: f.Node, Witness: f.Cluster.Witness})
@@ -60,6 +61,7 @@ func bootstrapFile(f *config.File, dir string, absent []string) (FirstStart, err
 		}
 		if id.Admitted() {
 			err := fmt.Errorf("%s already belongs to a cluster: start the node with quorumta serve", f.DataDir)
+			// Mark the error if the node has already bootstrapped in a way that fits this request.
 			if first, _ := ReadFirstStart(f.DataDir, f.Node); first.Cluster != "" && !first.Joining && id.Obsolete().Cause == "" {
 				first.Absent = absent
 				if len(absent) == 0 || first.checkAbsent() == nil {

@@ -147,7 +147,9 @@ func (t *Carryover) RunAfter(run func(context.Context) error) func(context.Conte
 	}
 }
 
-// Run performs the carryover. It returns when the cluster has all items or ctx ends.
+// Run restores the previous cluster's configurations and certificates from the file at t.path, one item at a time while
+// this node leads the control group. Once the cluster has them all, it deletes the file and closes t.done. It also
+// returns when ctx ends.
 func (t *Carryover) Run(ctx context.Context) error {
 	text, err := os.ReadFile(t.path)
 	var all []savedItem

@@ -290,6 +290,7 @@ func (n Node) listenerAddress(address string, i int) string {
 	case strings.HasPrefix(address, "/"):
 		return address
 	case isLoopback(n.Host):
+		// The nodes share a host, so each listener gets its own port, in steps of 1000.
 		return net.JoinHostPort(n.Host, strconv.Itoa(n.SMTP+i*1000))
 	case err != nil || host == "" || isLoopback(host) || host == "systemd" || host == "0.0.0.0" || host == "::":
 		return address

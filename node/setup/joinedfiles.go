@@ -21,6 +21,7 @@ func requireNoNode(dir, name string) error {
 	info, err := os.Stat(dir)
 	exists := func(file string) bool { return RequireAbsent(filepath.Join(dir, file)) != nil }
 	if err == nil && (!info.IsDir() || slices.ContainsFunc(joinedFiles(name), exists)) {
+		// dir exists, so this returns ErrExists.
 		return RequireAbsent(dir)
 	}
 	return nil

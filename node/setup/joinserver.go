@@ -104,7 +104,9 @@ func (reg *JoinServer) Handle(ctx context.Context, body []byte) ([]byte, error) 
 	return nil, errors.New("this member cannot admit a node at the moment (see its log); try again, or join through another member")
 }
 
-// processRequest authenticates a join request, admits the node and returns the answer.
+// processRequest authenticates a join request, admits the node and returns the response. It admits nothing if the
+// request is a preflight or asks for the client CAs, or while the configuration is still being stored. A request
+// without a certificate comes from a new node, which has a token instead.
 func (reg *JoinServer) processRequest(ctx context.Context, body []byte) (*joinResponse, error) {
 	var r joinRequest
 	if err := json.Unmarshal(body, &r); err != nil || r.Version != joinRequestVersion {
@@ -207,7 +209,7 @@ func (reg *JoinServer) validateRequest(r *joinRequest, key crypto.PublicKey) err
 	return nil
 }
 
-// conflictingName returns the member other than own, or the administrator, whose name equals host. A
+// conflictingName returns the member other than self, or the administrator, whose name equals host. A
 // certificate for that host could impersonate it.
 func (reg *JoinServer) conflictingName(host, self string) string {
 	host = strings.ToLower(strings.TrimRight(host, "."))

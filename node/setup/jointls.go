@@ -53,8 +53,9 @@ func (j admittedNode) copyTLS(n Node, dir string) (entries []string, err error) 
 	return entries, nil
 }
 
-// installClientCAs returns the node's tls.clients, or "" if it has received no CAs. A file outside the member's directory,
-// such as the system's bundle, is updated by other means, so the node uses its own if it has one.
+// installClientCAs writes the received client CAs into dir, and returns the value for the node's tls.clients, or "" if
+// it has received none. A file outside the member's directory, such as the system's bundle, is updated by other means,
+// so the node uses its own if it has one.
 func (j admittedNode) installClientCAs(dir string) (string, error) {
 	name := j.Response.Template.TLS.Clients
 	content := j.Response.ClientCAs
@@ -66,6 +67,7 @@ func (j admittedNode) installClientCAs(dir string) (string, error) {
 	case name == "ca.pem" && string(content) == j.Response.CA:
 		return name, nil
 	}
+	// The name comes from another node, and must not overwrite this node's own files.
 	top, _, _ := strings.Cut(name, "/")
 	if !filepath.IsLocal(name) || store.IsReservedPath(configFile, name) || top == "ca.key" || top == "admin" || slices.Contains(joinedFiles(j.Response.Name), top) {
 		name = clientCAFile

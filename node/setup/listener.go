@@ -11,8 +11,8 @@ import (
 // ListenerSettings returns the settings of l for ListenerTemplate.More. The values are JSON, which is valid YAML.
 func ListenerSettings(l *value.Listener) map[string]string {
 	settings := map[string]string{}
-	set := func(key string, value any, is bool) {
-		if text, err := json.Marshal(value); is && err == nil {
+	set := func(key string, value any, isSet bool) {
+		if text, err := json.Marshal(value); isSet && err == nil {
 			settings[key] = string(text)
 		}
 	}

@@ -36,7 +36,7 @@ const maxNamedMissingFiles = 20
 var errMissingFiles = errors.New("files that this machine lacks")
 
 // MissingFilesError returns the error of a command that has stopped because this machine lacks the files at paths, or
-// nil if there are none. what names the configuration that needs them.
+// nil if there are none. subject names the configuration that needs them.
 func MissingFilesError(subject string, paths []string) error {
 	paths = slices.Compact(slices.Sorted(slices.Values(paths)))
 	if len(paths) == 0 {

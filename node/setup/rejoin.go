@@ -31,7 +31,9 @@ func RejoinIfComplete(ctx context.Context, f *config.File, version string, forma
 	return rejoin(ctx, f, version, formatVersion, true, absent)
 }
 
-// rejoin implements Rejoin and RejoinIfComplete.
+// rejoin asks the cluster to readmit a node that has lost its data, with its existing certificate, and writes its
+// first-start file. If an earlier call has done so, it returns that admission. With requireFiles, it fails if the node
+// lacks files; absent lists those already known to be missing.
 func rejoin(ctx context.Context, f *config.File, version string, formatVersion int, requireFiles bool, absent []string) (*Admission, error) {
 	dir := filepath.Dir(f.Path())
 	if before, err := ReadFirstStart(dir, f.Node); err == nil && before.Joining && existingData(f) == "" {
@@ -54,7 +56,7 @@ func rejoin(ctx context.Context, f *config.File, version string, formatVersion i
 	if err != nil {
 		return nil, err
 	}
-	a := joinClient{
+	client := joinClient{
 		Member: JoiningMember{
 			Name: f.Node, Incarnation: NewIncarnation(), Address: f.Cluster.Members[f.Node], Version: version, FormatVersion: formatVersion, Zone: f.Cluster.Zone, Witness: f.Cluster.Witness,
 		},
@@ -64,23 +66,23 @@ func rejoin(ctx context.Context, f *config.File, version string, formatVersion i
 		if err := MissingFilesError(f.Path(), absent); err != nil {
 			return nil, err
 		}
-		a.CheckFiles = func(_ string, files []string) error {
+		client.CheckFiles = func(_ string, files []string) error {
 			return MissingFilesError(clusterConfig, missingFiles(dir, slices.DeleteFunc(files, f.Cluster.IsDistinct)))
 		}
 	}
-	resp, err := joinWithRenewal(ctx, a, f)
+	resp, err := joinWithRenewal(ctx, client, f)
 	if err != nil {
 		return nil, err
 	}
 	first := FirstStart{
 		Cluster: resp.Cluster, Node: f.Node, Joining: true, Members: resp.Members,
-		Incarnations: map[string]string{f.Node: a.Member.Incarnation},
+		Incarnations: map[string]string{f.Node: client.Member.Incarnation},
 	}
 	if err := errors.Join(first.Write(dir), chownToNode(f, filepath.Join(dir, FirstStartFile))); err != nil {
 		return nil, fmt.Errorf("the cluster has readmitted %s, but first-start.json could not be set up; try again: %w", f.Node, err)
 	}
 	return &Admission{
-		Node: f.Node, Incarnation: a.Member.Incarnation, Cluster: resp.Cluster, Config: f.Path(), Members: resp.Members, SingleCopy: resp.SingleCopy,
+		Node: f.Node, Incarnation: client.Member.Incarnation, Cluster: resp.Cluster, Config: f.Path(), Members: resp.Members, SingleCopy: resp.SingleCopy,
 	}, nil
 }
 

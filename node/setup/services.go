@@ -42,7 +42,7 @@ func ServiceTemplates(f *config.File, text []byte) (all []ServiceTemplate, err e
 	return all, nil
 }
 
-// copySettings fills More and Omitted from the service's section in f.
+// copySettings fills More and Omitted from the service's section in f. It disables the API if its key file is omitted.
 func (s *ServiceTemplate) copySettings(f *config.File, section *yaml.Node) {
 	for i := 0; i+1 < len(section.Content); i += 2 {
 		name := section.Content[i].Value

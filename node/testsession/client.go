@@ -88,25 +88,26 @@ func (p *scriptedClient) play(c *Client) error {
 			_, err = p.command("AUTH PLAIN " + base64.StdEncoding.EncodeToString([]byte("\x00"+c.Login+"\x00trial")))
 		}
 	}
-	for content, passing := false, false; err == nil; {
-		line, last := p.in.ReadString('\n')
+	for inContent, skipsContent := false, false; err == nil; {
+		line, readErr := p.in.ReadString('\n')
 		line = strings.TrimRight(line, "\r\n")
-		if last != nil && line == "" {
+		if readErr != nil && line == "" {
 			return nil
 		}
 		switch {
-		case passing:
-			passing = line != "."
-		case content:
+		case skipsContent:
+			// A script's message is skipped after a rejected DATA.
+			skipsContent = line != "."
+		case inContent:
 			err = p.writeLine(line)
 			if err == nil && line == "." {
-				content = false
+				inContent = false
 				_, err = p.readReply()
 			}
 		default:
 			code, err = p.command(line)
-			content = code == "354"
-			passing = !content && c.Written && strings.EqualFold(strings.TrimSpace(line), "DATA")
+			inContent = code == "354"
+			skipsContent = !inContent && c.Written && strings.EqualFold(strings.TrimSpace(line), "DATA")
 		}
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrClosedPipe) {

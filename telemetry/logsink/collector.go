@@ -65,8 +65,9 @@ func (a *dnsAnswer) replaces(address netip.Addr) bool {
 	return len(a.addresses) > 0 && !slices.Contains(a.failed, network) && !slices.Contains(a.addresses, address)
 }
 
-// Follow implements Follower. If the old server is switched off, writes never fail over UDP, and only after many minutes
-// over TCP.
+// Follow implements Follower. It resolves the server's name periodically and after each reconnection until ctx ends, so
+// that the sink notices a new address. If the old server is switched off, writes never fail over UDP, and only after
+// many minutes over TCP.
 func (s *syslogSink) Follow(ctx context.Context) {
 	host, _, err := net.SplitHostPort(s.address)
 	_, parseErr := netip.ParseAddr(host)

@@ -93,6 +93,7 @@ const mailFacility = 2
 // returns the number of bytes in the lines before that error, as io.Writer requires.
 func (o Options) forEachLine(text []byte, f func(line) error) (n int, err error) {
 	for rawLine := range bytes.Lines(text) {
+		// Severity 6 is informational (RFC 5424, section 6.2.1). A prefix such as "<4>" overrides it.
 		l := line{severity: 6, program: defaultProgram, pid: fmt.Sprint(os.Getpid()), text: bytes.TrimSuffix(rawLine, []byte("\n"))}
 		if len(l.text) > 3 && l.text[0] == '<' && l.text[2] == '>' {
 			l.severity = int(l.text[1] - '0')

@@ -74,7 +74,8 @@ func (s *syslogSink) Write(p []byte) (int, error) {
 	})
 }
 
-// formatLine formats a line as a syslog message in s.buf.
+// formatLine formats a line as a syslog message in s.buf: in the traditional format for a Unix socket, and otherwise in
+// that of RFC 5424.
 func (s *syslogSink) formatLine(l line, now time.Time) {
 	if len(l.text) > maxLineLength {
 		l.text = l.text[:maxLineLength]

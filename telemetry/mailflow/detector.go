@@ -162,8 +162,8 @@ func (j *detector) isExplainedByHop(w *window, f *failedAttempt) bool {
 		return false
 	}
 	all := j.tracker.windowLocked(Scope{Kind: All}).samples
-	atHop := withoutSamples(all, func(s sample) bool { return s.isSuccess() || s.Failed.Destination != f.Destination })
-	return len(atHop) == 0 || !failsSeparately(w.scope, f, atHop)
+	hopFailures := withoutSamples(all, func(s sample) bool { return s.isSuccess() || s.Failed.Destination != f.Destination })
+	return len(hopFailures) == 0 || !failsSeparately(w.scope, f, hopFailures)
 }
 
 // failsSeparately reports whether f shows that an application, client or sender has a problem of its own amid an
@@ -172,9 +172,9 @@ func failsSeparately(scope Scope, f *failedAttempt, episode []sample) bool {
 	if !scope.Kind.isOrigin() {
 		return false
 	}
-	common := commonestFailure(episode).cause()
-	own := f.cause()
-	if own == common {
+	episodeCause := commonestFailure(episode).cause()
+	ownCause := f.cause()
+	if ownCause == episodeCause {
 		return false
 	}
 	sameProvider := false
@@ -182,10 +182,10 @@ func failsSeparately(scope Scope, f *failedAttempt, episode []sample) bool {
 	for _, s := range withoutSamples(episode, sample.isSuccess) {
 		cause := s.Failed.cause()
 		inScope := s.Failed.isIn(scope)
-		if (cause == common && inScope) || (cause == own && !inScope) {
+		if (cause == episodeCause && inScope) || (cause == ownCause && !inScope) {
 			return false
 		}
-		if cause == common {
+		if cause == episodeCause {
 			sameProvider = sameProvider || s.Failed.Provider == f.Provider
 			senders[s.Failed.Sender] = true
 		}
@@ -242,17 +242,17 @@ func (j *detector) findEpisode(samples []sample, isFailing func([]sample) bool) 
 	return nil
 }
 
-// sinceRecovery returns the samples from the first failure after the last recovery. That is a run of successes or,
-// if mail is rare, a single success on a path that was failing.
+// sinceRecovery returns the samples after the last recovery. A recovery is a run of recoveryRun successes, a success
+// that leaves the failures in the minority or, if mail is rare, a single success on a path that was failing.
 func (j *detector) sinceRecovery(samples []sample) []sample {
 	start := 0
-	run := 0
+	consecutiveSuccesses := 0
 	for i, s := range samples {
 		if !s.isSuccess() {
-			run = 0
+			consecutiveSuccesses = 0
 			continue
 		}
-		run++
+		consecutiveSuccesses++
 		next := j.Now
 		if i+1 < len(samples) {
 			next = samples[i+1].at()
@@ -260,7 +260,7 @@ func (j *detector) sinceRecovery(samples []sample) []sample {
 		wasFailing := func(old sample) bool { return !old.isSuccess() && old.Path == s.Path }
 		repaired := next.Sub(s.at()) >= recentPeriod && slices.ContainsFunc(samples[start:i], wasFailing)
 		outweighed := 2*countFailures(samples[start:i]) < i+1-start
-		if run >= recoveryRun || repaired || outweighed {
+		if consecutiveSuccesses >= recoveryRun || repaired || outweighed {
 			start = i + 1
 		}
 	}
@@ -321,7 +321,8 @@ func countDistinct[T comparable](samples []sample, attribute func(*failedAttempt
 	return len(values)
 }
 
-// findNewEpisode is findEpisode for a scope without an alert. It ignores the failures that are already explained.
+// findNewEpisode returns the samples of a period of failures that warrants a new incident in w, a scope without an
+// alert, or nil. It ignores the failures that are already reported or explained.
 func (j *detector) findNewEpisode(w *window) []sample {
 	samples := withoutSamples(j.currentSamples(w), func(s sample) bool {
 		return !s.isSuccess() && (s.Reported || j.isExplained(w, s.Failed))
@@ -386,28 +387,28 @@ func (j *detector) narrowScope(w *window, episode []sample) (best *window, bestE
 		return best, bestEpisode
 	}
 	successes := withoutSamples(w.samples, func(s sample) bool { return !s.isSuccess() })
-	fewest := len(successes)
+	fewestSuccesses := len(successes)
 	for _, kind := range kinds {
 		scope, _ := example.scope(kind)
-		other := j.tracker.windows[kind][scope]
+		candidate := j.tracker.windows[kind][scope]
 		covered := withoutSamples(failures, func(s sample) bool { return !s.Failed.isIn(scope) })
-		if other == nil || 100*len(covered) < coverPercent*len(failures) {
+		if candidate == nil || 100*len(covered) < coverPercent*len(failures) {
 			continue
 		}
 		missed := withoutSamples(failures, func(s sample) bool { return s.Failed.isIn(scope) || s.Failed.cause() != example.cause() })
 		if kind == Outside && len(missed) > 0 && !slices.ContainsFunc(successes, missed[0].precedes) {
 			continue // internal mail fails in the same way, and is merely rare
 		}
-		if (kind == Domain || kind == Provider) && best.scope.Kind.isOrigin() && failsOnlyForOrigin(other, best, failures) {
+		if (kind == Domain || kind == Provider) && best.scope.Kind.isOrigin() && failsOnlyForOrigin(candidate, best, failures) {
 			continue
 		}
-		shared := countShared(successes, other.samples)
+		sharedSuccesses := countShared(successes, candidate.samples)
 		// People know a domain better than its MX hosts.
-		better := shared < fewest || (kind == Domain && best.scope.Kind == Provider)
-		if found := j.findNewEpisode(other); found != nil && better {
-			best = other
+		better := sharedSuccesses < fewestSuccesses || (kind == Domain && best.scope.Kind == Provider)
+		if found := j.findNewEpisode(candidate); found != nil && better {
+			best = candidate
 			bestEpisode = found
-			fewest = shared
+			fewestSuccesses = sharedSuccesses
 		}
 	}
 	return best, bestEpisode
@@ -459,26 +460,27 @@ func (j *detector) addIncident(w *window, episode []sample) {
 	j.episodes = append(j.episodes, episode)
 }
 
-// compareWithRouter sets the fields of an incident in w that follow from the other mail of its router.
+// compareWithRouter sets incident.Isolated if other mail of its router has got through meanwhile, and
+// incident.Undecided if its scope is still a guess that further mail will soon confirm or correct.
 func (j *detector) compareWithRouter(incident *Incident, w *window, episode []sample) {
 	router := j.tracker.windows[Router][Scope{Kind: Router, Name: incident.Example.Router}]
 	if router == nil {
 		return
 	}
-	others := withoutSamples(router.samples, func(s sample) bool { return !s.isSuccess() || countShared([]sample{s}, w.samples) > 0 })
-	if len(others) == 0 {
+	otherSuccesses := withoutSamples(router.samples, func(s sample) bool { return !s.isSuccess() || countShared([]sample{s}, w.samples) > 0 })
+	if len(otherSuccesses) == 0 {
 		return
 	}
-	last := others[len(others)-1].at()
-	incident.Isolated = last.After(incident.Since)
+	lastSuccess := otherSuccesses[len(otherSuccesses)-1].at()
+	incident.Isolated = lastSuccess.After(incident.Since)
 	senders := countDistinct(episode, func(f *failedAttempt) string { return f.Sender })
 	domains := countDistinct(episode, func(f *failedAttempt) string { return f.Domain })
-	probed := slices.ContainsFunc(episode, func(s sample) bool { return !s.isSuccess() && s.Failed.AnySender })
-	if probed && domains > 1 && incident.Kind.isOrigin() {
+	refusesAnySender := slices.ContainsFunc(episode, func(s sample) bool { return !s.isSuccess() && s.Failed.AnySender })
+	if refusesAnySender && domains > 1 && incident.Kind.isOrigin() {
 		return
 	}
 	if !incident.Isolated || (senders == 1 && domains == 1) {
-		incident.Undecided = j.Now.Sub(incident.Since) < min(undecidedMessages*usualInterval(others), maxUndecidedPeriod)
+		incident.Undecided = j.Now.Sub(incident.Since) < min(undecidedMessages*usualInterval(otherSuccesses), maxUndecidedPeriod)
 	}
 }
 

@@ -24,10 +24,10 @@ func (j *detector) isCritical(w *window, failures []sample) bool {
 	case kind.isOrigin():
 		return hasSeveralSenders(failures)
 	}
-	// A relay may have only one sender. No mistake in a message makes several domains refuse it unseen.
-	unseen := !f.Inbound && f.Error != "content" && f.Error != "sender"
+	// A relay may have only one sender. No mistake in a message makes several domains refuse it before they see it.
+	independentOfMessage := !f.Inbound && f.Error != "content" && f.Error != "sender"
 	domains := countDistinct(failures, func(f *failedAttempt) string { return f.Domain })
-	return hasSeveralSenders(failures) || (unseen && domains >= minMessages && j.tracker.hasSucceededLocked(&f.Mail, Sender))
+	return hasSeveralSenders(failures) || (independentOfMessage && domains >= minMessages && j.tracker.hasSucceededLocked(&f.Mail, Sender))
 }
 
 // hasSeveralSenders reports whether the failures are more than those of one sender and a stray one.

@@ -64,7 +64,8 @@ func NewTracker() *Tracker {
 	return r
 }
 
-// Add records a result at the time now.
+// Add records a result at the time now, in the window of each of its scopes. It ignores an unknown domain that has
+// never accepted mail, since that is a typing error.
 func (r *Tracker) Add(result Result, now time.Time) {
 	s := newSample(&result, now)
 	r.mu.Lock()

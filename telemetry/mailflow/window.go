@@ -100,7 +100,8 @@ type window struct {
 	version, cleanVersion int64
 }
 
-// add inserts or updates a sample, unless it is outdated.
+// add inserts or updates a sample, unless it is outdated. A full window drops its oldest sample. version is the
+// Tracker's version after this change.
 func (w *window) add(s sample, version int64) {
 	w.hasSucceeded = w.hasSucceeded || s.isSuccess()
 	if i := slices.IndexFunc(w.samples, func(old sample) bool { return old.ID == s.ID }); i >= 0 {

@@ -43,6 +43,7 @@ func (ef eximFormat) eventLines(m *messageState, r state.Record) []logLine {
 	case *event.Accepted:
 		emit("<= %s", ef.arrivalFields(e))
 	case *event.Delivered:
+		// Exim marks the first recipient of a delivery with =>, and the others with ->.
 		flag := "=>"
 		for _, n := range e.Recipients {
 			emit("%s %s%s C=\"%s\"", flag, eximRecipient(m, n), eximDeliveryFields(&e.Attempt), strings.ReplaceAll(escapeText(e.Attempt.Reply.String()), `"`, `\"`))

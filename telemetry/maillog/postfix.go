@@ -206,6 +206,7 @@ func (postfixFormat) rejectionLines(message string, f logAttrs) []logLine {
 	case f["stage"] == "rates", f["stage"] == "login":
 		line = fmt.Sprintf("NOQUEUE: reject: MAIL from %s: %s <%s>: Sender address rejected: %s%s", client, code, from, reason, details)
 	default:
+		// code[4:] is the enhanced status code, without the reply code.
 		return []logLine{{"postfix/cleanup", fmt.Sprintf("NOQUEUE: milter-reject: END-OF-MESSAGE from %s: %s%s", client, code[4:]+" "+reason, details)}}
 	}
 	return []logLine{{"postfix/smtpd", line}}

@@ -27,6 +27,7 @@ const maxSelectorBytes = 320
 
 // Validate returns an error if the selector is ambiguous or cannot match any session.
 func (s Selector) Validate() error {
+	// The concatenation equals one of the fields only if the others are empty.
 	value := s.Client + s.Login + s.NextHop
 	switch {
 	case value == "", value != s.Client && value != s.Login && value != s.NextHop:

@@ -75,7 +75,7 @@ type Session struct {
 	login    string
 	// serial is that of the newest capture when the connection was opened.
 	serial uint64
-	// checked is the list of captures for which numbers and awaitsLogin are valid.
+	// checked is the list of captures for which numberByRecording and awaitsLogin are valid.
 	checked *[]*recording
 	// numberByRecording holds the captures that select the session, each with the session's number or, before its first line, 0.
 	numberByRecording map[*recording]int
@@ -98,7 +98,8 @@ func (s *Session) Active() bool {
 	return s != nil && s.recorder.running.Load() != nil && s.isSelected()
 }
 
-// isSelected matches the session against the running captures, if they have changed.
+// isSelected reports whether the session's lines must be recorded: a capture selects it, or may still select it by its
+// login. It matches the session against the running captures again if they have changed.
 func (s *Session) isSelected() bool {
 	running := s.recorder.running.Load()
 	if running != nil && running != s.checked {
@@ -107,12 +108,13 @@ func (s *Session) isSelected() bool {
 		if s.numberByRecording == nil {
 			s.numberByRecording = map[*recording]int{}
 		}
-		maps.DeleteFunc(s.numberByRecording, func(x *recording, _ int) bool { return !slices.Contains(*running, x) })
-		for _, x := range *running {
-			if s.numberByRecording[x] == 0 && x.matches(&s.peer, s.login) {
-				s.numberByRecording[x] = 0
+		maps.DeleteFunc(s.numberByRecording, func(capture *recording, _ int) bool { return !slices.Contains(*running, capture) })
+		for _, capture := range *running {
+			// The key's presence selects the session, whose number is 0 until its first line.
+			if s.numberByRecording[capture] == 0 && capture.matches(&s.peer, s.login) {
+				s.numberByRecording[capture] = 0
 			}
-			if x.Login != "" && s.login == "" && !s.peer.isNextHop() {
+			if capture.Login != "" && s.login == "" && !s.peer.isNextHop() {
 				s.awaitsLogin = true
 			}
 		}

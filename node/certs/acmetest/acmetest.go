@@ -52,13 +52,14 @@ func StartWith(t *testing.T, dns string) *CA {
 	if err != nil {
 		t.Fatal(err)
 	}
-	at := freePorts(t, 6)
+	// The ports are for the ACME directory, HTTP challenges, TLS challenges, DNS management, DNS and CA management.
+	ports := freePorts(t, 6)
 	c := &CA{
-		DirectoryURL: "https://" + loopbackAddress(at[0]) + "/dir", RootsFile: filepath.Join(dir, "ca.pem"), HTTPPort: at[1], TLSPort: at[2],
-		dnsManagementURL: "http://" + loopbackAddress(at[3]),
+		DirectoryURL: "https://" + loopbackAddress(ports[0]) + "/dir", RootsFile: filepath.Join(dir, "ca.pem"), HTTPPort: ports[1], TLSPort: ports[2],
+		dnsManagementURL: "http://" + loopbackAddress(ports[3]),
 	}
 	text, err := json.Marshal(map[string]any{"pebble": map[string]any{
-		"listenAddress": loopbackAddress(at[0]), "managementListenAddress": loopbackAddress(at[5]), "httpPort": c.HTTPPort, "tlsPort": c.TLSPort,
+		"listenAddress": loopbackAddress(ports[0]), "managementListenAddress": loopbackAddress(ports[5]), "httpPort": c.HTTPPort, "tlsPort": c.TLSPort,
 		"certificate": filepath.Join(dir, "pebble.pem"), "privateKey": filepath.Join(dir, "pebble.key"),
 	}})
 	if err == nil {
@@ -68,12 +69,12 @@ func StartWith(t *testing.T, dns string) *CA {
 		t.Fatal(err)
 	}
 	if dns == "" {
-		dns = loopbackAddress(at[4])
-		startProgram(t, helper, "-dns01", dns, "-management", loopbackAddress(at[3]), "-defaultIPv6", "", "-http01", "", "-https01", "", "-tlsalpn01", "")
-		awaitListener(t, loopbackAddress(at[3]))
+		dns = loopbackAddress(ports[4])
+		startProgram(t, helper, "-dns01", dns, "-management", loopbackAddress(ports[3]), "-defaultIPv6", "", "-http01", "", "-https01", "", "-tlsalpn01", "")
+		awaitListener(t, loopbackAddress(ports[3]))
 	}
 	startProgram(t, program, "-config", filepath.Join(dir, "pebble.json"), "-dnsserver", dns)
-	awaitListener(t, loopbackAddress(at[0]))
+	awaitListener(t, loopbackAddress(ports[0]))
 	return c
 }
 
