@@ -128,21 +128,36 @@ func (s *Status) commonRejection() (reason string) {
 	return reason
 }
 
-// downNodesClause returns a clause such as ": n1 is down", or "" if no node is.
+// downNodesClause returns a clause such as ": n1 is down", or "" if no node is. A refused node may well be running, so
+// it is named as too old instead.
 func (s *Status) downNodesClause() string {
-	var down []string
+	var down, tooOld, clauses []string
 	for _, n := range s.Nodes {
-		if !n.Alive {
+		switch {
+		case n.Refusal != "":
+			tooOld = append(tooOld, n.Name)
+		case !n.Alive:
 			down = append(down, n.Name)
 		}
 	}
-	switch len(down) {
-	case 0:
-		return ""
-	case 1:
-		return ": " + down[0] + " is down"
+	if len(down) > 0 {
+		clauses = append(clauses, describeNodes(down, "down"))
 	}
-	return ": " + JoinNames(down) + " are down"
+	if len(tooOld) > 0 {
+		clauses = append(clauses, describeNodes(tooOld, "too old for this version"))
+	}
+	if len(clauses) == 0 {
+		return ""
+	}
+	return ": " + strings.Join(clauses, ", and ")
+}
+
+// describeNodes returns a clause that says that the named nodes are in a state.
+func describeNodes(names []string, state string) string {
+	if len(names) == 1 {
+		return names[0] + " is " + state
+	}
+	return JoinNames(names) + " are " + state
 }
 
 // JoinNames joins names as "a, b and c".

@@ -52,7 +52,8 @@ func hasUTF8Line(raw []byte) bool {
 	return false
 }
 
-var errUndecoded = errors.New("the file is in UTF-16 without a byte-order mark, is damaged, or mixes encodings: save the file as UTF-8")
+var errUndecoded = errors.New("the file is in UTF-16 without a byte-order mark, is damaged, or mixes encodings: " +
+	"save the file as UTF-8, and retype any lines that were appended in another encoding")
 
 // CheckDecoded returns an error if a result of Decode still starts as UTF-16 does: with a byte-order mark, or with a
 // NUL in every other byte.

@@ -130,6 +130,9 @@ func printStatus(s cli.Streams, status *api.Status) error {
 	if slices.ContainsFunc(status.Nodes, func(n api.Node) bool { return len(n.StoppedShards) > 0 }) {
 		advice = "some replicas have stopped. Start any node that is down, with its old data; if the shards still have no leader, see \"Disaster recovery\" in docs/backup.md"
 	}
+	if slices.ContainsFunc(status.Nodes, func(n api.Node) bool { return n.Refusal != "" }) {
+		advice = "this node refuses members that are too old. Start it with its previous version again, or see \"Upgrade with all nodes stopped\" in docs/upgrading.md"
+	}
 	return fmt.Errorf("%w: this node sees no leader for any shard, so %s; %s", api.ErrNoQuorum, describeNoQuorum(status), advice)
 }
 
