@@ -29,17 +29,11 @@ type clientKey struct {
 	Listener string // listener with its own limit, or "" for the shared limit
 }
 
-// certificateName verifies the client certificate against roots and returns its first DNS name, email address or
-// common name, in lowercase. It returns "" if there is no valid certificate.
-func certificateName(s *tls.ConnectionState, roots *x509.CertPool, now time.Time) string {
-	name, _ := verifyClientCertificate(s, roots, now, false)
-	return name
-}
-
 // errCertificatePurpose means that a client certificate is valid, but only for a server.
 var errCertificatePurpose = errors.New("the certificate has the purpose serverAuth but not clientAuth")
 
-// verifyClientCertificate is like certificateName, but also returns why a presented certificate is invalid. With
+// verifyClientCertificate verifies the client certificate against roots and returns its first DNS name, email address or
+// common name, in lowercase. It returns "" if there is no valid certificate, and an error if one was presented. With
 // allowServerAuth, a server's certificate is valid for a client too.
 func verifyClientCertificate(s *tls.ConnectionState, roots *x509.CertPool, now time.Time, allowServerAuth bool) (string, error) {
 	if s == nil || roots == nil || len(s.PeerCertificates) == 0 {

@@ -39,9 +39,9 @@ func TestNodeWithoutQuorumReportsItEverywhere(t *testing.T) {
 		status, _ := fetchEndpoint(t, n, "/caughtupz")
 		return status == http.StatusOK
 	})
-	var done struct{ Count int }
-	if out := must(t, "cluster", "drain", "n3", "--force", "--json", "--config", n.Config); json.Unmarshal([]byte(out), &done) != nil || done.Count != 1 {
-		t.Errorf("cluster drain --json printed %q, want a JSON object with the count 1", out)
+	var done struct{ Changed int }
+	if out := must(t, "cluster", "drain", "n3", "--force", "--json", "--config", n.Config); json.Unmarshal([]byte(out), &done) != nil || done.Changed != 1 {
+		t.Errorf("cluster drain --json printed %q, want a JSON object that reports one change", out)
 	}
 	c.Nodes[1].Kill()
 	waitFor(t, "/readyz to report the lost quorum", func(context.Context) bool {
