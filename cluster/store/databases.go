@@ -1,6 +1,7 @@
 package store
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"runtime"
@@ -72,6 +73,8 @@ func (s *Store) openDatabase(name string, o *pebble.Options, manifest uint16, wa
 		return nil, fmt.Errorf("cannot open the %s database: %w", name, err)
 	}
 	o.FS = filesystem.WatchManifests(o.FS, func(l filesystem.ManifestLength) { m.Raise(l.Number, uint64(l.Bytes)) })
+	scheduler := compaction.NewScheduler()
+	o.Experimental.CompactionScheduler = scheduler
 	db, err := s.openUnlessFlushFails(dir, o)
 	if errors.Is(err, syscall.EAGAIN) { // the directory is locked
 		return nil, inUseError(s.o.Dir)
@@ -79,7 +82,16 @@ func (s *Store) openDatabase(name string, o *pebble.Options, manifest uint16, wa
 	if err != nil {
 		return nil, fmt.Errorf("cannot open the %s database in %s: %w", name, dir, s.withDamagedPath(name, err))
 	}
+	if s.schedulers == nil {
+		s.schedulers = map[*pebble.DB]*compaction.Scheduler{}
+	}
+	s.schedulers[db] = scheduler
 	return db, nil
+}
+
+// compact compacts a range of keys in one of the store's databases.
+func (s *Store) compact(ctx context.Context, db *pebble.DB, keys pebble.KeyRange) error {
+	return s.schedulers[db].Compact(ctx, db, keys)
 }
 
 // ErrNoFlush means that opening the store was abandoned because a flush failed. The directory stays locked
@@ -110,7 +122,6 @@ func (s *Store) openUnlessFlushFails(dir string, o *pebble.Options) (*pebble.DB,
 	}
 	go func() {
 		o.FileCache = pebble.NewFileCache(runtime.GOMAXPROCS(0), pebble.FileCacheSize(o.MaxOpenFiles))
-		o.Experimental.CompactionScheduler = compaction.NewScheduler()
 		db, err := pebble.Open(dir, o)
 		opened.Store(true)
 		if errors.Is(err, syscall.ENOSPC) {

@@ -155,7 +155,7 @@ func (s *Store) purge(ctx context.Context, db *pebble.DB, ranges []pebble.KeyRan
 			continue
 		}
 		clean = false
-		if err := db.Compact(ctx, keys.Start, keys.End, false); err != nil {
+		if err := s.compact(ctx, db, keys); err != nil {
 			return false, err
 		}
 	}

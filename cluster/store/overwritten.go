@@ -52,7 +52,7 @@ func (s *Store) compactOverwritten(ctx context.Context) error {
 		return err
 	}
 	for _, keys := range pending {
-		if err := s.state.Compact(ctx, keys.Start, keys.End, false); err != nil {
+		if err := s.compact(ctx, s.state, keys); err != nil {
 			return err
 		}
 	}

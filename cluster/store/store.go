@@ -15,6 +15,7 @@ import (
 	"quorumta/cluster/store/filesystem"
 	"quorumta/cluster/store/raftlog"
 	"quorumta/cluster/store/statedb"
+	"quorumta/internal/compaction"
 )
 
 var (
@@ -67,8 +68,9 @@ type Store struct {
 	cache          *pebble.Cache
 	log            *pebble.DB
 	state          *pebble.DB
-	logWatermarks  *raftlog.MarkFile // high-water marks of the logs
-	fileWatermarks *raftlog.MarkFile // high-water marks of the MANIFEST and WAL files
+	schedulers     map[*pebble.DB]*compaction.Scheduler // of log and state; not changed after Open
+	logWatermarks  *raftlog.MarkFile                    // high-water marks of the logs
+	fileWatermarks *raftlog.MarkFile                    // high-water marks of the MANIFEST and WAL files
 
 	// These fields record that the store has failed.
 	failure      atomic.Pointer[error] // why the store is dead; nil until then

@@ -25,6 +25,8 @@ type Scheduler struct {
 	running  int
 	granting bool // the goroutine of granter is running
 	closed   bool
+	// canceling counts the calls of Compact that are being canceled. While there are any, there is no concurrency limit.
+	canceling int
 }
 
 var _ pebble.CompactionScheduler = (*Scheduler)(nil)
@@ -81,7 +83,7 @@ func (*Scheduler) CumulativeStats(pebble.CompactionGrantHandleStats) {}
 
 // reserveLocked counts another running compaction, if the database allows one.
 func (s *Scheduler) reserveLocked() bool {
-	if s.closed || s.running >= s.db.GetAllowedWithoutPermission() {
+	if s.closed || (s.canceling == 0 && s.running >= s.db.GetAllowedWithoutPermission()) {
 		return false
 	}
 	s.running++
