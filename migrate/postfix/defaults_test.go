@@ -36,7 +36,8 @@ func TestDefaultsAgreeWithPostconf(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if file != "defaults.go" && file != "server.go" && !strings.HasSuffix(file, "_test.go") {
+		// instance.go is no converter: it gets its values from the installed postconf.
+		if !slices.Contains([]string{"defaults.go", "server.go", "instance.go"}, file) && !strings.HasSuffix(file, "_test.go") {
 			for _, m := range regexp.MustCompile(`"(\w+_\w+)"`).FindAllStringSubmatch(string(text), -1) {
 				read[m[1]] = read[m[1]] || installed[m[1]] != ""
 			}
