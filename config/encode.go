@@ -15,7 +15,7 @@ import (
 
 // encodePart converts a mapping to a Part.
 func encodePart(keys *schema.Schema, d *strict.Decoder, n *yaml.Node) (Part, error) {
-	shared, err := memo.CacheOf[memo.Digest, Part](d.Memo).Get(sha256.Sum256(appendTree(nil, n)), func() (*Part, error) { return marshalPart(keys, n) })
+	shared, err := memo.CacheOf[memo.Digest, Part](d.Memo).GetLarge(sha256.Sum256(appendTree(nil, n)), func() (*Part, error) { return marshalPart(keys, n) })
 	if err != nil {
 		return Part{}, err
 	}

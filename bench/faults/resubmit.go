@@ -116,7 +116,8 @@ const resubmitRecipient = "again@sink.example"
 
 // submit sends a message, waits up to wait for the final reply, and returns the queue ID in it.
 func (r *round) submit(ctx context.Context, node, id, text string, wait time.Duration) (queueID string, err error) {
-	mail, rcpt := "MAIL FROM:<again@bench.example>", "RCPT TO:<"+resubmitRecipient+">"
+	mail := "MAIL FROM:<again@bench.example>"
+	rcpt := "RCPT TO:<" + resubmitRecipient + ">"
 	if r.o.Mixed {
 		mailParameters, rcptParameters := load.DSNParameters(id)
 		mail += " " + mailParameters

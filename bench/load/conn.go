@@ -108,8 +108,10 @@ func DSNParameters(id string) (mail, rcpt string) {
 // sendEnvelope sends MAIL, RCPT and DATA, pipelined if possible (RFC 2920). It returns the reply to DATA, or
 // the earlier refusal that caused DATA to fail.
 func (c *conn) sendEnvelope(o *Options, m message) result {
-	from, to := o.From, m.to
-	mailEnd, rcptEnd := ">", ">"
+	from := o.From
+	to := m.to
+	mailEnd := ">"
+	rcptEnd := ">"
 	if o.DSN {
 		mail, rcpt := DSNParameters(m.id)
 		mailEnd += " " + mail

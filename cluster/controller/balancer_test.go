@@ -196,9 +196,11 @@ func TestPlannedTransferStartsCooldown(t *testing.T) {
 		}
 		s.change(func() { s.groups[2].IsLeader = true }) // a failover brings it back during its cooldown
 		advance(20 * time.Second)
+		s.mu.Lock() // orders this read before the next transfer
 		if len(s.moved) > 1 {
 			t.Errorf("moved %v within the cooldown, want only the first transfer", s.moved)
 		}
+		s.mu.Unlock()
 		advance(30 * time.Second)
 		if want := []string{"2 n3/i", "1 n2/i", "2 n3/i"}; !slices.Equal(s.moved, want) {
 			t.Errorf("after a minute moved %v, want %v", s.moved, want)

@@ -21,7 +21,7 @@ type document struct {
 
 // parseYAML parses the text of a file. The caller may modify the result.
 func parseYAML(store *memo.Store, text []byte) (document, error) {
-	shared, err := memo.CacheOf[memo.Digest, document](store).Get(sha256.Sum256(text), func() (*document, error) { return decodeYAML(text) })
+	shared, err := memo.CacheOf[memo.Digest, document](store).GetLarge(sha256.Sum256(text), func() (*document, error) { return decodeYAML(text) })
 	if err != nil {
 		return document{}, err
 	}

@@ -8,6 +8,7 @@ package memo
 
 import (
 	"runtime"
+	"strconv"
 	"sync"
 	"time"
 	"weak"
@@ -24,6 +25,8 @@ type Cache[K comparable, V any] struct {
 	entries map[K]*entry[V]
 	// newestBySeries holds the entry that was computed last in each series, while its value is kept alive.
 	newestBySeries map[string]*entry[V]
+	// largeValues counts the values that GetLarge has computed.
+	largeValues int
 }
 
 // entry is the state of one key. Cache.mu guards the fields other than computing.
@@ -46,6 +49,25 @@ func (c *Cache[K, V]) Get(key K, compute func() (*V, error)) (*V, error) {
 // GetInSlot is like Get for large values that supersede each other, such as the versions of a file. series names such a
 // sequence of values, or is "" for none. The cache keeps only the newest value of a series alive.
 func (c *Cache[K, V]) GetInSlot(series string, key K, compute func() (*V, error)) (*V, error) {
+	return c.get(key, compute, func() string { return series })
+}
+
+// maxLargeValues is the number of values from GetLarge that a cache keeps alive.
+const maxLargeValues = 8
+
+// GetLarge is like Get for large values that belong to no known series. The cache keeps only the newest few alive, so
+// that rapid changes do not accumulate them.
+func (c *Cache[K, V]) GetLarge(key K, compute func() (*V, error)) (*V, error) {
+	return c.get(key, compute, func() string {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.largeValues++
+		return strconv.Itoa(c.largeValues % maxLargeValues)
+	})
+}
+
+// get returns the value for a key. If it has to compute one, it stores that in the series that chooseSeries returns.
+func (c *Cache[K, V]) get(key K, compute func() (*V, error), chooseSeries func() string) (*V, error) {
 	if c == nil {
 		return compute()
 	}
@@ -60,7 +82,7 @@ func (c *Cache[K, V]) GetInSlot(series string, key K, compute func() (*V, error)
 	if err != nil {
 		return nil, err
 	}
-	c.store(series, e, v)
+	c.store(chooseSeries(), e, v)
 	// Delete the entry once the value has been garbage collected.
 	runtime.AddCleanup(v, c.remove, key)
 	return v, nil
