@@ -28,6 +28,7 @@ var bounded = []string{
 	"admin/api.codec.Marshal",                // pooled buffers, which the test's own profiles enlarge
 	"queue/content.(*Digests).cacheChecksum", // a cache of recent content
 	"queue/event",                            // the feed's recent events
+	"queue/codec.",                           // their strings
 	"queue/feed.",
 	"queue/state/rowcache.",                             // a cache of recent rows
 	"telemetry/mailflow.(*window).",                     // the latest results
