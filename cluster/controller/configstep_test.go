@@ -30,7 +30,7 @@ func TestNextChoosesOneSafeStep(t *testing.T) {
 		{"the leader hands over before it goes", "a b c", "b c", "", "", "a", ConfigStep{StepTransfer, "b"}},
 		{"to one that has the log", "a b c", "b c", "", "b", "a", ConfigStep{StepTransfer, "c"}},
 		{"the others go before the leader", "a b c d", "c d", "", "", "a", ConfigStep{StepRemove, "b"}},
-		{"one that has lost its data begins anew", "a b lost", "a b lost", "lost", "", "a", ConfigStep{StepRemove, "lost"}},
+		{"a member that has lost its data starts again", "a b lost", "a b lost", "lost", "", "a", ConfigStep{StepRemove, "lost"}},
 		{"where the others are a majority", "a b lost", "a b lost", "b lost", "", "a", ConfigStep{}},
 		{"and not before it has deleted what it had", "a b", "a b lost", "lost", "", "a", ConfigStep{}},
 		{"two become one", "a b", "b", "", "", "b", ConfigStep{StepRemove, "a"}},
