@@ -33,6 +33,7 @@ type File struct {
 	Listeners      []value.Listener       `yaml:"listeners" scope:"node" apply:"reload" doc:"SMTP listeners. A node without listeners only stores and delivers mail. See [Listeners](configuration.md#listeners)"`
 	Logins         []value.Login          `yaml:"logins" apply:"reload" doc:"Authentication backends for SMTP AUTH. Each has exactly one of ~password~, ~dovecot~, ~ldap~, ~saslauthd~, ~command~ and ~certificate~. See [SMTP authentication](security.md#smtp-authentication)"`
 	Limits         value.Limits           `yaml:"limits" apply:"reload"`
+	Applications   []value.Application    `yaml:"applications" apply:"reload" preview:"evaluated" doc:"Applications that may relay, each with its clients, senders, limits, router and team. See [Applications](applications.md)"`
 	Filters        []value.Filter         `yaml:"filters" apply:"reload" preview:"evaluated" doc:"Content filters, such as spam and virus scanners. Each has exactly one of ~rspamd~, ~spamd~, ~clamd~ and ~milter~. See [Filtering](filtering.md)"`
 	Policy         Policy                 `yaml:"policy" apply:"reload"`
 	Rates          []value.Rate           `yaml:"rates" apply:"reload" preview:"evaluated" doc:"Rate limits for inbound mail, enforced across the cluster. See [Rate limits](policy.md#rate-limits)"`
