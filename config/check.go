@@ -61,6 +61,7 @@ func (c *checker) checkAll() {
 	c.checkCertificates()
 	c.checkAPI()
 	c.checkClientCAs()
+	c.checkApplications()
 	c.checkFilters()
 	c.checkPolicy()
 	c.checkRates()

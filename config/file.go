@@ -8,6 +8,7 @@ import (
 	"quorumta/config/strict"
 	"quorumta/config/value"
 	"quorumta/policy"
+	"quorumta/policy/applications"
 	"quorumta/policy/providers"
 )
 
@@ -71,6 +72,8 @@ type File struct {
 	path string
 	sources
 	env *policy.Env
+	// applicationSet is the result of ApplicationSet.
+	applicationSet *applications.Set
 	// setsFreeDisk is false if keep.free_disk has its default.
 	setsFreeDisk bool
 	// defaultedKeys is the result of DefaultedKeys.

@@ -70,6 +70,9 @@ func (c *checker) buildPolicyEnv() {
 			names.Rates = append(names.Rates, r.Name)
 		}
 	}
+	for i := range c.file.Applications {
+		names.Applications = append(names.Applications, c.file.Applications[i].Name)
+	}
 	env, err := policy.New(names)
 	if err != nil {
 		c.errorAt("nets", err.Error(), "")

@@ -220,7 +220,7 @@ func smtpLimits(f *config.File) smtp.Limits {
 
 // compilePolicy compiles the policy stages, priorities, rewrites and return paths of f.
 func compilePolicy(f *config.File) (smtp.Policy, error) {
-	p := smtp.Policy{Env: f.Env(), TrustedTraceNetwork: trustedNetwork(f)}
+	p := smtp.Policy{Env: f.Env(), Applications: f.ApplicationSet(), TrustedTraceNetwork: trustedNetwork(f)}
 	var err error
 	p.ReturnPaths, err = compile.ReturnPaths(f)
 	if err != nil {

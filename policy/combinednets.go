@@ -26,16 +26,22 @@ func (e *Env) combineNets(items []string) (parts combinedNetSet) {
 	return parts
 }
 
-// Contains implements NetSet. A part that has not been loaded yet may be an exception, so it ends the search.
+// Contains implements NetSet.
 func (parts combinedNetSet) Contains(addr netip.Addr) bool {
+	_, ok := parts.Match(addr)
+	return ok
+}
+
+// Match implements NetSet. A part that has not been loaded yet may be an exception, so it ends the search.
+func (parts combinedNetSet) Match(addr netip.Addr) (bits int, ok bool) {
 	for _, part := range parts {
 		set := part.set.value.Load()
 		if set == nil {
-			return false
+			return 0, false
 		}
-		if (*set).Contains(addr) {
-			return !part.excluded
+		if bits, ok := (*set).Match(addr); ok {
+			return bits, !part.excluded
 		}
 	}
-	return false
+	return 0, false
 }

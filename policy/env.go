@@ -40,6 +40,8 @@ type Env struct {
 	hostname string
 	// hostnames is the list of all nodes' host names.
 	hostnames binding[NameSet]
+	// applications is the list of the declared applications.
+	applications binding[NameSet]
 	// lookupType is the CEL type of lookups.NAME.
 	lookupType *cel.Type
 	// The scopes of Condition, MessageCondition, ReportCondition and SiteCondition, and of AddressCondition
@@ -196,7 +198,10 @@ func (e *Env) declareNames(n Names, netType, listType *cel.Type) (options []cel.
 		}
 	}
 	e.BindHostnames(nil)
+	var declared NameSet = newStaticNameSet(n.Applications)
+	e.applications.value.Store(&declared)
 	options = append(options,
+		e.declareSet("applications", listType, &listValue{opaqueValue{"applications", listType}, &e.applications}),
 		e.declareSet("hostnames", listType, &listValue{opaqueValue{"hostnames", listType}, &e.hostnames}),
 		cel.Constant("hostname", cel.StringType, types.String(n.Hostname)), cel.Constant("zone", cel.StringType, types.String(n.Zone)))
 	return options, names, errors.Join(errs...)
@@ -210,7 +215,7 @@ func (e *Env) newScope(base *cel.Env, names []string, variables []variable) (sco
 		options = append(options, cel.Variable(v.name, v.typ))
 		s.names = append(s.names, v.name)
 	}
-	s.names = append(s.names, "hostname", "hostnames", "zone")
+	s.names = append(s.names, "applications", "hostname", "hostnames", "zone")
 	var err error
 	s.env, err = base.Extend(options...)
 	if err != nil {
@@ -227,6 +232,19 @@ func (e *Env) InNetwork(addr netip.Addr, net string) bool {
 	}
 	set := b.value.Load()
 	return set != nil && (*set).Contains(addr)
+}
+
+// MatchNetwork is like InNetwork, and also returns the prefix length of the network that contains addr.
+func (e *Env) MatchNetwork(addr netip.Addr, net string) (bits int, ok bool) {
+	b := e.nets[net]
+	if b == nil {
+		return 0, false
+	}
+	set := b.value.Load()
+	if set == nil {
+		return 0, false
+	}
+	return (*set).Match(addr)
 }
 
 // InList reports whether text is in the named list. It returns false if the name is not bound.

@@ -215,6 +215,8 @@ func (e *Env) compileFastIn(member, container ast.Expr) fastBool {
 		list = e.lists[name]
 	case "hostnames":
 		list = &e.hostnames
+	case "applications":
+		list = &e.applications
 	}
 	if list != nil {
 		return func(f *Input) (bool, bool) {

@@ -40,6 +40,9 @@ type Input struct {
 	// rule has named it, so that later rules cannot.
 	Application         mail.Application
 	ApplicationAssigned bool
+	// EntryRule is set if the client has been identified as a declared application, which no rule can rename. It is the rule
+	// name under which the entry accepts the recipients that no rule decides on.
+	EntryRule string
 	Fields
 }
 
@@ -207,6 +210,13 @@ func (f *Input) AssignApplication(name string) bool {
 	f.Application = mail.NamedApplication(name)
 	f.ApplicationAssigned = true
 	return true
+}
+
+// IdentifyAs records that the client is the declared application with the given name. rule is as for EntryRule.
+func (f *Input) IdentifyAs(name, rule string) {
+	f.Application = mail.NamedApplication(name)
+	f.ApplicationAssigned = true
+	f.EntryRule = rule
 }
 
 // application returns the application that the message belongs to so far.

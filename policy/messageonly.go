@@ -11,7 +11,7 @@ import (
 )
 
 // configuredRoots lists the identifiers under which declareNames makes the configuration available.
-var configuredRoots = []string{"env", "lookups", "lists", "nets", "hostname", "hostnames", "zone"}
+var configuredRoots = []string{"env", "lookups", "lists", "nets", "applications", "hostname", "hostnames", "zone"}
 
 // NonMessageVariableError reports that an expression uses something other than the message.
 type NonMessageVariableError struct{ Name string }

@@ -20,6 +20,8 @@ type Names struct {
 	Lookups []string
 	// Filters and Rates list the valid names for filters.NAME and rates.NAME.
 	Filters, Rates []string
+	// Applications lists the names of the declared applications, for the list applications.
+	Applications []string
 	// Hostname is the relay's own name, for the constant hostname.
 	Hostname string
 	// Zone is this node's zone or "", for the constant zone.
@@ -50,7 +52,11 @@ type SkippingTable interface {
 }
 
 // NetSet implements nets.NAME. It must be safe for concurrent use.
-type NetSet interface{ Contains(netip.Addr) bool }
+type NetSet interface {
+	Contains(netip.Addr) bool
+	// Match is like Contains, and also returns the prefix length of the network that contains the address.
+	Match(netip.Addr) (bits int, ok bool)
+}
 
 // NameSet implements lists.NAME. It must be safe for concurrent use, and must normalize case and spelling
 // itself.

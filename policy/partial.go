@@ -27,7 +27,7 @@ type PartialEvaluator struct {
 }
 
 // configuredNames are the first parts of the names whose values do not depend on the mail.
-var configuredNames = []string{"nets", "lists", "lookups", "env", "hostname", "hostnames", "zone"}
+var configuredNames = []string{"nets", "lists", "lookups", "env", "applications", "hostname", "hostnames", "zone"}
 
 // EvalCondition reports whether a condition can be true, and whether it can be false.
 func (p PartialEvaluator) EvalCondition(expr string) (canBeTrue, canBeFalse bool) {

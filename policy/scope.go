@@ -241,7 +241,7 @@ func (w *nameChecker) diagnostic(at ast.Expr, message string) diagnostic {
 }
 
 // globalGroups lists the groups that the configuration and rules define, which are available in every context.
-var globalGroups = []string{"nets", "lists", "lookups", "env", "hostname", "hostnames", "zone", "vars", "rates"}
+var globalGroups = []string{"nets", "lists", "lookups", "env", "applications", "hostname", "hostnames", "zone", "vars", "rates"}
 
 // isUnavailable reports whether name is outside the groups that the expression may use.
 func (w *nameChecker) isUnavailable(name string) bool {

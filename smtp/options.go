@@ -19,6 +19,7 @@ import (
 
 	"quorumta/mail"
 	"quorumta/policy"
+	"quorumta/policy/applications"
 	"quorumta/policy/filter"
 	"quorumta/policy/rewrite"
 	"quorumta/queue"
@@ -109,6 +110,8 @@ type Options struct {
 type Policy struct {
 	// Env defines the networks that Listener.Proxy and TrustedTraceNetwork refer to.
 	Env *policy.Env
+	// Applications holds the declared applications. It may be nil.
+	Applications *applications.Set
 	// Connect runs before each client is greeted. If it is nil, every client is greeted.
 	Connect Stage
 	// Rcpt runs for each recipient and must accept it explicitly. If it is nil, recipients are rejected.
@@ -176,6 +179,8 @@ type Listener struct {
 	// Address is host:port, or any other form that Options.Listen supports. An empty host means all interfaces
 	// and port 0 any free port. A client on a Unix socket is authenticated as its system account.
 	Address string
+	// IsAPI marks the listener of the HTTP API, whose logins are the names of API keys.
+	IsAPI bool
 	// TLS defaults to TLSOff.
 	TLS TLSMode
 	// TLSConfig defaults to Options.TLS. If its ClientAuth requests client certificates, they are verified

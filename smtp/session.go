@@ -14,6 +14,7 @@ import (
 	"quorumta/mail"
 	"quorumta/mail/submission"
 	"quorumta/policy"
+	"quorumta/policy/applications"
 	"quorumta/policy/filter"
 	"quorumta/policy/rewrite"
 	"quorumta/queue/event"
@@ -87,8 +88,10 @@ type transaction struct {
 	filters filter.Chain
 	mail    *filter.Mail
 	found   []string
-	// application is the first name that a rule assigned, or "". namedLate is set if recipients had been accepted
-	// by then.
+	// identified is the declared application that the client belongs to, or nil.
+	identified *applications.Entry
+	// application is the name of identified, or else the first name that a rule assigned, or "". namedLate is set if
+	// recipients had been accepted by then.
 	application string
 	namedLate   bool
 	// archives lists the recipients of a journal report, possibly with duplicates.
@@ -159,6 +162,9 @@ func (s *session) beginTransaction(from string, opts *gosmtp.MailOptions, pendin
 		s.server.metrics.countRejection(s.conn.Context(), "unavailable")
 		return queueFailureReply(err)
 	}
+	p := s.endpoint.policy()
+	s.setLogin(s.conn.Login()) // the client may have authenticated since EHLO
+	identified := s.identify(p)
 	sender, err := mail.ParseAddress(s.qualifySender(from))
 	if err != nil || (!sender.IsNull() && sender.Domain == "") {
 		s.server.metrics.countRejection(s.conn.Context(), "syntax")
@@ -166,7 +172,6 @@ func (s *session) beginTransaction(from string, opts *gosmtp.MailOptions, pendin
 	}
 	sender, utf8 := encodeUndeclared(sender, opts.UTF8)
 	s.nameErr = nil
-	s.setLogin(s.conn.Login()) // the client may have authenticated since EHLO
 	s.client.Protocol = protocolName(s.extended, opts.UTF8, s.client.TLS != "", s.client.Login != "")
 	s.tx = &transaction{
 		envelope: mail.Envelope{
@@ -183,11 +188,15 @@ func (s *session) beginTransaction(from string, opts *gosmtp.MailOptions, pendin
 		originalSender: sender,
 		declaredSize:   opts.Size,
 		releaseAt:      s.conn.ExtraMailOptions().ReleaseAt,
-		policy:         s.endpoint.policy(),
+		policy:         p,
+		identified:     identified,
 		startedAt:      s.server.o.Now(),
 		pendingSpan:    pending,
 		actions:        rules.RecipientActions{List: s.state.policyActions()},
 		application:    rules.FirstApplication(s.state.effects),
+	}
+	if identified != nil {
+		s.tx.application = identified.Name
 	}
 	if s.conn.ExtraMailOptions().QueueOnly {
 		s.tx.rules = []string{event.QueueOnlyMarker}
@@ -358,7 +367,12 @@ func (s *session) policyVariables(rcpt mail.Address) *policy.Input {
 	f.RcptCommands = s.tx.recorded.rcptCommands
 	if api := s.state.app; api != nil {
 		f.Resubmitted = api.Resubmitted
-		f.Application = mail.NamedApplication(api.Name)
+	}
+	if key := s.apiKey(); key != "" {
+		f.Application = mail.NamedApplication(key)
+	}
+	if e := s.tx.identified; e != nil {
+		f.IdentifyAs(e.Name, e.RuleName())
 	}
 	f.AssignApplication(s.tx.application)
 	return f

@@ -43,7 +43,7 @@ var patternSyntax = strings.NewReplacer(`\`, "", "(?i)", "", "^", "", "$", "", "
 
 // NewClients returns the classifier for f, given its compiled policy stages.
 func NewClients(f *config.File, connect, rcpt, content []rules.Rule) *rules.Clients {
-	c := &rules.Clients{Connect: connect, Rcpt: rcpt, Content: content, Listeners: map[string]bool{}, Samples: VersionCurrent.samples(f)}
+	c := &rules.Clients{Connect: connect, Rcpt: rcpt, Content: content, Applications: f.ApplicationSet(), Listeners: map[string]bool{}, Samples: VersionCurrent.samples(f)}
 	for _, l := range f.Listeners {
 		if !l.IsUnixSocket() {
 			c.Listeners[l.Name] = l.OpenRelay

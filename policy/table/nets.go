@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -142,6 +143,22 @@ func (n *nets) find(a netip.Addr, limit int, skip func(string) bool) (first int,
 		}
 	}
 	return first, found
+}
+
+// longestMatch returns the prefix length of the most specific entry that contains a, which must not be IPv4-mapped.
+func (n *nets) longestMatch(a netip.Addr) (bits int, found bool) {
+	lengths := n.lengths6
+	if a.Is4() {
+		lengths = n.lengths4
+	}
+	var buf, scratch [32]byte
+	for _, length := range slices.Backward(lengths) {
+		p, _ := a.Prefix(int(length))
+		if _, ok := n.locate(appendNetworkKey(buf[:0], p), scratch[:0], nil); ok {
+			return int(length), true
+		}
+	}
+	return 0, false
 }
 
 // lookUp implements content.

@@ -249,6 +249,12 @@ func (rs rules) lookUp(q Query) (Result, bool) {
 // contains reports whether key is in the set. The first matching line decides, and one with ! excludes the
 // key, as in Postfix's lists.
 func (rs rules) contains(key string) bool {
+	r := rs.firstMatch(key)
+	return r != nil && !r.negated
+}
+
+// firstMatch returns the rule that decides whether a set contains key, or nil.
+func (rs rules) firstMatch(key string) *rule {
 	for i := 0; i < len(rs); {
 		r := &rs[i]
 		_, matches := r.match(key)
@@ -256,12 +262,12 @@ func (rs rules) contains(key string) bool {
 		case r.end > 0 && matches == r.negated:
 			i = r.end
 		case r.end == 0 && matches:
-			return !r.negated
+			return r
 		default:
 			i++
 		}
 	}
-	return false
+	return nil
 }
 
 // expandReplacement builds a value from its pieces and the submatches, applying mark to each submatch if it is

@@ -6,11 +6,13 @@ import (
 
 	"quorumta/mail"
 	"quorumta/policy"
+	"quorumta/policy/applications"
 )
 
 // Clients tells our own clients from the others. A client is ours if
 //
 //   - it has logged in,
+//   - it is a client of a declared application,
 //   - the policy lets it relay, to any domain or to a recipient that an unknown client cannot reach, or
 //   - a rule gives its application a name that an unknown client would not get for the same mail.
 //
@@ -19,6 +21,8 @@ import (
 // Clients is safe for concurrent use.
 type Clients struct {
 	Connect, Rcpt, Content []Rule
+	// Applications holds the declared applications. It may be nil.
+	Applications *applications.Set
 	// Listeners maps the name of each network listener to whether it is an open relay on purpose.
 	Listeners map[string]bool
 	// Samples are addresses that the rules mention. They stand in for senders and recipients that are not known.
@@ -55,7 +59,7 @@ var unknownClients = [][]netip.Addr{
 // IsOwn reports whether the client in input is ours, whatever mail it sends. input.Queries supplies the results of slow
 // lookups.
 func (c *Clients) IsOwn(input *policy.Input) bool {
-	if input.Login != "" {
+	if input.Login != "" || c.Applications.ByAddress(input.ClientIP) != nil {
 		return true
 	}
 	x := hypotheticalMail(input.ClientIP, input.Listener, input.Queries)
@@ -75,6 +79,9 @@ func (c *Clients) IsOwnMail(input *policy.Input) bool {
 // IsOwnAddress is like IsOwn for a client of which only the address is known. A listener that is open to everyone
 // counts only if all are.
 func (c *Clients) IsOwnAddress(addr netip.Addr) bool {
+	if c.Applications.ByAddress(addr) != nil {
+		return true
+	}
 	everywhere := len(c.Listeners) > 0
 	for listener := range c.Listeners {
 		x := hypotheticalMail(addr, listener, nil)
@@ -137,6 +144,7 @@ func fromUnknownClient(input policy.Input, addr netip.Addr) policy.Input {
 	input.Certificate = ""
 	input.Login = ""
 	input.Logins = nil
+	input.EntryRule = ""
 	return input
 }
 
@@ -153,10 +161,7 @@ type simulation struct {
 func (c *Clients) simulate(input policy.Input) simulation {
 	input.Queries = policy.NewOfflineCache(input.Queries)
 	input.AssumeClientName(unknownHost)
-	if input.ApplicationAssigned {
-		input.ApplicationAssigned = false
-		input.Application = mail.Application{}
-	}
+	c.resetApplication(&input)
 	o, err := decideHypothetically(c.Connect, &input)
 	if err != nil || (o.Verdict != "" && !o.accepts()) {
 		return simulation{}
@@ -170,6 +175,20 @@ func (c *Clients) simulate(input policy.Input) simulation {
 		s.application = input.Application.Name
 	}
 	return s
+}
+
+// resetApplication removes the name that a rule has assigned, and identifies the client if that has not been done.
+func (c *Clients) resetApplication(input *policy.Input) {
+	if input.EntryRule != "" {
+		return
+	}
+	if input.ApplicationAssigned {
+		input.ApplicationAssigned = false
+		input.Application = mail.Application{}
+	}
+	if e := c.Applications.Identify(applications.Client{Login: input.Login, Aliases: input.Logins, Addr: input.ClientIP}); e != nil {
+		input.IdentifyAs(e.Name, e.RuleName())
+	}
 }
 
 // decideHypothetically evaluates rules for mail that is not being sent, as if it had passed greylisting.

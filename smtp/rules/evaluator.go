@@ -86,6 +86,21 @@ func (e *evaluator) decide(input *policy.Input) (Outcome, error) {
 	return o, nil
 }
 
+// decideRcptStage is decide for the recipient rules. If none of them reaches a verdict, the entry of a declared
+// application accepts.
+func (e *evaluator) decideRcptStage(input *policy.Input) (Outcome, error) {
+	o, err := e.decide(input)
+	if err != nil || o.Verdict != "" || input.EntryRule == "" {
+		return o, err
+	}
+	accepted := policy.Decision{Rule: input.EntryRule, Verdict: policy.Accept}
+	if e.explain != nil {
+		e.explain(Step{Rule: accepted.Rule, Matched: true, Decision: accepted})
+	}
+	o.Decision = o.FinalDecision(accepted)
+	return o, nil
+}
+
 // skipsOnError reports whether the rule is skipped after err. A sender can make a message unparsable on
 // purpose, so that never skips a rule that may reject. A replay never skips for missing inputs.
 func (r *Rule) skipsOnError(err error) bool {

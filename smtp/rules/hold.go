@@ -12,7 +12,7 @@ import (
 // therefore applies only if the other rules permit that; otherwise their decision stands.
 func (e *evaluator) decideRecipient(input *policy.Input) (Outcome, error) {
 	before := *input
-	o, err := e.decide(input)
+	o, err := e.decideRcptStage(input)
 	if err != nil || o.Verdict != policy.Hold {
 		return o, err
 	}
@@ -59,14 +59,14 @@ func nameHold(o Outcome, rule string) policy.Decision {
 func (c *Clients) decidePermission(input *policy.Input) (Outcome, error) {
 	before := *input
 	first := evaluator{rules: c.Rcpt, hypothetical: true, skipsHolds: true}
-	o, err := first.decide(input)
+	o, err := first.decideRcptStage(input)
 	if o.accepts() || len(first.skipped) == 0 || c.keepsHeldEntries {
 		return o, err
 	}
 	unheld := before
 	unheld.SkipHoldEntries = true
 	second := evaluator{rules: c.Rcpt, hypothetical: true, skipsHolds: true}
-	broader, broaderErr := second.decide(&unheld)
+	broader, broaderErr := second.decideRcptStage(&unheld)
 	heldByEntry := slices.ContainsFunc(first.skipped, func(rule int) bool { return !slices.Contains(second.skipped, rule) })
 	switch {
 	case !heldByEntry: // the word HOLD means something else in these tables

@@ -1,0 +1,51 @@
+package applications
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"quorumta/mail"
+)
+
+// Entry is a declared application.
+type Entry struct {
+	Name string
+	// Networks and NamedNetworks hold its clients. The latter are entries of nets that are not a fixed list of networks.
+	Networks      []netip.Prefix
+	NamedNetworks []string
+	// Users lists its logins and system accounts.
+	Users []string
+	// Senders is nil if any sender is allowed.
+	Senders *Senders
+	// Messages and Recipients are its rate limits, or nil.
+	Messages, Recipients *Limit
+	// MaxMessageBytes is 0 if only the listener's limit applies.
+	MaxMessageBytes int64
+	// Router replaces the catch-all router, unless it is "".
+	Router string
+	// Sandbox is nil if its mail goes to the real recipients.
+	Sandbox *Sandbox
+}
+
+// RuleName returns the name under which the entry appears as a rule and as a rate limit. Name is the key of its counters.
+func (e *Entry) RuleName() string { return "application:" + e.Name }
+
+// Limit allows Max units per Window. A negative Max is unlimited.
+type Limit struct {
+	Max    int64
+	Window time.Duration
+}
+
+// Sandbox says where mail goes instead of to its recipients.
+type Sandbox struct {
+	// To is the null address if the mail is dropped.
+	To mail.Address
+	// Except lists the domains that receive their mail as usual, normalized with mail.Fold.
+	Except []string
+}
+
+// Exempts reports whether mail for a recipient is delivered as usual.
+func (s *Sandbox) Exempts(to mail.Address) bool {
+	return slices.Contains(s.Except, mail.Fold(to.Domain))
+}
