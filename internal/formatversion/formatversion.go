@@ -115,6 +115,8 @@ const (
 
 	// SafeDefaults is supported only by releases with the present defaults.
 	SafeDefaults = 14
+	// Volume allows Entry.Measured.
+	Volume = 14
 	// RecipientActions allows actions on single recipients and Returned.Late. Before it, event.Downgrade removes
 	// mail.Recipient.Copy, Accepted.Omitted, Delivered.OverridesRemoval, Edited.Removal, the reason for a release and
 	// the record of a dismissal.

@@ -34,6 +34,7 @@ func describeEntry(f *codec.Fields, e *Entry) {
 	f.Uint64(1, &e.Term)
 	codec.List(f, 2, &e.Groups, describeGroup)
 	f.Time(3, &e.Wall)
+	f.Bool(4, &e.Measured)
 }
 
 // describeGroup encodes or decodes the fields of a Group.

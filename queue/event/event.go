@@ -69,6 +69,8 @@ type Entry struct {
 	// Wall is the leader's wall-clock time, for the daily totals. Unlike the timestamps of groups, it goes back when
 	// a clock is corrected. (Level 12.)
 	Wall time.Time
+	// Measured adds the size and the minute of new messages to the daily totals. (Level 14.)
+	Measured bool
 }
 
 // Group is a list of events about one message, plus the DSNs that they cause. It is applied or rejected

@@ -48,6 +48,8 @@ func DescribeTotalsRow(f *codec.Fields, r *totals.Row) {
 	f.Int64(8, &r.Within10s)
 	f.Int64(9, &r.Within1m)
 	f.Int64(10, &r.Within1h)
+	f.Int64(11, &r.Bytes) // format version 14
+	codec.String(f, 12, &r.Minutes)
 }
 
 // DescribeTotalsGap encodes or decodes a gap in the daily totals.

@@ -129,6 +129,7 @@ func (l *Leader) commit(groups []batch.PendingGroup) {
 	if l.opt.FormatVersion() >= formatversion.Totals {
 		entry.Wall = at
 	}
+	entry.Measured = l.opt.FormatVersion() >= formatversion.Volume
 	for i, w := range groups {
 		entry.Groups[i] = timeline.StampGroup(w.Group, stamp, l.releaseTime(w.Group, at, timeline))
 		l.retries.recordProposal(w.Group, l.opt.Clock.Now())

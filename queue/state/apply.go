@@ -60,6 +60,7 @@ func (a *Applier) Apply(r Reader, w Writer, index, term uint64, e event.Entry) [
 		panicIfCorrupt(f.key.Shard(), codec.DecodeWith(&f.decoder, row, &f.shard, describeShard))
 	}
 	f.wall = e.Wall
+	f.measured = e.Measured
 	f.totals = currentTotals{}
 	previous := f.shard.lastTimestamp
 	results := make([]Result, len(e.Groups))
@@ -91,8 +92,10 @@ type entryApplier struct {
 	// shard is written back once, after the last group.
 	shard shardRow
 	// wall is the entry's wall-clock time, or zero before format version 12.
-	wall   time.Time
-	totals currentTotals
+	wall time.Time
+	// measured is the entry's Measured.
+	measured bool
+	totals   currentTotals
 	// The remaining fields are reusable scratch space for keys, encoding and decoding.
 	key                    keys.Buffer
 	decoder, encoder       codec.Fields

@@ -57,6 +57,8 @@ type totalsLink struct {
 	totalsID
 	// releasedAt is the wall-clock time from which latency is measured.
 	releasedAt time.Time
+	// minute is the minute of the day in which the message was accepted, counted from 1, or 0 if it is not measured.
+	minute uint32
 }
 
 // describeTotalsLink encodes or decodes a totalsLink.
@@ -64,6 +66,7 @@ func describeTotalsLink(f *codec.Fields, l *totalsLink) {
 	f.Uint32(1, &l.day)
 	f.Fixed64(2, &l.application)
 	f.Time(3, &l.releasedAt)
+	f.Uint32(4, &l.minute) // format version 14
 }
 
 // currentTotals is the row that an entry is changing. Consecutive groups usually share it, and then it is read and
@@ -87,12 +90,18 @@ func (ap *entryApplier) updateTotals(d *draft) {
 		if notBefore := d.accepted.NotBefore(); notBefore.After(now) {
 			link.releasedAt = notBefore
 		}
+		if ap.measured {
+			link.minute = uint32(totals.MinuteOfDay(now)) + 1
+		}
 	}
 	if link.application == 0 || (own == totals.Counts{} && copies == totals.Counts{}) || !ap.loadTotals(link.totalsID) {
 		return
 	}
 	row := &ap.totals.row
 	row.Counts = row.Plus(own.WithLatency(now.Sub(link.releasedAt)))
+	if own.Messages != 0 && link.minute != 0 {
+		ap.addVolume(uint16(link.minute-1), own.Messages, d.status.size)
+	}
 	if copies != (totals.Counts{}) {
 		ap.assignTotals(link.day, mail.RelayApplication()) // row is now the relay's
 		row.Counts = row.Plus(copies.WithLatency(now.Sub(link.releasedAt)))
@@ -202,11 +211,17 @@ func (ap *entryApplier) pruneTotals() {
 // totalsDayKey returns the lowest key of a day's totals.
 func totalsDayKey(day uint32) []byte { return new(keys.Buffer).Totals(day, 0) }
 
-// SumTotals returns the shard's answer to a query.
+// totalsMonthKeys returns the range of the keys of a month's totals.
+func totalsMonthKeys(month time.Time) (from, to []byte) {
+	return totalsDayKey(keys.DayOf(month)), totalsDayKey(keys.DayOf(month.AddDate(0, 1, 0)))
+}
+
+// SumTotals returns the shard's answer to a query, without its series.
 func SumTotals(r Reader, shard uint16, q totals.Query) totals.ShardSummary {
 	byOrigin := map[uint64][]totals.Row{}
-	r.Scan(totalsDayKey(keys.DayOf(q.Month)), totalsDayKey(keys.DayOf(q.Month.AddDate(0, 1, 0))), func(key, value []byte) bool {
-		if row := decodeRow(key, value, describeTotalsRow); row.Counts != (totals.Counts{}) {
+	from, to := totalsMonthKeys(q.Month)
+	scanTotals(r, from, to, func(_ []byte, row *totalsRow) bool {
+		if row.Counts != (totals.Counts{}) {
 			byOrigin[row.origin] = append(byOrigin[row.origin], row.Row)
 		}
 		return true

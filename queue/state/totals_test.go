@@ -18,14 +18,15 @@ import (
 
 var march = time.Date(2027, 3, 1, 0, 0, 0, 0, time.UTC)
 
-// countingShard is a shard with a clock. Its entries have Entry.Wall unless older is set.
+// countingShard is a shard with a clock. Its entries have Entry.Wall unless older is set, and
+// Entry.Measured unless unmeasured is set.
 type countingShard struct {
-	t     *testing.T
-	id    uint16
-	s     mapStore
-	now   time.Time
-	older bool
-	index uint64
+	t                 *testing.T
+	id                uint16
+	s                 mapStore
+	now               time.Time
+	older, unmeasured bool
+	index             uint64
 }
 
 func newCountingShard(t *testing.T, id uint16) *countingShard {
@@ -38,6 +39,7 @@ func (c *countingShard) expect(want Result, id mail.MessageID, events ...event.E
 	e := event.Entry{Term: 1, Groups: []event.Group{{ID: id, At: c.now, Events: events}}}
 	if !c.older {
 		e.Wall = c.now
+		e.Measured = !c.unmeasured
 	}
 	if got := Apply(c.s, c.s, c.index, 1, reencode(c.t, e))[0]; got != want {
 		c.t.Fatalf("Apply(%v) = %v, want %v", events[0].Kind(), got, want)

@@ -10,8 +10,8 @@ import (
 	"quorumta/queue/totals"
 )
 
-// maxCopiedRows keeps a TotalsCopied event smaller than event.MaxPartBytes.
-const maxCopiedRows = 500
+// maxCopiedBytes keeps a TotalsCopied event smaller than event.MaxPartBytes.
+const maxCopiedBytes = event.MaxPartBytes / 2
 
 // CopyTotals returns the event that copies the shard's own totals from a cursor, which is nil at first, and the cursor
 // of the next event, which is nil after the last. It returns no event if the totals have been archived, or if queued
@@ -27,13 +27,16 @@ func CopyTotals(r Reader, shard uint16, cursor []byte) (e *event.TotalsCopied, n
 		// A gap without an end is from a restore, which has recorded it in every shard.
 		e.Gaps = slices.DeleteFunc(readGaps(r), func(g totals.Gap) bool { return g.Until.IsZero() })
 	}
-	r.Scan(cursor, []byte{keys.Totals + 1}, func(key, value []byte) bool {
-		if len(e.Rows) == maxCopiedRows {
+	size := 0
+	scanTotals(r, cursor, []byte{keys.Totals + 1}, func(key []byte, row *totalsRow) bool {
+		if size >= maxCopiedBytes {
 			next = slices.Clone(key)
 			return false
 		}
-		if row := decodeRow(key, value, describeTotalsRow); row.origin == 0 {
+		if row.origin == 0 {
+			row.Minutes = allMinutes(r, row)
 			e.Rows = append(e.Rows, row.Row)
+			size += totalsRowOverheadBytes + len(row.Application) + len(row.Minutes)
 		}
 		return true
 	})

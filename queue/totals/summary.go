@@ -14,6 +14,11 @@ type Query struct {
 	Applications []string `json:"applications"`
 }
 
+// Selects reports whether the query covers an application.
+func (q Query) Selects(application string) bool {
+	return q.Applications == nil || slices.Contains(q.Applications, application)
+}
+
 // Sums holds a month's totals by day and by application.
 type Sums struct {
 	// Days begins with the first day of the month.
@@ -30,14 +35,14 @@ func (q Query) Sum(rows []Row) Sums {
 		application string
 	}
 	sums := Sums{Applications: map[string]Counts{}}
-	firstDay := uint32(q.Month.Unix() / (24 * 60 * 60))
+	firstDay := dayOf(q.Month)
 	listed := map[cell]bool{}
 	var overflows []Row
 	for _, row := range rows {
 		if row.Application == OtherClients || row.Application == OtherApplications {
 			overflows = append(overflows, row)
 		}
-		if q.Applications == nil || slices.Contains(q.Applications, row.Application) {
+		if q.Selects(row.Application) {
 			listed[cell{row.Day, row.Application}] = true
 			sums.Days[row.Day-firstDay] = sums.Days[row.Day-firstDay].Plus(row.Counts)
 			sums.Applications[row.Application] = sums.Applications[row.Application].Plus(row.Counts)
@@ -58,12 +63,14 @@ type ShardSummary struct {
 	// Copies holds the totals of retiring and deleted shards, by origin.
 	Copies map[uint64]Sums `json:"copies,omitempty"`
 	Gaps   []Gap           `json:"gaps,omitempty"`
+	Series []Series        `json:"series,omitempty"`
 }
 
 // Summary is the cluster's answer to a Query.
 type Summary struct {
 	Sums
-	Gaps []Gap
+	Volumes Volumes
+	Gaps    []Gap
 	// Stale lists the shards for which a replica other than the leader answered, and Unreachable those for which
 	// none did.
 	Stale, Unreachable []uint16

@@ -78,7 +78,13 @@ type Row struct {
 	Day         uint32
 	Application string
 	Counts
+	// Bytes and Minutes describe the messages that were accepted with format version 14 or later.
+	Bytes   int64
+	Minutes Minutes
 }
+
+// dayOf returns the number of the day that contains t.
+func dayOf(t time.Time) uint32 { return uint32(t.Unix() / (24 * 60 * 60)) }
 
 // MonthOf returns the start of the month that contains t, in UTC.
 func MonthOf(t time.Time) time.Time {
