@@ -206,7 +206,7 @@ func (p *apiListener) connect(c sendapi.Client) (net.Conn, error) {
 func (p *apiListener) scopedSearch() func(context.Context, string, api.SearchRequest) (*api.Search, error) {
 	client := p.o.Admin.ClientFor("applications", api.Permissions{Role: string(control.RoleViewer)})
 	return func(ctx context.Context, application string, q api.SearchRequest) (*api.Search, error) {
-		q.Query = "app:" + application + " " + q.Query
+		q.Query = "api-key:" + application + " " + q.Query
 		q.WithoutCopies = true
 		found, err := client.Search(api.WithoutAudit(ctx), q) // applications poll for their own mail
 		if err != nil && !errors.Is(err, api.ErrNoQuorum) {

@@ -8,7 +8,7 @@ import (
 func TestPatternsNetworksAndListsAreRefused(t *testing.T) {
 	for want, terms := range map[string]string{
 		"as in bank.example": `to:*@bank.example to:*.bank.example from:%@bank.example .bank.example *@bank.example to:"*@bank.example" to:<*@bank.example> host:*.bank.example`,
-		"patterns are not":   `to:* to:ceo*@b.example to:a@b?nk.example to:bank.* to:/bank/ to:!b.example host:mx[12].b.example *.b.example login:a* app:a* application:login:* tag:n=7* subject:inv* reply:4xx`,
+		"patterns are not":   `to:* to:ceo*@b.example to:a@b?nk.example to:bank.* to:/bank/ to:!b.example host:mx[12].b.example *.b.example login:a* api-key:a* application:login:* tag:n=7* subject:inv* reply:4xx`,
 		"networks are not":   `client:10.0.0.0/24 10.0.0.0/8 client:10.0.0.* 10.0.0. host:10.0.0.1-9 client:10.0.0.0/255.0.0.0 fd::/8 client:[2001:db8::]/32`,
 		"whole IP address":   `client:10.0.0 client:2001:db8: host:mx.example:25`,
 		"lists are not":      `to:a.example,b.example to:a.example|b.example a.example,b.example a.example, 10.0.0.1,10.0.0.2 login:a,b reply:450,451 subject:a|b`,

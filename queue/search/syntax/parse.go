@@ -172,7 +172,7 @@ func cutKey(s string) (key, text string) {
 	return strings.ToLower(key), text
 }
 
-// apiKey is the standard name of the search key "app".
+// apiKey is the search key for terms of the kind App. The search key "app" is short for "application".
 const apiKey = "api-key"
 
 // keys lists the valid search keys, in the order shown in errors.
@@ -197,8 +197,11 @@ func parseKeyed(w token, now time.Time) (Term, error) {
 		return Term{}, syntaxErrorf("the search key %q needs a value directly after the colon, as in %s", w.key, examples[w.key])
 	}
 	kind := Kind(w.key)
-	if w.key == apiKey {
+	switch w.key {
+	case apiKey:
 		kind = App
+	case "app":
+		kind = Application
 	}
 	switch kind {
 	case To, From, Host, Client:
