@@ -33,6 +33,8 @@ type Rejection struct {
 	// Rule is the rule that decided, if any.
 	Rule  string
 	Reply string
+	// RateLimited is set if that rule is a rate limit.
+	RateLimited bool
 	// Service names the filter, lookup or policy service whose failure has caused the reply, if any.
 	Service string
 	// Inputs is the data that rules saw. It is empty if no configuration could change the reply.
@@ -44,6 +46,7 @@ func (p *endpoint) reportRejection(c *wire.Conn, rejected wire.Rejection) {
 	s := p.sessionOf(c)
 	r := p.describeRejection(c, rejected)
 	r.Service = s.failedService(&r)
+	r.RateLimited = s.state.rejectedByLimit
 	if s.tx != nil {
 		s.tx.recordRejection(&r)
 	}
