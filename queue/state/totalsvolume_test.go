@@ -17,7 +17,7 @@ import (
 func (c *countingShard) acceptSized(application string, size int, more ...event.Event) mail.MessageID {
 	c.t.Helper()
 	a := c.message(application, 1)
-	a.Body = make([]byte, size)
+	a.Content = make([]byte, size)
 	a.Size = int64(size)
 	c.expect(Applied, a.ID, append([]event.Event{a}, more...)...)
 	return a.ID
