@@ -1,6 +1,7 @@
 package queue_test
 
 import (
+	"bytes"
 	"errors"
 	"slices"
 	"sync"
@@ -11,6 +12,7 @@ import (
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
 	"quorumta/queue/state"
+	"quorumta/test/sim"
 )
 
 // listeners records which nodes report the acceptance of each message.
@@ -43,17 +45,26 @@ func TestSuccessorReportsRecordsOfDeadLeader(t *testing.T) {
 		_, dead := w.awaitLeader(1)
 		first := w.submit(dead, 1)
 		time.Sleep(time.Second) // virtual time: let the others apply it and learn the leader
+		// The others receive the entry but cannot acknowledge it. Blocking their responses any earlier could block one
+		// that the leader awaits before it sends the entry.
+		hasEntry := map[string]bool{}
 		for _, name := range w.names {
-			if name != dead.name {
-				w.net.PartitionOneWay(name, dead.name) // they receive the entry but cannot acknowledge it
-			}
+			w.net.Delay(name, func(s sim.Sent) time.Duration {
+				if s.From == dead.name && bytes.Contains(s.Data, []byte("b.example")) {
+					hasEntry[s.To] = true
+				}
+				if s.To == dead.name && hasEntry[s.From] {
+					return time.Hour
+				}
+				return 0
+			})
 		}
 		if _, err := w.trySubmit(dead, 10); !errors.Is(err, intake.ErrCommitUnknown) {
-			t.Fatalf("err = %v, want ErrUnsettled", err)
+			t.Fatalf("err = %v, want ErrCommitUnknown", err)
 		}
 		w.kill(dead.name)
 		w.net.Heal()
-		w.within(40*time.Second, "an heir tells of it", func() bool {
+		w.within(40*time.Second, "the successor to report it", func() bool {
 			subscribers.mu.Lock()
 			defer subscribers.mu.Unlock()
 			return len(subscribers.notified) == 2
