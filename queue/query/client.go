@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"quorumta/internal/rpc"
@@ -63,6 +64,8 @@ type Client struct {
 	backlogs      scanCache[backlogResponse]
 	waiting       scanCache[*WaitingMail]
 	recentChanges recentChanges
+	// noLeaderAt is when a wait for a leader last failed, or nil.
+	noLeaderAt atomic.Pointer[time.Time]
 	// searches is a semaphore that limits concurrent searches on this node.
 	searches chan struct{}
 }

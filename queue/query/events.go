@@ -14,8 +14,13 @@ import (
 	"quorumta/queue/state"
 )
 
-// catchUpTimeout is how long this node waits for its replica to catch up with the leader.
-const catchUpTimeout = 8 * time.Second
+const (
+	// catchUpTimeout is how long this node waits for its replica to catch up with the leader.
+	catchUpTimeout = 8 * time.Second
+	// leaderWait is how long it waits for a shard to get a leader, which covers a leadership transfer or an election.
+	// After waiting in vain, it does not wait again for catchUpTimeout, so that an outage does not delay every shard.
+	leaderWait = 3 * time.Second
+)
 
 // ErrIncomplete means that the newest events may be missing, because the replica is behind the leader or no
 // leader is reachable.
@@ -113,8 +118,8 @@ func (client *Client) openLocal(r readRequest) *localSource {
 func (client *Client) catchUp(ctx context.Context, shard uint16) bool {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	c, stale, err := queryLeader(ctx, client, shard, callCount, client.serveCount, countRequest{shard})
-	if err != nil || stale {
+	target, ok := client.leaderPosition(ctx, shard)
+	if !ok {
 		return false
 	}
 	for {
@@ -122,11 +127,32 @@ func (client *Client) catchUp(ctx context.Context, shard uint16) bool {
 		if client.o.Replicas.View(shard, func(r state.Reader) { last = state.LastTimestamp(r) }) != nil {
 			return false
 		}
-		if !last.Before(c.Last) {
+		if !last.Before(target) {
 			return true
 		}
 		if !timeutil.Sleep(ctx, 10*time.Millisecond) {
 			return false
+		}
+	}
+}
+
+// leaderPosition returns the newest timestamp that the shard's leader has applied, or false if no leader responds.
+func (client *Client) leaderPosition(ctx context.Context, shard uint16) (time.Time, bool) {
+	start := time.Now()
+	for {
+		c, stale, err := queryLeader(ctx, client, shard, callCount, client.serveCount, countRequest{shard})
+		if err != nil || !stale {
+			return c.Last, err == nil
+		}
+		if gaveUp := client.noLeaderAt.Load(); gaveUp != nil && time.Since(*gaveUp) < catchUpTimeout {
+			return time.Time{}, false
+		}
+		if time.Since(start) >= leaderWait {
+			client.noLeaderAt.Store(new(time.Now()))
+			return time.Time{}, false
+		}
+		if !timeutil.Sleep(ctx, 50*time.Millisecond) {
+			return time.Time{}, false
 		}
 	}
 }

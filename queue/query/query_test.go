@@ -214,6 +214,37 @@ func TestIncompleteHistoryReturnsError(t *testing.T) {
 	})
 }
 
+// A history that is read during a leadership transfer is complete, and an outage delays only the first reader.
+func TestHistoryWaitsBrieflyForALeader(t *testing.T) {
+	inBubble(t, func(t *testing.T, n *nodes) {
+		n.accept(1)
+		elected := time.Now().Add(time.Second)
+		n.a.o.Leaders = electing{replica: n.a.o.Leaders.(replica), until: &elected}
+		read := func() (time.Duration, error) {
+			start := time.Now()
+			err := n.a.EachRecord(t.Context(), "", false, func(state.Record) bool { return true })
+			return time.Since(start), err
+		}
+		if _, err := read(); err != nil {
+			t.Errorf("EachRecord() during an election = %v, want no error", err)
+		}
+		elected = time.Now().Add(time.Hour)
+		for _, want := range []time.Duration{leaderWait, 0} {
+			if took, err := read(); !errors.Is(err, ErrIncomplete) || took != want {
+				t.Errorf("EachRecord() without a leader = %v after %v, want ErrIncomplete after %v", err, took, want)
+			}
+		}
+	})
+}
+
+// electing is a shard that has no leader until a given time.
+type electing struct {
+	replica
+	until *time.Time
+}
+
+func (e electing) IsActiveLeader(uint16) bool { return !time.Now().Before(*e.until) }
+
 // recordLog collects records as "id kind".
 type recordLog struct {
 	mu   sync.Mutex
