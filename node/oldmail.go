@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"slices"
 	"time"
 
 	"quorumta/admin/alert"
@@ -25,7 +24,7 @@ const (
 	maxOldEnvelopes      = 10_000
 	maxWarningLookups    = 50
 	warningLookupTimeout = 10 * time.Second
-	// maxOldMailScanAge is how long the scan of an unchanged queue is reused.
+	// maxOldMailScanAge is how long the scan of an unchanged period is reused.
 	maxOldMailScanAge = time.Hour
 )
 
@@ -34,8 +33,9 @@ type oldMailScanner struct {
 	node *node
 	// warnings has an entry for each envelope of the last scan whose delay warning has been looked up.
 	warnings map[oldEnvelope]warningLookup
-	// last is the last scan, or nil.
-	last *oldMailScan
+	// periods has the last scan of each shard, which is valid only for config.
+	periods map[uint16]*state.PeriodCache[*oldMailScan]
+	config  *config.File
 }
 
 // oldEnvelope holds a folded sender and recipient.
@@ -55,7 +55,7 @@ type routineDeferral struct {
 	repeated bool
 }
 
-// oldMailScan is the state of one scan.
+// oldMailScan is the old mail of one period of a shard, or the sum of several.
 type oldMailScan struct {
 	found []alert.OldMail
 	// seen and applications index found.
@@ -63,12 +63,20 @@ type oldMailScan struct {
 	applications     map[string]bool
 	routineDeferrals map[oldEnvelope]*routineDeferral
 
-	// The result is valid for one configuration and one state of each shard that has been read. At expires, another
-	// message or recipient becomes old.
-	config    *config.File
-	ledShards []uint16
-	versions  map[uint16]state.Version
-	expires   time.Time
+	// The remaining fields describe only a period. stuck has all envelopes that are deferred for too long.
+	stuck map[oldEnvelope]bool
+	// hasYoungMail is set if the scan stopped at a message that is not old. At expires, another message or recipient
+	// becomes old.
+	hasYoungMail bool
+	expires      time.Time
+}
+
+// newOldMailScan returns an empty scan.
+func newOldMailScan() *oldMailScan {
+	return &oldMailScan{
+		seen: map[alert.OldMail]bool{}, applications: map[string]bool{},
+		routineDeferrals: map[oldEnvelope]*routineDeferral{}, stuck: map[oldEnvelope]bool{},
+	}
 }
 
 // isOld reports whether alert.OldMailAge has passed between since and now. If not, the scan expires when it has.
@@ -86,74 +94,113 @@ func (n *node) newOldMailScanner() func(context.Context) []alert.OldMail {
 	return s.list
 }
 
-// list returns the old mail of the shards that the node leads. It reads the queue only if the result may have changed.
+// list returns the old mail of the shards that the node leads. It may read the other shards too, because the messages of
+// one device may be spread over them.
 func (s *oldMailScanner) list(ctx context.Context) []alert.OldMail {
 	n := s.node
-	var ledShards, followedShards []uint16
+	previous := s.periods
+	if running := n.runningConfig.Load(); running != s.config {
+		s.config = running
+		previous = nil
+	}
+	s.periods = map[uint16]*state.PeriodCache[*oldMailScan]{}
+	all := newOldMailScan()
+	var followedShards []uint16
 	for _, shard := range n.queue.HostedShards() {
-		if n.cluster.Leader(shard) == n.startConfig.Node {
-			ledShards = append(ledShards, shard)
-		} else {
+		if n.cluster.Leader(shard) != n.startConfig.Node {
 			followedShards = append(followedShards, shard)
+			continue
+		}
+		s.eachPeriod(ctx, shard, previous[shard], all.merge)
+	}
+	if len(all.routineDeferrals) > 0 {
+		for _, shard := range followedShards {
+			s.eachPeriod(ctx, shard, previous[shard], all.markRepeated)
 		}
 	}
-	if !s.isCurrent(ledShards) {
-		s.last = n.scanOldMail(ctx, ledShards, followedShards)
-	}
-	s.addUnwarned(ctx, s.last)
-	return slices.Clone(s.last.found)
+	s.addUnwarned(ctx, all)
+	return all.found
 }
 
-// isCurrent reports whether another scan would have the result of the last.
-func (s *oldMailScanner) isCurrent(ledShards []uint16) bool {
+// eachPeriod calls f with the old mail of each period of a shard. It reads only the periods for which previous, which may
+// be nil, has no valid scan.
+func (s *oldMailScanner) eachPeriod(ctx context.Context, shard uint16, previous *state.PeriodCache[*oldMailScan], f func(*oldMailScan)) {
 	n := s.node
-	last := s.last
-	if last == nil || last.config != n.runningConfig.Load() || !slices.Equal(last.ledShards, ledShards) || !n.queue.Now().Before(last.expires) {
-		return false
-	}
-	for shard, scanned := range last.versions {
-		same := false
-		_ = n.queue.View(shard, func(r state.Reader) { same = state.VersionOf(r).IsSame(scanned) })
-		if !same {
+	previous = cmp.Or(previous, new(state.PeriodCache[*oldMailScan]))
+	next := new(state.PeriodCache[*oldMailScan])
+	s.periods[shard] = next
+	_ = n.queue.View(shard, func(r state.Reader) { // a replica that has just closed has a new leader
+		for period := range state.QueuedPeriods(r) {
+			scan, ok := previous.Get(r, period)
+			if !ok || !n.queue.Now().Before(scan.expires) {
+				scan = n.scanOldMail(ctx, r, period)
+			}
+			if ctx.Err() != nil {
+				return
+			}
+			next.Put(r, period, scan, 1+len(scan.found)+len(scan.stuck))
+			f(scan)
+			if scan.hasYoungMail { // IDs sort by time
+				return
+			}
+		}
+	})
+}
+
+// scanOldMail finds the old mail of one period.
+func (n *node) scanOldMail(ctx context.Context, view state.Reader, period state.Period) *oldMailScan {
+	scan := newOldMailScan()
+	scan.expires = n.queue.Now().Add(maxOldMailScanAge)
+	state.EachPartInPeriod(view, period, func(m *state.Message) bool {
+		if !scan.isOld(m.At, n.queue.Now()) {
+			scan.hasYoungMail = true
 			return false
 		}
-	}
-	return true
+		for i := range m.Recipients {
+			if r := &m.Recipients[i]; r.Phase.IsQueued() {
+				scan.addRecipient(m, r, n.isStuck(scan, m, r))
+			}
+		}
+		return ctx.Err() == nil
+	})
+	return scan
 }
 
-// scanOldMail finds the old mail in ledShards, which this node leads. It may read followedShards too, because the
-// messages of one device may be spread over them.
-func (n *node) scanOldMail(ctx context.Context, ledShards, followedShards []uint16) *oldMailScan {
-	scan := &oldMailScan{
-		seen: map[alert.OldMail]bool{}, applications: map[string]bool{}, routineDeferrals: map[oldEnvelope]*routineDeferral{},
-		config: n.runningConfig.Load(), ledShards: ledShards, versions: map[uint16]state.Version{}, expires: n.queue.Now().Add(maxOldMailScanAge),
+// addRecipient records a queued recipient of an old message.
+func (s *oldMailScan) addRecipient(m *state.Message, r *state.Recipient, stuck bool) {
+	if !stuck {
+		s.add(alert.OldMail{Since: m.At})
+		return
 	}
-	for _, shard := range ledShards {
-		n.eachOldRecipient(ctx, scan, shard, func(m *state.Message, r *state.Recipient) {
-			stuck := n.isStuck(scan, m, r)
-			if stuck && isLeftToSender(m, r) {
-				scan.addRoutineDeferral(m, r)
-				stuck = false
-			}
-			if !stuck && scan.markIfNew(alert.OldMail{}) {
-				scan.found = append(scan.found, alert.OldMail{Since: m.At})
-			}
-			if stuck && scan.markIfNew(alert.OldMail{Application: m.Accepted.Owner().String(), Host: r.Host, Reply: r.Reply.String()}) {
-				scan.found = append(scan.found, describeOldMail(m, r))
-			}
-		})
+	envelope := oldEnvelopeOf(m, r)
+	if len(s.stuck) < maxOldEnvelopes {
+		s.stuck[envelope] = true
 	}
-	for _, shard := range followedShards {
-		if len(scan.routineDeferrals) == 0 {
-			break
+	old := describeOldMail(m, r)
+	if isLeftToSender(m, r) {
+		s.addRoutineDeferral(envelope, routineDeferral{old: old, id: m.Accepted.ID})
+		old = alert.OldMail{Since: m.At}
+	}
+	s.add(old)
+}
+
+// merge adds the old mail of a later period. It does not retain or modify that scan.
+func (s *oldMailScan) merge(period *oldMailScan) {
+	for _, old := range period.found {
+		s.add(old)
+	}
+	for envelope, d := range period.routineDeferrals {
+		s.addRoutineDeferral(envelope, *d)
+	}
+}
+
+// markRepeated marks the routine deferrals whose envelope is also stuck in a period of another shard.
+func (s *oldMailScan) markRepeated(period *oldMailScan) {
+	for envelope := range period.stuck {
+		if d := s.routineDeferrals[envelope]; d != nil {
+			d.repeated = true
 		}
-		n.eachOldRecipient(ctx, scan, shard, func(m *state.Message, r *state.Recipient) {
-			if d := scan.routineDeferrals[oldEnvelopeOf(m, r)]; d != nil && n.isStuck(scan, m, r) {
-				d.repeated = true
-			}
-		})
 	}
-	return scan
 }
 
 // addUnwarned adds the mail that keeps being deferred for one recipient, and whose delay warning has failed. It makes
@@ -172,30 +219,29 @@ func (s *oldMailScanner) addUnwarned(ctx context.Context, scan *oldMailScan) {
 			lookup = warningLookup{failed: s.node.queue.DelayWarningFailed(ctx, d.id), first: cmp.Or(lookup.first, now), last: now}
 			s.warnings[e] = lookup
 		}
-		if lookup.failed && scan.markIfNew(d.old) {
-			scan.found = append(scan.found, d.old)
+		if lookup.failed {
+			scan.add(d.old)
 		}
 	}
 }
 
-// markIfNew reports whether the result needs an entry for old, and if so, records that it has one.
-func (s *oldMailScan) markIfNew(old alert.OldMail) bool {
+// add appends old to the result, unless an earlier entry stands for it.
+func (s *oldMailScan) add(old alert.OldMail) {
 	key := alert.OldMail{Application: old.Application, Host: old.Host, Reply: mailflow.ReplyCodes(old.Reply)}
 	if s.seen[key] || (s.applications[key.Application] && len(s.found) >= maxOldMail) {
-		return false
+		return
 	}
 	s.seen[key] = true
 	s.applications[key.Application] = true
-	return true
+	s.found = append(s.found, old)
 }
 
-// addRoutineDeferral records a recipient that is deferred for an everyday reason.
-func (s *oldMailScan) addRoutineDeferral(m *state.Message, r *state.Recipient) {
-	e := oldEnvelopeOf(m, r)
-	if d := s.routineDeferrals[e]; d != nil {
-		d.repeated = d.repeated || d.id != m.Accepted.ID
+// addRoutineDeferral records mail that is deferred for an everyday reason.
+func (s *oldMailScan) addRoutineDeferral(envelope oldEnvelope, added routineDeferral) {
+	if d := s.routineDeferrals[envelope]; d != nil {
+		d.repeated = d.repeated || added.repeated || d.id != added.id
 	} else if len(s.routineDeferrals) < maxOldEnvelopes {
-		s.routineDeferrals[e] = &routineDeferral{old: describeOldMail(m, r), id: m.Accepted.ID}
+		s.routineDeferrals[envelope] = &added
 	}
 }
 
@@ -212,29 +258,6 @@ func describeOldMail(m *state.Message, r *state.Recipient) alert.OldMail {
 		old.Reply = reply.String()
 	}
 	return old
-}
-
-// eachOldRecipient calls f for the queued recipients of a shard's messages that are older than alert.OldMailAge.
-func (n *node) eachOldRecipient(ctx context.Context, scan *oldMailScan, shard uint16, f func(*state.Message, *state.Recipient)) {
-	scan.versions[shard] = state.Version{}
-	_ = n.queue.View(shard, func(r state.Reader) { // a replica that has just closed has a new leader
-		scan.versions[shard] = state.VersionOf(r)
-		state.EachQueued(r, "", func(id mail.MessageID) bool {
-			if _, at, ok := state.Acceptance(r, id); ok && !scan.isOld(at, n.queue.Now()) {
-				return false // IDs sort by time
-			}
-			m, ok := state.Load(r, id)
-			if !ok {
-				return true
-			}
-			for i := range m.Recipients {
-				if m.Recipients[i].Phase.IsQueued() {
-					f(m, &m.Recipients[i])
-				}
-			}
-			return ctx.Err() == nil
-		})
-	})
 }
 
 // isStuck reports whether a recipient of one of our clients has been deferred for alert.OldMailAge.

@@ -27,6 +27,9 @@ type shard struct {
 	// timeline caches the timeline that the state holds. It is nil until it has been read.
 	timeline atomic.Pointer[state.Timeline]
 	imports  importHints
+	changes  changeLog
+	// oldest caches the result of oldestAcceptance.
+	oldest atomic.Pointer[oldestMessage]
 	// unencrypted serves CountKeys.
 	unencrypted unencryptedCount
 }
@@ -41,6 +44,7 @@ func (s *shard) Apply(view group.View, batch group.Batch, e group.Entry) []group
 	rows := s.rowCache.BeginEntry(e.Index, view, batch, false) // the store already holds recent content, without a copy
 	results := s.applier.Apply(rows, rows, e.Index, e.Term, entry)
 	rows.End()
+	s.changes.record(s.id, e.Index, entry.Groups)
 	records := s.publish(e.Term, entry.Groups, results)
 	timeline := s.loadTimeline(view)
 	records = timeline.ConvertRecords(records)
@@ -135,6 +139,7 @@ func (s *shard) Publish() {}
 // (PROTOCOL 22).
 func (s *shard) Skipped(view group.View, batch group.Batch, e group.Entry) []group.Result {
 	s.rowCache.Clear()
+	s.changes.reset()
 	held, results := SkipPoisonEntry(view, batch, s.id, e.Index, e.Term, e.Data)
 	for _, g := range held {
 		s.q.o.Log.Error("a log entry was skipped, so a message that it refers to has been put on hold", "id", g.ID, "shard", s.id, "entry", e.Index)
@@ -150,6 +155,7 @@ func (s *shard) Skipped(view group.View, batch group.Batch, e group.Entry) []gro
 // Restored drops all cached state after a snapshot has replaced the replica.
 func (s *shard) Restored() {
 	s.timeline.Store(nil)
+	s.changes.reset()
 	s.imports.scanned.Store(false)
 	s.rowCache.Clear()
 	s.q.kv.Invalidate(s.id)

@@ -8,7 +8,6 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/leader"
 	"quorumta/queue/state"
@@ -99,12 +98,9 @@ func (q *Queue) newGauges(m metric.Meter) (metric.Registration, error) {
 				n.ContentBytes += c.ContentBytes
 				due += q.queries.CountDue(o.Shard(), r, now)
 				waited = max(waited, q.longestOverdue(o, r, now))
-				state.EachQueued(r, "", func(id mail.MessageID) bool { // IDs sort by time
-					if _, at, ok := state.Acceptance(r, id); ok {
-						age = max(age, now.Sub(at))
-					}
-					return false
-				})
+				if at, ok := q.shards.oldestAcceptance(o.Shard(), r); ok {
+					age = max(age, now.Sub(at))
+				}
 			})
 		}
 		observe := func(name string, count uint64) {

@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"math"
 	"time"
 
 	"quorumta/queue/event"
@@ -13,10 +14,22 @@ type wallClockView struct {
 	state.Reader
 	timeline     state.Timeline
 	appliedIndex uint64
+	// changes is nil if the replica has just closed.
+	changes *changeLog
 }
 
-// AppliedIndex returns the index of the last entry that the view reflects, for state.VersionOf.
+var _ state.VersionedReader = wallClockView{}
+
+// AppliedIndex returns the index of the last entry that the view reflects.
 func (v wallClockView) AppliedIndex() uint64 { return v.appliedIndex }
+
+// LastChange returns an index after which no entry has changed the messages of a period.
+func (v wallClockView) LastChange(p state.Period) uint64 {
+	if v.changes == nil {
+		return math.MaxUint64
+	}
+	return v.changes.lastChange(p)
+}
 
 // Timeline returns the shard's timeline, for state.TimelineOf.
 func (v wallClockView) Timeline() state.Timeline { return v.timeline }

@@ -2,6 +2,7 @@ package queue
 
 import (
 	"slices"
+	"time"
 
 	"quorumta/cluster"
 	"quorumta/cluster/group"
@@ -24,7 +25,11 @@ func (ss *shards) View(shard uint16, f func(state.Reader)) error {
 	}
 	defer done()
 	applied, _ := v.Applied()
-	f(wallClockView{Reader: v, timeline: ss.timeline(shard), appliedIndex: applied})
+	view := wallClockView{Reader: v, timeline: ss.timeline(shard), appliedIndex: applied}
+	if s := ss.shard(shard); s != nil {
+		view.changes = &s.changes
+	}
+	f(view)
 	return nil
 }
 
@@ -135,4 +140,32 @@ func (v *lazyView) Close() {
 	if v.release != nil {
 		v.release()
 	}
+}
+
+// oldestMessage is the oldest queued message of a shard in one version.
+type oldestMessage struct {
+	id       mail.MessageID
+	accepted time.Time
+	version  state.Version
+}
+
+// oldestAcceptance returns when the oldest message in a view of the shard was accepted, or false if none is queued.
+func (ss *shards) oldestAcceptance(shard uint16, r state.Reader) (time.Time, bool) {
+	var first mail.MessageID
+	state.EachQueued(r, "", func(id mail.MessageID) bool { // IDs sort by time
+		first = id
+		return false
+	})
+	s := ss.shard(shard)
+	if first == "" || s == nil {
+		return time.Time{}, false
+	}
+	if cached := s.oldest.Load(); cached != nil && cached.id == first && cached.version.Covers(r, state.PeriodOf(first)) {
+		return cached.accepted, true
+	}
+	_, accepted, ok := state.Acceptance(r, first)
+	if ok {
+		s.oldest.Store(&oldestMessage{id: first, accepted: accepted, version: state.VersionOf(r)})
+	}
+	return accepted, ok
 }

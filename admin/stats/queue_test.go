@@ -17,6 +17,8 @@ type countedScans struct {
 
 func (c *countedScans) AppliedIndex() uint64 { return c.applied }
 
+func (c *countedScans) LastChange(state.Period) uint64 { return c.applied }
+
 func (c *countedScans) Scan(lo, hi []byte, f func(key, value []byte) bool) {
 	c.scans++
 	c.MemoryRows.Scan(lo, hi, f)

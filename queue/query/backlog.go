@@ -56,8 +56,9 @@ func (b *Backlog) add(o *Backlog) {
 type backlogResponse struct {
 	Domains []Backlog `json:"domains"`
 	AsOf    time.Time `json:"as_of"`
-	// version is the state that was scanned. It is known only on the node that has done so.
+	// version is the state that was scanned, and periods has its summaries. Only the node that scanned it knows them.
 	version state.Version
+	periods state.PeriodCache[[]Backlog]
 }
 
 // serveBacklog returns the backlog of this node's replica.
@@ -65,38 +66,68 @@ func (client *Client) serveBacklog(ctx context.Context, req countRequest) (backl
 	return client.backlogs.get(ctx, client, req.Shard, client.scanBacklog)
 }
 
-// scanBacklog scans a shard's queued messages and sums them by recipient domain. It reads none of them if the shard has
-// not changed since the last scan.
+// scanBacklog sums a shard's queued messages by recipient domain. It reads only the periods that have changed since the
+// last scan.
 func (client *Client) scanBacklog(ctx context.Context, shard uint16) (backlogResponse, error) {
-	domains := map[string]*Backlog{}
-	last := client.backlogs.previous(shard)
-	var version state.Version
+	response := client.backlogs.previous(shard)
 	err := client.o.Replicas.View(shard, func(r state.Reader) {
-		version = state.VersionOf(r)
-		if version.IsSame(last.version) {
-			return
+		if !state.VersionOf(r).IsSame(response.version) {
+			response = sumBacklog(ctx, r, &response.periods)
 		}
-		state.EachMessagePart(r, "", func(m *state.Message, _ bool) bool {
-			addToBacklog(m, domains)
-			return ctx.Err() == nil
-		})
 	})
 	if err != nil || ctx.Err() != nil {
 		return backlogResponse{}, cmp.Or(err, ctx.Err())
 	}
-	if version.IsSame(last.version) {
-		last.AsOf = client.o.Now()
-		return last, nil
-	}
-	now := backlogResponse{Domains: make([]Backlog, 0, len(domains)), AsOf: client.o.Now(), version: version}
-	for _, b := range domains {
-		now.Domains = append(now.Domains, *b)
-	}
-	return now, nil
+	response.AsOf = client.o.Now()
+	return response, nil
 }
 
-// addToBacklog adds m's queued recipients to the totals of their domains.
-func addToBacklog(m *state.Message, domains map[string]*Backlog) {
+// sumBacklog returns the backlog of r, using the summaries in previous that are still valid.
+func sumBacklog(ctx context.Context, r state.Reader, previous *state.PeriodCache[[]Backlog]) backlogResponse {
+	response := backlogResponse{version: state.VersionOf(r)}
+	all := backlogByDomain{}
+	for period := range state.QueuedPeriods(r) {
+		domains, ok := previous.Get(r, period)
+		if !ok {
+			sums := backlogByDomain{}
+			state.EachPartInPeriod(r, period, func(m *state.Message) bool {
+				sums.addMessage(m)
+				return ctx.Err() == nil
+			})
+			domains = sums.list()
+		}
+		response.periods.Put(r, period, domains, len(domains))
+		all.add(domains...)
+	}
+	response.Domains = all.list()
+	return response
+}
+
+// backlogByDomain sums backlogs.
+type backlogByDomain map[string]*Backlog
+
+// add adds each entry to the total of its domain. It does not retain or modify the entries.
+func (d backlogByDomain) add(entries ...Backlog) {
+	for i := range entries {
+		if sum := d[entries[i].Domain]; sum != nil {
+			sum.add(&entries[i])
+		} else {
+			d[entries[i].Domain] = new(entries[i])
+		}
+	}
+}
+
+// list returns the totals in no particular order.
+func (d backlogByDomain) list() []Backlog {
+	list := make([]Backlog, 0, len(d))
+	for _, b := range d {
+		list = append(list, *b)
+	}
+	return list
+}
+
+// addMessage adds m's queued recipients to the totals of their domains.
+func (d backlogByDomain) addMessage(m *state.Message) {
 	for i := range m.Recipients {
 		r := &m.Recipients[i]
 		if !r.Phase.IsQueued() {
@@ -117,11 +148,7 @@ func addToBacklog(m *state.Message, domains map[string]*Backlog) {
 		if entry.Held == 0 && r.Error != event.ErrorNone {
 			entry.Deferred = 1
 		}
-		if b := domains[entry.Domain]; b != nil {
-			b.add(&entry)
-		} else {
-			domains[entry.Domain] = &entry
-		}
+		d.add(entry)
 	}
 }
 
@@ -134,22 +161,14 @@ func (client *Client) Backlog(ctx context.Context) (domains []Backlog, asOf time
 		return nil, asOf, nil, err
 	}
 	responses, missing := queryBestEffort(ctx, client, shards, callBacklog, client.serveBacklog, func(shard uint16) countRequest { return countRequest{shard} })
-	sums := map[string]*Backlog{}
+	sums := backlogByDomain{}
 	for _, l := range responses {
 		if !l.AsOf.IsZero() && (asOf.IsZero() || l.AsOf.Before(asOf)) {
 			asOf = l.AsOf
 		}
-		for _, entry := range l.Domains { // a copy, because the shard's response is cached
-			if sum := sums[entry.Domain]; sum != nil {
-				sum.add(&entry)
-			} else {
-				sums[entry.Domain] = &entry
-			}
-		}
+		sums.add(l.Domains...)
 	}
-	for _, b := range sums {
-		domains = append(domains, *b)
-	}
+	domains = sums.list()
 	slices.SortFunc(domains, func(a, b Backlog) int {
 		return cmp.Or(cmp.Compare(b.Recipients, a.Recipients), cmp.Compare(a.Domain, b.Domain))
 	})

@@ -102,6 +102,8 @@ type versionedView struct {
 
 func (v versionedView) AppliedIndex() uint64 { return v.of.applied }
 
+func (v versionedView) LastChange(state.Period) uint64 { return v.of.applied }
+
 func (v versionedView) Scan(lo, hi []byte, f func(key, value []byte) bool) {
 	v.of.scans++
 	v.Reader.Scan(lo, hi, f)

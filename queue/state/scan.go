@@ -23,7 +23,7 @@ type messageRows struct {
 // EachMessage calls f for each queued message with an ID greater than after, in ascending order, until it returns
 // false. The messages are those that Load returns.
 func EachMessage(r Reader, after mail.MessageID, f func(*Message) bool) {
-	eachPart(r, after, math.MaxUint32, func(m *Message, _ bool) bool { return f(m) })
+	eachPart(r, after, []byte{keys.Status + 1}, math.MaxUint32, func(m *Message, _ bool) bool { return f(m) })
 }
 
 // partSize is the number of recipients that EachMessagePart holds in memory.
@@ -32,16 +32,16 @@ const partSize = 4 * recipientsPerSection
 // EachMessagePart is like EachMessage, but passes a large message in consecutive parts, each with some of its recipients,
 // and sets last for the final one. Recipient numbers do not apply to a part, and it counts as held if its own recipients are.
 func EachMessagePart(r Reader, after mail.MessageID, f func(part *Message, last bool) bool) {
-	eachPart(r, after, partSize, f)
+	eachPart(r, after, []byte{keys.Status + 1}, partSize, f)
 }
 
-// eachPart implements EachMessagePart for parts of up to size recipients.
-func eachPart(r Reader, after mail.MessageID, size uint32, f func(part *Message, last bool) bool) {
+// eachPart implements EachMessagePart for parts of up to size recipients. It stops at the key end.
+func eachPart(r Reader, after mail.MessageID, end []byte, size uint32, f func(part *Message, last bool) bool) {
 	s := readShard(r)
 	timeline := TimelineOf(r)
 	batch := make([]messageRows, 0, scanBatchSize)
 	for {
-		batch = readBatch(r, after, batch[:0])
+		batch = readBatch(r, after, end, batch[:0])
 		for _, rows := range batch {
 			st := decodeRow([]byte(rows.id), rows.status, describeStatus)
 			accepted := decodeAccepted(rows.id, rows.accepted)
@@ -62,13 +62,13 @@ func eachPart(r Reader, after mail.MessageID, size uint32, f func(part *Message,
 	}
 }
 
-// readBatch fills the empty batch with the rows of up to scanBatchSize messages that follow after.
-func readBatch(r Reader, after mail.MessageID, batch []messageRows) []messageRows {
+// readBatch fills the empty batch with the rows of up to scanBatchSize messages between after and the key end.
+func readBatch(r Reader, after mail.MessageID, end []byte, batch []messageRows) []messageRows {
 	lo := []byte{keys.Status}
 	if after != "" {
 		lo = keys.After(keys.IDKey(keys.Status, after))
 	}
-	r.Scan(lo, []byte{keys.Status + 1}, func(k, row []byte) bool {
+	r.Scan(lo, end, func(k, row []byte) bool {
 		batch = append(batch, messageRows{id: mail.MessageID(k[1:]), status: bytes.Clone(row)})
 		return len(batch) < scanBatchSize
 	})

@@ -4,13 +4,31 @@ package state
 // is an unknown state.
 type Version struct{ appliedIndex uint64 }
 
-// VersionOf returns the version of a Reader that has an AppliedIndex method, and otherwise the zero value.
+// VersionedReader is a Reader that knows its position in the log.
+type VersionedReader interface {
+	// AppliedIndex returns the index of the last entry that the reader reflects.
+	AppliedIndex() uint64
+	// LastChange returns an index after which no entry has changed the messages of a period.
+	LastChange(Period) uint64
+}
+
+// VersionOf returns the version of a VersionedReader, and otherwise the zero value.
 func VersionOf(r Reader) Version {
-	if indexed, ok := r.(interface{ AppliedIndex() uint64 }); ok {
-		return Version{indexed.AppliedIndex()}
+	if versioned, ok := r.(VersionedReader); ok {
+		return Version{versioned.AppliedIndex()}
 	}
 	return Version{}
 }
 
 // IsSame reports whether two versions are known to be the same state.
 func (v Version) IsSame(other Version) bool { return v.appliedIndex != 0 && v == other }
+
+// Covers reports whether the messages of a period are known to be the same in r as in this version.
+func (v Version) Covers(r Reader, p Period) bool {
+	versioned, ok := r.(VersionedReader)
+	if !ok || v.appliedIndex == 0 {
+		return false
+	}
+	applied := versioned.AppliedIndex()
+	return applied == v.appliedIndex || versioned.LastChange(p) <= min(applied, v.appliedIndex)
+}
