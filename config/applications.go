@@ -55,7 +55,7 @@ func (c applicationChecker) compileEntry(path string, a *value.Application) *app
 		c.errorAt(path+".name", strconv.Quote(a.Name)+" is not a valid application name", applicationNameHint)
 	}
 	e := &applications.Entry{
-		Name: a.Name, Users: a.Users, MaxMessageBytes: int64(a.MaxSize), Router: a.Router, Sandbox: compileSandbox(a.Sandbox),
+		Name: a.Name, Users: a.Users, MaxMessageBytes: int64(a.MaxSize), Router: a.Router, Sandbox: compileSandbox(a.Name, a.Sandbox),
 		Senders:    c.compileSenders(path+".senders", a.Senders),
 		Messages:   c.compileLimit(path+".messages", a.Messages),
 		Recipients: c.compileLimit(path+".recipients", a.Recipients),
@@ -190,12 +190,12 @@ func (c applicationChecker) compileLimit(path, text string) *applications.Limit 
 	return &applications.Limit{Max: count, Window: window}
 }
 
-// compileSandbox converts a sandbox, which may be nil.
-func compileSandbox(s *value.Sandbox) *applications.Sandbox {
+// compileSandbox converts the sandbox of the named application, which may be nil.
+func compileSandbox(name string, s *value.Sandbox) *applications.Sandbox {
 	if s == nil {
 		return nil
 	}
-	sandbox := new(applications.Sandbox)
+	sandbox := &applications.Sandbox{Application: name}
 	sandbox.To, _ = mail.ParseAddress(s.To) // an invalid address is reported with the routers
 	for _, domain := range s.Except {
 		sandbox.Except = append(sandbox.Except, mail.Fold(domain))

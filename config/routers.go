@@ -83,6 +83,7 @@ func (c *checker) checkRouters() {
 		c.checkHandling(path, r)
 		c.checkRouterReferences(path, i, r)
 	}
+	c.checkApplicationRouting()
 }
 
 // checkRouterHosts validates a router's hosts and its host lookup settings.

@@ -93,6 +93,9 @@ func (p *preparation) run(ctx context.Context) (reroute bool) {
 		p.recordUnrouted(routed.Unrouted)
 		reroute = p.expand(ctx, routed.Expanded)
 	}
+	if reroute {
+		routed.PostponeSandboxMailbox()
+	}
 	for i := range routed.Groups {
 		p.makeJobs(&routed.Groups[i])
 	}

@@ -8,6 +8,7 @@ import (
 	"quorumta/admin/api"
 	"quorumta/config"
 	"quorumta/config/store"
+	"quorumta/node/compile"
 	"quorumta/node/reload"
 	"quorumta/node/rollout"
 )
@@ -30,6 +31,10 @@ func directoryWarnings(f *config.File) []string {
 
 // checkManualReload returns an error if the node is managed by pushes, and would ignore an edit in f or its files.
 func (n *node) checkManualReload(f *config.File) error {
+	// A node that has started with such settings still reloads its tables.
+	if err := compile.CheckFormatVersion(f, n.cluster.Map().FormatVersion); err != nil && f.Digest() != n.loadedConfig.Digest() {
+		return err
+	}
 	mode := rollout.Mode(f.Cluster.ManagedBy)
 	if err := n.pushes.CheckReload(mode, f.Digest()); err != nil || mode != rollout.ModePush || f.PushedFiles == "" {
 		return err

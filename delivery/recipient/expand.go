@@ -83,6 +83,9 @@ type expansion struct {
 // children returns the new recipients, omitting duplicates and those that the message already has.
 func (e *expansion) children() []event.Child {
 	known := e.index.duplicateFilter(e.n)
+	if e.d.Router == route.SandboxStep {
+		known = e.index.hasReceiver
+	}
 	targets := make(map[recipientKey]bool, len(e.d.Children))
 	var list []event.Child
 	for i := range e.d.Children {

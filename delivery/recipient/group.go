@@ -32,6 +32,9 @@ type Group struct {
 	Router     string
 	Handling   mail.Handling
 	Recipients []uint32
+
+	// isSandboxMailbox is set if the recipients receive the mail that a sandbox redirects.
+	isSandboxMailbox bool
 }
 
 // Targets returns all destinations for the group, in order of preference.
@@ -75,6 +78,7 @@ type RoutingRules struct {
 type groupKey struct {
 	router, target, handling, domain string
 	forwarded                        bool // may need a different reverse-path
+	isSandboxMailbox                 bool
 }
 
 // RouteAndGroup routes the given recipients of m and groups the results.
@@ -83,6 +87,7 @@ func (r *RoutingRules) RouteAndGroup(ctx context.Context, opener Opener, m *stat
 	unroutedIndex := map[string]int{}
 	fields := HeaderLoader(opener, &m.Accepted)
 	span := trace.SpanFromContext(ctx)
+	var redirected *mail.Handling // computed on first use
 	for _, n := range recipients {
 		q := RoutingRequest(m, n, fields)
 		q.Input.Span = span
@@ -94,6 +99,13 @@ func (r *RoutingRules) RouteAndGroup(ctx context.Context, opener Opener, m *stat
 		switch decision.Kind {
 		case route.Deliver:
 			g := Group{Upstreams: decision.Upstreams, Target: decision.Target, Router: decision.Router, NextHops: decision.NextHops, Handling: handling}
+			g.isSandboxMailbox = isSandboxMailbox(r.Router, &q)
+			if g.isSandboxMailbox {
+				if redirected == nil {
+					redirected = sandboxHandling(m)
+				}
+				g.Handling = handling.Merge(*redirected)
+			}
 			key := r.prepareGroup(ctx, &g, &m.Accepted.Envelope, q.Input.Rcpt.Domain)
 			key.forwarded = r.RewritesForwarded && IsForwarded(m, n)
 			i, ok := groups[key]
@@ -123,7 +135,7 @@ func (r *RoutingRules) RouteAndGroup(ctx context.Context, opener Opener, m *stat
 // prepareGroup applies the TLS policy to the targets of g, and returns the group key for a recipient in
 // domain. It clears the group's variables if no transport uses them.
 func (r *RoutingRules) prepareGroup(ctx context.Context, g *Group, e *mail.Envelope, domain string) groupKey {
-	key := groupKey{router: g.Router}
+	key := groupKey{router: g.Router, isSandboxMailbox: g.isSandboxMailbox}
 	usesVars := false
 	targets := g.Targets()
 	for i := range targets {

@@ -18,6 +18,8 @@ type ExpansionIndex struct {
 	// each recipient to those that its expansion added.
 	present  map[recipientKey]int
 	children map[uint32][]uint32
+	// removed counts those of the present recipients that an operator has removed. It is nil if there are none.
+	removed map[recipientKey]int
 }
 
 // NewExpansionIndex returns an ExpansionIndex for the committed state of a message. It never modifies m.
@@ -34,6 +36,12 @@ func (b *ExpansionIndex) index(n uint32) {
 	r := &b.m.Recipients[n]
 	if r.Phase != state.Expanded {
 		b.present[newRecipientKey(r.Address, r.Item)]++
+	}
+	if r.Phase == state.Removed {
+		if b.removed == nil {
+			b.removed = map[recipientKey]int{}
+		}
+		b.removed[newRecipientKey(r.Address, r.Item)]++
 	}
 	if r.Parent > 0 {
 		b.children[r.Parent-1] = append(b.children[r.Parent-1], n)
@@ -81,6 +89,9 @@ func (b *ExpansionIndex) duplicateFilter(n uint32) func(recipientKey) bool {
 	}
 	return func(w recipientKey) bool { return added[w] || b.present[w] > line[w] }
 }
+
+// hasReceiver reports whether the message has a recipient that is neither expanded nor removed.
+func (b *ExpansionIndex) hasReceiver(key recipientKey) bool { return b.present[key] > b.removed[key] }
 
 // recipientKey identifies a recipient for deduplication. An address gets one copy, however many aliases lead
 // to it.

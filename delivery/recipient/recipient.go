@@ -11,7 +11,7 @@ import (
 // RoutingRequest returns the routing request for recipient n of m. fields is the result of HeaderLoader.
 func RoutingRequest(m *state.Message, n uint32, fields func() (map[string]string, error)) route.Request {
 	r := &m.Recipients[n]
-	q := route.Request{Input: PolicyVariables(m, n), OverrideHosts: m.HostsOf(n), Item: r.Item}
+	q := route.Request{Input: PolicyVariables(m, n), OverrideHosts: m.HostsOf(n), Item: r.Item, Sandbox: storedSandbox(m), Copy: r.Copy || m.Accepted.Journal}
 	q.Input.Header = fields
 	for _, a := range q.Input.Ancestors {
 		q.Ancestors = append(q.Ancestors, route.Ancestor(a))

@@ -19,10 +19,14 @@ func sameNextHops(a, b []router) bool {
 }
 
 // Digests returns a digest for each router, by name. It covers the conditions and next hops of that router and of all
-// earlier ones, so two tables with the same digest send the same mail there, unless their DNS results or lookups differ.
+// earlier ones, and the settings of applications, so two tables with the same digest send the same mail there, unless their DNS results or lookups differ.
 func (t *Table) Digests() map[string]string {
 	digests := make(map[string]string, len(t.routers))
 	sum := sha256.New()
+	if d := t.applications.Digest; d != "" {
+		sum.Write([]byte(d))
+		digests[SandboxStep] = d
+	}
 	for i := range t.routers {
 		r := &t.routers[i]
 		_, _ = fmt.Fprintf(sum, "%q %q %q %q %q\n", r.Name, r.If.String(), r.Hosts, r.HostOptions.Fallback, r.nextHops) // writing to a hash never fails

@@ -20,19 +20,19 @@ type Location struct {
 
 // Locate runs the routers for a recipient. It queries the DNS only if the result can select another router.
 func (t *Table) Locate(ctx context.Context, q Request) Location {
-	w := walk{Table: t, Request: q, preview: new(preview)}
-	if len(q.OverrideHosts) > 0 {
+	w := t.newWalk(q, new(preview))
+	if normal := w.findOverriddenRoute(ctx); normal != nil {
 		r, hasTLS, err := parseOverride(q.OverrideHosts)
 		if err != nil {
 			return Location{}
 		}
-		normal := w.findNormalRoute(ctx)
 		if !hasTLS {
 			r.TLS = normal.tls
 		}
 		r.Transport, _ = t.chooseTransport(normal.router, slices.Concat(r.groups...))
 		return Location{Router: OverrideName, Hops: []string{siteKey(&r.Router, r.groups)}}
 	}
+	w.OverrideHosts = nil
 	d := w.route(ctx)
 	r := w.preview.decider
 	switch {

@@ -73,12 +73,11 @@ func parseOverride(entries []string) (r router, hasTLS bool, err error) {
 
 // routeOverride routes to the hosts of an operator's routing override, in the given order. The mail keeps the
 // settings of its normal route and, unless the override specifies a TLS mode, its TLS requirements.
-func (w *walk) routeOverride(ctx context.Context) Decision {
+func (w *walk) routeOverride(ctx context.Context, normal *normalRoute) Decision {
 	r, hasTLS, err := parseOverride(w.OverrideHosts)
 	if err != nil {
 		return deferDecision(OverrideName, "4.3.5", "the hosts given to reroute are invalid; reroute the message again")
 	}
-	normal := w.findNormalRoute(ctx)
 	var replaced []Target
 	if !hasTLS {
 		replaced = w.findMXTargets(ctx, normal)
@@ -107,6 +106,47 @@ type normalRoute struct {
 	dane tlspolicy.DANEMode
 	// mxDomains holds the domains of these addresses that would be routed by MX, and their routers.
 	mxDomains map[string]*router
+	// discarded is set if the mail for one of these addresses is discarded, or may be after a failed lookup is repeated.
+	discarded bool
+}
+
+// findOverriddenRoute returns the route that an operator's override replaces. It returns nil if there is no override,
+// or if it would deliver mail that a sandbox or a router keeps from its recipient. An alias is then expanded as usual,
+// and each of its members can be rerouted.
+func (w *walk) findOverriddenRoute(ctx context.Context) *normalRoute {
+	if len(w.OverrideHosts) == 0 || w.confined {
+		return nil
+	}
+	normal := w.findNormalRoute(ctx)
+	if normal.discarded {
+		return nil
+	}
+	return normal
+}
+
+// discards reports whether a decision drops the mail.
+func (t *Table) discards(d *Decision) bool {
+	if d.Kind == Expand {
+		return len(d.Children) == 0
+	}
+	i, ok := t.index[d.Router]
+	if !ok {
+		return d.Kind == Deliver && t.filter != nil && t.filter.HostOptions.Templates.Transports[d.Target.Transport].Discards
+	}
+	return d.Kind == Deliver && t.routers[i].HostOptions.Templates.Transports[d.Target.Transport].Discards
+}
+
+// mayDiscardAfter reports whether a router that discards all of its mail can get a recipient that the named router
+// has deferred.
+func (t *Table) mayDiscardAfter(name string) bool {
+	from, ok := t.index[name]
+	if !ok || t.routers[from].Redirect != nil { // the results of an expansion start again
+		from = 0
+	}
+	return slices.ContainsFunc(t.routers[from:], func(r router) bool {
+		isBlackhole := r.Redirect != nil && strings.Contains(r.Redirect.Data.String(), ":blackhole:")
+		return isBlackhole || r.HostOptions.Templates.Transports[r.Accept].Discards
+	})
 }
 
 // findNormalRoute runs the routers without the override. It resolves hosts only if that selects the router, because
@@ -118,6 +158,7 @@ func (w *walk) findNormalRoute(ctx context.Context) *normalRoute {
 	p.onFinal = func(q Request, d Decision) {
 		r := p.decider
 		p.decider = nil
+		n.discarded = n.discarded || w.discards(&d) || (d.IsUnresolved() && w.mayDiscardAfter(d.Router))
 		if r == nil || r.Name != d.Router || r.Redirect != nil {
 			unresolved = unresolved || d.IsUnresolved()
 			return
@@ -131,7 +172,7 @@ func (w *walk) findNormalRoute(ctx context.Context) *normalRoute {
 			n.handling = d.Handling
 		}
 	}
-	err := p.follow(ctx, w.Table, Request{Input: w.Input, Ancestors: w.Ancestors, Item: w.Item})
+	err := p.follow(ctx, w.Table, Request{Input: w.Input, Ancestors: w.Ancestors, Item: w.Item, Sandbox: w.Sandbox, Copy: w.Copy})
 	if err != nil || unresolved {
 		for i := range w.routers {
 			n.require(&w.routers[i])

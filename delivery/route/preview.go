@@ -49,7 +49,7 @@ func (p *preview) follow(ctx context.Context, t *Table, q Request) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	w := walk{Table: t, Request: q, preview: p}
+	w := t.newWalk(q, p)
 	d := w.route(ctx)
 	switch {
 	case p.onFinal != nil && (d.Kind != Expand || len(d.Children) == 0):
@@ -76,7 +76,9 @@ func (p *preview) follow(ctx context.Context, t *Table, q Request) error {
 		}
 		key := [2]string{d.Router, c.Address.Key()}
 		if c.Item != "" { // commands and files are delivered under the alias's address
-			p.addItem(ctx, t, Request{Input: q.Input, Ancestors: ancestors, Item: c.Item}, c.Address)
+			if err := p.addItem(ctx, t, Request{Input: q.Input, Ancestors: ancestors, Item: c.Item, Sandbox: q.Sandbox, Copy: q.Copy}, c.Address); err != nil {
+				return err
+			}
 			continue
 		}
 		if p.followed[key] && !c.Self && c.Address.Key() != q.Input.Rcpt.Key() {
@@ -88,7 +90,7 @@ func (p *preview) follow(ctx context.Context, t *Table, q Request) error {
 		if !c.Self && d.Handling.Data != "" {
 			childInput.Data = d.Handling.Data
 		}
-		if err := p.follow(ctx, t, Request{Input: &childInput, Ancestors: ancestors}); err != nil {
+		if err := p.follow(ctx, t, Request{Input: &childInput, Ancestors: ancestors, Sandbox: q.Sandbox, Copy: q.Copy}); err != nil {
 			return err
 		}
 	}
@@ -102,12 +104,17 @@ func (p *preview) finish(q Request, d Decision) {
 }
 
 // addItem records a command or file that an alias expands to.
-func (p *preview) addItem(ctx context.Context, t *Table, q Request, alias mail.Address) {
+func (p *preview) addItem(ctx context.Context, t *Table, q Request, alias mail.Address) error {
 	if p.onFinal == nil {
 		p.addMember(alias)
-		return
+		return nil
 	}
-	p.finish(q, (&walk{Table: t, Request: q, preview: p}).route(ctx))
+	w := t.newWalk(q, p)
+	if w.confined { // the sandbox may replace it with an address
+		return p.follow(ctx, t, q)
+	}
+	p.finish(q, w.route(ctx))
+	return nil
 }
 
 // addMember adds a to the members unless it is already listed.

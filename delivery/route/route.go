@@ -8,6 +8,7 @@ import (
 	"quorumta/dns"
 	"quorumta/mail"
 	"quorumta/policy"
+	"quorumta/queue/event"
 	"quorumta/security/tlspolicy"
 )
 
@@ -87,12 +88,17 @@ type Step struct {
 type Request struct {
 	// Input are the variables for conditions and expressions.
 	Input *policy.Input
-	// OverrideHosts is an operator's routing override. It replaces the hosts of all routers.
+	// OverrideHosts is an operator's routing override. It replaces the hosts of all routers, but neither a sandbox nor a
+	// router that discards.
 	OverrideHosts []string
 	// Ancestors is the chain of aliases that led to the recipient, nearest first.
 	Ancestors []Ancestor
 	// Item is the recipient's "|command" or "/file", or "" for an address.
 	Item string
+	// Sandbox is the sandbox with which the message was accepted, or nil.
+	Sandbox *event.Sandbox
+	// Copy is set for a blind copy or a journal report.
+	Copy bool
 	// Explain requests Decision.Steps.
 	Explain bool
 }

@@ -38,6 +38,8 @@ type Options struct {
 	MemberAt func(netip.AddrPort) (member string, ok bool)
 	// Routers are tried in order.
 	Routers []Router
+	// Applications holds the routers and sandboxes of the declared applications.
+	Applications Applications
 	// Filter, if set, is the only router for mail that a policy rule has sent to a filter (policy.FilterVar).
 	Filter *Router
 	// Rewrite, if set, is like Redirect.Rewrite for the recipients of DSNs and journal reports.
@@ -116,6 +118,10 @@ type Table struct {
 	assume      func(Assumption) error
 	// described caches the result of router.describe if Options.Assume is set.
 	described map[*router]string
+
+	applications Applications
+	// catchAll is the index of the catch-all router, or the number of routers if there is none.
+	catchAll int
 }
 
 // router is a Router with parsed hosts.
@@ -139,7 +145,7 @@ type router struct {
 func New(o Options) (*Table, error) {
 	t := &Table{
 		hostname: dns.Canonical(o.Hostname), resolver: o.Resolver, ownListener: o.MemberAt, random: o.Random, files: o.Files,
-		index: map[string]int{}, assume: o.Assume, rewrite: o.Rewrite, described: map[*router]string{},
+		index: map[string]int{}, assume: o.Assume, rewrite: o.Rewrite, described: map[*router]string{}, applications: o.Applications,
 	}
 	if t.files == nil {
 		t.files = &aliases.Files{Now: time.Now}
@@ -176,7 +182,7 @@ func New(o Options) (*Table, error) {
 	for i := 0; t.assume != nil && i < len(t.routers); i++ {
 		t.described[&t.routers[i]] = t.routers[i].describe()
 	}
-	return t, errors.Join(append(errs, t.linkRouters())...)
+	return t, errors.Join(append(errs, t.linkRouters(), t.linkApplications())...)
 }
 
 // RouterError is an error in the configuration of one router.

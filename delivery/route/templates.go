@@ -28,6 +28,8 @@ type TransportInfo struct {
 	ImplicitTLS bool
 	// HasCA is set if it has its own CA certificates to verify servers with.
 	HasCA bool
+	// Discards is set if it drops all mail.
+	Discards bool
 }
 
 // defaultPort returns 24 for LMTP and 25 for SMTP.

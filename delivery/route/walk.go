@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"quorumta/policy"
+	"quorumta/queue/event"
 )
 
 // maxAliasDepth limits nested expansions. It catches loops that the ancestor check misses, such as an alias that
@@ -20,12 +21,15 @@ type walk struct {
 	preview *preview
 	// lookedUp is set once DNS, a lookup or a file may have influenced the result.
 	lookedUp bool
+	// sandbox is the sandbox that applies, or nil. confined is set if it forbids delivery to the recipient.
+	sandbox  *event.Sandbox
+	confined bool
 }
 
 // Route returns the decision of the first router that does not decline the recipient. If q.Explain is set,
 // Steps shows each router's verdict.
 func (t *Table) Route(ctx context.Context, q Request) Decision {
-	w := walk{Table: t, Request: q}
+	w := t.newWalk(q, nil)
 	start := t.files.Now()
 	d := w.route(ctx)
 	if d.Kind == Fail && (t.files.ChangedSince(start) || t.changing(start)) {
@@ -37,7 +41,7 @@ func (t *Table) Route(ctx context.Context, q Request) Decision {
 	return d
 }
 
-// route handles overrides, items and filters, and otherwise runs the routers in order until one decides.
+// route applies the sandbox and any override, and otherwise returns the normal route.
 func (w *walk) route(ctx context.Context) Decision {
 	if len(w.Ancestors) > 0 {
 		input := *w.Input
@@ -51,11 +55,20 @@ func (w *walk) route(ctx context.Context) Decision {
 		w.addStep(d.Router, d.Kind, d.Reply.Text)
 		return d
 	}
-	switch {
-	case len(w.OverrideHosts) > 0:
-		d := w.routeOverride(ctx)
+	if w.confined {
+		return w.applySandbox(w.routeNormally(ctx))
+	}
+	if normal := w.findOverriddenRoute(ctx); normal != nil {
+		d := w.routeOverride(ctx, normal)
 		w.addStep(d.Router, d.Kind, "rerouted by an operator")
 		return d
+	}
+	return w.routeNormally(ctx)
+}
+
+// routeNormally handles items and filters, and otherwise runs the routers.
+func (w *walk) routeNormally(ctx context.Context) Decision {
+	switch {
 	case len(w.Ancestors) > maxAliasDepth:
 		return deferDecision(w.Ancestors[0].Router, "4.4.6", "aliases are nested too deeply; check router "+w.Ancestors[0].Router)
 	case w.Item != "":
@@ -66,13 +79,26 @@ func (w *walk) route(ctx context.Context) Decision {
 		}
 		return w.routeItem()
 	}
-	if w.filter != nil && w.Input.Vars.Get(policy.FilterVar) != "" {
+	if w.filter != nil && w.Input.Vars.Get(policy.FilterVar) != "" && !w.bypassesFilter(ctx) {
 		if d := w.tryRouter(ctx, w.filter); d.Kind != decline && d.Kind != pass {
 			return d
 		}
 		return deferDecision(w.filter.Name, "4.3.5", "FILTER does not specify a valid next hop")
 	}
-	for i := w.firstRouter(); i < len(w.routers); {
+	return w.runRouters(ctx)
+}
+
+// runRouters runs the routers in order until one decides.
+func (w *walk) runRouters(ctx context.Context) Decision {
+	for i := w.firstRouter(); ; {
+		if i == w.catchAll {
+			if d := w.tryApplicationRouter(ctx); d.Kind != decline && d.Kind != pass {
+				return d
+			}
+		}
+		if i == len(w.routers) {
+			break
+		}
 		r := &w.routers[i]
 		d := w.tryRouter(ctx, r)
 		switch {
@@ -102,7 +128,10 @@ func (w *walk) firstRouter() int {
 }
 
 // tryRouter runs one router if its preconditions match. Otherwise it returns a decline without a router name.
-func (w *walk) tryRouter(ctx context.Context, r *router) Decision {
+func (w *walk) tryRouter(ctx context.Context, r *router) Decision { return w.tryRouterIf(ctx, r, r.If) }
+
+// tryRouterIf is tryRouter with the given condition, which may be nil, instead of the router's own.
+func (w *walk) tryRouterIf(ctx context.Context, r *router, condition *policy.Condition) Decision {
 	if w.handledBy(r) {
 		// This lets an alias expand to itself and others.
 		w.addSkippedStep(r, "it has already handled this address")
@@ -113,15 +142,15 @@ func (w *walk) tryRouter(ctx context.Context, r *router) Decision {
 		w.addSkippedStep(r, "the local-part has none of the prefixes or suffixes")
 		return Decision{Kind: decline}
 	}
-	matches, err := r.If.Eval(input)
-	w.lookedUp = w.lookedUp || matches || r.If.UsesLookups()
+	matches, err := condition.Eval(input)
+	w.lookedUp = w.lookedUp || matches || condition.UsesLookups()
 	if err != nil {
 		// Continuing could bypass a router that is meant to keep the mail internal.
 		return deferDecision(r.Name, "4.3.5", "the condition of router "+r.Name+" failed")
 	}
 	if !matches {
 		if w.Explain {
-			w.addSkippedStep(r, "if: "+r.If.String()+" is false")
+			w.addSkippedStep(r, "if: "+condition.String()+" is false")
 		}
 		return Decision{Kind: decline}
 	}
@@ -130,6 +159,13 @@ func (w *walk) tryRouter(ctx context.Context, r *router) Decision {
 		return w.collectArchives(r, input, Decision{Kind: decline})
 	}
 	d := w.decide(ctx, r, input)
+	if w.confined && d.Kind == Deliver && (r.Flow.Unseen || !w.discards(&d)) {
+		w.addSkippedStep(r, "the recipient is outside the sandbox")
+		if r.Flow.Unseen {
+			d = Decision{Kind: decline}
+		}
+		return w.collectArchives(r, input, d)
+	}
 	if d.Kind == Deliver || d.Kind == Expand {
 		d = w.collectArchives(r, input, d)
 		actions, err := r.Recipient.eval(input)
@@ -196,6 +232,8 @@ func (w *walk) runAction(ctx context.Context, r *router, input *policy.Input) De
 		return Decision{Kind: Deliver, Router: r.Name, Target: localTarget(r.Accept)}
 	case r.Redirect != nil:
 		return w.redirect(ctx, r, input)
+	case w.confined:
+		return Decision{Kind: Deliver, Router: r.Name} // applySandbox replaces it, whatever the DNS has
 	case w.assume != nil:
 		return w.assumeHosts(r, input.Rcpt)
 	case w.preview != nil && !r.HostOptions.mayPass():

@@ -15,7 +15,7 @@ import (
 const maxAliasDepth = 30
 
 // RoutingRejection returns the reply with which the routers reject facts.Rcpt, or "" if they accept it. An address
-// counts as valid if routing depends on the message content, or if it is an alias with several targets. An
+// counts as valid if routing depends on the message content, if a sandbox replaces it, or if it is an alias with several targets. An
 // error is a temporary failure.
 func RoutingRejection(ctx context.Context, table *route.Table, input *policy.Input) (string, error) {
 	d, _, err := resolveRecipient(ctx, table, input)
@@ -48,7 +48,7 @@ func resolveRecipient(ctx context.Context, table *route.Table, input *policy.Inp
 	q := route.Request{Input: &current}
 	for range maxAliasDepth {
 		d := table.Route(ctx, q)
-		if usedContent {
+		if usedContent || d.Router == route.SandboxStep {
 			break
 		}
 		if d.Kind == route.Defer {

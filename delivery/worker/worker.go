@@ -410,6 +410,7 @@ func (w *worker) send(ctx context.Context, a *Attempt) (res transport.Result, er
 	if err := a.pool.rules.Load().Outgoing.RewriteRecipients(a.Transport, w.message.Recipients, a.PolicyInput, e.UTF8); err != nil {
 		return w.prepareFailureResult(ctx, a, err)
 	}
+	a.enforceSandbox(&w.message)
 	defer a.watchSilence(event.ErrorTimeout)()
 	res, err = w.conn.Send(ctx, &w.message)
 	w.sent = err == nil || res.DotSent || !isLocalError(err)

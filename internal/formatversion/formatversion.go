@@ -20,7 +20,7 @@ package formatversion
 //   - 12 adds dead letters and daily totals, and records bounces and resends in the history of the original message.
 //   - 13 adds the retention of all failed mail of our own clients, and shows resent mail to its application.
 //   - 14 adds operator actions on single recipients of a message, marks blind copies, and records dismissals,
-//     the reason for a release and the outcome of an attempt whose recipients were removed.
+//     the reason for a release and the outcome of an attempt whose recipients were removed. It also stores sandboxes.
 const Newest = 14
 
 // MinPeer is the format version that the binary of every other node must support. Data of any earlier version still
@@ -121,4 +121,6 @@ const (
 	// mail.Recipient.Copy, Accepted.Omitted, Delivered.OverridesRemoval, Edited.Removal, the reason for a release and
 	// the record of a dismissal.
 	RecipientActions = 14
+	// Sandbox allows Accepted.Sandbox. An older member would deliver the message to its real recipients.
+	Sandbox = 14
 )

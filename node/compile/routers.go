@@ -29,6 +29,7 @@ func NewAliasFileCache(log *slog.Logger, store *memo.Store) *aliases.Files {
 // lookups. If o.Files is nil, a new alias cache is used.
 func Routers(f *config.File, o route.Options, tables map[string]*Table, log *slog.Logger) (*route.Table, error) {
 	o.Hostname = f.Hostname
+	o.Applications = applicationRouting(f.ApplicationSet())
 	if o.Files == nil {
 		o.Files = NewAliasFileCache(log, f.Memo())
 	}
@@ -101,6 +102,7 @@ func (c *compiler) compileHosts(f *config.File, r *config.Router) route.HostTemp
 		t := &f.Transports[i]
 		texts.Transports[t.Name] = route.TransportInfo{
 			Hosts: t.NeedsHosts(), LMTP: t.LMTP != nil, ImplicitTLS: t.SMTP != nil && t.SMTP.TLS.Implicit, HasCA: t.SMTP != nil && t.SMTP.TLS.CA != "",
+			Discards: t.Discard != nil,
 		}
 	}
 	return texts

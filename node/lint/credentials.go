@@ -51,14 +51,15 @@ func (c *settingChecker) hopsWithLogin(transport string, earlier []config.RelayL
 	loginCondition := c.analyze(l.If)
 	var finalRouter *config.Router
 	for _, h := range c.hops {
-		if finalRouter != nil && h.router != finalRouter {
-			break // later routers do not see this mail
+		isApplicationRouter := c.applicationRouters[h.router.Name]
+		if finalRouter != nil && h.router != finalRouter && !isApplicationRouter {
+			continue // later routers do not see this mail
 		}
 		routerCondition := c.analyze(h.router.If)
 		if l.If != "" && loginCondition.Implies(routerCondition) && c.endsRouting(h.router) {
 			finalRouter = h.router
 		}
-		if h.transport != transport || routerCondition.Excludes(loginCondition) {
+		if h.transport != transport || (routerCondition.Excludes(loginCondition) && !isApplicationRouter) {
 			continue
 		}
 		h.hosts = slices.DeleteFunc(slices.Clone(h.hosts), func(host string) bool {

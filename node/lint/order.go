@@ -95,7 +95,7 @@ func (c *settingChecker) checkOrder() {
 // routerShadows implements firstMatchList.hides for routers.
 func (c *settingChecker) routerShadows(i, j int) bool {
 	earlier := &c.Routers[i]
-	if !c.endsRouting(earlier) || c.analyze(earlier.If).Uses("rcpt.data") {
+	if c.applicationRouters[c.Routers[j].Name] || !c.endsRouting(earlier) || c.analyze(earlier.If).Uses("rcpt.data") {
 		return false
 	}
 	hasAffixes := len(slices.Concat(earlier.Prefix, earlier.Suffix, c.Routers[j].Prefix, c.Routers[j].Suffix)) > 0

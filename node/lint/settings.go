@@ -34,6 +34,8 @@ type settingChecker struct {
 	expressions []config.Expression
 	// jumpTargets holds the names of the routers at which routing can start or continue.
 	jumpTargets map[string]bool
+	// applicationRouters holds the names of the routers that replace the catch-all router for an application.
+	applicationRouters map[string]bool
 }
 
 // newSettingChecker returns a checker without findings.
@@ -47,6 +49,10 @@ func newSettingChecker(f *config.File, analyzer *policy.Analyzer) *settingChecke
 	for i := range f.Routers {
 		c.jumpTargets[f.Routers[i].PassRouter] = true
 		c.jumpTargets[f.Routers[i].RedirectRouter] = true
+	}
+	c.applicationRouters = map[string]bool{}
+	for i := range f.Applications {
+		c.applicationRouters[f.Applications[i].Router] = true
 	}
 	return c
 }

@@ -2,7 +2,6 @@ package applications
 
 import (
 	"net/netip"
-	"slices"
 	"time"
 
 	"quorumta/mail"
@@ -39,13 +38,10 @@ type Limit struct {
 
 // Sandbox says where mail goes instead of to its recipients.
 type Sandbox struct {
+	// Application is the name of the entry that has the sandbox.
+	Application string
 	// To is the null address if the mail is dropped.
 	To mail.Address
 	// Except lists the domains that receive their mail as usual, normalized with mail.Fold.
 	Except []string
-}
-
-// Exempts reports whether mail for a recipient is delivered as usual.
-func (s *Sandbox) Exempts(to mail.Address) bool {
-	return slices.Contains(s.Except, mail.Fold(to.Domain))
 }

@@ -31,8 +31,8 @@ func isDSNID(id string) bool {
 }
 
 // Derive completes draft as a message generated from a. It is the only constructor of derived
-// messages (PROTOCOL 58): it records the origin and passes on the trace and REQUIRETLS (RFC 8689, section 5). A DSN
-// or resent message belongs to the application of a. A journal report belongs to the relay, so that an
+// messages (PROTOCOL 58): it records the origin and passes on the trace, the sandbox and REQUIRETLS (RFC 8689,
+// section 5). A DSN or resent message belongs to the application of a. A journal report belongs to the relay, so that an
 // application's operators can neither see nor remove it.
 //
 // It returns nil for a DSN about a double bounce, which ends every chain of DSNs: a DSN has the
@@ -42,6 +42,7 @@ func isDSNID(id string) bool {
 func (a *Accepted) Derive(derivation Derivation, draft Accepted) *Accepted {
 	draft.Envelope.RequireTLS = a.Envelope.RequireTLS
 	draft.Trace = a.Trace
+	draft.Sandbox = a.Sandbox
 	switch derivation {
 	case AsDSN:
 		if a.IsDoubleBounce() {

@@ -162,6 +162,7 @@ func TestVersion11FieldsAreRemoved(t *testing.T) {
 		downgraded := Downgrade(formatversion.Applications-1, e.Groups[0])
 		if a, ok := downgraded.Events[0].(*Accepted); ok {
 			a.Encryption = Encryption{} // it cannot be removed, so RequiredVersion keeps such an event out of the log
+			a.Sandbox = Sandbox{}
 		}
 		if n, ok := downgraded.Events[0].(*EntrySet); ok {
 			if RequiredVersion(n) != 12 { // its condition cannot be removed either
@@ -226,17 +227,24 @@ func TestVersion13FieldsAreRemoved(t *testing.T) {
 	}
 }
 
-// withoutRestriction makes a bounce apply to the whole message. One for single recipients is refused, not downgraded.
+// withoutRestriction makes a bounce apply to the whole message, and removes a sandbox. Events with such restrictions are
+// refused, not downgraded.
 func withoutRestriction(e Entry) {
 	if b, ok := e.Groups[0].Events[0].(*Bounced); ok {
 		b.Recipients = nil
+	}
+	if a, ok := e.Groups[0].Events[0].(*Accepted); ok {
+		a.Sandbox = Sandbox{}
 	}
 }
 
 // An older member stops at any field of version 14, so each is either removed or refused.
 func TestVersion14FieldsAreRemovedOrRefused(t *testing.T) {
 	for _, k := range []Kind{KindAccepted, KindDelivered, KindEdited, KindExpanded, KindResumed} {
-		g := full(k).Groups[0]
+		e := full(k)
+		withoutRestriction(e)
+		g := e.Groups[0]
+		before := Encode(e)
 		text, err := os.ReadFile("testdata/older/" + k.String() + "_13.hex")
 		if err != nil {
 			t.Fatal(err)
@@ -245,7 +253,7 @@ func TestVersion14FieldsAreRemovedOrRefused(t *testing.T) {
 		if got != strings.TrimSpace(string(text)) {
 			t.Errorf("Downgrade(13, %v) differs from the encoding of version 13", k)
 		}
-		if !reflect.DeepEqual(g, full(k).Groups[0]) {
+		if !reflect.DeepEqual(Encode(e), before) {
 			t.Errorf("Downgrade(13, %v) has modified its argument", k)
 		}
 	}

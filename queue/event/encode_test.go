@@ -178,6 +178,7 @@ func TestOlderEncodings(t *testing.T) {
 		}
 	}
 	accepted := full(KindAccepted).Groups[0].Events[0].(*Accepted)
+	accepted.Sandbox = Sandbox{}
 	for _, encrypted := range []Event{accepted, full(KindBodyPart).Groups[0].Events[0]} {
 		if level := RequiredVersion(encrypted); level != 11 {
 			t.Errorf("RequiredVersion(encrypted %v) = %d, want 11", encrypted.Kind(), level)
@@ -442,6 +443,7 @@ func TestPriorities(t *testing.T) {
 		a := e.Groups[0].Events[0].(*Accepted)
 		a.Header, a.PolicyActions, a.DedupKey, a.Application, a.Digest.Algorithm, a.Envelope.Priority = nil, nil, DedupKey{}, Application{}, SHA256, p
 		a.JournalReport, a.Journal, a.RetainContent, a.Resent, a.Inputs, a.Encryption = "", false, false, ResendOrigin{}, "", Encryption{}
+		a.Sandbox = Sandbox{}
 		a.Envelope.RequireTLS, a.Envelope.TLSOptional, a.Envelope.DeliverBy = false, false, mail.DeliverBy{}
 		got, err := Decode(Encode(e))
 		if err != nil || got.Groups[0].Events[0].(*Accepted).Envelope.Priority != p {

@@ -189,6 +189,8 @@ type Accepted struct {
 	// the others. (Level 14.)
 	Omitted     []OmittedRecipient `json:"Omitted,omitzero"`
 	MoreOmitted uint32             `json:"MoreOmitted,omitzero"`
+	// Sandbox restricts who may receive the message. Derived messages inherit it. (Level 14.)
+	Sandbox Sandbox `json:"Sandbox,omitzero"`
 }
 
 // OmittedRecipient is a recipient that the client named, but that is not in the envelope. Reply is "" if it was discarded.

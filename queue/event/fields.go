@@ -51,6 +51,7 @@ func (e *Accepted) fields(f *codec.Fields) {
 	f.Bool(27, &e.OwnClient)
 	codec.List(f, 28, &e.Omitted, describeOmitted)
 	f.Uint32(29, &e.MoreOmitted)
+	codec.Message(f, 30, &e.Sandbox, describeSandbox)
 }
 
 // describeOmitted encodes or decodes an Omitted.

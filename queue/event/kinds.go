@@ -84,6 +84,8 @@ func RequiredVersion(e Event) int {
 	}
 	if a, ok := e.(*Accepted); ok {
 		switch {
+		case !a.Sandbox.IsZero():
+			return formatversion.Sandbox
 		case a.IsEncrypted():
 			return formatversion.Encryption
 		case a.RetainContent, a.Resent != (ResendOrigin{}), a.Inputs != "":

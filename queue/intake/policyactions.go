@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	"quorumta/internal/formatversion"
 	"quorumta/mail"
 	"quorumta/queue/event"
 )
@@ -130,6 +131,10 @@ func (in *Intake) normalize(s Submission) (Submission, error) {
 		if err := in.mayJournal(); err != nil {
 			return s, err
 		}
+	}
+	if !s.Sandbox.IsZero() && in.o.FormatVersion() < formatversion.Sandbox {
+		return s, fmt.Errorf("%w: the sandbox of application %s requires format version %d; upgrade every node, then finish the upgrade with 'quorumta cluster upgrade finish'",
+			ErrPolicyActions, s.Sandbox.Application, formatversion.Sandbox)
 	}
 	var removed []uint32
 	s.Envelope, removed = dedupRecipients(s.Envelope)

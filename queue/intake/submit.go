@@ -53,6 +53,8 @@ type Submission struct {
 	// Omitted and MoreOmitted are as in event.Accepted, and recorded if the format version allows it.
 	Omitted     []event.OmittedRecipient
 	MoreOmitted uint32
+	// Sandbox restricts who may receive the message. If the format version cannot record it, Commit fails.
+	Sandbox event.Sandbox
 }
 
 // buildAccepted returns the Accepted event for the upload. Without a release time, the message is due at the
@@ -81,6 +83,7 @@ func (u *Upload) buildAccepted(s Submission) *event.Accepted {
 	a.OwnClient = s.OwnClient
 	a.Omitted = s.Omitted
 	a.MoreOmitted = s.MoreOmitted
+	a.Sandbox = s.Sandbox
 	if u.intake.o.FormatVersion() >= formatversion.RetainedContent {
 		a.Inputs = s.Inputs
 		if keeps := u.intake.o.RetainsContent; keeps != nil {

@@ -1,0 +1,65 @@
+package compile
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"net/netip"
+
+	"quorumta/config"
+	"quorumta/delivery/route"
+	"quorumta/internal/formatversion"
+	"quorumta/mail"
+	"quorumta/policy"
+	"quorumta/policy/applications"
+	"quorumta/queue/event"
+)
+
+// CheckFormatVersion returns an error if f has a setting that a cluster with the given format version cannot honor. The
+// version is 0 if there is no cluster yet.
+func CheckFormatVersion(f *config.File, version int) error {
+	name := f.FirstSandbox()
+	if name == "" || version == 0 || version >= formatversion.Sandbox {
+		return nil
+	}
+	return fmt.Errorf("the sandbox of application %s requires format version %d, but the cluster has %d; upgrade all nodes and run quorumta cluster upgrade finish",
+		name, formatversion.Sandbox, version)
+}
+
+// applicationRouting returns the routers and sandboxes of the declared applications.
+func applicationRouting(set *applications.Set) route.Applications {
+	out := route.Applications{Routers: map[string]string{}}
+	hasSandbox := false
+	sum := sha256.New()
+	for _, e := range set.Entries() {
+		if e.Router != "" {
+			out.Routers[e.Name] = e.Router
+			fmt.Fprintln(sum, e.Name, e.Router)
+		}
+		if e.Sandbox != nil {
+			hasSandbox = true
+			fmt.Fprintln(sum, *e.Sandbox, e.Networks, e.NamedNetworks, e.Users)
+		}
+	}
+	if hasSandbox || len(out.Routers) > 0 {
+		out.Digest = fmt.Sprintf("%.8x", sum.Sum(nil))
+	}
+	if hasSandbox {
+		out.Sandbox = func(input *policy.Input) *event.Sandbox { return (*event.Sandbox)(configuredSandbox(set, input)) }
+	}
+	return out
+}
+
+// configuredSandbox returns the sandbox for a message, or nil. It also finds that of a message that was accepted before its
+// entry existed, and of a DSN about one.
+func configuredSandbox(set *applications.Set, input *policy.Input) *applications.Sandbox {
+	switch owner := input.Application; owner.Kind {
+	case mail.KindNamed:
+		return set.SandboxOf(set.ByName(owner.Name), input.ClientIP)
+	case mail.KindLogin:
+		return set.SandboxOf(set.Identify(applications.Client{Login: owner.Name}), input.ClientIP)
+	case mail.KindClient:
+		addr, _ := netip.ParseAddr(owner.Name) // an invalid address is in no network
+		return set.SandboxOf(nil, addr)
+	}
+	return nil // the relay's own mail, such as an alert
+}

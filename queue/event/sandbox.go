@@ -1,0 +1,49 @@
+package event
+
+import (
+	"slices"
+	"strings"
+
+	"quorumta/mail"
+	"quorumta/queue/codec"
+)
+
+// Sandbox restricts who may receive a message. It is stored with the message, so that it outlasts the application's
+// entry in the configuration. The zero value is no sandbox.
+type Sandbox struct {
+	// Application is the name of the entry that has the sandbox. It is never "".
+	Application string `json:"Application"`
+	// To receives the mail of all other recipients. If it is null, that mail is dropped.
+	To mail.Address `json:"To"`
+	// Except lists the domains that receive mail as usual, in the form of mail.Fold.
+	Except []string `json:"Except"`
+}
+
+// IsZero reports whether s is no sandbox.
+func (s Sandbox) IsZero() bool { return s.Application == "" }
+
+// IsMailbox reports whether a is the address To.
+func (s *Sandbox) IsMailbox(a mail.Address) bool {
+	return !s.To.IsNull() && strings.EqualFold(a.Local, s.To.Local) && mail.Fold(a.Domain) == mail.Fold(s.To.Domain)
+}
+
+// Allows reports whether a may receive mail: it is To, or in one of the domains in Except.
+func (s *Sandbox) Allows(a mail.Address) bool {
+	return s.IsMailbox(a) || (!hasSourceRoute(a) && slices.Contains(s.Except, mail.Fold(a.Domain)))
+}
+
+// SharesMailboxDomain reports whether a is in the domain of To.
+func (s *Sandbox) SharesMailboxDomain(a mail.Address) bool {
+	return !s.To.IsNull() && !hasSourceRoute(a) && mail.Fold(a.Domain) == mail.Fold(s.To.Domain)
+}
+
+// hasSourceRoute reports whether the next hop might read another address in the local-part of a, as in
+// "ann%customer.example@corp.example".
+func hasSourceRoute(a mail.Address) bool { return strings.ContainsAny(a.Local, "%!@") }
+
+// describeSandbox encodes or decodes a Sandbox.
+func describeSandbox(f *codec.Fields, s *Sandbox) {
+	codec.String(f, 1, &s.Application)
+	codec.Message(f, 2, &s.To, describeAddress)
+	codec.Strings(f, 3, &s.Except)
+}
