@@ -26,6 +26,8 @@ type Configurations struct {
 	// Stage and Upload receive the files of a directory before it is compared or pushed.
 	Stage  func(api.StageRequest) (*api.StageResponse, error)
 	Upload func(api.UploadRequest) error
+	// Complete adds the cluster's secrets to uploaded files.
+	Complete func(context.Context, api.CheckoutRequest) (*api.CompletedCheckout, error)
 }
 
 // SetConfigurations enables the procedures for pushed configurations. Call it before Serve.
@@ -33,6 +35,9 @@ func (s *Server) SetConfigurations(c Configurations) { s.configurations = c }
 
 // maxConfirmSeconds is the longest confirmation timeout, one week.
 const maxConfirmSeconds = 7 * 24 * 60 * 60
+
+// maxPushReasonBytes limits the reason for a push, which is part of the cluster map.
+const maxPushReasonBytes = 1000
 
 var errNoConfigurations = errors.New("this node does not store pushed configurations; send the request to another node")
 
@@ -46,6 +51,9 @@ func (s *Server) pushConfiguration(ctx context.Context, q *api.PushRequest) (*ap
 	}
 	if q.ConfirmSeconds < 0 || q.ConfirmSeconds > maxConfirmSeconds {
 		return nil, invalidArgumentf("the confirmation timeout must be between 0 and 7 days")
+	}
+	if len(q.Reason) > maxPushReasonBytes {
+		return nil, invalidArgumentf("the reason must not be longer than %d bytes", maxPushReasonBytes)
 	}
 	attributed := *q
 	attributed.By = actorName(ctx, q.By)
@@ -83,9 +91,13 @@ func (s *Server) summarizeImpact(ctx context.Context, q *api.ImpactRequest) (*ap
 
 // stageFiles begins an upload of files. Like uploadFile it is not audited, because the files have no effect until
 // they are pushed.
-func (s *Server) stageFiles(_ context.Context, q *api.StageRequest) (*api.StageResponse, error) {
+func (s *Server) stageFiles(ctx context.Context, q *api.StageRequest) (*api.StageResponse, error) {
 	if s.configurations.Stage == nil {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, errNoConfigurations)
+	}
+	if q.Checkout != nil {
+		completed, err := s.configurations.Complete(ctx, *q.Checkout)
+		return &api.StageResponse{Checkout: completed}, asPreconditionError(err)
 	}
 	staged, err := s.configurations.Stage(*q)
 	return staged, asPreconditionError(err)

@@ -101,14 +101,22 @@ func (f *File) describeUnavailable(ref FileRef) string {
 	switch {
 	case ref.Kind != schema.File && ref.Kind != schema.Directory:
 		return ""
-	case ref.Secret:
+	case ref.Secret, f.isWithheld(ref, err != nil):
 		return "the secret file " + name
 	case ref.IsNodeIdentity:
 		return "the node's own file " + name
 	case err != nil && (ref.NodeSpecific || !strings.HasPrefix(ref.Path, filepath.Dir(f.path)+"/")):
 		return name + ", which this machine does not have"
+	case err != nil && ref.Kind == schema.Directory && IsExport(f.directory()):
+		return name + ", whose directory Git omits if it is empty or has only secrets"
 	}
 	return ""
+}
+
+// isWithheld reports whether a file is secret although its setting does not say so, such as a table of tokens.
+func (f *File) isWithheld(ref FileRef, missing bool) bool {
+	name := filepath.Clean(ref.ConfiguredPath)
+	return ref.Kind == schema.File && ((missing && NamesSecret(name)) || IsKeptOutOfGit(f.directory(), name))
 }
 
 // pathFor returns the path of the stand-in for n.

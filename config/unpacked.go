@@ -87,6 +87,8 @@ func (f *File) selectStoredFiles(o Options) storedFiles {
 	switch {
 	case o.ReadFromStore, f.IsCandidate():
 		return storedFiles{id: state.FileSetID(f.digest, f.PushedFiles), includesAll: true}
+	case o.StandIns != nil && !f.hasStore(): // a copy of a node's file, next to copies of its tables
+		return storedFiles{}
 	case state == nil, f.Cluster.ManagedBy == "push" && f.PushedFiles != "":
 		return storedFiles{id: f.PushedFiles, includesAll: true}
 	}

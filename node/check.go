@@ -77,13 +77,21 @@ type CheckResult struct {
 func Check(ctx context.Context, o CheckOptions, w io.Writer) (CheckResult, error) {
 	var printed strings.Builder
 	o.memo = &memo.Store{}
+	isCheckout := isInCheckout(o.Path, o.Node)
+	if isCheckout { // its cluster exists, and it has none of a node's own files
+		o.NoSecrets = true
+		o.Force = true
+	}
 	validator := newValidator(o.Path, o.Node, o.memo, func(f *config.File) reload.Findings { return inspectOnHost(f, nil) })
 	var addedDefects []strict.Finding
 	opensRelay := false
 	out := io.MultiWriter(w, &printed)
 	r, err := checkFile(ctx, o, out, func() *config.File { return nil }, func(f *config.File, defects []strict.Finding) []strict.Finding {
 		addedDefects = newDefects(validator, o, f, defects)
-		opensRelay = slices.ContainsFunc(defects, relaycheck.IsOpenRelay) && setup.WillCreateCluster(f)
+		if isCheckout {
+			addedDefects = withoutKeys(addedDefects, f.ExportedDefects())
+		}
+		opensRelay = !isCheckout && slices.ContainsFunc(defects, relaycheck.IsOpenRelay) && setup.WillCreateCluster(f)
 		return addedDefects
 	})
 	r.NewDefects = len(addedDefects)

@@ -59,7 +59,7 @@ func (n *node) wirePushes() (err error) {
 		Reload: func(ctx context.Context) error { return n.reloadNow(ctx, reload.TriggerPush, nil) },
 		Now:    n.queue.Now, Preview: n.previewBeforePush, Attribute: n.newAttribution, OnRollback: n.auditRollback, IsReloadable: isReloadable,
 		CountBlocked: n.countBlocked, CountUnreachable: n.countUnreachable, Inventory: n.listPushedFiles, Witness: n.startConfig.Cluster.Witness,
-		Loaded: func() *config.File { return cmp.Or(n.runningConfig.Load(), n.startConfig) }, AcceptedCopy: n.pushes.validator.AcceptedCopy,
+		Loaded: func() *config.File { return cmp.Or(n.runningConfig.Load(), n.startConfig) }, AcceptedCopy: n.pushes.validator.AcceptedCopy, Admit: n.pushes.validator.Admit,
 		Mode: func() rollout.Mode { return rollout.Mode(n.runningConfig.Load().Cluster.ManagedBy) },
 	}, n.startConfig.Digest())
 	if err != nil {
@@ -68,7 +68,7 @@ func (n *node) wirePushes() (err error) {
 	n.admin.SetLocalNode(admin.LocalNode{Reload: n.reloadAndReport, SyncMap: n.pushes.SyncMap})
 	n.admin.SetConfigurations(admin.Configurations{
 		Outdated: n.pushes.IsOutdated, Push: n.pushes.Push, Show: n.pushes.Show, Diff: n.pushes.Diff, List: n.pushes.List, Preview: n.previewImpact, Confirm: n.pushes.Confirm, Unconfirmed: n.pushes.Unconfirmed,
-		Stage: n.pushes.Stage, Upload: n.pushes.Upload, Impact: n.summarizeImpact,
+		Stage: n.pushes.Stage, Upload: n.pushes.Upload, Complete: n.pushes.CompleteCheckout, Impact: n.summarizeImpact,
 	})
 	n.backups.Attachment = n.pushes.BackUpFiles
 	_, err = n.telemetry.Meter("config").Int64ObservableGauge("quorumta_config_differs",

@@ -43,6 +43,8 @@ type StoredConfiguration struct {
 	Digest string `json:"digest"`
 	By     string `json:"by"`
 	At     Time   `json:"at"`
+	// Reason is the author's explanation, such as a commit, or "".
+	Reason string `json:"reason,omitempty"`
 	// Changes names the settings and files that differ from the previous configuration, if that is known.
 	Changes string `json:"changes,omitempty"`
 	// ConfirmedBy names who confirmed it, if it is the subject of the latest trial.
@@ -66,6 +68,8 @@ type PushRequest struct {
 	// Force pushes it even if a safety check objects, or if Number was never confirmed.
 	Force bool   `json:"force,omitempty"`
 	By    string `json:"by,omitempty"`
+	// Reason is recorded with the version and in the audit log.
+	Reason string `json:"why,omitempty"`
 	// ConfirmSeconds, if not 0, rolls the push back unless it is confirmed within that time. It is rolled back
 	// immediately if more mail is rejected or deferred than the last hour's traffic predicts.
 	ConfirmSeconds int64 `json:"confirm_seconds,omitempty"`
@@ -85,6 +89,9 @@ type PushRequest struct {
 	// Discard pushes nothing, and sets the edits in the receiving node's directory aside.
 	Discard bool `json:"discard,omitempty"`
 }
+
+// ErrReasonUnsupported refuses a PushRequest with a Reason while older nodes may be members.
+var ErrReasonUnsupported = errors.New("nothing was changed, because the cluster cannot record a reason yet; upgrade all nodes and run quorumta cluster upgrade finish, or omit --reason")
 
 // UnconfirmedPush is a push that awaits confirmation or has been rolled back.
 type UnconfirmedPush struct {
@@ -141,6 +148,8 @@ type PushResponse struct {
 	// those of them that a rollback of this push cannot restore. Only "quorumta apply" gets them.
 	Edited       []string `json:"edited,omitempty"`
 	Irreversible []string `json:"irreversible,omitempty"`
+	// LoadedEdits lists the edited keys and tables that the receiving node uses although the push was rejected.
+	LoadedEdits []string `json:"loaded_edits,omitempty"`
 	// UselessLines describes the new lines of tables that have no effect. They do not keep a partial push from being applied.
 	UselessLines []string `json:"useless_lines,omitempty"`
 }

@@ -24,6 +24,8 @@ type ReloadRequest struct {
 	Force bool `json:"force,omitempty"`
 	// Partial succeeds despite existing errors and rejected files, which the response lists.
 	Partial bool `json:"partial,omitempty"`
+	// Reason is recorded in the audit log.
+	Reason string `json:"why,omitempty"`
 }
 
 // Reload makes the node that the client is connected to reload its configuration.

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"encoding/json"
+	"errors"
 )
 
 // StageRequest announces the files of a directory to the node that will compare or push it. Without a manifest,
@@ -10,6 +11,29 @@ import (
 type StageRequest struct {
 	// Manifest is the JSON of a store.Manifest.
 	Manifest json.RawMessage `json:"manifest,omitempty"`
+	// Checkout, in place of Manifest, asks the node to complete files that have been uploaded.
+	Checkout *CheckoutRequest `json:"checkout,omitempty"`
+}
+
+// CheckoutRequest asks for a set of files that also has the cluster's secrets which a directory lacks.
+type CheckoutRequest struct {
+	// Text is the configuration, and names the uploaded files. BaseDigests is as in PushRequest.
+	Text        string `json:"text"`
+	BaseDigests string `json:"bases,omitempty"`
+	// Force continues without the cluster's secrets if they cannot be read.
+	Force bool `json:"force,omitempty"`
+}
+
+// CompletedCheckout is the response to a CheckoutRequest.
+type CompletedCheckout struct {
+	// ID identifies the complete set. Secrets and Dirs list the paths that the cluster has supplied.
+	ID      string   `json:"id"`
+	Secrets []string `json:"secrets,omitempty"`
+	Dirs    []string `json:"dirs,omitempty"`
+	// Number is that of the newest configuration, or 0.
+	Number uint64 `json:"number,omitempty"`
+	// BaseDigest is the digest of that configuration if only Secrets have changed since the directory's base.
+	BaseDigest string `json:"base,omitempty"`
 }
 
 // StageResponse is the response to a StageRequest.
@@ -18,6 +42,9 @@ type StageResponse struct {
 	Key []byte `json:"key,omitempty"`
 	// Missing lists the files that must be uploaded, by their index in the manifest.
 	Missing []int `json:"missing,omitempty"`
+	// AcceptsCheckouts accompanies Key unless the node is too old for StageRequest.Checkout.
+	AcceptsCheckouts bool               `json:"accepts_checkouts,omitempty"`
+	Checkout         *CompletedCheckout `json:"checkout,omitempty"`
 }
 
 // UploadRequest carries a part of a staged file. The parts of a file must be sent in order.
@@ -42,4 +69,22 @@ func (c *Client) StageFiles(ctx context.Context, q StageRequest) (*StageResponse
 func (c *Client) UploadFile(ctx context.Context, q UploadRequest) error {
 	_, err := call(ctx, c, ProcConfigurationUpload, &q)
 	return err
+}
+
+// ErrCheckoutUnsupported means that the node cannot complete a checkout.
+var ErrCheckoutUnsupported = errors.New("the node runs an older version, which cannot keep the secrets that a directory lacks")
+
+// CompleteCheckout adds the cluster's secrets to uploaded files, or returns ErrCheckoutUnsupported.
+func (c *Client) CompleteCheckout(ctx context.Context, q CheckoutRequest) (*CompletedCheckout, error) {
+	staged, err := c.StageFiles(ctx, StageRequest{})
+	if err == nil && staged.AcceptsCheckouts {
+		staged, err = c.StageFiles(ctx, StageRequest{Checkout: &q})
+	}
+	if err != nil {
+		return nil, err
+	}
+	if staged.Checkout == nil {
+		return nil, ErrCheckoutUnsupported
+	}
+	return staged.Checkout, nil
 }

@@ -35,6 +35,8 @@ type Item struct {
 	// the current time.
 	By string `json:"by,omitempty"`
 	At int64  `json:"at,omitempty"`
+	// Reason is the author's explanation. Like By, it is never encrypted. (Format version 14.)
+	Reason string `json:"reason,omitempty"`
 }
 
 // Empty reports whether the item has only a label. Such an item is never encrypted.

@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"quorumta/cmd/quorumta/cli"
+	"quorumta/cmd/quorumta/configcmd"
 	"quorumta/cmd/quorumta/kubecmd"
 	"quorumta/internal/textutil"
 	"quorumta/node"
@@ -17,7 +18,7 @@ type checkCmd struct {
 	Config    string `help:"Configuration file to validate." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
 	Node      string `help:"Node to use if the configuration file defines several nodes. Default: the value of the file's \"node\" setting."`
 	Force     bool   `help:"Allow an even number of cluster members, and defects and edits that need \"reload --force\" unless they would keep the node from starting."`
-	NoSecrets bool   `help:"Check on a machine that is not a node, such as in CI. Secrets are not read, and files outside the configuration's directory may be missing. Lists everything that was not checked."`
+	NoSecrets bool   `help:"Check on a machine that is not a node, such as in CI. Secrets are not read, and files outside the configuration's directory may be missing. Lists everything that was not checked. This is the default for an export or its checkout."`
 }
 
 // Run validates the configuration and prints one line for each error.
@@ -56,6 +57,11 @@ func checkSummary(r node.CheckResult) string {
 		text += "; see also " + textutil.FormatCount(r.Warnings, "warning")
 	}
 	return text
+}
+
+// ProvideDefectFinder gives "cluster config export" its argument. Kong finds it by its prefix.
+func (*rootCommand) ProvideDefectFinder() (configcmd.DefectFinder, error) {
+	return node.DefectKeys, nil
 }
 
 // checkImported implements importcmd.Checker.

@@ -43,6 +43,9 @@ type Directory struct {
 	pushed map[string]string
 	// stale is set if the directory is not a working copy, so that it may be older than the pushed set.
 	stale bool
+	// isCheckout is set if the cluster may supply missing files. absences lists those.
+	isCheckout bool
+	absences   []absence
 }
 
 // openDirectory finds the files to push from dir. It fails if the configuration has inline secrets, or refers by
@@ -52,12 +55,15 @@ func openDirectory(dir string) (*Directory, error) {
 }
 
 // OpenDirectoryOf is like openDirectory for the directory of the configuration file main, which may have any name.
-func OpenDirectoryOf(main string) (*Directory, error) {
+func OpenDirectoryOf(main string) (*Directory, error) { return openDirectoryOf(main, false) }
+
+// openDirectoryOf implements OpenDirectoryOf and OpenCheckout.
+func openDirectoryOf(main string, isCheckout bool) (*Directory, error) {
 	text, err := textfile.Read(main)
 	if err != nil {
 		return nil, fmt.Errorf("the directory must contain the configuration as %s: %w", MainFile, err)
 	}
-	d := &Directory{files: map[string]File{}, pushed: map[string]string{}, stale: config.ReadDirectoryState(main) == nil}
+	d := &Directory{files: map[string]File{}, pushed: map[string]string{}, stale: config.ReadDirectoryState(main) == nil, isCheckout: isCheckout}
 	d.config, err = config.DecodeLeniently(text, main, "")
 	if err != nil {
 		return nil, err
@@ -181,17 +187,17 @@ func (d *Directory) addFileRef(ref config.FileRef) error {
 	_, err := d.root.Stat(d.sourcePath(name))
 	switch missing := errors.Is(err, fs.ErrNotExist); {
 	case ref.NodeSpecific && (missing || !filepath.IsLocal(name)):
-		d.addNote("%s (%s) is not in the directory, so each node uses its own.", name, ref.Key)
-		return nil
+		return d.reportAbsence(absence{ref: ref, message: fmt.Sprintf("%s (%s) is not in the directory, so each node uses its own.", name, ref.Key)})
 	case !filepath.IsLocal(name):
 		return fmt.Errorf("%s is outside the directory; move it there, or %s", ref.ConfiguredPath, localAdvice)
 	case missing && ref.Optional:
-		d.addNote("%s (%s) is not in the directory, so no node will have it.", name, ref.Key)
-		return nil
-	case missing && d.isLoginTable(ref):
-		return fmt.Errorf("%s is not in the directory; add it, or %s. For a new login backend, quorumta user add creates the password file", name, localAdvice)
+		return d.reportAbsence(absence{ref: ref, message: fmt.Sprintf("%s (%s) is not in the directory, so no node will have it.", name, ref.Key)})
 	case missing:
-		return fmt.Errorf("%s is not in the directory; add it, or %s", name, localAdvice)
+		message := name + " is not in the directory; add it, or " + localAdvice
+		if d.isLoginTable(ref) {
+			message += ". For a new login backend, quorumta user add creates the password file"
+		}
+		return d.reportAbsence(absence{ref: ref, message: message, required: true})
 	case err != nil:
 		return unreadableFileError(name, err)
 	case ref.Kind == schema.File:
@@ -205,7 +211,7 @@ func (d *Directory) addFileRef(ref config.FileRef) error {
 		err = errors.Join(err, d.addFile(ref, name))
 	}
 	if len(names) == 0 && err == nil && ref.Pattern != "" {
-		d.addNote("No file matches %s (%s).", path.Join(name, ref.Pattern), ref.Key)
+		return d.reportAbsence(absence{ref: ref, message: fmt.Sprintf("No file matches %s (%s).", path.Join(name, ref.Pattern), ref.Key)})
 	}
 	return err
 }
@@ -243,13 +249,10 @@ func (d *Directory) matchingFiles(n config.FileRef, dir string) (names []string,
 		n.Pattern = "" // the computed part may contain slashes
 	}
 	found, err := n.Files()
-	// Hiding the slashes from path.Match lets * match across directories.
-	hideSlashes := strings.NewReplacer("/", "\x00")
 	for _, file := range found {
 		name := strings.TrimPrefix(file, strings.TrimSuffix(d.path, "/")+"/")
 		parts := strings.Split(name, "/")
-		matches, _ := path.Match(hideSlashes.Replace(pattern), hideSlashes.Replace(strings.TrimPrefix(file, n.Path+"/")))
-		if (pattern != "" && !matches) || IsReservedPath(d.config.Path(), name) || slices.Contains(parts, ".git") {
+		if !matchesPattern(pattern, strings.TrimPrefix(file, n.Path+"/")) || IsReservedPath(d.config.Path(), name) || slices.Contains(parts, ".git") {
 			continue
 		}
 		if n.Secret && pattern == "*" && dir == "." && !d.isKey(name) { // the setting does not narrow the choice
@@ -258,6 +261,13 @@ func (d *Directory) matchingFiles(n config.FileRef, dir string) (names []string,
 		names = append(names, name)
 	}
 	return names, err
+}
+
+// matchesPattern reports whether a path below a directory matches its config.FileRef.Pattern, which may be "".
+func matchesPattern(pattern, name string) bool {
+	// Hiding the slashes from path.Match lets * match across directories.
+	matches, _ := path.Match(strings.ReplaceAll(pattern, "/", "\x00"), strings.ReplaceAll(name, "/", "\x00"))
+	return pattern == "" || matches
 }
 
 // maxKeyBytes is how much of a file is examined for private keys.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 
 	"quorumta/config"
 	"quorumta/config/schema"
@@ -93,6 +94,11 @@ func WithFileSetID(text, id string) string {
 		return idLine.ReplaceAllString(text, line)
 	}
 	return text + line + "\n"
+}
+
+// WithoutFileSetID returns the text of a configuration without the line that names its pushed files.
+func WithoutFileSetID(text []byte) []byte {
+	return bytes.Join(slices.DeleteFunc(slices.Collect(bytes.Lines(text)), HasFileSetID), nil)
 }
 
 // HasFileSetID reports whether the text of a configuration, which may be invalid, names its pushed files.

@@ -19,15 +19,12 @@ import (
 // SavedEditsDir, next to a node's configuration file, holds the edited files that other versions have replaced.
 const SavedEditsDir = "saved-edits"
 
-// BaseFile, in an exported directory, lists the versions that the directory is based on.
-const BaseFile = ".quorumta-base"
-
 // IsReservedPath reports whether a relative path belongs to the bookkeeping around the configuration file main, and so
 // is never part of a version.
 func IsReservedPath(main, name string) bool {
 	main = filepath.Base(main)
 	top, _, _ := strings.Cut(name, "/")
-	return top == config.PushedFilesDir(main) || top == SavedEditsDir || top == BaseFile || top == config.CandidatePath(main) ||
+	return top == config.PushedFilesDir(main) || top == SavedEditsDir || top == config.BaseFile || top == config.DefectsFile || top == config.CandidatePath(main) ||
 		top == config.LastGoodDir || top == main || top == main+".new" || strings.HasPrefix(top, main+".before")
 }
 

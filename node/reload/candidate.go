@@ -69,7 +69,7 @@ func (r *review) compareStoredFiles(in, previous *watchedPath) (found []string) 
 			continue
 		}
 		v, err := in.inspect(path, stamps[path])
-		v.detectTruncation(in.sourcePath(path), oldSource)
+		in.compareText(&v, in.sourcePath(path), oldSource)
 		if err != nil && !old.Unusable {
 			found = append(found, strings.ReplaceAll(err.Error(), in.sourcePath(path), r.validator.RelativeName(path)))
 		} else if reason := v.damageReason(old); reason != "" {

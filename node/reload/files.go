@@ -162,6 +162,9 @@ type fileVersion struct {
 	BadAliases map[string]int `json:"bad_aliases,omitempty"`
 	// Copied is set if the store has this version.
 	Copied bool `json:"copied,omitempty"`
+
+	// weakeningLine is the result of table.WeakeningLine, if the previous version is available.
+	weakeningLine int
 }
 
 // inspect parses one of the watched files, which has the given stamp, and returns its version. The error says why it is
@@ -216,12 +219,26 @@ func (in *watchedPath) parse(path string, v *fileVersion) error {
 	return err
 }
 
-// detectTruncation records whether v, the file at path, is cut off. previous is a file with its previous version, if that exists.
-func (v *fileVersion) detectTruncation(path, previous string) {
-	if v.Table.Unterminated {
-		text, _ := textfile.Read(path) // a missing text shows nothing
-		old, _ := textfile.Read(previous)
-		v.Table.CutOff = table.IsCutOff(text, old)
+// compareText records whether v, the file at path, is cut off or has a weakening line. previous is a file with its
+// previous version, if that exists.
+func (in *watchedPath) compareText(v *fileVersion, path, previous string) {
+	if !v.Table.Unterminated && v.Table.InvalidLines == 0 {
+		return
+	}
+	text, _ := textfile.Read(path) // a missing text shows nothing
+	old, _ := textfile.Read(previous)
+	v.Table.CutOff = v.Table.Unterminated && table.IsCutOff(text, old)
+	if in.Secret { // an invalid password admits nobody, and the removal of a user must not wait
+		return
+	}
+	for _, options := range in.tables {
+		options.Memo = in.memo
+		before, err := table.Open(previous, options)
+		after, secondErr := table.Open(path, options)
+		if err == nil && secondErr == nil {
+			line := table.WeakeningLine(table.Revision{Text: old, Skipped: before.Skipped()}, table.Revision{Text: text, Skipped: after.Skipped()})
+			v.weakeningLine = max(v.weakeningLine, line)
+		}
 	}
 }
 
@@ -232,6 +249,9 @@ func (v fileVersion) damageReason(previous fileVersion) string {
 	}
 	if reason := v.Table.DamageReason(previous.Table); reason != "" {
 		return reason
+	}
+	if v.weakeningLine != 0 {
+		return fmt.Sprintf("has become invalid on line %d, and skipping that line could admit mail that it should block", v.weakeningLine)
 	}
 	firstBadLine := 0
 	for name, line := range v.BadAliases {

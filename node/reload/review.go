@@ -143,7 +143,7 @@ func (r *review) rejectionReason(in *watchedPath, path string, v fileVersion, er
 	case r.trigger == TriggerForce, r.trigger == triggerStart && r.settings.externallyManaged && v.Table.Blank:
 		return ""
 	}
-	v.detectTruncation(in.sourcePath(path), r.validator.store.CopyPath(path))
+	in.compareText(&v, in.sourcePath(path), r.validator.store.CopyPath(path))
 	if reason := v.damageReason(old); reason != "" {
 		return r.validator.RelativeName(path) + " " + reason
 	}

@@ -117,18 +117,13 @@ func (r *Manager) Diff(ctx context.Context, q api.DiffRequest) (*api.Configurati
 		return nil, err
 	}
 	out := &api.ConfigurationDiff{ShownConfiguration: *result}
-	files, err := r.diffFiles(ctx, text, shared)
+	if q.Number == 0 {
+		text = r.withRunningFiles(ctx, text, shared)
+	}
+	out.Diff, err = r.diffVersions(ctx, result.Pushed.DiffName(), cmp.Or(q.Name, newConfigLabel), text, shared)
 	if err != nil {
 		return nil, err
 	}
-	if files != "" && shared.FileSetID != "" { // the ID says nothing more
-		text = []byte(store.WithFileSetID(string(text), shared.FileSetID))
-	}
-	out.Diff, err = compile.Diff(result.Pushed.DiffName(), cmp.Or(q.Name, newConfigLabel), text, shared.Text)
-	if err != nil {
-		return nil, err
-	}
-	out.Diff += files
 	out.Notes, err = r.unappliedChangeNotes(node, shared, pushKind{})
 	if err != nil {
 		return nil, err
@@ -137,6 +132,34 @@ func (r *Manager) Diff(ctx context.Context, q api.DiffRequest) (*api.Configurati
 		out.Notes = append(out.Notes, "A push would be rejected: "+err.Error()+".")
 	}
 	return out, nil
+}
+
+// withRunningFiles returns the text of the configuration in effect so that it names its files, if next has any and the
+// nodes can supply them.
+func (r *Manager) withRunningFiles(ctx context.Context, text []byte, next config.Part) []byte {
+	if next.FileSetID == "" || store.HasFileSetID(text) {
+		return text
+	}
+	b, err := r.findBaseline(ctx, next)
+	if err != nil || b.FileSetID == "" {
+		return text // all files of next then count as added
+	}
+	return []byte(store.WithFileSetID(string(text), b.FileSetID))
+}
+
+// diffVersions describes how the settings and files of after differ from those of the configuration with the text before.
+func (r *Manager) diffVersions(ctx context.Context, beforeName, afterName string, before []byte, after config.Part) (string, error) {
+	files, err := r.diffFiles(ctx, before, after)
+	if err != nil {
+		return "", err
+	}
+	text := after.Text
+	if after.FileSetID != "" && (files != "" || store.HasFileSetID(before)) { // the IDs say nothing more
+		before = store.WithoutFileSetID(before)
+		text = store.WithoutFileSetID(text)
+	}
+	settings, err := compile.Diff(beforeName, afterName, before, text)
+	return settings + files, err
 }
 
 // Comparison holds the running configuration and another one, both with this node's own settings.
@@ -188,18 +211,14 @@ func (r *Manager) Describe(text []byte) (diff string, caveats []string, err erro
 	if err != nil {
 		return "", nil, err
 	}
-	diff, err = compile.Diff(api.StoredConfiguration{}.DiffName(), newConfigLabel, running, shared.Text)
-	if err != nil {
-		return "", nil, err
-	}
 	ctx, cancel := context.WithTimeout(context.Background(), checkTimeout)
 	defer cancel()
-	files, err := r.diffFiles(ctx, running, shared)
+	diff, err = r.diffVersions(ctx, api.StoredConfiguration{}.DiffName(), newConfigLabel, r.withRunningFiles(ctx, running, shared), shared)
 	if err != nil {
 		return "", nil, err
 	}
 	caveats, err = r.unappliedChangeNotes(node, shared, pushKind{})
-	return diff + files, caveats, err
+	return diff, caveats, err
 }
 
 // load loads the shared part of text together with this node's own settings, and also returns their merged text.

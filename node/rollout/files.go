@@ -91,7 +91,7 @@ func (r *Manager) Stage(q api.StageRequest) (*api.StageResponse, error) {
 		return nil, err
 	}
 	if q.Manifest == nil {
-		return &api.StageResponse{Key: r.files.ChecksumKey(r.runningFileSetID())}, nil
+		return &api.StageResponse{Key: r.files.ChecksumKey(r.runningFileSetID()), AcceptsCheckouts: true}, nil
 	}
 	m, err := store.ParseManifest(q.Manifest)
 	if err != nil {

@@ -190,5 +190,5 @@ func (r *Manager) List() []api.StoredConfiguration {
 
 // toAPIPushed converts a stored configuration's item to its API form.
 func toAPIPushed(x control.Item) api.StoredConfiguration {
-	return api.StoredConfiguration{Number: x.Number, Digest: x.Label, By: x.By, At: api.Time{Time: time.Unix(x.At, 0)}}
+	return api.StoredConfiguration{Number: x.Number, Digest: x.Label, By: x.By, Reason: x.Reason, At: api.Time{Time: time.Unix(x.At, 0)}}
 }

@@ -110,6 +110,14 @@ func (r *Manager) findEdits() edits {
 	return found
 }
 
+// loadedEdits returns the names of the edited keys and tables that the node loads without an apply.
+func (r *Manager) loadedEdits(edited edits) []string {
+	return slices.DeleteFunc(edited.names(), func(name string) bool {
+		isIgnored := r.mode() == ModePush && r.runningFileSetID() != "" && !filepath.IsAbs(name)
+		return edited[name].isConfigFile || isIgnored || r.o.Admit(r.absolutePath(name)) != nil
+	})
+}
+
 // absolutePath returns the absolute path of a file that loadedFiles names.
 func (r *Manager) absolutePath(name string) string {
 	if filepath.IsAbs(name) {

@@ -13,6 +13,7 @@ import (
 	"quorumta/cluster/health"
 	"quorumta/cluster/wire"
 	"quorumta/config"
+	"quorumta/internal/formatversion"
 )
 
 const (
@@ -111,6 +112,9 @@ func (r *Manager) Push(ctx context.Context, q api.PushRequest) (*api.PushRespons
 	if q.ExpectedNumber != nil && *q.ExpectedNumber != h.newest.Number {
 		return nil, errConcurrentPush
 	}
+	if q.Reason != "" && r.o.Node.Map().FormatVersion < formatversion.ConfigurationReasons {
+		return nil, api.ErrReasonUnsupported
+	}
 	node, shared, err := r.requestedConfig(ctx, h, &q)
 	if err == nil && q.KeepUsers {
 		shared, err = r.keepUsers(ctx, h, shared)
@@ -139,6 +143,9 @@ func (r *Manager) Push(ctx context.Context, q api.PushRequest) (*api.PushRespons
 	if isApply && (!q.Partial || h.newest.Number == 0) {
 		edited = r.findEdits()
 		out.Edited = edited.names()
+	}
+	if isApply && slices.ContainsFunc(out.Nodes, func(n api.NodePushResult) bool { return n.Invalid }) {
+		out.LoadedEdits = r.loadedEdits(r.findEdits())
 	}
 	if slices.ContainsFunc(out.Nodes, func(n api.NodePushResult) bool { return n.Invalid || q.CheckOnly || (n.StopsMail != "" && !q.Force) }) {
 		return out, nil
@@ -188,7 +195,7 @@ func (r *Manager) commit(ctx context.Context, previousNumber uint64, q *api.Push
 		return err
 	}
 	h := r.history()
-	item := control.Item{Name: configItem, Label: shared.Digest, By: q.By}
+	item := control.Item{Name: configItem, Label: shared.Digest, By: q.By, Reason: q.Reason}
 	// The push is a rollback to a stored version.
 	if q.Number != 0 {
 		item.By = api.RollbackAuthor(q.By, previousNumber)

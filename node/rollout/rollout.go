@@ -40,7 +40,7 @@ const (
 	startupPeriod = 30 * time.Second
 )
 
-// Options configures a Manager. All fields are required, except Loaded, AcceptedCopy, Validator, Inventory, Hazards, Mode, CountBlocked, CountUnreachable and the last two.
+// Options configures a Manager. All fields are required, except Loaded, AcceptedCopy, Admit, Validator, Inventory, Hazards, Mode, CountBlocked, CountUnreachable and the last two.
 type Options struct {
 	Node Cluster
 	// File is the configuration file, and DataDir the data directory.
@@ -62,6 +62,8 @@ type Options struct {
 	// accepted content of the file at an absolute path.
 	Loaded       func() *config.File
 	AcceptedCopy func(path string) ([]byte, error)
+	// Admit, which Loaded requires too, returns an error if the node does not load the edited file at an absolute path.
+	Admit func(path string) error
 	// Mode returns the mode in the configuration that the node has loaded last.
 	Mode func() Mode
 	// IsReloadable reports whether a reload applies a change to a key.

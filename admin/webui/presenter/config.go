@@ -24,8 +24,8 @@ type Draft struct{ Text, Since string }
 
 // PushedRow is one pushed configuration.
 type PushedRow struct {
-	Number                 Line
-	At, By, Nodes, Changes string
+	Number                         Line
+	At, By, Nodes, Changes, Reason string
 }
 
 // NewConfigurationsPage builds the list of pushed configurations, newest first.
@@ -58,7 +58,7 @@ func NewConfigurationsPage(c Clock, status *api.Status) Configurations {
 				nodes = append(nodes, n.Name)
 			}
 		}
-		out.Rows = append(out.Rows, PushedRow{NewLine(VersionLink(p.Number)), c.At(p.At.Time), RevealHidden(p.By), strings.Join(nodes, ", "), RevealHidden(p.Changes)})
+		out.Rows = append(out.Rows, PushedRow{NewLine(VersionLink(p.Number)), c.At(p.At.Time), RevealHidden(p.By), strings.Join(nodes, ", "), RevealHidden(p.Changes), RevealHidden(p.Reason)})
 	}
 	return out
 }

@@ -40,6 +40,9 @@ func NewVersionPage(c Clock, status *api.Status, shown, current *api.ShownConfig
 		out.Text = append(out.Text, RevealHidden(strings.TrimSuffix(line, "\n")))
 	}
 	out.Detail = NewLine("Stored ", c.In(p.At.Time), " by ", Untrusted(p.By), ".")
+	if p.Reason != "" {
+		out.Detail = append(out.Detail, NewLine(" Reason: ", Untrusted(p.Reason))...)
+	}
 	switch {
 	case p.Number == 0:
 		out.Headline = NewLine("Current configuration")

@@ -31,6 +31,7 @@ type ApplyCommand struct {
 	KeepUsers bool     `help:"Keep the cluster's current password files and API keys."`
 	Force     bool     `help:"Proceed even if a safety check objects, for example because the change adds a defect, would lose mail, undoes a newer one, restores a removed user or removes a signing key."`
 	JSON      bool     `help:"Print the output as JSON." name:"json"`
+	reasonFlag
 	previewTimeFlag
 }
 
@@ -43,7 +44,7 @@ func (*ApplyCommand) Help() string {
 // for consent if mail would be lost. A standalone node is reloaded instead.
 func (c *ApplyCommand) Run(ctx context.Context, s cli.Streams) error {
 	t := &cli.Target{Config: c.Config, JSON: c.JSON}
-	q := api.PushRequest{CheckOnly: c.Check, Force: c.Force, KeepUsers: c.KeepUsers, By: cli.CurrentUser(), FromNodeDirectory: true, Interactive: true}
+	q := api.PushRequest{CheckOnly: c.Check, Force: c.Force, KeepUsers: c.KeepUsers, By: cli.CurrentUser(), Reason: c.Reason, FromNodeDirectory: true, Interactive: true}
 	var err error
 	q.ConfirmSeconds, err = parseConfirm(c.Confirm)
 	if err != nil {
@@ -65,6 +66,9 @@ func (c *ApplyCommand) Run(ctx context.Context, s cli.Streams) error {
 	if err != nil {
 		return err
 	}
+	if err := c.checkReason(ctx, client); err != nil {
+		return err
+	}
 	standalone = standalone && c.Confirm == "" // a trial needs a stored version
 	var shared config.Part
 	if standalone {
@@ -80,19 +84,13 @@ func (c *ApplyCommand) Run(ctx context.Context, s cli.Streams) error {
 	}
 	state := config.ReadDirectoryState(mainPath)
 	sameSettings := state != nil && state.Settings == shared.SettingsDigest
-	if !c.JSON {
-		d, err := client.DiffConfiguration(ctx, api.DiffRequest{Text: q.Text, Name: mainPath})
-		if err != nil {
-			return err
-		}
-		fmt.Fprint(s.Out, d.Diff)
-		sameSettings = sameSettings || (standalone && d.Diff == "")
-	}
 	supportsPartial := supportsPartialPush(ctx, client, mainPath)
 	reload := api.ReloadRequest{Force: c.Force && supportsPartial}
 	q.Partial = supportsPartial && len(c.Files) > 0
 	preview := &briefPreview{client: client, flags: configFlag(mainPath), timeLeft: c.PreviewTime}
-	preview.run(ctx, q, sameSettings)
+	edit := &change{target: t, request: &q, shared: shared, name: mainPath, preview: preview}
+	equal := edit.printDiff(ctx, s)
+	preview.run(ctx, q, sameSettings || (standalone && equal))
 	if err := preview.requireConsent(ctx, t, s, &q, shared); err != nil {
 		return err
 	}
@@ -103,19 +101,14 @@ func (c *ApplyCommand) Run(ctx context.Context, s cli.Streams) error {
 	}
 	var response *api.PushResponse
 	if standalone && !c.Check {
-		err = validateAndReload(ctx, client, &configcmd.ReloadCommand{Target: *t, Force: reload.Force}, s, q, shared, preview)
+		err = validateAndReload(ctx, client, &configcmd.ReloadCommand{Target: *t, Force: reload.Force, Reason: c.Reason}, s, q, shared, preview)
 	} else {
 		response, err = pushPreviewed(ctx, t, s, q, shared, preview)
 		if err == nil && !c.Check && len(c.Files) == 0 {
 			err = reloadNodeSettings(ctx, client, s, reload)
 		}
 	}
-	if err == nil && !c.Check && !c.JSON && len(c.Files) == 0 && hasQueuedMail(ctx, client) {
-		fmt.Fprintln(s.Out, "deferred mail keeps its retry schedule; if this change repairs its route, see quorumta queue retry")
-	}
-	if !c.JSON {
-		preview.print(s)
-	}
+	edit.printOutcome(ctx, s, err == nil && !c.Check && len(c.Files) == 0)
 	if response != nil {
 		err = cmp.Or(err, configcmd.ReportUselessLines(s.Err, response.UselessLines))
 	}

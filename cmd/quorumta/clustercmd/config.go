@@ -25,7 +25,7 @@ import (
 
 type configCmd struct {
 	Push     pushCmd                 `cmd:"" help:"Replace the configuration of all nodes with a file or directory, such as a checkout. For edits on a node, use quorumta apply." example:"quorumta cluster config push mail --confirm 10m"`
-	List     listCmd                 `cmd:"" help:"List the stored configurations, what each changed and which nodes use it."`
+	List     listCmd                 `cmd:"" help:"List the stored configurations, what each changed and why, and which nodes use it."`
 	Show     showCmd                 `cmd:"" help:"Print a configuration that was pushed to the cluster. Secrets are hidden." example:"quorumta cluster config show 12"`
 	Export   configcmd.ExportCommand `cmd:"" help:"Copy this node's configuration, with its current users, keys and tables, to a new directory that you can edit and push." example:"quorumta cluster config export mail"`
 	Diff     diffCmd                 `cmd:"" help:"Compare a file or directory with the current configuration. Add --since to preview how the changes would affect mail." example:"quorumta cluster config diff mail --since 24h"`
@@ -35,11 +35,12 @@ type configCmd struct {
 
 type pushCmd struct {
 	cli.Target
-	File      string `arg:"" help:"Configuration file to push, or a directory with quorumta.yaml and the keys and tables that it refers to by relative paths (at most 200 MB in 5,000 files). Node-specific settings are ignored." type:"path"`
-	Check     bool   `help:"Validate the configuration on all nodes without applying it."`
+	File      string `arg:"" help:"Configuration file to push, or a directory with quorumta.yaml and the keys and tables that it refers to by relative paths (at most 200 MB in 5,000 files). The cluster keeps the secrets that the directory lacks. Node-specific settings are ignored." type:"path"`
+	Check     bool   `help:"Show the changes and validate them on all nodes, but apply nothing."`
 	Force     bool   `help:"Proceed even if a safety check objects, for example because the configuration would lose mail, rejects all mail, undoes a newer one, restores a removed user or lacks a signing key."`
 	KeepUsers bool   `help:"Keep the cluster's current password files and API keys."`
 	Confirm   string `help:"Roll back automatically unless you run \"cluster config confirm\" within this time, such as 10m. The rollback happens sooner if the cluster rejects or defers much more mail than the last hour's traffic predicts." placeholder:"DURATION"`
+	reasonFlag
 	previewTimeFlag
 }
 
@@ -53,15 +54,15 @@ func (c *pushCmd) Run(ctx context.Context, s cli.Streams) error {
 	if err != nil {
 		return err
 	}
-	text, shared, err := prepareConfig(ctx, &c.Target, s, c.File)
+	q := api.PushRequest{
+		CheckOnly: c.Check, Force: c.Force, KeepUsers: c.KeepUsers, By: cli.CurrentUser(), Reason: c.Reason, ConfirmSeconds: seconds, BaseDigests: base.Digests, FromNodeDirectory: base.Own,
+	}
+	shared, err := prepareConfig(ctx, &c.Target, s, c.File, &q)
 	if err == nil {
 		err = compile.RejectRedacted(shared.Text) // older nodes do not check this
 	}
 	if err != nil {
 		return err
-	}
-	q := api.PushRequest{
-		Text: text, CheckOnly: c.Check, Force: c.Force, KeepUsers: c.KeepUsers, By: cli.CurrentUser(), ConfirmSeconds: seconds, BaseDigests: base.Digests, FromNodeDirectory: base.Own,
 	}
 	done, err := c.previewAndPush(ctx, s, q, shared)
 	if done != nil && done.Pushed.Number != 0 && !c.KeepUsers { // otherwise the directory lacks the kept users
@@ -72,24 +73,27 @@ func (c *pushCmd) Run(ctx context.Context, s cli.Streams) error {
 	return err
 }
 
-// previewAndPush is like push, but stops if the preview shows a loss of mail. It prints the preview of a harmful change.
+// previewAndPush is like push, but prints the changes and their preview, and stops if that shows a loss of mail.
 func (c *pushCmd) previewAndPush(ctx context.Context, s cli.Streams, q api.PushRequest, shared config.Part) (*api.PushResponse, error) {
 	client, err := c.Dial()
 	if err != nil {
 		return nil, err
 	}
 	defer client.Close()
+	if err := c.checkReason(ctx, client); err != nil {
+		return nil, err
+	}
 	preview := &briefPreview{client: client, flags: configFlag(c.Config), timeLeft: c.PreviewTime}
+	edit := &change{target: &c.Target, request: &q, shared: shared, name: c.File, preview: preview}
+	equal := edit.printDiff(ctx, s)
 	if pushed, err := config.ParseSharedPart([]byte(q.Text)); err == nil { // the node reports the error
-		preview.run(ctx, api.PushRequest{Text: string(pushed.Text)}, false) // a push ignores node-specific settings
+		preview.run(ctx, api.PushRequest{Text: string(pushed.Text)}, equal) // a push ignores node-specific settings
 	}
 	if err := preview.requireConsent(ctx, &c.Target, s, &q, shared); err != nil {
 		return nil, err
 	}
 	done, err := pushPreviewed(ctx, &c.Target, s, q, shared, preview)
-	if !c.JSON && preview.isHarmful() {
-		preview.print(s)
-	}
+	edit.printOutcome(ctx, s, err == nil && !c.Check)
 	return done, err
 }
 
@@ -302,9 +306,7 @@ func printDiagnostics(s cli.Streams, response *api.PushResponse) {
 	for _, line := range lines {
 		fmt.Fprintf(s.Err, "%s (%s)\n", line, strings.Join(by[line], ", "))
 	}
-	for _, note := range response.Notes {
-		fmt.Fprintln(s.Err, mail.Printable(note))
-	}
+	printNotes(s, response.Notes)
 }
 
 // printPushResult prints the diagnostics and the outcome of a push.
@@ -313,6 +315,10 @@ func printPushResult(s cli.Streams, response *api.PushResponse, q api.PushReques
 	invalid := !passedValidation(response)
 	stopsMail := slices.ContainsFunc(response.Nodes, func(n api.NodePushResult) bool { return n.StopsMail != "" }) // the diagnostics give the reason
 	switch {
+	case invalid && len(response.LoadedEdits) > 0:
+		fmt.Fprintf(s.Err, "the other nodes are unchanged because of the errors above, but this node already uses its edited %s, except for any invalid lines; correct the errors or run quorumta apply --discard\n",
+			mail.Printable(abbreviatePaths(response.LoadedEdits)))
+		return nil
 	case invalid && q.Interactive:
 		fmt.Fprintln(s.Err, "nothing was applied because of the errors above; correct them or run quorumta apply --discard")
 		return nil
@@ -370,7 +376,14 @@ func printConfigurations(s cli.Streams, status *api.Status) error {
 		fmt.Fprintln(s.Err, "this node has no contact with a quorum, so the list may lack later pushes, confirmations and rollbacks")
 	}
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(w, "NUMBER\tPUSHED\tBY\tACTIVE ON\tCHANGES")
+	hasReasons := slices.ContainsFunc(status.Configurations, func(p api.StoredConfiguration) bool { return p.Reason != "" })
+	printRow := func(row, reason string) {
+		if hasReasons {
+			row += "\t" + reason
+		}
+		fmt.Fprintln(w, row)
+	}
+	printRow("NUMBER\tPUSHED\tBY\tACTIVE ON\tCHANGES", "REASON")
 	for _, p := range slices.Backward(status.Configurations) {
 		var nodes []string
 		for _, n := range status.Nodes {
@@ -378,7 +391,8 @@ func printConfigurations(s cli.Streams, status *api.Status) error {
 				nodes = append(nodes, n.Name)
 			}
 		}
-		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\n", p.Number, p.At.Local().Format(time.DateTime), mail.Printable(p.By), strings.Join(nodes, " "), mail.Printable(p.Changes))
+		row := fmt.Sprintf("%d\t%s\t%s\t%s\t%s", p.Number, p.At.Local().Format(time.DateTime), mail.Printable(p.By), strings.Join(nodes, " "), mail.Printable(p.Changes))
+		printRow(row, mail.Printable(p.Reason))
 	}
 	if status.Unconfirmed != nil {
 		fmt.Fprintln(w, "\n"+describeUnconfirmed(status.Unconfirmed))

@@ -65,6 +65,8 @@ func (p *briefPreview) requireConsent(ctx context.Context, t *cli.Target, s cli.
 	} else if !agreed {
 		return errors.New("nothing was changed")
 	}
-	q.ExpectedNumber = new(status.NewestConfiguration())
+	if q.ExpectedNumber == nil {
+		q.ExpectedNumber = new(status.NewestConfiguration())
+	}
 	return nil
 }

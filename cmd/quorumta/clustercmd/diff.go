@@ -32,7 +32,13 @@ type diffCmd struct {
 // Run prints a diff between a cluster configuration and the file, or an impact preview if --since is set.
 // Secrets are hidden, but changes to them are marked.
 func (c *diffCmd) Run(ctx context.Context, s cli.Streams) error {
-	text, shared, err := prepareConfig(ctx, &c.Target, s, c.File)
+	var q api.PushRequest
+	shared, err := prepareConfig(ctx, &c.Target, s, c.File, &q)
+	if err != nil {
+		return err
+	}
+	text := q.Text
+	pushed, err := config.ParseSharedPart([]byte(text)) // unlike shared, it names the uploaded files
 	if err != nil {
 		return err
 	}
@@ -51,14 +57,12 @@ func (c *diffCmd) Run(ctx context.Context, s cli.Streams) error {
 			d, err = c.compareConcealed(ctx, client, shared)
 		}
 		// A push ignores changes to comments and formatting, so they must not count as a difference.
-		differs = err == nil && d.Diff != "" && d.Pushed.Digest != shared.Digest
+		differs = err == nil && d.Diff != "" && d.Pushed.Digest != pushed.Digest
 		return d, err
 	}
 	err = cli.RunQuery(ctx, &c.Target, s, compare, func(d *api.ConfigurationDiff) error {
 		_, err := io.WriteString(s.Out, d.Diff)
-		for _, note := range d.Notes {
-			fmt.Fprintln(s.Err, mail.Printable(note))
-		}
+		printNotes(s, d.Notes)
 		return err
 	})
 	return c.exitStatus(differs, err)

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"quorumta/config"
-	"quorumta/config/store"
 	"quorumta/internal/textfile"
 )
 
@@ -46,7 +45,7 @@ func ReadBase(mainPath string) (Base, error) {
 }
 
 // file returns the path of the list of an export.
-func (b Base) file() string { return filepath.Join(filepath.Dir(b.mainPath), store.BaseFile) }
+func (b Base) file() string { return filepath.Join(filepath.Dir(b.mainPath), config.BaseFile) }
 
 // Check returns an error if a working copy's files do not all come from its base.
 func (b Base) Check() error {
@@ -83,5 +82,5 @@ func (b Base) Record(digest string) error {
 
 // writeBase records the base of a new export.
 func writeBase(dir, digest string) error {
-	return os.WriteFile(filepath.Join(dir, store.BaseFile), []byte(digest+"\n"), 0o600)
+	return os.WriteFile(filepath.Join(dir, config.BaseFile), []byte(digest+"\n"), 0o600)
 }

@@ -2,6 +2,7 @@ package configcmd
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -23,8 +24,11 @@ type ExportCommand struct {
 // Help implements kong.HelpProvider.
 func (*ExportCommand) Help() string { return "Run the command as root on any node except a witness." }
 
+// DefectFinder returns the keys of the defects that a check without secrets finds in the configuration file at path.
+type DefectFinder func(ctx context.Context, path string) []string
+
 // Run copies the node's configuration and the files that it uses to a new directory.
-func (c *ExportCommand) Run(s cli.Streams) error {
+func (c *ExportCommand) Run(ctx context.Context, s cli.Streams, findDefects DefectFinder) error {
 	state := config.ReadDirectoryState(cmp.Or(c.Config, cli.DefaultConfig)) // first, so that it is never too new
 	d, err := SourceFlags{Config: c.Config}.read()
 	if err != nil {
@@ -53,12 +57,17 @@ func (c *ExportCommand) Run(s cli.Streams) error {
 		fmt.Fprintln(s.Err, "the export leaves out the unapplied edits of", mail.Printable(strings.Join(edited, ", ")))
 	}
 	secrets := dir.SecretPaths()
-	err = errors.Join(dir.CopyTo(c.Directory), writeBase(c.Directory, base), os.WriteFile(filepath.Join(c.Directory, configstore.MainFile), text, 0o600))
-	if err := errors.Join(err, ignoreSecrets(c.Directory, dir.Config(), secrets)); err != nil {
+	mainPath := filepath.Join(c.Directory, configstore.MainFile)
+	err = errors.Join(dir.CopyTo(c.Directory), writeBase(c.Directory, base), os.WriteFile(mainPath, configstore.WithoutFileSetID(text), 0o600))
+	err = errors.Join(err, ignoreSecrets(c.Directory, dir.Config(), secrets))
+	if defects := findDefects(ctx, mainPath); len(defects) > 0 {
+		err = errors.Join(err, os.WriteFile(filepath.Join(c.Directory, config.DefectsFile), []byte(strings.Join(defects, "\n")+"\n"), 0o600))
+	}
+	if err != nil {
 		return errors.Join(fmt.Errorf("cannot export the node's configuration: %w", err), os.RemoveAll(c.Directory))
 	}
 	if len(secrets) > 0 {
-		fmt.Fprintln(s.Out, "Git ignores these secrets, so add them to a checkout before you push it:", mail.Printable(strings.Join(secrets, ", ")))
+		fmt.Fprintln(s.Out, "Git ignores these secrets, and the cluster keeps them if a push lacks them:", mail.Printable(strings.Join(secrets, ", ")))
 	}
 	_, err = fmt.Fprintf(s.Out, "exported the configuration; edit it, then run quorumta cluster config push %s\n", c.Directory)
 	return err

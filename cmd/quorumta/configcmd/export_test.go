@@ -1,6 +1,7 @@
 package configcmd
 
 import (
+	"context"
 	"errors"
 	"io"
 	"os"
@@ -24,6 +25,8 @@ routers: [{name: all, hosts: [relay.test], transport: isp}]
 dkim: [{name: ours, selector: '"s1"', key: '"dkim/" + from.domain'}]
 `
 
+func findNoDefects(context.Context, string) []string { return nil }
+
 func writeFiles(t *testing.T, dir string, files map[string]string) {
 	t.Helper()
 	for name, text := range files {
@@ -45,10 +48,10 @@ func TestExportKeepsSecretsOutOfGit(t *testing.T) {
 	writeFiles(t, repository, map[string]string{".gitignore": "!*\n"})
 	streams := cli.Streams{Out: io.Discard, Err: io.Discard}
 	export := ExportCommand{Directory: filepath.Join(repository, "mail"), Config: filepath.Join(node, "quorumta.yaml")}
-	if err := export.Run(streams); err != nil {
+	if err := export.Run(t.Context(), streams, findNoDefects); err != nil {
 		t.Fatal(err)
 	}
-	if err := export.Run(streams); err == nil {
+	if err := export.Run(t.Context(), streams, findNoDefects); err == nil {
 		t.Error("a second export has overwritten the first")
 	}
 	d, err := SourceFlags{Dir: export.Directory}.read()
@@ -72,7 +75,7 @@ func TestExportRefusesInlineSecrets(t *testing.T) {
 	node := t.TempDir()
 	writeFiles(t, node, map[string]string{"quorumta.yaml": strings.Replace(exportedConfig, `password_file: "isp [1]"`, "password: sesame", 1)})
 	export := ExportCommand{Directory: filepath.Join(node, "mail"), Config: filepath.Join(node, "quorumta.yaml")}
-	err := export.Run(cli.Streams{Out: io.Discard, Err: io.Discard})
+	err := export.Run(t.Context(), cli.Streams{Out: io.Discard, Err: io.Discard}, findNoDefects)
 	if _, missing := os.Stat(export.Directory); err == nil || !strings.Contains(err.Error(), "password_file") || missing == nil {
 		t.Errorf("Run() = %v, want advice to use password_file and no directory", err)
 	}

@@ -6,18 +6,11 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"quorumta/config"
 	"quorumta/config/schema"
-	"quorumta/config/store"
 )
-
-const gitignore = ".gitignore"
-
-// globEscaper makes Git take a file name literally.
-var globEscaper = strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`, " ", `\ `)
 
 // ignoreInGit makes Git ignore the files that match glob in the directory with the relative path name, or that
 // file itself if glob is "". It appends to the nearest .gitignore, which takes precedence over all others.
@@ -27,7 +20,7 @@ func ignoreInGit(root *os.Root, name, glob string) error {
 		dir = path.Dir(name)
 	}
 	for ; dir != "."; dir = path.Dir(dir) {
-		if _, err := root.Stat(path.Join(dir, gitignore)); err == nil {
+		if _, err := root.Stat(path.Join(dir, config.GitignoreFile)); err == nil {
 			break
 		}
 	}
@@ -35,11 +28,11 @@ func ignoreInGit(root *os.Root, name, glob string) error {
 	if err != nil {
 		return err
 	}
-	entry := path.Join("/", globEscaper.Replace(relative))
+	entry := config.GitignoreEntry(relative)
 	if glob != "" {
 		entry = strings.TrimSuffix(entry, "/") + "/" + glob
 	}
-	list := path.Join(dir, gitignore)
+	list := path.Join(dir, config.GitignoreFile)
 	old, err := root.ReadFile(list)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -63,7 +56,7 @@ func ignoreSecrets(dir string, f *config.File, secrets []string) error {
 		return err
 	}
 	defer func() { _ = root.Close() }()
-	errs := []error{ignoreInGit(root, store.BaseFile, "")}
+	errs := []error{ignoreInGit(root, config.BaseFile, "")}
 	for _, n := range f.FileRefs() {
 		name := filepath.Clean(n.ConfiguredPath)
 		switch {
@@ -78,11 +71,4 @@ func ignoreSecrets(dir string, f *config.File, secrets []string) error {
 		errs = append(errs, ignoreInGit(root, name, ""))
 	}
 	return errors.Join(errs...)
-}
-
-// isExport reports whether the directory is an export, or a checkout of one.
-func isExport(root *os.Root) bool {
-	text, _ := root.ReadFile(gitignore) // a missing file lists nothing
-	_, err := root.Stat(store.BaseFile)
-	return err == nil || slices.Contains(strings.Fields(string(text)), "/"+store.BaseFile)
 }

@@ -27,10 +27,10 @@ func (d *draft) writeInPlace(ctx context.Context, w io.Writer) error {
 	mainPath := filepath.Base(d.file.Path())
 	files := maps.Clone(d.secrets)
 	names := slices.Sorted(maps.Keys(files))
-	if isExport(d.root) {
+	if config.IsExport(d.root.FS()) {
 		for _, name := range names {
 			if err := ignoreInGit(d.root, name, ""); err != nil {
-				return fmt.Errorf("nothing was changed, because %s cannot be added to %s: %w", name, gitignore, err)
+				return fmt.Errorf("nothing was changed, because %s cannot be added to %s: %w", name, config.GitignoreFile, err)
 			}
 		}
 	}

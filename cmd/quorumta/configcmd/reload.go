@@ -15,6 +15,8 @@ import (
 type ReloadCommand struct {
 	cli.Target
 	Force bool `help:"Proceed even if a safety check objects, for example because a table is empty, or the change opens the relay or adds another defect."`
+	// Reason is that of "quorumta apply", for the audit log.
+	Reason string `kong:"-"`
 }
 
 // Run makes one node reload its configuration, and prints the keys that have changed.
@@ -31,7 +33,7 @@ func (c *ReloadCommand) RunWithPreview(ctx context.Context, s cli.Streams, previ
 	}
 	var useless []string
 	reload := func(client *api.Client, ctx context.Context) (result, error) {
-		r, err := client.Reload(ctx, api.ReloadRequest{Force: c.Force})
+		r, err := client.Reload(ctx, api.ReloadRequest{Force: c.Force, Reason: c.Reason})
 		if err != nil {
 			return result{}, err
 		}

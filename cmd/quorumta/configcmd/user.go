@@ -75,6 +75,9 @@ func (c passwordTableFlags) load(d *draft) (name string, text []byte, err error)
 	if err != nil {
 		return "", nil, err
 	}
+	if _, err := d.root.Stat(name); os.IsNotExist(err) && d.file.IsCheckout() && config.IsKeptOutOfGit(d.root.FS(), name) {
+		return "", nil, fmt.Errorf("the checkout lacks %s, and pushing a new file would replace all of the cluster's users in it; run the command on a node without --dir, or add the file", name)
+	}
 	text, err = d.readFile(name)
 	return name, text, err
 }
