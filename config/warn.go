@@ -29,6 +29,10 @@ func (f *File) Warnings() []string {
 						f.path, i+1, l.Name, name, balancers, balancers))
 				}
 			}
+			if name := f.applicationIn(f.Nets[balancers].List); name != "" {
+				out = append(out, fmt.Sprintf("%s: listener %d (%s) does not use the PROXY protocol, and the clients of application %s overlap nets.%s, so all clients behind a load balancer could relay; set proxy: %[5]s",
+					f.path, i+1, l.Name, name, balancers))
+			}
 		}
 	}
 	out = append(out, f.resolverWarnings()...)
@@ -45,6 +49,18 @@ func (f *File) Warnings() []string {
 		out[i] = f.environment.Redact(out[i])
 	}
 	return append(out, f.includeWarnings...)
+}
+
+// applicationIn returns the name of the first application that has clients in one of the networks, or "".
+func (f *File) applicationIn(networks []value.Prefix) string {
+	for _, e := range f.applicationSet.Entries() {
+		for _, network := range e.Networks {
+			if prefixesOverlap([]value.Prefix{value.Prefix(network)}, networks) {
+				return e.Name
+			}
+		}
+	}
+	return ""
 }
 
 // outageWaitWarnings warns about an outage_wait whose unit is probably mistyped. Clients wait 5 minutes for a greeting

@@ -55,6 +55,8 @@ type Analysis struct {
 	cachedAssumptions []assumption
 	siteCondition     *SiteCondition
 	isCompiled        bool
+	// applicationTest caches the compiled test for evalApplication.
+	applicationTest *Condition
 }
 
 // Analyze describes an expression. The empty expression is "true".

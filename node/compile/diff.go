@@ -184,11 +184,7 @@ func ChangedSettings(before, after []byte) (changed, affected []Setting, err err
 // affectedBy returns the settings that refer to a changed network, list or lookup table. It omits those in seen, and adds
 // the others to it.
 func (v *settingValues) affectedBy(changed []Setting, seen map[Setting]bool) (affected []Setting) {
-	candidates := sync.OnceValue(func() []settingValue {
-		return slices.DeleteFunc(slices.Clone(v.list), func(x settingValue) bool {
-			return seen[x.Setting] || strings.HasSuffix(x.Key, ".name") || tablePlace.MatchString(x.Location)
-		})
-	})
+	references := sync.OnceValue(v.indexReferences)
 	handledTables := map[string]bool{}
 	for _, s := range changed {
 		// The submatches are the section and the name, as in "nets" and "trusted".
@@ -197,12 +193,8 @@ func (v *settingValues) affectedBy(changed []Setting, seen map[Setting]bool) (af
 			continue
 		}
 		handledTables[m[0]] = true
-		name := m[2]
-		qualified := m[1] + "." + m[2]
-		indexed := m[1] + "["
-		for _, x := range candidates() {
-			refers := x.text == name || strings.Contains(x.text, qualified) || strings.Contains(x.text, indexed)
-			if refers && !seen[x.Setting] {
+		for _, i := range references().to(m[1], m[2]) {
+			if x := &v.list[i]; !seen[x.Setting] {
 				affected = append(affected, x.Setting)
 				seen[x.Setting] = true
 			}
@@ -210,6 +202,51 @@ func (v *settingValues) affectedBy(changed []Setting, seen map[Setting]bool) (af
 	}
 	return affected
 }
+
+// tableReferences holds the values that may refer to a network, list or lookup table, as indexes in list.
+type tableReferences struct {
+	list []settingValue
+	// byName holds the values by their whole text, and expressions those that may have a reference within it.
+	byName      map[string][]int
+	expressions []int
+}
+
+// indexReferences returns the values outside the tables themselves.
+func (v *settingValues) indexReferences() tableReferences {
+	r := tableReferences{list: v.list, byName: map[string][]int{}}
+	for i := range v.list {
+		x := &v.list[i]
+		if strings.HasSuffix(x.Key, ".name") || tablePlace.MatchString(x.Location) {
+			continue
+		}
+		text := x.text
+		if x.Key == "applications.clients" {
+			text = strings.TrimPrefix(text, "nets.")
+		}
+		r.byName[text] = append(r.byName[text], i)
+		if tableMention.MatchString(text) {
+			r.expressions = append(r.expressions, i)
+		}
+	}
+	return r
+}
+
+// to returns the values that refer to the named table of a section, in the order of the text.
+func (r tableReferences) to(section, name string) []int {
+	found := slices.Clone(r.byName[name])
+	qualified := section + "." + name
+	indexed := section + "["
+	for _, i := range r.expressions {
+		if text := r.list[i].text; strings.Contains(text, qualified) || strings.Contains(text, indexed) {
+			found = append(found, i)
+		}
+	}
+	slices.Sort(found)
+	return found
+}
+
+// tableMention matches a text that mentions a network, list or lookup table.
+var tableMention = lazyregexp.New(`(nets|lists|lookups)[.\[]`)
 
 // tablePlace matches a place within a network, list or lookup table, and captures its section and name.
 var tablePlace = lazyregexp.New(`^(nets|lists|lookups)[.\[]([^.\]]+)`)

@@ -36,7 +36,7 @@ func NoMailReason(f *config.File) string {
 	withoutHolds := slices.DeleteFunc(slices.Clone(f.Policy.RCPT), func(r value.Rule) bool { return r.Action == "hold" })
 	if mayAccept, blockingRule := scanRules(withoutHolds); blockingRule != "" {
 		return "policy.rcpt accepts no recipients because of rule " + blockingRule
-	} else if !mayAccept {
+	} else if !mayAccept && len(f.Applications) == 0 {
 		return "no rule in policy.rcpt accepts any recipient"
 	}
 	for _, stage := range []struct {

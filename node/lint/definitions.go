@@ -27,6 +27,9 @@ type definitions struct {
 	lastDiscard map[string]int
 	// foreignListeners is set if other nodes may have listeners that the file does not show.
 	foreignListeners bool
+	// applications is the result of applicationNames. foreignKeys is set if other nodes may have API keys of their own.
+	applications map[string]bool
+	foreignKeys  bool
 }
 
 // policyStage is a list of policy rules.
@@ -53,6 +56,8 @@ func newDefinitions(f *config.File, o ConditionOptions) *definitions {
 		lastDiscard:      map[string]int{},
 		firstSet:         map[string]rulePosition{policy.FilterVar: {}},
 		foreignListeners: o.HasPeers && !slices.Contains(f.SharedSections, "listeners"),
+		applications:     applicationNames(f),
+		foreignKeys:      o.HasPeers && !slices.Contains(f.SharedSections, "api"),
 		values: map[string][]string{
 			"client.listener": slices.Concat(f.ListenerNames(), o.ImplicitListeners),
 			"spf.result":      {"pass", "fail", "softfail", "neutral", "none", "temperror", "permerror"},
@@ -140,6 +145,9 @@ func (d *definitions) checkVariable(path, name string) string {
 
 // checkValue returns an error if t compares a variable with a value that it never has, and otherwise the zero value.
 func (d *definitions) checkValue(t literalTest) expressionError {
+	if t.name == "message.application" {
+		return d.checkApplication(t)
+	}
 	values, hasFixedValues := d.values[t.name]
 	if !hasFixedValues || t.function != policy.Equals || t.conversion != "" || t.literal == "" || slices.Contains(values, t.literal) {
 		return expressionError{}

@@ -8,9 +8,9 @@
 // node's own settings. A finding is a defect if mail is lost, misrouted or exposed, or a protection cannot work. It
 // is only a warning if mail merely waits, if a limit or schedule differs, or if the setting may be intended.
 //
-// CheckConditions finds tests that never match, names that nothing defines, list entries that no test can find, and
-// policy rules that an earlier rule makes unreachable. It reads no table and evaluates no rule. Each finding gives a
-// spelling that works, and is a defect if the expression protects mail or decides where it goes.
+// CheckConditions finds tests that never match, names that nothing defines, list entries that no test can find,
+// policy rules that an earlier rule makes unreachable, and applications that a rule shuts out. It reads no table. Each
+// finding gives a spelling that works, and is a defect if the expression protects mail or decides where it goes.
 //
 // CheckTables checks the lines of tables, list files, alias files and password files. It reports a line only where
 // the configuration proves the error, or no other intention is plausible. Any table may hold passwords, so a message

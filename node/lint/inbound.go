@@ -129,7 +129,7 @@ func (c *settingChecker) checkRules(stage string, rules []value.Rule) {
 			c.reportIgnored(!r.DryRun && !c.analyze(r.If).IsFalse(), path, `with "do: `+r.Action+`", because the message is not accepted; use "do: hold" to keep the message, or remove "do"`,
 				settingKey{"redirect", r.Redirect != ""}, settingKey{"copy", r.Copy != ""}, settingKey{"journal", r.Journal != ""})
 		}
-		if isProvisional && !r.DryRun && (r.Action == "accept" || r.Action == "hold") && stage == "policy.rcpt" && i == len(rules)-1 {
+		if isProvisional && !r.DryRun && (r.Action == "accept" || r.Action == "hold") && stage == "policy.rcpt" && i == len(rules)-1 && len(c.Applications) == 0 {
 			c.addWarning(path+".final", `rule %s is the last one, so no later rule accepts its mail, and the mail is rejected; `+
 				"move it above the rules that accept this mail", r.Name)
 		}

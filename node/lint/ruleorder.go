@@ -38,6 +38,10 @@ func orderFindings(f *config.File, analyzer *policy.Analyzer) (all []conditionFi
 			x := c.findShadowingRule(i)
 			if x.message == "" && s.path == "policy.rcpt" {
 				x = c.findLateRejection(i)
+				// An entry accepts only after the last rule, so its mail reaches them all.
+				if x.message != "" && mayMatchEntry(f.ApplicationSet().Entries(), analyzer.Analyze(s.rules[i].If)) {
+					x = conditionFinding{}
+				}
 			}
 			if x.message != "" {
 				x.path = fmt.Sprintf("%s[%d]", s.path, i)

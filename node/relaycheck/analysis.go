@@ -70,8 +70,8 @@ func (a *Analysis) MistypedNetworkFindings(l *value.Listener) (found []strict.Fi
 
 // describeNetwork returns the finding for a mistyped network.
 func (a *Analysis) describeNetwork(l *value.Listener, n MistypedNetwork) strict.Finding {
-	reason := fmt.Sprintf("policy rule %s admits the public addresses around the private network %s, such as %s; replace %s, or a similar network, with %s",
-		n.rule, n.Private, n.neighbors[1], netip.PrefixFrom(n.Private.Addr(), 8).Masked(), n.Private)
+	reason := fmt.Sprintf("%s admits the public addresses around the private network %s, such as %s; replace %s, or a similar network, with %s",
+		describeAcceptor(a.file, n.rule), n.Private, n.neighbors[1], netip.PrefixFrom(n.Private.Addr(), 8).Masked(), n.Private)
 	return a.describe(l, weakRule{rule: n.rule, reason: reason, proven: true}, "network/"+n.Private.String())
 }
 
@@ -81,6 +81,8 @@ func (a *Analysis) describe(l *value.Listener, w weakRule, identity string) stri
 	path := "policy"
 	if index >= 0 {
 		path = fmt.Sprintf("policy.rcpt[%d]", index)
+	} else if i := entryIndex(a.file, w.rule); i >= 0 {
+		path = fmt.Sprintf("applications[%d]", i)
 	}
 	x := a.file.FindingAt(path, fmt.Sprintf("listener %s may be an open relay: %s", l.Name, w.reason))
 	x.IsDefect = w.proven

@@ -15,6 +15,7 @@ import (
 	"quorumta/internal/memo"
 	"quorumta/mail"
 	"quorumta/policy"
+	"quorumta/policy/applications"
 	"quorumta/policy/table"
 	"quorumta/smtp/rules"
 )
@@ -35,9 +36,36 @@ func OpenRelayWarning(f *config.File, c *rules.Clients, l *value.Listener) strin
 	if opening.Claim != "" {
 		clients += " that gives " + opening.Claim
 	}
-	return fmt.Sprintf("%s: listener %s is an open relay: policy rule %s lets %s send to any recipient; "+
-		"restrict the rule and its networks to your own clients, or set open_relay: true on the listener if a firewall keeps all others out",
-		f.Path(), l.Name, opening.Rule, clients)
+	reason := "policy rule " + opening.Rule + " lets " + clients + " send to any recipient; restrict the rule and its networks"
+	if i := entryIndex(f, opening.Rule); i >= 0 {
+		reason = "application " + f.Applications[i].Name + " lets " + clients + " send to any recipient" + describeSafeguards(&f.Applications[i]) + "; restrict its networks"
+	}
+	return fmt.Sprintf("%s: listener %s is an open relay: %s to your own clients, or set open_relay: true on the listener if a firewall keeps all others out",
+		f.Path(), l.Name, reason)
+}
+
+// entryIndex returns the index of the application whose entry accepts mail under the name of a rule, or -1.
+func entryIndex(f *config.File, rule string) int {
+	return slices.IndexFunc(f.ApplicationSet().Entries(), func(e *applications.Entry) bool { return e.RuleName() == rule })
+}
+
+// describeAcceptor names the policy rule or the application that accepts mail under the name of a rule.
+func describeAcceptor(f *config.File, rule string) string {
+	if i := entryIndex(f, rule); i >= 0 {
+		return "application " + f.Applications[i].Name
+	}
+	return "policy rule " + rule
+}
+
+// describeSafeguards says in parentheses why the other keys of an entry do not close the relay, or returns "".
+func describeSafeguards(a *value.Application) string {
+	switch {
+	case a.Sandbox != nil:
+		return " (its sandbox redirects the mail, but keeps nobody out)"
+	case a.Senders != nil:
+		return " (anyone can claim one of its senders)"
+	}
+	return ""
 }
 
 // FindOpening reports whether a listener is an open relay without declaring it. The tables of f must be bound, and c
@@ -124,7 +152,7 @@ func runProbe(store *memo.Store, c *rules.Clients, p rules.RelayProbe) (rules.Re
 	return result.opening, result.open
 }
 
-// networkAddresses returns an address from each named network.
+// networkAddresses returns an address from each named network, and from the first applications.
 func networkAddresses(f *config.File) (list []netip.Addr) {
 	for _, name := range slices.Sorted(maps.Keys(f.Nets)) {
 		n := f.Nets[name]
@@ -140,6 +168,12 @@ func networkAddresses(f *config.File) (list []netip.Addr) {
 		})
 		if lowest.IsValid() {
 			list = append(list, lowest)
+		}
+	}
+	limit := len(list) + maxSamples
+	for _, e := range f.ApplicationSet().Entries() {
+		if len(e.Networks) > 0 && len(list) < limit {
+			list = append(list, e.Networks[0].Addr())
 		}
 	}
 	return list

@@ -110,8 +110,18 @@ func (a *Analysis) walkRules(l *value.Listener, addr netip.Addr, assumeErrors bo
 		}
 	}
 	w.partial = policy.PartialEvaluator{Env: f.Env(), Input: input, KnownVariables: known, Precise: true, Entries: w.acceptingEntries}
-	if _, refused := w.walkStage(f.Policy.Connect); !refused {
-		w.acceptingRule, _ = w.walkStage(f.Policy.RCPT)
+	if _, refused := w.walkStage(f.Policy.Connect); refused {
+		return w
+	}
+	if e := f.ApplicationSet().ByAddress(addr); e != nil {
+		input.IdentifyAs(e.Name, e.RuleName())
+		w.partial.KnownVariables = append(w.partial.KnownVariables, "message.application")
+	}
+	accepting, refused := w.walkStage(f.Policy.RCPT)
+	w.acceptingRule = accepting
+	if accepting == "" && !refused && input.EntryRule != "" {
+		w.acceptingRule = input.EntryRule
+		w.alwaysAccepts = true
 	}
 	return w
 }
@@ -259,7 +269,8 @@ func (w *ruleWalk) describeClaim() string {
 	case !w.alwaysAccepts:
 		return "policy rule " + w.acceptingRule + " can accept mail for any domain only because of " + advice
 	case len(w.avoidableRules) > 0:
-		return fmt.Sprintf("policy rule %s accepts mail for any domain, and the refusals before it (%s) depend only on %s", w.acceptingRule, strings.Join(w.avoidableRules, ", "), advice)
+		return fmt.Sprintf("%s accepts mail for any domain, and the refusals before it (%s) depend only on %s",
+			describeAcceptor(w.file, w.acceptingRule), strings.Join(w.avoidableRules, ", "), advice)
 	}
 	return ""
 }
