@@ -149,7 +149,10 @@ func (n *node) earlierConfigs(running string, budget *lookup.Budget) (all []prev
 
 // previewCaveats returns notes about the mail that an impact preview does not cover.
 func (n *node) previewCaveats(current *config.File, changes preview.Changes, since time.Time) (caveats []string) {
-	if slices.ContainsFunc(changes, func(s compile.Setting) bool { return s.Section() == "rates" }) {
+	isRateLimit := func(s compile.Setting) bool {
+		return s.Section() == "rates" || s.Key == "applications.messages" || s.Key == "applications.recipients"
+	}
+	if slices.ContainsFunc(changes, isRateLimit) {
 		caveats = append(caveats, "Rate limit counters start at zero in the preview.")
 	}
 	if compile.MayDiscard(current) {

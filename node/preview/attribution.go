@@ -42,6 +42,7 @@ type Attribution struct {
 
 // NewAttribution returns an Attribution, which takes ownership of both configurations if it succeeds.
 func NewAttribution(trial, lastGood *Configuration, changes Changes, q History) (*Attribution, error) {
+	changes = changes.withoutEntryNames()
 	sides, err := newConfigReplayers(trial, lastGood, changes)
 	if err != nil {
 		return nil, err
@@ -126,7 +127,7 @@ func (a *Attribution) CausedDeliveryFailure(ctx context.Context, id mail.Message
 	hasUnevaluatedChange := a.unevaluated.affectAny("routers["+router+"]", "transports["+transport+"]", "pools", "dns")
 	m := a.readMessage(ctx, id)
 	if m == nil {
-		return hasUnevaluatedChange || a.changes.affectAny("routers")
+		return hasUnevaluatedChange || a.changes.affectRouting()
 	}
 	kind, to, recorded := firstFailure(m.history, router)
 	a.mu.Lock()
@@ -169,7 +170,7 @@ func (a *Attribution) ChangedNextHop(ctx context.Context, id mail.MessageID, rou
 // deliversDifferentlyLocked reports whether the configurations differ in how m leaves by the router. If the replay
 // cannot tell, it reports whether they differ in the settings that can cause a failure of this kind.
 func (a *Attribution) deliversDifferentlyLocked(ctx context.Context, m *recordedMail, router string, kind event.ErrorKind) bool {
-	hasRelevantChange := a.changes.affectAny("routers") || (kind == event.ErrorInternal && a.changes.affectAny("dkim", "arc", "rewrites", "srs", "batv"))
+	hasRelevantChange := a.changes.affectRouting() || (kind == event.ErrorInternal && a.changes.affectAny("dkim", "arc", "rewrites", "srs", "batv"))
 	if m.unreplayable {
 		return hasRelevantChange
 	}

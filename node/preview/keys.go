@@ -49,3 +49,25 @@ func (c Changes) NotEvaluated() []string { return compile.SettingLocations(c.une
 func (c Changes) affectAny(places ...string) bool {
 	return slices.ContainsFunc(c, func(s compile.Setting) bool { return slices.ContainsFunc(places, s.IsWithin) })
 }
+
+// withoutEntryNames returns c with at most one change for each key of applications, so that the cost of a query does not
+// grow with the number of entries. Its location is the key.
+func (c Changes) withoutEntryNames() (merged Changes) {
+	seen := map[string]bool{}
+	for _, s := range c {
+		if s.Section() == "applications" {
+			if seen[s.Key] {
+				continue
+			}
+			seen[s.Key] = true
+			s.Location = s.Key
+		}
+		merged = append(merged, s)
+	}
+	return merged
+}
+
+// affectRouting reports whether a change may give mail another route.
+func (c Changes) affectRouting() bool {
+	return c.affectAny("routers", "applications.router", "applications.sandbox")
+}

@@ -78,7 +78,7 @@ func newConfigReplayers(handled, other *Configuration, changes Changes) (sides [
 // newConfigReplayer prepares c for a replay, replacing DNS, greylisting and counters with recorded or simulated state.
 func newConfigReplayer(c *Configuration, changes Changes, handled bool) (*configReplayer, error) {
 	s := &configReplayer{
-		config: c, changes: changes, isOriginal: handled, plansHeader: changes.affectAny("rewrites", "dkim", "arc"),
+		config: c, changes: changes.withoutEntryNames(), isOriginal: handled, plansHeader: changes.affectAny("rewrites", "dkim", "arc"),
 		backends: map[string][]string{}, routed: map[routedRecipient][]string{},
 	}
 	o := c.SMTP
@@ -261,7 +261,9 @@ func (s *configReplayer) replay(ctx context.Context, m *recordedMail) (outcomes 
 			f.Sender = p.Sender.String()
 			f.Priority = int(p.Priority)
 			f.Rules = p.Rules
-			f.Application = p.Application
+			if p.Application != m.apiKey() { // an entry for a key does not rename its mail
+				f.Application = p.Application
+			}
 			if first < 0 {
 				first = i
 			}
@@ -286,6 +288,14 @@ func (s *configReplayer) replay(ctx context.Context, m *recordedMail) (outcomes 
 		return outcomes, false, ctx.Err()
 	}
 	return outcomes, s.isOriginal && s.contradicts(m, p, outcomes), ctx.Err()
+}
+
+// apiKey returns the name of the API key that submitted a message, or "".
+func (m *recordedMail) apiKey() string {
+	if m.history == nil {
+		return ""
+	}
+	return m.history.Accepted().Application.Name
 }
 
 // route routes recipient n of p, and adds the destinations, header changes, holds and journal archives to outcome. For
