@@ -74,12 +74,15 @@ func (k SigningKey) Record() (string, error) {
 }
 
 // Rule returns an entry of the dkim section that signs the domain's mail if it is a bounce, is authenticated, or
-// comes from one of the named networks. Any other mail may be forged.
-func (k SigningKey) Rule(nets []string, staged bool) string {
+// comes from one of the named networks or, with forApplications, from a declared application. Any other mail may be forged.
+func (k SigningKey) Rule(nets []string, forApplications, staged bool) string {
 	ours := `message.report || client.login != ""`
 	more := ""
 	for _, name := range nets {
 		ours += " || client.ip in nets." + name
+	}
+	if forApplications {
+		ours += " || message.application in applications"
 	}
 	if staged {
 		more = ", staged: true"

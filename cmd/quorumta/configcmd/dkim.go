@@ -146,6 +146,9 @@ func unsignedWarning(f *config.File, rule string) string {
 	if covered != nil {
 		signed = "bounces, authenticated mail and mail from nets." + strings.Join(covered, " or nets.")
 	}
+	if len(f.Applications) > 0 {
+		signed += ", and the mail of declared applications"
+	}
 	return fmt.Sprintf("the dkim rule %s signs only %s; if other clients may relay, add them to its condition\n", rule, signed)
 }
 
@@ -253,7 +256,7 @@ func (c *dkimCreateCmd) create(d *draft, domain string, existing []signingRule, 
 		staged = *c.Staged
 	}
 	if err == nil {
-		d.text, err = config.AppendEntry(d.text, "dkim", key.Rule(relayingNets(d.file), staged))
+		d.text, err = config.AppendEntry(d.text, "dkim", key.Rule(relayingNets(d.file), len(d.file.Applications) > 0, staged))
 	}
 	if err != nil {
 		return r, err
