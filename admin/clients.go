@@ -25,6 +25,15 @@ const (
 // SetNameResolver sets the function that looks up the names of clients. Call it before Serve.
 func (s *Server) SetNameResolver(resolve stats.NameResolver) { s.resolveName = resolve }
 
+// ClientExaminer relates past mail to the running configuration, for one list of clients.
+type ClientExaminer interface {
+	// Hostnames returns api.ClientList.Hostnames, and Policy api.ClientList.Relay.
+	Hostnames() []string
+	Policy() *api.RelayPolicy
+	// Examine implements stats.ClientTally.Examine.
+	Examine(a *event.Accepted, found *api.ClientRelay) (senders []string)
+}
+
 // listClients summarizes the history of the caller's scope by client.
 func (s *Server) listClients(ctx context.Context, q *api.ClientsRequest) (*api.ClientList, error) {
 	selected, err := stats.NewClientSelection(q.Listeners, q.Networks)
@@ -45,6 +54,14 @@ func (s *Server) listClients(ctx context.Context, q *api.ClientsRequest) (*api.C
 		span.From = query.FirstID(q.Since.Time)
 	}
 	tally := stats.NewClientTally(cmp.Or(q.MaxSenders, defaultMaxSenders))
+	if s.local.NewClientExaminer != nil && s.callerScope(ctx) == nil { // a team sees nothing of the configuration
+		examiner := s.local.NewClientExaminer()
+		out.Hostnames = examiner.Hostnames()
+		if q.Relay {
+			out.Relay = examiner.Policy()
+			tally.Examine = examiner.Examine
+		}
+	}
 	out.Missing, err = s.tallyHistory(ctx, span, &selected, tally)
 	if err != nil {
 		return nil, err

@@ -17,6 +17,8 @@ type LocalNode struct {
 	Reload func(context.Context, api.ReloadRequest) (*api.ReloadResponse, error)
 	// SyncMap waits until the node's cluster map includes every change that was committed before the call.
 	SyncMap func(context.Context) error
+	// NewClientExaminer returns the examiner for one list of clients.
+	NewClientExaminer func() ClientExaminer
 }
 
 // SetLocalNode must be called before Serve.

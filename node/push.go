@@ -65,7 +65,7 @@ func (n *node) wirePushes() (err error) {
 	if err != nil {
 		return err
 	}
-	n.admin.SetLocalNode(admin.LocalNode{Reload: n.reloadAndReport, SyncMap: n.pushes.SyncMap})
+	n.admin.SetLocalNode(admin.LocalNode{Reload: n.reloadAndReport, SyncMap: n.pushes.SyncMap, NewClientExaminer: n.newClientExaminer})
 	n.admin.SetConfigurations(admin.Configurations{
 		Outdated: n.pushes.IsOutdated, Push: n.pushes.Push, Show: n.pushes.Show, Diff: n.pushes.Diff, List: n.pushes.List, Preview: n.previewImpact, Confirm: n.pushes.Confirm, Unconfirmed: n.pushes.Unconfirmed,
 		Stage: n.pushes.Stage, Upload: n.pushes.Upload, Complete: n.pushes.CompleteCheckout, Impact: n.summarizeImpact,

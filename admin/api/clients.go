@@ -19,6 +19,9 @@ type ClientsRequest struct {
 	// MaxSenders is how many of a client's senders in one domain are listed. The domain replaces a larger number.
 	// 0 means 100.
 	MaxSenders int `json:"max_senders,omitempty"`
+	// Relay also evaluates the running rules for the mail. It fills in ClientList.Relay and MailClient.Relay, and makes
+	// MailClient.Senders list the addresses that an entry of applications has to allow, including those in From.
+	Relay bool `json:"relay,omitempty"`
 }
 
 // ClientList lists the clients that have sent accepted mail, busiest first.
@@ -37,6 +40,53 @@ type ClientList struct {
 	Missing []string `json:"missing,omitempty"`
 	// FailedLookups counts the addresses whose name is unknown because a DNS lookup failed.
 	FailedLookups int `json:"failed_lookups,omitempty"`
+	// Hostnames lists the host names of the nodes, in lowercase. They complete senders that lack a domain.
+	Hostnames []string     `json:"hostnames,omitempty"`
+	Relay     *RelayPolicy `json:"relay,omitempty"`
+}
+
+// RelayPolicy describes the parts of the running configuration that new entries of applications must fit into.
+type RelayPolicy struct {
+	// Declared lists the names in applications, and Keys those of the API keys.
+	Declared []string `json:"declared,omitempty"`
+	Keys     []string `json:"keys,omitempty"`
+	// Rules describes policy.rcpt, in order.
+	Rules []RelayRule `json:"rules,omitempty"`
+}
+
+// RelayRule describes a recipient rule.
+type RelayRule struct {
+	Name string `json:"name"`
+	// MayRefuse is set if the rule can stop or delay mail, and HasEffects if it does more than reach a verdict.
+	MayRefuse  bool `json:"may_refuse,omitempty"`
+	HasEffects bool `json:"has_effects,omitempty"`
+	// IsComputed is set if an expression returns the verdict, usually from a table.
+	IsComputed bool `json:"computed,omitempty"`
+	// IsRestrictive is set if the rule tests more than who the client is.
+	IsRestrictive bool `json:"restrictive,omitempty"`
+}
+
+// ClientRelay says what the running configuration does with the past mail of a client.
+type ClientRelay struct {
+	// Declared is the entry of applications that identifies the client, and Disallowed lists some of the client's
+	// senders that it does not allow. Assigned is the application that a rule names.
+	Declared   string   `json:"declared,omitempty"`
+	Disallowed []string `json:"disallowed,omitempty"`
+	Assigned   string   `json:"assigned,omitempty"`
+	// Accepting lists the rules that accept the mail whatever its recipient is. Rejecting lists those that would
+	// reject it without them.
+	Accepting []string `json:"accepting,omitempty"`
+	Rejecting []string `json:"rejecting,omitempty"`
+	// HasRelayed is set if only those rules accept some of the mail, and not because anyone may write to its recipient.
+	// IsInbound is set if only they accept mail that anyone could have sent.
+	HasRelayed bool `json:"relayed,omitempty"`
+	IsInbound  bool `json:"inbound,omitempty"`
+	// NeedsCertificate is set if the rules accept the mail only because of the client's certificate.
+	NeedsCertificate bool `json:"needs_certificate,omitempty"`
+	// IsUnexplained is set if the rules accept some of the mail only after a query to another server, or not at all.
+	IsUnexplained bool `json:"unexplained,omitempty"`
+	// HasMalformedAuthor is set if a From header had no valid address.
+	HasMalformedAuthor bool `json:"malformed_author,omitempty"`
 }
 
 // MailClient summarizes the mail from one IP address with one login, certificate and application.
@@ -64,6 +114,7 @@ type MailClient struct {
 	TLS         string `json:"tls,omitempty"`
 	// Senders holds the envelope senders as policy.rcpt saw them, most frequent first.
 	Senders []ClientSender `json:"senders"`
+	Relay   *ClientRelay   `json:"relay,omitempty"`
 }
 
 // ClientSender is an envelope sender, or a domain that stands for many. Exactly one of Address and Domain is set.

@@ -20,6 +20,10 @@ const (
 
 // ClientTally counts messages by client.
 type ClientTally struct {
+	// Examine, if not nil, adds what the rules do with a message to the findings about its client. It returns the
+	// addresses to count as the message's senders.
+	Examine func(a *event.Accepted, found *api.ClientRelay) (senders []string)
+
 	sendersPerDomain int
 	clients          map[clientIdentity]*clientCounts
 	// senders is the number of addresses and domains that are stored for all clients.
@@ -91,11 +95,20 @@ func (t *ClientTally) Add(a *event.Accepted, at time.Time) {
 	if !slices.Contains(c.Listeners, a.Client.Listener) {
 		c.Listeners = append(c.Listeners, a.Client.Listener)
 	}
-	t.addSender(c, checkedSender(a))
+	if t.Examine == nil {
+		t.addSender(c, CheckedSender(a))
+		return
+	}
+	if c.Relay == nil {
+		c.Relay = &api.ClientRelay{}
+	}
+	for _, sender := range t.Examine(a, c.Relay) {
+		t.addSender(c, sender)
+	}
 }
 
-// checkedSender returns the envelope sender that the recipient rules saw, or "" for the null sender.
-func checkedSender(a *event.Accepted) string {
+// CheckedSender returns the envelope sender that the recipient rules saw, or "" for the null sender.
+func CheckedSender(a *event.Accepted) string {
 	for _, name := range []string{policy.InputCheckedSender, policy.InputGivenSender} {
 		if sender, recorded := policy.RecordedInput(a.Inputs).Get(name); recorded {
 			return sender

@@ -1,7 +1,6 @@
 package queuecmd
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -13,6 +12,7 @@ import (
 
 	"quorumta/admin/api"
 	"quorumta/admin/stats"
+	"quorumta/mail"
 )
 
 // clientRuleSet writes the rules for a list of clients.
@@ -38,6 +38,8 @@ type clientTraffic struct {
 	addresses, domains map[string]bool
 	// patterns holds the conditions for generated senders, which are not in addresses.
 	patterns []string
+	// hostnames is api.ClientList.Hostnames.
+	hostnames []string
 }
 
 const clientRulesHeader = `# Include this file as the first item of policy.rcpt. Its rules never accept mail:
@@ -46,30 +48,39 @@ const clientRulesHeader = `# Include this file as the first item of policy.rcpt.
 
 // write writes the rules as a YAML list. It fails without output if they would reject mail that the list omits.
 func (r *clientRuleSet) write(w io.Writer) error {
-	switch {
-	case len(r.list.Applications) > 0:
-		return errors.New("cannot write rules from the mail of only some applications, because they would reject all others; ask for the viewer role for all applications")
-	case len(r.list.Missing) > 0:
-		return errors.New("cannot write rules from an incomplete list, because they could reject legitimate mail")
-	case len(r.list.Clients) == 0:
-		return errors.New("cannot write rules without any clients, because they would reject all mail")
+	if err := requireCompleteList(r.list, "rules"); err != nil {
+		return err
 	}
 	var b strings.Builder
 	b.WriteString(clientRulesHeader)
 	for _, note := range slices.Concat(r.list.DescribeCoverage(time.UTC), r.warnings()) {
 		fmt.Fprintf(&b, "# %s\n", note)
 	}
-	names := map[string]bool{}
+	names := nameSource{used: map[string]bool{}, next: map[string]int{}}
 	for _, g := range r.trafficByIdentity() {
 		fmt.Fprintf(&b, "\n# %s; messages: %d; last use: %s\n", escapeCEL(clientDisplayName(g.example)), g.messages, g.last.UTC().Format(time.DateOnly))
 		for _, condition := range g.conditions() {
-			fmt.Fprintf(&b, "- name: %s\n  if: '%s'\n  set: {known_client: \"yes\"}\n", uniqueRuleName(g.name, names), condition)
+			fmt.Fprintf(&b, "- name: %s\n  if: '%s'\n  set: {known_client: \"yes\"}\n", names.unique(g.name), condition)
 		}
 	}
 	fmt.Fprintf(&b, "\n- name: unknown-client-or-sender\n  if: '%s'\n  do: reject\n", r.rejectCondition())
 	fmt.Fprintf(&b, "  reply: \"550 5.7.1 This client is not authorized to send mail from <${sender}>\"\n  dry_run: %t\n", r.dryRun)
 	_, err := io.WriteString(w, b.String())
 	return err
+}
+
+// requireCompleteList returns an error if locking down the relay from list would reject mail that it omits. noun names
+// the output.
+func requireCompleteList(list *api.ClientList, noun string) error {
+	switch {
+	case len(list.Applications) > 0:
+		return fmt.Errorf("cannot write %s from the mail of only some applications, because they would reject all others; ask for the viewer role for all applications", noun)
+	case len(list.Missing) > 0:
+		return fmt.Errorf("cannot write %s from an incomplete list, because they could reject legitimate mail", noun)
+	case len(list.Clients) == 0:
+		return fmt.Errorf("cannot write %s without any clients, because they would reject all mail", noun)
+	}
+	return nil
 }
 
 // warnings returns sentences about the ways in which the rules may not be what the administrator wants.
@@ -101,7 +112,7 @@ func (r *clientRuleSet) trafficByIdentity() []*clientTraffic {
 		name, condition := identifyClient(c)
 		g := byCondition[condition]
 		if g == nil {
-			g = &clientTraffic{name: name, condition: condition, example: c, addresses: map[string]bool{}, domains: map[string]bool{}}
+			g = &clientTraffic{name: name, condition: condition, example: c, addresses: map[string]bool{}, domains: map[string]bool{}, hostnames: r.list.Hostnames}
 			byCondition[condition] = g
 		}
 		g.messages += c.Messages
@@ -121,7 +132,11 @@ func (r *clientRuleSet) trafficByIdentity() []*clientTraffic {
 		}
 	}
 	for _, g := range byCondition {
-		g.patterns = extractSenderPatterns(g.addresses)
+		for _, p := range extractSenderPatterns(g.addresses) {
+			g.patterns = append(g.patterns, g.domainCondition(p.domain)+" && "+p.localCondition())
+		}
+		slices.Sort(g.patterns)
+		g.patterns = slices.Compact(g.patterns)
 	}
 	return slices.SortedFunc(maps.Values(byCondition), func(a, b *clientTraffic) int { return strings.Compare(a.condition, b.condition) })
 }
@@ -168,20 +183,54 @@ func (g *clientTraffic) conditions() (all []string) {
 		}
 	}
 	// In a literal list, the check of the configuration would take an asterisk for a mistaken wildcard.
+	matches := func(variable, text string) {
+		all = append(all, client+" && "+variable+".matches("+celString("(?i)^"+regexp.QuoteMeta(text)+"$")+")")
+	}
 	listed := map[string]bool{}
+	locals := map[string]bool{}
 	for _, address := range slices.Sorted(maps.Keys(g.addresses)) {
-		if strings.Contains(address, "*") {
-			all = append(all, client+" && sender.matches("+celString("(?i)^"+regexp.QuoteMeta(address)+"$")+")")
-		} else {
+		a, err := mail.ParseAddress(address)
+		isCompleted := err == nil && isHostname(g.hostnames, a.Domain)
+		switch {
+		case isCompleted && (strings.Contains(a.Local, "*") || !a.IsASCII()):
+			matches(fromAnyNode+" && sender.local", a.Local)
+		case isCompleted:
+			locals[strings.ToLower(a.Local)] = true
+		case strings.Contains(address, "*"):
+			matches("sender", address)
+		default:
 			listed[address] = true
 		}
 	}
 	add("sender", listed)
-	add("sender.domain", g.domains)
+	add(fromAnyNode+" && sender.local.lowerAscii()", locals)
+	domains := maps.Clone(g.domains)
+	maps.DeleteFunc(domains, func(domain string, _ bool) bool { return isHostname(g.hostnames, domain) })
+	add("sender.domain", domains)
+	if len(domains) < len(g.domains) {
+		all = append(all, client+" && "+fromAnyNode)
+	}
 	for _, pattern := range g.patterns {
 		all = append(all, client+" && "+pattern)
 	}
 	return all
+}
+
+// fromAnyNode is the condition for a sender that a node has completed with its host name. After a failover, the same
+// client gets another node's name.
+const fromAnyNode = "sender.domain in hostnames"
+
+// isHostname reports whether a domain is one of the nodes' host names.
+func isHostname(hostnames []string, domain string) bool {
+	return slices.Contains(hostnames, mail.Fold(domain))
+}
+
+// domainCondition returns the condition that the sender is in a domain.
+func (g *clientTraffic) domainCondition(domain string) string {
+	if isHostname(g.hostnames, domain) {
+		return fromAnyNode
+	}
+	return "sender.domain in " + celStringList([]string{domain})
 }
 
 // rejectCondition returns the condition for mail that is selected but that no rule has marked.
@@ -205,16 +254,24 @@ func networkCondition(network netip.Prefix) string {
 	return `cidr("` + network.String() + `").containsIP(client.ip)`
 }
 
-// notInRuleName matches the characters that are replaced in a rule's name.
-var notInRuleName = regexp.MustCompile(`[^a-z0-9.]+`)
+// notInName matches the characters that are replaced in the name of a rule or an application.
+var notInName = regexp.MustCompile(`[^a-z0-9.]+`)
 
-// uniqueRuleName derives a valid rule name from text, and adds it to used.
-func uniqueRuleName(text string, used map[string]bool) string {
-	base := strings.TrimRight(fmt.Sprintf("%.50s", notInRuleName.ReplaceAllString(text, "-")), "-.")
+// nameSource makes names that differ from each other.
+type nameSource struct {
+	used map[string]bool
+	// next holds the number of suffixes that have been tried for each name.
+	next map[string]int
+}
+
+// unique derives a valid and unused name from text.
+func (s nameSource) unique(text string) string {
+	base := strings.Trim(fmt.Sprintf("%.50s", notInName.ReplaceAllString(text, "-")), "-.")
 	name := base
-	for n := 2; used[name]; n++ {
-		name = fmt.Sprint(base, "-", n)
+	for s.used[name] {
+		s.next[base]++
+		name = fmt.Sprint(base, "-", s.next[base]+1)
 	}
-	used[name] = true
+	s.used[name] = true
 	return name
 }

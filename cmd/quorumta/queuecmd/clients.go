@@ -20,12 +20,13 @@ import (
 // ClientsCommand is the command line of "quorumta clients".
 type ClientsCommand struct {
 	cli.Target
-	Since      string   `help:"Use only the mail received since this time: an age (2h, 3d), a weekday (wed) or a date (2026-12-16). Default: the whole history." placeholder:"TIME"`
-	Listener   []string `help:"List and restrict only the clients of this listener. Can be repeated." placeholder:"NAME"`
-	Network    []string `help:"List and restrict only the clients in this network, such as 10.0.0.0/8. Can be repeated." placeholder:"CIDR"`
-	MaxSenders int      `help:"If a client uses more senders than this in one domain, list and allow the whole domain." default:"100" placeholder:"N"`
-	Rules      bool     `help:"Print rules for the start of policy.rcpt that reject all other clients, and all other senders of these clients. A client is identified by its API key or login, or else its certificate, or else its IP address. It must use TLS if it always has."`
-	DryRun     bool     `help:"With --rules: set dry_run, so that the rules only log what they would reject."`
+	Since        string   `help:"Use only the mail received since this time: an age (2h, 3d), a weekday (wed) or a date (2026-12-16). Default: the whole history." placeholder:"TIME"`
+	Listener     []string `help:"List and restrict only the clients of this listener. Can be repeated." placeholder:"NAME"`
+	Network      []string `help:"List and restrict only the clients in this network, such as 10.0.0.0/8. Can be repeated." placeholder:"CIDR"`
+	MaxSenders   int      `help:"If a client uses more senders than this in one domain, list and allow the whole domain." default:"100" placeholder:"N"`
+	Applications bool     `help:"Print entries for the applications section, for the clients that have relayed and have none yet, and name the rules to remove. Clients with the same senders share an entry." aliases:"entries"`
+	Rules        bool     `help:"Print rules for the start of policy.rcpt that reject all other clients, and all other senders of these clients. A client is identified by its API key or login, or else its certificate, or else its IP address. It must use TLS if it always has."`
+	DryRun       bool     `help:"With --rules: set dry_run, so that the rules only log what they would reject."`
 }
 
 // Validate rejects empty selections and conflicting flags.
@@ -33,13 +34,15 @@ func (c *ClientsCommand) Validate(k *kong.Context) error {
 	switch {
 	case c.Rules && c.JSON:
 		return errors.New("--rules prints YAML and cannot be combined with --json")
+	case c.Applications && (c.Rules || c.JSON):
+		return errors.New("--applications prints YAML and cannot be combined with --rules or --json")
 	case c.DryRun && !c.Rules:
 		return errors.New("--dry-run requires --rules")
 	}
 	return cli.RejectEmpty(k, "since", "listener", "network")
 }
 
-// Run prints the clients or their rules. The notes on the history go to standard error.
+// Run prints the clients, their entries or their rules. The notes on the history go to standard error.
 func (c *ClientsCommand) Run(ctx context.Context, s cli.Streams) error {
 	since, _, err := cli.ParseTimeRange(c.Since, "", time.Now())
 	if err != nil {
@@ -53,17 +56,22 @@ func (c *ClientsCommand) Run(ctx context.Context, s cli.Streams) error {
 		return cli.UsageError{Text: "--max-senders must be at least 1"}
 	}
 	request := func(client *api.Client, ctx context.Context) (*api.ClientList, error) {
-		return client.Clients(ctx, api.ClientsRequest{Since: since, Listeners: c.Listener, Networks: c.Network, MaxSenders: c.MaxSenders})
+		return client.Clients(ctx, api.ClientsRequest{Since: since, Listeners: c.Listener, Networks: c.Network, MaxSenders: c.MaxSenders, Relay: c.Applications})
 	}
 	return cli.RunQuery(ctx, &c.Target, s, request, func(list *api.ClientList) (err error) {
 		notes := list.DescribeCoverage(time.Local)
-		if c.Rules {
+		switch {
+		case c.Applications:
+			var advice []string
+			advice, err = writeApplications(s.Out, list, selected)
+			notes = append(notes, advice...)
+		case c.Rules:
 			rules := clientRuleSet{list: list, selected: selected, dryRun: c.DryRun}
 			err = rules.write(s.Out)
 			if err == nil {
 				notes = append(notes, rules.warnings()...)
 			}
-		} else {
+		default:
 			err = printClientTable(s.Out, list.Clients)
 		}
 		for _, note := range notes {

@@ -2,7 +2,6 @@ package queuecmd
 
 import (
 	"regexp"
-	"slices"
 	"strings"
 
 	"quorumta/mail"
@@ -50,8 +49,8 @@ func senderPatternOf(local, domain string) (p senderPattern, ok bool) {
 	return p, variableLocal.MatchString(local)
 }
 
-// condition returns the expression that tests for the pattern.
-func (p senderPattern) condition() string {
+// localCondition returns the expression that tests the sender's local part for the pattern.
+func (p senderPattern) localCondition() string {
 	test := "startsWith(" + celString(p.prefix) + ")"
 	switch {
 	case p.prefix == "":
@@ -59,11 +58,11 @@ func (p senderPattern) condition() string {
 	case !strings.ContainsAny(p.prefix, "-+._"):
 		test = `matches("^` + p.prefix + `[0-9]")`
 	}
-	return "sender.domain in " + celStringList([]string{p.domain}) + " && sender.local.lowerAscii()." + test
+	return "sender.local.lowerAscii()." + test
 }
 
-// extractSenderPatterns removes the generated addresses from a set, and returns the sorted conditions that replace them.
-func extractSenderPatterns(addresses map[string]bool) (conditions []string) {
+// extractSenderPatterns removes the generated addresses from a set, and returns the patterns that replace them.
+func extractSenderPatterns(addresses map[string]bool) (patterns []senderPattern) {
 	members := map[senderPattern][]string{}
 	evident := map[senderPattern]bool{}
 	for address := range addresses {
@@ -81,11 +80,10 @@ func extractSenderPatterns(addresses map[string]bool) (conditions []string) {
 		if !evident[p] && len(series) < minSeriesLength {
 			continue
 		}
-		conditions = append(conditions, p.condition())
+		patterns = append(patterns, p)
 		for _, address := range series {
 			delete(addresses, address)
 		}
 	}
-	slices.Sort(conditions)
-	return conditions
+	return patterns
 }

@@ -16,7 +16,8 @@ func marks(t *testing.T, client api.MailClient, f *policy.Input) bool {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rules := clientRuleSet{list: &api.ClientList{Clients: []api.MailClient{client}}}
+	env.BindHostnames(nodeNames{})
+	rules := clientRuleSet{list: &api.ClientList{Clients: []api.MailClient{client}, Hostnames: []string{"mx1.corp.example"}}}
 	for _, text := range rules.trafficByIdentity()[0].conditions() {
 		condition, err := env.Condition(text)
 		if err != nil {
@@ -67,6 +68,27 @@ func TestRulesKeepKeysAndLoginsApart(t *testing.T) {
 		for _, listener := range []string{"api", "mx"} {
 			if got := marks(t, client, &policy.Input{Login: "shop", TLS: true, Listener: listener}); got != (listener == own) {
 				t.Errorf("the rules for shop at %s allow shop at %s: %t", own, listener, got)
+			}
+		}
+	}
+}
+
+// nodeNames implements policy.NameSet for the host names of a cluster.
+type nodeNames struct{}
+
+func (nodeNames) Contains(name string) bool { return strings.HasPrefix(name, "mx") }
+
+func TestRulesAllowACompletedSenderOnEveryNode(t *testing.T) {
+	for next, past := range map[string]api.ClientSender{
+		"Scanner": {Address: "scanner@MX1.corp.example"}, "a*b": {Address: "a*b@mx1.corp.example"},
+		"bounce-2": {Address: "bounce-1@mx1.corp.example"}, "anyone": {Domain: "mx1.corp.example"},
+	} {
+		client := api.MailClient{Address: "10.0.0.1", Login: "scan", Senders: []api.ClientSender{past}}
+		for sender, want := range map[mail.Address]bool{
+			{Local: next, Domain: "mx2.corp.example"}: true, {Local: next, Domain: "corp.example"}: false, {Local: "ceo", Domain: "mx1.corp.example"}: past.Domain != "",
+		} {
+			if marks(t, client, &policy.Input{Login: "scan", TLS: true, Sender: sender}) != want {
+				t.Errorf("after %s, %s is allowed: %t", past, sender, !want)
 			}
 		}
 	}
