@@ -12,6 +12,7 @@ import (
 	"quorumta/admin/audit"
 	"quorumta/admin/rejectlog"
 	"quorumta/admin/stats"
+	"quorumta/config"
 	"quorumta/internal/rpc"
 	"quorumta/node/setup"
 	"quorumta/policy"
@@ -20,12 +21,12 @@ import (
 )
 
 // wireRecords creates the statistics, the logs of rejections and discards, and the audit log.
-func (n *node) wireRecords() {
+func (n *node) wireRecords() error {
 	f := n.startConfig
 	n.records = admin.Records{
 		Stats: stats.New(stats.Options{
 			Dir: filepath.Join(f.DataDir, "stats"), Process: n.cluster.Boot(), Shards: n.queue.HostedShards, View: n.queue.View,
-			Leaders: n.shardLeaders, Peers: n.livePeers, Call: n.cluster.Call, Now: n.queue.Now, Log: n.log,
+			Node: f.Node, Leaders: n.shardLeaders, Peers: n.livePeers, Call: n.cluster.Call, Now: n.queue.Now, Log: n.log,
 		}),
 		Rejections: rejectlog.New(rejectlog.Options{
 			Dir: filepath.Join(f.DataDir, "refused"), Node: f.Node, Retention: n.rejectionRetention,
@@ -44,6 +45,8 @@ func (n *node) wireRecords() {
 	n.admin.SetRecords(n.records)
 	n.activity = alert.NewActivity()
 	n.mailFlow = mailflow.NewTracker()
+	n.declareApplications(f)
+	return n.records.Stats.RegisterApplicationMetrics(n.telemetry.UnlimitedMeter("application"))
 }
 
 // auditJoin records that this node has admitted another. credential is what the other has presented.
@@ -127,6 +130,16 @@ func (n *node) recordRejection(r smtp.Rejection) {
 		}
 	}
 	n.records.Stats.CountRejection(names...)
+	n.records.Stats.CountRefusal(entry.Owner(), r.RateLimited)
+}
+
+// declareApplications gives metrics to the entries of f's applications.
+func (n *node) declareApplications(f *config.File) {
+	names := make([]string, len(f.Applications))
+	for i := range f.Applications {
+		names[i] = f.Applications[i].Name
+	}
+	n.records.Stats.DeclareApplications(names)
 }
 
 // shardLeaders implements stats.Options.Leaders.

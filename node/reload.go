@@ -80,6 +80,7 @@ func (n *node) reload(trigger reload.Trigger, text []byte) error {
 	n.log.Info("configuration reloaded", "changed", strings.Join(result.Keys, " "))
 	n.lastReload.Store(result)
 	n.runningConfig.Store(f)
+	n.declareApplications(f)
 	n.pushes.RecordLoaded(f.Digest(), needRestart)
 	return nil
 }

@@ -8,11 +8,12 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	dto "github.com/prometheus/client_model/go"
 )
 
-// Gather returns all metrics that /metrics serves.
+// Gather returns the metrics that /metrics serves, except those of UnlimitedMeter.
 func (t *Telemetry) Gather() ([]*dto.MetricFamily, error) { return t.registry.Gather() }
 
 // Handler returns the HTTP handler for the monitoring endpoints:
@@ -24,7 +25,7 @@ func (t *Telemetry) Gather() ([]*dto.MetricFamily, error) { return t.registry.Ga
 // ready is called for every request to /readyz and must be safe for concurrent use.
 func (t *Telemetry) Handler(ready func() error) http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", withStableBounds(promhttp.HandlerFor(t.registry, promhttp.HandlerOpts{
+	mux.Handle("GET /metrics", withStableBounds(promhttp.HandlerFor(prometheus.Gatherers{t.registry, t.unlimitedRegistry}, promhttp.HandlerOpts{
 		// One metric that cannot be collected must not hide the others.
 		ErrorHandling:       promhttp.ContinueOnError,
 		MaxRequestsInFlight: 4,

@@ -10,11 +10,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
-	"github.com/prometheus/otlptranslator"
 	"go.opentelemetry.io/contrib/instrumentation/runtime"
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/attribute"
-	promexporter "go.opentelemetry.io/otel/exporters/prometheus"
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/propagation"
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
@@ -65,6 +63,9 @@ type Telemetry struct {
 	onFallbackCheck func(value string)
 	// propagator reads and writes the trace context of API requests and messages.
 	propagator propagation.TextMapPropagator
+	// These serve UnlimitedMeter. The provider has no goroutine or buffer, so it needs no shutdown.
+	unlimitedMetrics  metric.MeterProvider
+	unlimitedRegistry *prometheus.Registry
 }
 
 // meterProvider abstracts the SDK's provider. Using the concrete type would make every importer recompile the
@@ -159,24 +160,21 @@ func (t *Telemetry) startTraces(ctx context.Context, res *resource.Resource, bat
 // startMetrics creates the meter provider with its Prometheus and optional OTLP readers, and registers the
 // process metrics.
 func (t *Telemetry) startMetrics(ctx context.Context, res *resource.Resource) error {
-	page, err := promexporter.New(
-		promexporter.WithRegisterer(t.registry),
-		// Pinned: the default has changed between releases, and dashboards
-		// depend on the names.
-		promexporter.WithTranslationStrategy(otlptranslator.UnderscoreEscapingWithSuffixes),
-		promexporter.WithoutScopeInfo(),
-		promexporter.WithAggregationSelector(aggregation),
-	)
+	page, err := newMetricsPage(t.registry)
 	if err != nil {
-		return fmt.Errorf("cannot create the Prometheus exporter: %w", err)
+		return err
 	}
 	options := []sdkmetric.Option{sdkmetric.WithResource(res), sdkmetric.WithReader(page)}
 	exporter, err := t.exports.metricExporter(ctx)
 	if err != nil {
 		return fmt.Errorf("cannot create the metric exporter: %w", err)
 	}
+	unlimited, err := t.startUnlimitedMetrics(exporter)
+	if err != nil {
+		return err
+	}
 	if exporter != nil {
-		options = append(options, sdkmetric.WithReader(sdkmetric.NewPeriodicReader(exporter)))
+		options = append(options, sdkmetric.WithReader(sdkmetric.NewPeriodicReader(exporter, sdkmetric.WithProducer(unlimited))))
 	}
 	t.metrics = sdkmetric.NewMeterProvider(options...)
 	err = errors.Join(

@@ -33,7 +33,7 @@ func (r *replica) record(groups ...event.Group) {
 	for i := range groups {
 		groups[i].At = r.now
 		for _, e := range groups[i].Events {
-			records = append(records, state.Record{ID: groups[i].ID, At: r.now, Event: e})
+			records = append(records, state.Record{ID: groups[i].ID, At: r.now, Term: 1, Event: e})
 		}
 	}
 	r.index++

@@ -13,7 +13,7 @@ import (
 	"quorumta/queue/state"
 )
 
-// Options configures a Collector. All fields but Leaders are required, and the functions must be safe for concurrent use.
+// Options configures a Collector. All fields but Node and Leaders are required, and the functions must be safe for concurrent use.
 type Options struct {
 	// Dir is a directory for the Collector's exclusive use. Process uniquely identifies this run of the node.
 	Dir     string
@@ -21,7 +21,8 @@ type Options struct {
 	// Shards lists the shards with a local replica. View calls f with the state of one of them.
 	Shards func() []uint16
 	View   func(shard uint16, f func(state.Reader)) error
-	// Leaders returns the leader of each shard, as far as this node knows it.
+	// Leaders returns the leader of each shard, as far as this node knows it. Node is this node's name in it.
+	Node    string
 	Leaders func() map[uint16]Leader
 	// Peers lists the other live members, and Call sends an RPC to one.
 	Peers func() []string
@@ -60,12 +61,17 @@ type Collector struct {
 	counterMu sync.Mutex // guards counter
 	counter   counter
 	sumMu     sync.Mutex // held while hours are summed
+
+	applications applicationCounters
 }
 
 // New returns a Collector. Its files are not loaded until Run.
 func New(o Options) *Collector {
 	s := newStore(o.Dir)
-	return &Collector{o: o, store: s, live: newLiveCounter(), startedAt: o.Now(), counter: counter{store: s}, loaded: make(chan struct{}), applied: map[uint16][]entry{}, rejections: map[int64]*bucket{}}
+	c := &Collector{o: o, store: s, live: newLiveCounter(), startedAt: o.Now(), counter: counter{store: s}, loaded: make(chan struct{}), applied: map[uint16][]entry{}, rejections: map[int64]*bucket{}}
+	c.counter.applications = &c.applications
+	c.counter.ledTerms = map[uint16]uint64{}
+	return c
 }
 
 // OnApplied queues the records and changes of an applied log entry for counting. They are read later, and are not
@@ -143,6 +149,7 @@ func (c *Collector) countPending(flush bool) {
 	c.applied = map[uint16][]entry{}
 	c.pendingCount = 0
 	c.mu.Unlock()
+	c.updateLedTerms()
 	for shard, entries := range applied {
 		c.live.count(shard, entries, at.Unix())
 		c.counter.count(shard, entries, hourOf(now)-minuteBucketRetentionMinutes, func(f func(state.Reader)) error { return c.o.View(shard, f) })
@@ -151,6 +158,18 @@ func (c *Collector) countPending(flush bool) {
 		c.live.expire(at.Unix())
 		c.counter.flush(now)
 		c.flushRejections(now)
+	}
+}
+
+// updateLedTerms notes the terms in which this node leads, if any application has metrics. The caller holds counterMu.
+func (c *Collector) updateLedTerms() {
+	if c.o.Leaders == nil || c.applications.isEmpty() {
+		return
+	}
+	for shard, leader := range c.o.Leaders() {
+		if leader.Node == c.o.Node {
+			c.counter.ledTerms[shard] = leader.Term
+		}
 	}
 }
 

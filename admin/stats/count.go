@@ -53,6 +53,11 @@ type counter struct {
 	// names interns strings, because a string from an event would keep its whole log entry in memory.
 	names  map[string]string
 	owners map[mail.Application]string
+
+	// applications counts only the entries of ledTerms, the last term in which this node led each shard. The nodes'
+	// metrics thus add up to those of the cluster, and a log that is replayed after a restart does not count again.
+	applications *applicationCounters
+	ledTerms     map[uint16]uint64
 }
 
 type openKey struct {
@@ -118,6 +123,9 @@ func (c *counter) countEntries(shard uint16, entries []entry, from int64, r stat
 			if s := c.bucketToUpdate(shard, e.index, change.At, from); s != nil {
 				c.countChange(s, change, c.lookupMessage(change.ID, r))
 			}
+		}
+		if term, led := c.ledTerms[shard]; led && len(e.records) > 0 && e.records[0].Term == term {
+			c.countForMetrics(e, r)
 		}
 		c.evictCompleted(e.changes)
 	}

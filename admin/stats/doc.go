@@ -13,6 +13,8 @@
 //
 // For the last 15 minutes, the totals of all mail are also counted per second, in memory.
 //
+// The mail of declared applications is also counted for the metrics, by the leader of each shard.
+//
 // None of this is part of the replicated state, and mail never waits for it. A Collector is safe for concurrent use.
 //
 // A ClientTally separately summarizes accepted mail by the client that sent it. It belongs to one goroutine, and its
