@@ -77,15 +77,15 @@ func toAPIReport(q totals.Query, summary *totals.Summary, now time.Time) *api.Mo
 	for i, counts := range summary.Days {
 		day := q.Month.AddDate(0, 0, i)
 		if (day.Before(end) && !day.After(now)) || counts != (totals.Counts{}) { // a leader's clock may be ahead
-			row := toReportRow(counts)
+			row := toReportRow(counts, summary.Volumes.Days[i])
 			row.Day = day.Format(time.DateOnly)
 			report.Days = append(report.Days, row)
 		}
 		total = total.Plus(counts)
 	}
-	report.Total = toReportRow(total)
+	report.Total = toReportRow(total, summary.Volumes.Total)
 	for name, counts := range summary.Applications {
-		row := toReportRow(counts)
+		row := toReportRow(counts, summary.Volumes.Applications[name])
 		row.Application = name
 		report.Applications = append(report.Applications, row)
 	}
@@ -95,9 +95,17 @@ func toAPIReport(q totals.Query, summary *totals.Summary, now time.Time) *api.Mo
 	return report
 }
 
-// toReportRow returns an unnamed row with the given counts.
-func toReportRow(c totals.Counts) api.ReportRow {
-	return api.ReportRow{Counts: c, Queued: c.Accepted - c.Delivered - c.Failed - c.Removed}
+// toReportRow returns an unnamed row with the given counts and volume.
+func toReportRow(c totals.Counts, v totals.Volume) api.ReportRow {
+	row := api.ReportRow{
+		Counts: c, Queued: c.Accepted - c.Delivered - c.Failed - c.Removed,
+		BusiestMinute: optionalTime(v.PeakAt), Unmeasured: max(c.Messages-v.Messages, 0),
+	}
+	if v.Messages > 0 || row.Unmeasured == 0 {
+		row.Bytes = &v.Bytes
+		row.Peak = &v.Peak
+	}
+	return row
 }
 
 // describeMissingTotals returns the reasons why a summary may lack mail.

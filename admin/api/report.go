@@ -69,7 +69,29 @@ type ReportRow struct {
 	totals.Counts
 	// Queued counts the accepted recipients that have no outcome yet.
 	Queued int64 `json:"queued"`
+	// Bytes is the size of the messages, each counted once. Peak is the number of messages that the whole cluster
+	// accepted in BusiestMinute. Bytes and Peak are nil if they are unknown.
+	Bytes         *int64 `json:"bytes"`
+	Peak          *int64 `json:"peak_messages_per_minute"`
+	BusiestMinute *Time  `json:"busiest_minute,omitempty"`
+	// Unmeasured counts the messages from before format version 14. If there are any, Bytes and Peak are lower bounds.
+	Unmeasured int64 `json:"unmeasured_messages,omitempty"`
 }
+
+// Volume returns Bytes and Peak as text, each formatted by its function. A lower bound has the prefix atLeast, and an
+// unknown value is the placeholder unknown.
+func (r *ReportRow) Volume(formatBytes, formatPeak func(int64) string, atLeast, unknown string) (bytes, peak string) {
+	if r.Bytes == nil || r.Peak == nil {
+		return unknown, unknown
+	}
+	if r.Unmeasured == 0 {
+		atLeast = ""
+	}
+	return atLeast + formatBytes(*r.Bytes), atLeast + formatPeak(*r.Peak)
+}
+
+// FormatInteger returns n in decimal notation.
+func FormatInteger(n int64) string { return strconv.FormatInt(n, 10) }
 
 // Percentages returns the shares of the accepted recipients that were delivered within 10 s, a minute and an hour,
 // each followed by unit. They are rounded down, so 100.00 means all. Without recipients, each is the placeholder none.
@@ -91,10 +113,21 @@ func (r *MonthlyReport) Caveats() []string {
 	for _, reason := range r.Missing {
 		caveats = append(caveats, "The report is incomplete: "+reason+".")
 	}
+	if caveat := r.VolumeCaveat(); caveat != "" {
+		caveats = append(caveats, caveat)
+	}
 	if r.InProgress {
 		caveats = append(caveats, "The month has not ended.")
 	}
 	return caveats
+}
+
+// VolumeCaveat returns the sentence that says why bytes and peak rates are lower bounds or unknown, or "" if all are exact.
+func (r *MonthlyReport) VolumeCaveat() string {
+	if r.Total.Unmeasured == 0 {
+		return ""
+	}
+	return fmt.Sprintf("Bytes and peak rates omit %d of the messages, which were accepted before the cluster enabled format version 14.", r.Total.Unmeasured)
 }
 
 // WriteCSV writes a row for each application or, with daily, for each day. Every row repeats the caveats, so that they
@@ -103,6 +136,7 @@ func (r *MonthlyReport) WriteCSV(w io.Writer, daily bool) error {
 	records := [][]string{{
 		"period", "application", "messages", "accepted", "delivered", "failed", "removed", "queued", "within_10s", "within_1m", "within_1h",
 		"percent_within_10s", "percent_within_1m", "percent_within_1h", "caveats",
+		"bytes", "peak_messages_per_minute", "busiest_minute", "unmeasured_messages",
 	}}
 	rows := r.Applications
 	if daily {
@@ -117,10 +151,15 @@ func (r *MonthlyReport) WriteCSV(w io.Writer, daily bool) error {
 			record = []string{row.Day, textfile.EscapeCell(strings.Join(r.Selected, " "))}
 		}
 		for _, n := range []int64{row.Messages, row.Accepted, row.Delivered, row.Failed, row.Removed, row.Queued, row.Within10s, row.Within1m, row.Within1h} {
-			record = append(record, strconv.FormatInt(n, 10))
+			record = append(record, FormatInteger(n))
 		}
 		record = append(record, row.Percentages("", "")...)
-		records = append(records, append(record, caveats))
+		bytes, peak := row.Volume(FormatInteger, FormatInteger, "", "")
+		busiest := ""
+		if row.BusiestMinute != nil {
+			busiest = row.BusiestMinute.UTC().Format(time.RFC3339)
+		}
+		records = append(records, append(record, caveats, bytes, peak, busiest, FormatInteger(row.Unmeasured)))
 	}
 	return csv.NewWriter(w).WriteAll(records)
 }

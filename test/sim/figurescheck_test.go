@@ -264,6 +264,9 @@ func (n *nodeFigures) checkReports() {
 			n.log.complain("the report of %s on %s is %+v", month.name, n.name, report)
 		}
 		n.compare("the report of "+month.name, tallyOf(report.Total), n.tallies[figureName{"day", month.day}])
+		if total := report.Total; total.Unmeasured > 0 || total.Peak == nil || *total.Peak < 1 || *total.Peak > total.Messages {
+			n.log.complain("the report of %s on %s has not measured its messages: %+v", month.name, n.name, total)
+		}
 		for _, row := range report.Days {
 			n.compare("the report of "+row.Day, tallyOf(row), n.tallies[figureName{"day", row.Day}])
 		}

@@ -85,6 +85,9 @@ func reportDetail(report *api.MonthlyReport) Line {
 		detail = NewLine("Mail from ", Untrusted(strings.Join(report.Selected, ", ")))
 	}
 	detail = NewLine(detail, " is counted on the day that it was accepted, in UTC.")
+	if caveat := report.VolumeCaveat(); caveat != "" {
+		detail = NewLine(detail, " ", caveat)
+	}
 	if report.InProgress {
 		detail = NewLine(detail, " The month has not ended.")
 	}
@@ -109,10 +112,12 @@ func reportRowName(month time.Time, r *api.ReportRow) Line {
 func reportRow(name Line, r *api.ReportRow) TopRow {
 	count := func(n int64) string { return FormatCount(uint64(n)) }
 	shares := r.Percentages("%", "–")
+	bytes, peak := r.Volume(FormatSize, count, "≥ ", "unknown")
 	return TopRow{Name: name, Cells: []Cell{
 		{Text: count(r.Messages), Wide: true}, {Text: count(r.Accepted)}, {Text: count(r.Delivered), Wide: true}, {Text: count(r.Failed)},
 		{Text: count(r.Removed), Wide: true}, {Text: count(r.Queued), Wide: true},
 		{Text: shares[0], Wide: true}, {Text: shares[1]}, {Text: shares[2], Wide: true},
+		{Text: bytes, Wide: true}, {Text: peak, Wide: true},
 	}}
 }
 

@@ -60,7 +60,7 @@ func printReportTable(out io.Writer, report *api.MonthlyReport, daily bool) erro
 	if len(report.Selected) > 0 {
 		title += " from " + strings.Join(report.Selected, ", ")
 	}
-	fmt.Fprintln(w, mail.Printable(title)+". All columns but MESSAGES count recipients.")
+	fmt.Fprintln(w, mail.Printable(title)+". ACCEPTED to IN 1H count recipients; PEAK/MIN is the most messages in one minute.")
 	for _, caveat := range report.Caveats() {
 		fmt.Fprintln(w, mail.Printable(caveat))
 	}
@@ -70,10 +70,11 @@ func printReportTable(out io.Writer, report *api.MonthlyReport, daily bool) erro
 		heading = "DAY"
 		rows = report.Days
 	}
-	fmt.Fprintln(w, "\n"+heading+"\tMESSAGES\tACCEPTED\tDELIVERED\tFAILED\tREMOVED\tQUEUED\tIN 10S\tIN 1M\tIN 1H")
+	fmt.Fprintln(w, "\n"+heading+"\tMESSAGES\tACCEPTED\tDELIVERED\tFAILED\tREMOVED\tQUEUED\tIN 10S\tIN 1M\tIN 1H\tBYTES\tPEAK/MIN")
 	for _, r := range append(slices.Clone(rows), report.Total) {
-		fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d\t%d\t%d\t%s\n", mail.Printable(cmp.Or(r.Application, r.Day, "TOTAL")),
-			r.Messages, r.Accepted, r.Delivered, r.Failed, r.Removed, r.Queued, strings.Join(r.Percentages("%", "-"), "\t"))
+		bytes, peak := r.Volume(api.FormatInteger, api.FormatInteger, ">=", "unknown")
+		fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d\t%d\t%d\t%s\t%s\t%s\n", mail.Printable(cmp.Or(r.Application, r.Day, "TOTAL")),
+			r.Messages, r.Accepted, r.Delivered, r.Failed, r.Removed, r.Queued, strings.Join(r.Percentages("%", "-"), "\t"), bytes, peak)
 	}
 	return w.Flush()
 }
