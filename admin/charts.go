@@ -139,7 +139,7 @@ func (s *Server) rankVisible(ctx context.Context, q *api.TopRequest, visible fun
 	case err != nil:
 		return nil, err
 	case !ok || kind == stats.All:
-		return nil, invalidArgumentf("cannot group by %q; use application, login, client, sender, app, domain or host", q.GroupBy)
+		return nil, invalidArgumentf("cannot group by %q; use application, login, client, sender, api-key, domain or host", q.GroupBy)
 	case order == nil:
 		return nil, invalidArgumentf("cannot sort by %q; use recipients, messages, bytes, delivered, refused, deferred, failed, bounces, complaints or time", q.Order)
 	case q.Limit < 0 || q.Limit > maxPageLimit:

@@ -97,6 +97,11 @@ func (s *Server) eventPage(ctx context.Context, q *api.EventPageRequest) (*api.E
 	}
 }
 
+// eventNumber returns the number of an event from the indexes of its record in the history, and of itself in that record.
+func eventNumber(id mail.MessageID, record, index int) string {
+	return fmt.Sprintf("%s.%d.%d", id, record, index)
+}
+
 // numberedEvents converts new records to API events, each with a unique number.
 func (s *Server) numberedEvents(ctx context.Context, list []query.HistoryUpdate) []api.NumberedEvent {
 	events := []api.NumberedEvent{}
@@ -110,7 +115,7 @@ func (s *Server) numberedEvents(ctx context.Context, list []query.HistoryUpdate)
 				continue
 			}
 			for j, e := range visibleEvents(ctx, records[i], to) {
-				events = append(events, api.NumberedEvent{Number: fmt.Sprintf("%s.%d.%d", records[0].ID, i, j), Event: e})
+				events = append(events, api.NumberedEvent{Number: eventNumber(records[0].ID, i, j), Event: e})
 			}
 		}
 	}

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"container/heap"
 	"context"
 	"fmt"
@@ -10,7 +9,6 @@ import (
 	"time"
 
 	"quorumta/admin/api"
-	"quorumta/internal/textutil"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/query"
@@ -35,9 +33,9 @@ type eventStream struct {
 	server     *Server
 	request    *api.EventsRequest
 	recipients recipientCache
-	// senders caches envelope senders if the request filters by sender.
-	senders    map[mail.MessageID]mail.Address
-	send       func(*api.Event) error
+	// selected caches the results of selectsMessage.
+	selected   map[mail.MessageID]bool
+	send       func(*api.NumberedEvent) error
 	pending    recordHeap
 	rejections rejectionEvents
 	// sent holds the keys of the most recent history records that were sent, so that following does not repeat
@@ -48,17 +46,17 @@ type eventStream struct {
 	pushCount             int
 }
 
-// streamChronologically sends the events that match a request's time, recipient or sender filter in
+// streamChronologically sends the events that match a request's filters in
 // chronological order, together with rejections. It then follows new events if requested.
-func (s *Server) streamChronologically(ctx context.Context, id mail.MessageID, req *api.EventsRequest, send func(*api.Event) error) error {
+func (s *Server) streamChronologically(ctx context.Context, id mail.MessageID, req *api.EventsRequest, send func(*api.NumberedEvent) error) error {
 	if req.Follow && req.Until != nil {
 		return invalidArgumentf("cannot follow events when an end time (\"until\") is set; omit one of the two")
 	}
-	if err := cmp.Or(checkFilter("sender", req.Sender, textutil.CheckLiteralName), checkFilter("recipient", req.Recipient, textutil.CheckLiteralName)); err != nil {
+	if err := normalizeEventFilters(req); err != nil {
 		return err
 	}
 	stream := &eventStream{
-		server: s, request: req, send: send, sent: map[string]bool{}, senders: map[mail.MessageID]mail.Address{}, startedAt: time.Now(),
+		server: s, request: req, send: send, sent: map[string]bool{}, selected: map[mail.MessageID]bool{}, startedAt: time.Now(),
 		recipients: recipientCache{server: s},
 	}
 	stream.rejections = s.newRejectionEvents(ctx, req, send)
@@ -145,7 +143,7 @@ func (s *eventStream) eachHistory(ctx context.Context, id mail.MessageID, f func
 			return nil, err
 		}
 		return nil, f(history)
-	case s.request.Sender == "" && s.request.Recipient == "":
+	case !selectsMessages(s.request) && s.request.Recipient == "":
 		return s.scanHistories(ctx, f)
 	}
 	ids, missing, err := s.findMessages(ctx)
@@ -169,7 +167,7 @@ func (s *eventStream) eachHistory(ctx context.Context, id mail.MessageID, f func
 	return missing, nil
 }
 
-// scanHistories is eachHistory for a request that names no message and no address, for which a search would save
+// scanHistories is eachHistory for a request that names no message, address or application, for which a search would save
 // nothing.
 func (s *eventStream) scanHistories(ctx context.Context, f func([]state.Record) error) (missing []string, err error) {
 	span := query.Span{Since: timeOrZero(s.request.Since)}
@@ -188,30 +186,30 @@ func (s *eventStream) scanHistories(ctx context.Context, f func([]state.Record) 
 	})
 }
 
-// push adds the records of one message's history to the pending heap, unless the sender does not match. Each
+// push adds the records of one message's history to the pending heap, unless the request excludes it. Each
 // record carries its recipients: the recipient cache is smaller than a large backlog and would have to fetch
 // each message again.
 func (s *eventStream) push(ctx context.Context, history []state.Record) {
 	history = s.server.messageView(ctx, history, nil).History
-	if len(history) == 0 || (s.request.Sender != "" && !s.matchesSender(ctx, history[0])) {
+	if len(history) == 0 || !s.selectsMessage(ctx, history[0]) {
 		return
 	}
 	// Records use the original recipients until an expansion or an edit changes them.
 	to := HistoryRecipients(history[:1])
 	all := HistoryRecipients(history)
-	for _, r := range history {
+	for i, r := range history {
 		if k := r.Event.Kind(); k == event.KindExpanded || k == event.KindEdited {
 			to = all
 		}
 		s.pushCount++
-		heap.Push(&s.pending, pendingRecord{r, to, s.pushCount})
+		heap.Push(&s.pending, pendingRecord{r, to, i, s.pushCount})
 	}
 }
 
 // findMessages returns the IDs of the messages that may have matching events, oldest first, and the reasons
 // why any may be missing.
 func (s *eventStream) findMessages(ctx context.Context) (ids []mail.MessageID, missing []string, err error) {
-	q := addressQuery(s.request)
+	q := filterQuery(s.request)
 	q.Scope = s.server.callerScope(ctx)
 	if s.request.Since != nil {
 		q.ChangedSince = s.request.Since.Time
@@ -240,24 +238,6 @@ func (s *eventStream) findMessages(ctx context.Context) (ids []mail.MessageID, m
 	}
 }
 
-// addressQuery builds a search query for the sender and recipient in an events request.
-func addressQuery(req *api.EventsRequest) (q syntax.Query) {
-	for kind, text := range map[syntax.Kind]string{syntax.To: req.Recipient, syntax.From: req.Sender} {
-		if text != "" {
-			q.Terms = append(q.Terms, syntax.Term{Kind: kind, Text: foldAddress(text)})
-		}
-	}
-	return q
-}
-
-// foldAddress normalizes an address or domain for comparison. It leaves the null sender "<>" unchanged.
-func foldAddress(text string) string {
-	if text == "<>" {
-		return text
-	}
-	return mail.Fold(text)
-}
-
 // sendBefore sends the pending records that are older than end, interleaved with rejections. A zero end sends
 // all of them.
 func (s *eventStream) sendBefore(ctx context.Context, end time.Time) error {
@@ -273,7 +253,7 @@ func (s *eventStream) sendBefore(ctx context.Context, end time.Time) error {
 		if s.request.Follow && r.At.After(s.startedAt.Add(-maxClockSkew)) {
 			s.sent[recordKey(r.Record)] = true
 		}
-		if err := s.sendEvents(ctx, r.Record, r.to); err != nil {
+		if err := s.sendEvents(ctx, r); err != nil {
 			return err
 		}
 	}
@@ -285,72 +265,42 @@ func recordKey(r state.Record) string {
 	return fmt.Sprint(r.ID, r.At.UnixMilli(), r.Event.Kind(), r.Event)
 }
 
-// sendRecord sends the events of a new record if its message matches the sender filter, unless they have
+// sendRecord sends the events of a new record if the request selects its message, unless they have
 // been sent with the history.
 func (s *eventStream) sendRecord(ctx context.Context, r state.Record) error {
-	if s.request.Sender != "" && !s.matchesSender(ctx, r) {
+	if !s.selectsMessage(ctx, r) {
 		return nil
 	}
 	visible, err := s.recipients.lookup(ctx, r)
 	if visible == nil || (r.At.Before(s.caughtUpAt) && s.sent[recordKey(visible.Record)]) {
 		return err
 	}
-	return s.sendEvents(ctx, visible.Record, visible.to)
+	return s.sendEvents(ctx, pendingRecord{Record: visible.Record, to: visible.to})
 }
 
-// sendEvents sends the events of r that match the recipient filter. to lists the recipients of the message.
-func (s *eventStream) sendEvents(ctx context.Context, r state.Record, to []string) error {
-	for _, e := range visibleEvents(ctx, r, to) {
-		if s.request.Recipient != "" && !concernsRecipient(&e, to, mail.Fold(s.request.Recipient)) {
+// sendEvents sends the events of r that match the recipient filter.
+func (s *eventStream) sendEvents(ctx context.Context, r pendingRecord) error {
+	for i, e := range visibleEvents(ctx, r.Record, r.to) {
+		if s.request.Recipient != "" && !concernsRecipient(&e, r.to, mail.Fold(s.request.Recipient)) {
 			continue
 		}
-		if err := s.send(&e); err != nil {
+		numbered := api.NumberedEvent{Event: e}
+		if s.request.Numbered {
+			numbered.Number = eventNumber(r.ID, r.index, i)
+		}
+		if err := s.send(&numbered); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// matchesSender reports whether the message of r matches the request's sender filter.
-func (s *eventStream) matchesSender(ctx context.Context, r state.Record) bool {
-	from, ok := s.senders[r.ID]
-	if !ok {
-		if len(s.senders) >= maxCachedMessages {
-			clear(s.senders)
-		}
-		history := []state.Record{r}
-		if _, accepted := r.Event.(*event.Accepted); !accepted {
-			_, history, _ = s.server.queue.Show(ctx, r.ID) // the sender is unknown if the history has expired
-		}
-		if len(history) > 0 {
-			if a, accepted := history[0].Event.(*event.Accepted); accepted {
-				from = a.Envelope.From
-				s.senders[r.ID] = from
-			}
-		}
-	}
-	return syntax.MatchesAddress(from, foldAddress(s.request.Sender))
-}
-
-// concernsRecipient reports whether e concerns a recipient that matches wanted, an address or a domain. An
-// event about the whole message concerns every recipient in to.
-func concernsRecipient(e *api.Event, to []string, wanted string) bool {
-	matches := func(address string) bool {
-		a, err := mail.ParseAddress(address)
-		return err == nil && syntax.MatchesAddress(a, wanted)
-	}
-	if e.Recipient != "" {
-		return matches(e.Recipient) || slices.ContainsFunc(e.Into, matches)
-	}
-	return slices.ContainsFunc(to, matches)
-}
-
-// pendingRecord is a record waiting to be sent, with the recipients of its message and a sequence number that
-// breaks ties.
+// pendingRecord is a record waiting to be sent, with the recipients of its message, its index in the history and a
+// sequence number that breaks ties.
 type pendingRecord struct {
 	state.Record
-	to       []string
-	sequence int
+	to              []string
+	index, sequence int
 }
 
 // recordHeap is a min-heap of records, ordered by time.

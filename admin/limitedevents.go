@@ -53,14 +53,14 @@ func (c *ownerCache) ownsEvent(ctx context.Context, e *api.Event) (bool, error) 
 }
 
 // streamOwnEvents is streamEvents for a limited caller.
-func (s *Server) streamOwnEvents(ctx context.Context, q *connect.Request[api.EventsRequest], out *connect.ServerStream[api.Event]) error {
+func (s *Server) streamOwnEvents(ctx context.Context, q *connect.Request[api.EventsRequest], out *connect.ServerStream[api.NumberedEvent]) error {
 	if err := s.checkOwnMessage(ctx, q.Msg.ID); err != nil {
 		return withConnectCode(err)
 	}
 	owners := ownerCache{server: s}
-	return s.sendEvents(ctx, q.Msg, func(e *api.Event) error {
+	return s.sendEvents(ctx, q.Msg, func(e *api.NumberedEvent) error {
 		if e.Rejection == nil { // rejections are searched within the scope
-			if own, err := owners.ownsEvent(ctx, e); !own {
+			if own, err := owners.ownsEvent(ctx, &e.Event); !own {
 				return err
 			}
 		}

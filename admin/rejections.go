@@ -76,7 +76,7 @@ func toAPIRejection(r *rejectlog.Rejection) api.Rejection {
 // rejectionEvents sends rejections as events. Its zero value sends none.
 type rejectionEvents struct {
 	reader *rejectlog.Reader
-	send   func(*api.Event) error
+	send   func(*api.NumberedEvent) error
 	// lastPoll is when the nodes were last polled for new rejections.
 	lastPoll time.Time
 }
@@ -85,12 +85,12 @@ type rejectionEvents struct {
 const rejectionPollInterval = time.Second
 
 // newRejectionEvents returns a source of the rejections that match an events request. It is empty if the request
-// names a message ID or the node has no rejection log.
-func (s *Server) newRejectionEvents(ctx context.Context, req *api.EventsRequest, send func(*api.Event) error) rejectionEvents {
-	if s.records.Rejections == nil || req.ID != "" {
+// names a message ID or is numbered, or if the node has no rejection log.
+func (s *Server) newRejectionEvents(ctx context.Context, req *api.EventsRequest, send func(*api.NumberedEvent) error) rejectionEvents {
+	if s.records.Rejections == nil || req.ID != "" || req.Numbered {
 		return rejectionEvents{}
 	}
-	q := addressQuery(req)
+	q := filterQuery(req)
 	q.Scope = s.callerScope(ctx)
 	period := syntax.Term{Kind: syntax.Accepted, From: timeOrZero(req.Since), Until: timeOrZero(req.Until)}
 	if req.Follow && req.Since == nil {
@@ -110,7 +110,7 @@ func (r *rejectionEvents) sendBefore(ctx context.Context, end time.Time) error {
 		if len(rejection.To) == 1 {
 			e.Recipient = rejection.To[0]
 		}
-		return r.send(&e)
+		return r.send(&api.NumberedEvent{Event: e})
 	})
 }
 

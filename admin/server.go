@@ -329,12 +329,12 @@ func HistoryRecipients(records []state.Record) []string {
 }
 
 // streamEvents streams the events of one message or of all messages, and follows new ones if requested.
-func (s *Server) streamEvents(ctx context.Context, q *connect.Request[api.EventsRequest], out *connect.ServerStream[api.Event]) error {
+func (s *Server) streamEvents(ctx context.Context, q *connect.Request[api.EventsRequest], out *connect.ServerStream[api.NumberedEvent]) error {
 	return s.sendEvents(ctx, q.Msg, out.Send)
 }
 
 // sendEvents calls send for each event that matches a request.
-func (s *Server) sendEvents(ctx context.Context, q *api.EventsRequest, send func(*api.Event) error) error {
+func (s *Server) sendEvents(ctx context.Context, q *api.EventsRequest, send func(*api.NumberedEvent) error) error {
 	id := q.ID
 	if id != "" {
 		parsed, err := mail.ParseMessageID(string(id))
@@ -343,7 +343,7 @@ func (s *Server) sendEvents(ctx context.Context, q *api.EventsRequest, send func
 		}
 		id = parsed
 	}
-	if q.Rejections || q.Since != nil || q.Until != nil || q.Recipient != "" || q.Sender != "" {
+	if q.Rejections || q.Numbered || q.Since != nil || q.Until != nil || q.Recipient != "" || selectsMessages(q) {
 		return s.streamChronologically(ctx, id, q, send)
 	}
 	cache := recipientCache{server: s}
@@ -355,7 +355,7 @@ func (s *Server) sendEvents(ctx context.Context, q *api.EventsRequest, send func
 			return streamErr == nil
 		}
 		for _, e := range visibleEvents(ctx, visible.Record, visible.to) {
-			streamErr = send(&e)
+			streamErr = send(&api.NumberedEvent{Event: e})
 			if streamErr != nil {
 				return false
 			}

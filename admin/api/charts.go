@@ -4,7 +4,7 @@ import "context"
 
 // ChartRequest requests mail counts over time.
 type ChartRequest struct {
-	// Kind is domain, host, client, login, sender or app, and Name selects one. Omit both for all mail.
+	// Kind is domain, host, client, login, sender, application or api-key, and Name selects one. Omit both for all mail.
 	Kind string `json:"of,omitempty"`
 	Name string `json:"name,omitempty"`
 	// Period is hour (by the minute), day or week (by the hour); "" means day. For all mail it may also be
@@ -77,7 +77,7 @@ func (c *Counts) AddFlow(o *Counts) {
 
 // TopRequest requests a ranking of senders or destinations.
 type TopRequest struct {
-	// GroupBy is application, login, client, sender, app, domain or host.
+	// GroupBy is application, login, client, sender, api-key, domain or host. In this API, app is another name for api-key.
 	GroupBy string `json:"by"`
 	// Period is hour, day or week; "" means day.
 	Period string `json:"last,omitempty"`

@@ -183,7 +183,7 @@ func (c *Client) ResumeRestored(ctx context.Context, q ResumeRequest) (Result, e
 
 // Events calls f for each event until the stream ends, ctx is done or f returns an error.
 func (c *Client) Events(ctx context.Context, q EventsRequest, f func(*Event) error) error {
-	return stream(ctx, c, ProcEvents, &q, f)
+	return stream(ctx, c, ProcEvents, &q, func(e *NumberedEvent) error { return f(&e.Event) })
 }
 
 // rawResponse is undecoded JSON. It is the only response type passed to Connect, whose generic code would

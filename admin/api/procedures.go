@@ -40,7 +40,7 @@ const (
 	ProcQueueShow       Procedure[ShowRequest, ShowResponse]   = "QueueShow"
 	ProcTopList         Procedure[TopRequest, TopResponse]     = "TopList"
 	ProcClientList      Procedure[ClientsRequest, ClientList]  = "ClientList"
-	ProcEvents          Stream[EventsRequest, Event]           = "Events"
+	ProcEvents          Stream[EventsRequest, NumberedEvent]   = "Events"
 	ProcEventPage       Procedure[EventPageRequest, EventPage] = "EventPage"
 
 	ProcQueueContent         Procedure[ContentRequest, Content]  = "QueueContent"

@@ -28,10 +28,13 @@ const (
 )
 
 // kindNames holds the API name of each kind.
-var kindNames = [numKinds]string{"", "domain", "host", "client", "login", "sender", "app", "application"}
+var kindNames = [numKinds]string{"", "domain", "host", "client", "login", "sender", "api-key", "application"}
 
 // ParseKind returns the kind with the given API name. The name of All is "".
 func ParseKind(name string) (Kind, bool) {
+	if name == "app" { // clients of older releases, and those that may reach an older node, send this for api-key
+		return App, true
+	}
 	i := slices.Index(kindNames[:], name)
 	return Kind(max(i, 0)), i >= 0
 }

@@ -27,7 +27,7 @@ func isNotReroute(u *url.URL) bool { return !strings.HasSuffix(u.Path, "reroute"
 
 // isByApplication reports whether a parameter of a statistics page is absent or selects applications.
 func isByApplication(u *url.URL, parameter string) bool {
-	by := u.Query().Get(parameter)
+	by := statsKind(u.Query().Get(parameter))
 	return by == "" || by == "application"
 }
 

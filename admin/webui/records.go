@@ -19,10 +19,18 @@ func noSuchPage() page { return problemPage(http.StatusNotFound, "Page not found
 
 // The valid parameter values of the statistics pages.
 var (
-	statsKinds   = []string{"sender", "application", "login", "client", "app", "domain", "host"}
+	statsKinds   = []string{"sender", "application", "login", "client", "api-key", "domain", "host"}
 	statsPeriods = []string{"hour", "day", "week"}
 	statsOrders  = []string{"", "recipients", "messages", "delivered", "refused", "deferred", "failed", "bounces", "complaints", "time"}
 )
+
+// statsKind returns the kind that a parameter of a statistics page names.
+func statsKind(parameter string) string {
+	if parameter == "app" {
+		return "application"
+	}
+	return parameter
+}
 
 // chart returns cached counts over time, or nil if they are not available.
 func (s *Server) chart(v *pageRequest, q api.ChartRequest, p queryClass) *api.Chart {
@@ -56,7 +64,7 @@ func statsUnavailablePage() page {
 
 // chartsPage shows the charts for all mail or for one name.
 func (s *Server) chartsPage(v *pageRequest) (page, error) {
-	q := api.ChartRequest{Kind: v.FormValue("of"), Name: v.FormValue("name"), Period: cmp.Or(v.FormValue("last"), "day")}
+	q := api.ChartRequest{Kind: statsKind(v.FormValue("of")), Name: v.FormValue("name"), Period: cmp.Or(v.FormValue("last"), "day")}
 	live := q == api.ChartRequest{Period: api.PeriodLive}
 	if (!live && !slices.Contains(statsPeriods, q.Period)) || (q.Kind == "") != (q.Name == "") || (q.Kind != "" && !slices.Contains(statsKinds, q.Kind)) {
 		return noSuchPage(), nil
@@ -85,7 +93,7 @@ func (s *Server) sendersPage(v *pageRequest) (page, error) {
 	if v.visibleApplications() != nil {
 		by = "application"
 	}
-	q := api.TopRequest{GroupBy: cmp.Or(v.FormValue("by"), by), Period: cmp.Or(v.FormValue("last"), "day"), Order: v.FormValue("order"), Limit: maxRanked}
+	q := api.TopRequest{GroupBy: cmp.Or(statsKind(v.FormValue("by")), by), Period: cmp.Or(v.FormValue("last"), "day"), Order: v.FormValue("order"), Limit: maxRanked}
 	if !slices.Contains(statsKinds, q.GroupBy) || !slices.Contains(statsPeriods, q.Period) || !slices.Contains(statsOrders, q.Order) {
 		return noSuchPage(), nil
 	}

@@ -96,7 +96,7 @@ func TestRuleNamedApplication(t *testing.T) {
 		h.expectStatus(key, "MessageShow", `{"id":"`+joined+`"}`, http.StatusOK)
 	}
 	waitFor(t, "the delivery of SMTP mail is posted to the webhook", posted.Load)
-	if got := run("events", "--format", "csv"); !strings.Contains(got, ",why,owner\n") || !strings.Contains(got, ",shop\n") {
+	if got := run("events", "--format", "csv"); !strings.Contains(got, ",why,owner,api_key\n") || !strings.Contains(got, ",shop,\n") || !strings.Contains(got, ",shop,shop\n") {
 		t.Errorf("the export lacks the application: %s", got)
 	}
 	var top struct {

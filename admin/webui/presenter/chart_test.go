@@ -58,12 +58,12 @@ func TestTopListReportsAnomalies(t *testing.T) {
 		return api.TopRow{Name: name, Counts: api.Counts{Recipients: recipients, MedianMS: elapsed}, Previous: &api.Counts{Recipients: before, MedianMS: tookBefore}}
 	}
 	rows := []api.TopRow{row("more", 900, 300, 80, 20), row("slower", 500, 400, 5120, 640), row("few", 9, 1, 2560, 1280)}
-	for by, want := range map[string]string{"app": "more sent more than in the previous day", "domain": "slower is slower than in the previous day"} {
+	for by, want := range map[string]string{"application": "more sent more than in the previous day", "domain": "slower is slower than in the previous day"} {
 		if todo := NewTopPage(Clock{Zone: time.UTC}, api.TopRequest{GroupBy: by, Period: "day"}, &api.TopResponse{Rows: rows}).Issues; len(todo) != 1 || todo[0].Title.String() != want {
 			t.Errorf("TopOf(by %s).Todo = %+v, want only %q", by, todo, want)
 		}
 	}
-	if todo := NewTopPage(Clock{Zone: time.UTC}, api.TopRequest{GroupBy: "app", Period: "day"}, &api.TopResponse{Rows: []api.TopRow{row("first day", 900, 0, 0, 0)}}).Issues; todo != nil {
+	if todo := NewTopPage(Clock{Zone: time.UTC}, api.TopRequest{GroupBy: "application", Period: "day"}, &api.TopResponse{Rows: []api.TopRow{row("first day", 900, 0, 0, 0)}}).Issues; todo != nil {
 		t.Errorf("Todo without earlier counts = %+v, want none", todo)
 	}
 	if name := NewTopPage(Clock{Zone: time.UTC}, api.TopRequest{GroupBy: "sender"}, &api.TopResponse{Rows: []api.TopRow{{Name: "xn--a@xn--bcher-kva.example"}}}).Rows[0].Name; name.String() != "xn--a@bücher.example" {

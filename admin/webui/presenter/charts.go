@@ -33,7 +33,7 @@ func spanFilters(period string, to func(period string) string) (list []Filter, d
 // subjectLabels maps each chart subject to its headline wording and search key.
 var subjectLabels = map[string]struct{ description, key string }{
 	"domain": {"Mail to ", "to"}, "host": {"Mail through host ", "host"}, "client": {"Mail from client ", "client"},
-	"login": {"Mail from user ", "login"}, "sender": {"Mail from ", "from"}, "app": {"Mail from application ", "app"},
+	"login": {"Mail from user ", "login"}, "sender": {"Mail from ", "from"}, "api-key": {"Mail from API key ", "api-key"},
 	"application": {"Mail from application ", "application"},
 }
 

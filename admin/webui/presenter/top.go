@@ -46,7 +46,7 @@ type Cell struct {
 // rankingKinds lists the groupings with their request values, button labels and column headings.
 var rankingKinds = []struct{ by, button, head string }{
 	{"sender", "Senders", "Sender"}, {"application", "Applications", "Application"},
-	{"login", "Users", "Authenticated user"}, {"client", "Clients", "Client"}, {"app", "API keys", "API key"},
+	{"login", "Users", "Authenticated user"}, {"client", "Clients", "Client"}, {"api-key", "API keys", "API key"},
 	{"domain", "Domains", "Recipient domain"}, {"host", "Hosts", "Host"},
 }
 

@@ -65,6 +65,9 @@ func (r *eventRow) rules() []string {
 	return r.accepted.Rules
 }
 
+// application returns the application of an acceptance or a rejection.
+func (r *eventRow) application() any { return r.accepted.Owner + r.rejection.Owner }
+
 // due returns the time of the next attempt, or the zero time if the event has none.
 func (r *eventRow) due() time.Time {
 	if r.Due == nil {
@@ -82,7 +85,7 @@ var EventColumns = []EventColumn{
 	{"id", ColumnText, "message ID", func(r *eventRow) any { return string(r.ID) }},
 	{"recipient", ColumnText, "recipient that the event concerns", func(r *eventRow) any { return r.Recipient }},
 	{"node", ColumnText, "node that performed the action", func(r *eventRow) any { return r.Node }},
-	{"sender", ColumnText, "envelope sender; null for a DSN. This column and those down to `count` are set only for `accepted` and `refused`", func(r *eventRow) any { return r.accepted.From + r.rejection.From }},
+	{"sender", ColumnText, "envelope sender; null for a DSN. This column and those down to `count` are set only for `accepted` and `refused`, and with `--deliveries`", func(r *eventRow) any { return r.accepted.From + r.rejection.From }},
 	{"recipients", ColumnList, "envelope recipients", func(r *eventRow) any { return firstNonEmpty(r.accepted.To, r.rejection.To) }},
 	{"size", ColumnNumber, "message size in bytes", func(r *eventRow) any { return r.accepted.Size }},
 	{"subject", ColumnText, "beginning of the Subject header", func(r *eventRow) any { return r.accepted.Subject }},
@@ -90,7 +93,7 @@ var EventColumns = []EventColumn{
 	{"client", ColumnText, "IP address of the client", func(r *eventRow) any { return r.accepted.Client + r.rejection.Client }},
 	{"helo", ColumnText, "HELO or EHLO name of the client", func(r *eventRow) any { return r.accepted.Helo + r.rejection.Helo }},
 	{"login", ColumnText, "authenticated user", func(r *eventRow) any { return r.accepted.Login + r.rejection.Login }},
-	{"application", ColumnText, "name of the API key that submitted the message; null for other mail, even if it belongs to an application", func(r *eventRow) any { return r.accepted.Application + r.rejection.Application }},
+	{"application", ColumnText, "application that the message belongs to, however it was submitted", (*eventRow).application},
 	{"rules", ColumnList, "policy rules that decided the outcome", func(r *eventRow) any { return r.rules() }},
 	{"cause", ColumnText, "ID of the message that a DSN or other report refers to", func(r *eventRow) any { return string(r.accepted.Cause) }},
 	{"stage", ColumnText, "SMTP stage at which the mail was rejected", func(r *eventRow) any { return r.rejection.Stage }},
@@ -108,5 +111,6 @@ var EventColumns = []EventColumn{
 	{"targets", ColumnList, "new addresses for `expanded`, new hosts for `rerouted`", func(r *eventRow) any { return firstNonEmpty(r.Into, r.Hosts) }},
 	{"operator", ColumnText, "user who performed the action", func(r *eventRow) any { return r.By }},
 	{"why", ColumnText, "reason given for the action", func(r *eventRow) any { return r.Reason }},
-	{"owner", ColumnText, "application that the message belongs to, however it was submitted; set only for `accepted` and `refused`", func(r *eventRow) any { return r.accepted.Owner + r.rejection.Owner }},
+	{"owner", ColumnText, "same as `application`", (*eventRow).application},
+	{"api_key", ColumnText, "name of the API key that submitted the message; set only for `accepted` and `refused`", func(r *eventRow) any { return r.accepted.Application + r.rejection.Application }},
 }

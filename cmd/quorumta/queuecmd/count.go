@@ -17,7 +17,7 @@ import (
 type countCmd struct {
 	sourceFlags
 	selectionFlags
-	By    string `help:"Print a table of queued recipients by message age, like Postfix's qshape. Group the rows by the recipient's domain, by the host that was tried last, by sender, or by application." enum:",domain,host,sender,application" default:""`
+	By    string `help:"Print a table of queued recipients by message age, like Postfix's qshape. Group the rows by the recipient's domain, by the host that was tried last, by sender, or by application (also app)." enum:",domain,host,sender,application,app" default:""`
 	Limit int    `help:"With --by: maximum number of rows." default:"50"`
 }
 
@@ -33,7 +33,7 @@ func (c *countCmd) Run(ctx context.Context, s cli.Streams) error {
 	}
 	defer from.Close()
 	query := func() (*api.QueueTotals, error) {
-		return from.Count(ctx, api.CountRequest{Selection: selected, GroupBy: c.By, Limit: c.Limit})
+		return from.Count(ctx, api.CountRequest{Selection: selected, GroupBy: expandApp(c.By), Limit: c.Limit})
 	}
 	t, err := retryWhileStale(ctx, query, func(t *api.QueueTotals) []uint16 { return t.Stale })
 	switch {

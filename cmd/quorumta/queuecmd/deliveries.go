@@ -66,21 +66,44 @@ func newDeliveryConverter(ctx context.Context, client *api.Client) *deliveryConv
 	}}
 }
 
-// toDelivery returns the delivery record for e, or nil if e is not the outcome of a delivery attempt.
-func (r *deliveryConverter) toDelivery(e *api.Event) (*deliveryRecord, error) {
+// originOf returns the "accepted" event of e's message, or nil if e is not the outcome of a delivery attempt.
+func (r *deliveryConverter) originOf(e *api.Event) (*api.Event, error) {
 	if e.Event == "accepted" {
 		r.cacheAccepted(e)
 		return nil, nil
 	}
-	kind := deliveryTypes[e.Event]
-	if kind == "" || (e.Event == "in_doubt" && e.Node == "") { // no attempt was made: the client was told to resubmit
+	if deliveryTypes[e.Event] == "" || (e.Event == "in_doubt" && e.Node == "") { // no attempt was made: the client was told to resubmit
 		return nil, nil
 	}
 	accepted, err := r.acceptedEvent(e.ID)
 	if err != nil {
 		return nil, err
 	}
-	d := &deliveryRecord{Type: kind, MsgID: e.ID, Recipient: e.Recipient, ActionTime: e.At.Unix()}
+	return &accepted, nil
+}
+
+// onlyDeliveries returns a function that passes only the outcomes of delivery attempts to write. It adds the details
+// of the message except its other recipients, because the table has no row for its acceptance.
+func (r *deliveryConverter) onlyDeliveries(write func(*api.NumberedEvent) error) func(*api.NumberedEvent) error {
+	return func(e *api.NumberedEvent) error {
+		accepted, err := r.originOf(&e.Event)
+		if accepted == nil {
+			return err
+		}
+		details := *orZero(accepted.Acceptance)
+		details.To = nil
+		e.Acceptance = &details
+		return write(e)
+	}
+}
+
+// toDelivery returns the delivery record for e, or nil if e is not the outcome of a delivery attempt.
+func (r *deliveryConverter) toDelivery(e *api.Event) (*deliveryRecord, error) {
+	accepted, err := r.originOf(e)
+	if accepted == nil {
+		return nil, err
+	}
+	d := &deliveryRecord{Type: deliveryTypes[e.Event], MsgID: e.ID, Recipient: e.Recipient, ActionTime: e.At.Unix()}
 	if a := e.AttemptDetails; a != nil {
 		d.Router = a.Router
 		d.Transport = a.Transport

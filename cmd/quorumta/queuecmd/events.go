@@ -24,22 +24,24 @@ type eventsCmd struct {
 	Until     string `help:"Show the events that happened before this time, oldest first. Accepts the same formats as --since." placeholder:"TIME"`
 	Recipient string `help:"Show only events for mail to this address or domain, in chronological order. With --follow and no --since, only new events are shown." placeholder:"ADDRESS"`
 	Sender    string `help:"Show only events for mail from this address or domain. Use <> for the null sender." placeholder:"ADDRESS"`
+	App       string `help:"Show only events for the mail of this application: its name, login:NAME or client:ADDRESS." aliases:"application" placeholder:"NAME"`
 
-	Deliveries bool `help:"Show only the outcome of each delivery attempt. The output has the same fields as a cPanel delivery report." xor:"only"`
-	Refused    bool `help:"Show only rejected mail. By default, rejections appear (among the other events) only if you use --since, --until, --recipient or --sender." xor:"only"`
+	Deliveries bool `help:"Show only the outcome of each delivery attempt. Without --format, the output has the same fields as a cPanel delivery report." xor:"only"`
+	Refused    bool `help:"Show only rejected mail. By default, rejections appear (among the other events) only if you use --since, --until, --recipient, --sender or --app." xor:"only"`
 
-	Format string `help:"Export the events as a table for tools such as DuckDB or Spark, in this format: parquet, csv or json. Rows are unsorted; each has a unique event number." enum:",parquet,csv,json" default:""`
+	Format string `help:"Export the selected events as a table for tools such as DuckDB or Spark, in this format: parquet, csv or json. Rows are unsorted; each has a unique event number." enum:",parquet,csv,json" default:""`
 }
 
 // Validate rejects an empty filter, which would show the events of all mail.
 func (*eventsCmd) Validate(k *kong.Context) error {
-	return cli.RejectEmpty(k, "id", "recipient", "sender")
+	return cli.RejectEmpty(k, "id", "recipient", "sender", "app")
 }
 
-// setFilters copies the time range, sender and recipient flags into q.
+// setFilters copies the time range, sender, recipient and application flags into q.
 func (c *eventsCmd) setFilters(q *api.EventsRequest, now time.Time) error {
 	q.Recipient = c.Recipient
 	q.Sender = c.Sender
+	q.Application = c.App
 	var err error
 	q.Since, q.Until, err = cli.ParseTimeRange(c.Since, c.Until, now)
 	if err != nil {

@@ -15,17 +15,17 @@ import (
 // progressInterval is the interval between progress messages during an export.
 const progressInterval = 5 * time.Second
 
-// export writes the events in the requested period as a table in --format. If it fails partway, a Parquet file
+// export writes the selected events as a table in --format. If it fails partway, a Parquet file
 // has no footer and cannot be opened.
 func (c *eventsCmd) export(ctx context.Context, s cli.Streams, client *api.Client, q api.EventsRequest) error {
 	switch {
 	case c.Follow:
 		return cli.UsageError{Text: "--format cannot be combined with --follow; to keep a copy up to date, see \"Export the history\" in docs/operations.md"}
-	case c.ID != "" || c.Recipient != "" || c.Sender != "" || c.Deliveries:
-		return cli.UsageError{Text: "--format cannot be combined with --id, --recipient, --sender or --deliveries; export all events in the time range, then filter the exported table"}
 	case c.Format == "parquet" && s.Binary == nil:
 		return cli.UsageError{Text: "cannot write Parquet data to a terminal; redirect the output, for example with > events.parquet"}
 	}
+	// A rejection has no ID and is no delivery.
+	withRejections := c.Refused || (c.ID == "" && !c.Deliveries)
 	if now := time.Now(); q.Until == nil || q.Until.After(now) {
 		q.Until = &api.Time{Time: now}
 	}
@@ -44,16 +44,31 @@ func (c *eventsCmd) export(ctx context.Context, s cli.Streams, client *api.Clien
 		}
 		return table.Write(e)
 	}
+	if c.Deliveries {
+		write = newDeliveryConverter(ctx, client).onlyDeliveries(write)
+	}
 	if !c.Refused {
-		if err := forEachEvent(ctx, client, api.EventPageRequest{Since: q.Since, Until: q.Until}, write); err != nil {
+		if err := forEachSelectedEvent(ctx, client, q, write); err != nil {
 			return err
 		}
 	}
 	// Rejections come only from the nodes that respond. If some do not, the table is still closed properly and
 	// the error is returned.
-	q.Rejections = true
-	incompleteErr := client.Events(ctx, q, func(e *api.Event) error { return write(&api.NumberedEvent{Event: *e}) })
+	var incompleteErr error
+	if withRejections {
+		q.Rejections = true
+		incompleteErr = client.Events(ctx, q, func(e *api.Event) error { return write(&api.NumberedEvent{Event: *e}) })
+	}
 	return errors.Join(table.Close(), out.Flush(), incompleteErr)
+}
+
+// forEachSelectedEvent calls f for each event that q selects, except rejections. If q has only a time range, it reads
+// pages, which spares the node the sorting.
+func forEachSelectedEvent(ctx context.Context, client *api.Client, q api.EventsRequest, f func(*api.NumberedEvent) error) error {
+	if q == (api.EventsRequest{Since: q.Since, Until: q.Until}) {
+		return forEachEvent(ctx, client, api.EventPageRequest{Since: q.Since, Until: q.Until}, f)
+	}
+	return client.NumberedEvents(ctx, q, f)
 }
 
 // forEachEvent fetches all pages of events for q and calls f for each event. It fails if a page is incomplete.

@@ -1,15 +1,20 @@
 package queuecmd
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/alecthomas/kong"
+
 	"quorumta/admin/api"
 	"quorumta/cmd/quorumta/cli"
+	"quorumta/internal/textutil"
 	"quorumta/mail"
 	"quorumta/queue/search/syntax"
 )
@@ -19,6 +24,7 @@ type searchCmd struct {
 	cli.Target
 	Limit  int      `help:"Maximum number of messages to show." default:"25"`
 	Cursor string   `help:"Show the next page of results. Give the cursor value printed by the previous search."`
+	App    string   `help:"Find only the mail of this application: its name, login:NAME or client:ADDRESS." aliases:"application" placeholder:"NAME"`
 	Text   []string `arg:"" optional:"" help:"Search terms, as described above. Default: all messages." placeholder:"TEXT"`
 }
 
@@ -39,7 +45,7 @@ To search one field, write KEY:VALUE. The keys are to, from, subject, host, repl
 
   quorumta search from:shop.example -is:delivered since:2d
 
-application:NAME finds all of an application's mail. api-key:NAME (also app:NAME) finds the mail that API keys with that name can see, which excludes bounces and resent copies.
+application:NAME (also app:NAME) finds all of an application's mail, as --app does. api-key:NAME finds the mail that API keys with that name can see, which excludes bounces and resent copies.
 
 is:STATE finds a message if one of its recipients is in that state. is:failed and is:bounced both find all mail that was rejected, has expired or was bounced.
 
@@ -64,9 +70,29 @@ func EscapeNegatedTerms(args []string) []string {
 	return typed
 }
 
-// queryText joins the arguments into a search query. If there are several, it restores the quotation marks
-// that the shell removed from phrases.
+// Validate rejects an empty or invalid application.
+func (c *searchCmd) Validate(k *kong.Context) error {
+	if err := cli.RejectEmpty(k, "app"); err != nil || c.App == "" {
+		return err
+	}
+	if strings.Contains(c.App, `"`) {
+		return errors.New("--app: a search cannot name an application that contains a quotation mark")
+	}
+	_, err := mail.ParseApplication(c.App)
+	return cmp.Or(textutil.CheckLiteralApplication(c.App), err)
+}
+
+// queryText returns the search query of the arguments and --app.
 func (c *searchCmd) queryText() string {
+	if c.App == "" {
+		return c.joinArguments()
+	}
+	return strings.TrimSpace(`application:"` + c.App + `" ` + c.joinArguments())
+}
+
+// joinArguments joins the arguments into a search query. If there are several, it restores the quotation marks
+// that the shell removed from phrases.
+func (c *searchCmd) joinArguments() string {
 	if len(c.Text) == 1 {
 		return c.Text[0]
 	}

@@ -14,7 +14,7 @@ import (
 // topCmd implements "quorumta top", which ranks senders or destinations.
 type topCmd struct {
 	cli.Target
-	By    string `help:"Group by sender (envelope address), application (the name from a rule or API key, or else the login or client), login (authenticated user), client (IP address), api-key (also app; only mail from the HTTP API), domain (of the recipient) or host (next hop)." enum:"sender,application,login,client,api-key,app,domain,host" default:"sender"`
+	By    string `help:"Group by sender (envelope address), application (also app; the name from an entry, a rule or an API key, or else the login or client), login (authenticated user), client (IP address), api-key (only mail from the HTTP API), domain (of the recipient) or host (next hop)." enum:"sender,application,app,login,client,api-key,domain,host" default:"sender"`
 	Last  string `help:"Period to report on: the last hour, day or week." enum:"hour,day,week" default:"hour"`
 	Order string `help:"Rank the rows by this column: recipients, messages, bytes, delivered, refused, deferred, failed, bounces, complaints or time (delivery time)." enum:"recipients,messages,bytes,delivered,refused,deferred,failed,bounces,complaints,time" default:"recipients"`
 	Limit int    `help:"Maximum number of rows." default:"20"`
@@ -27,9 +27,10 @@ func (c *topCmd) Run(ctx context.Context, s cli.Streams) error {
 		return err
 	}
 	defer client.Close()
+	c.By = expandApp(c.By)
 	by := c.By
 	if by == "api-key" {
-		by = "app" // its name in the admin API
+		by = "app" // the name that older nodes know too
 	}
 	top, err := client.Top(ctx, api.TopRequest{GroupBy: by, Period: c.Last, Order: c.Order, Limit: c.Limit})
 	if err != nil {
@@ -55,6 +56,14 @@ func (c *topCmd) Run(ctx context.Context, s cli.Streams) error {
 		defer fmt.Fprintln(s.Err, "there were too many distinct names to track them all, so small counts may be too low")
 	}
 	return w.Flush()
+}
+
+// expandApp returns the full form of a value of --by.
+func expandApp(by string) string {
+	if by == "app" {
+		return "application"
+	}
+	return by
 }
 
 // formatLatencyClass formats the range of latencies whose upper bound is ms, rounded outward. The lower bound is half
