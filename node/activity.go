@@ -58,6 +58,10 @@ func (r activityRecorder) Limited(application mail.Application, client event.Cli
 
 // rateChecksum returns a checksum of the settings of a rate limit, or 0 if f does not have it.
 func rateChecksum(f *config.File, name string) uint32 {
+	_, application, _ := strings.Cut(name, ":")
+	if e := f.ApplicationSet().ByName(application); e != nil && e.RuleName() == name {
+		return crc32.ChecksumIEEE(fmt.Append(nil, e.Messages, e.Recipients))
+	}
 	for i := range f.Rates {
 		if f.Rates[i].Name == name {
 			return crc32.ChecksumIEEE(fmt.Append(nil, f.Rates[i]))

@@ -59,7 +59,7 @@ func TestErrorsSuggestAFix(t *testing.T) {
 		`lookups.access.find(sender, 5) == ""`:  "1:20: find() cannot be called on a lookup table with a string and an integer; the key must be",
 		`lookups.access.find("sender) == ""`:    "1:34: the closing quote is missing",
 		`lookups.access.find(sender) = "OK"`:    "1:29: use == to test for equality",
-		`lookups.access.find(sender) == OK`:     `1:32: unknown name OK; available names: lists, lookups, client, sender, rcpt, message, site, vars, spf, hostname, hostnames, zone; if you meant a string, quote it: "OK"`,
+		`lookups.access.find(sender) == OK`:     `1:32: unknown name OK; available names: lists, lookups, client, sender, rcpt, message, site, vars, spf, applications, hostname, hostnames, zone; if you meant a string, quote it: "OK"`,
 		`lookups.may-send.find(sender) == ""`:   "1:1: enclose a name that contains a dash in backticks: lookups.`may-send`",
 		"lookups.`may-sent`.find(sender) == ''": "1:1: unknown name lookups.may-sent; did you mean lookups.`may-send`?",
 		"sender == `x`":                         "1:11: use straight quotes around strings",

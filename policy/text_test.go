@@ -42,7 +42,7 @@ func TestTextCompileErrors(t *testing.T) {
 	}{
 		{expr: ` `, want: `1:1: expected an expression that returns a string; write '""' for an empty string`},
 		{expr: `message.size`, want: `1:1: the expression returns an integer, but a string is required`},
-		{expr: `archive`, want: `1:1: unknown name archive; available names: nets, lists, client, sender, rcpt, message, site, vars, spf, hostname, hostnames, zone; a string constant needs its own quotes inside the YAML quotes: '"archive"'`},
+		{expr: `archive`, want: `1:1: unknown name archive; available names: nets, lists, client, sender, rcpt, message, site, vars, spf, applications, hostname, hostnames, zone; a string constant needs its own quotes inside the YAML quotes: '"archive"'`},
 		{expr: `rcpt.local`, groups: []string{"sender"}, want: `1:1: rcpt.local is not available here; you can use only sender, nets and lists`},
 		{expr: `"a" + rcpt.dmain`, want: `1:7: unknown name rcpt.dmain; did you mean rcpt.domain?`},
 	}

@@ -5,6 +5,7 @@ import (
 
 	"quorumta/mail"
 	"quorumta/policy"
+	"quorumta/policy/rewrite"
 	"quorumta/queue/event"
 	"quorumta/smtp/rules"
 )
@@ -68,6 +69,23 @@ func (t *transaction) assignApplication(d *Decision) {
 	if t.application == "" {
 		t.application = d.assignedName()
 		t.namedLate = t.application != "" && len(t.envelope.Recipients) > 0
+	}
+}
+
+// unnamedRecipient is a recipient that was accepted before a rule named the application.
+type unnamedRecipient struct {
+	// checked is the address that the rules saw, and rewritten the one in the envelope.
+	checked, rewritten mail.Address
+	receipt            rules.RateReceipt
+}
+
+// noteUnnamed remembers a recipient that decision d has accepted, if a later name can change its rewrites or its counts.
+func (t *transaction) noteUnnamed(d *Decision, checked, rewritten mail.Address) {
+	if t.application != "" || d.assignedName() != "" || d.Verdict == policy.Discard {
+		return
+	}
+	if t.policy.Rewrites.AppliesTo(rewrite.EnvelopeTo) || t.policy.Rates.DependsOn("") {
+		t.unnamed = append(t.unnamed, unnamedRecipient{checked, rewritten, d.RateReceipt})
 	}
 }
 

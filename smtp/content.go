@@ -18,7 +18,9 @@ import (
 // message. It leaves their edits in t.header.
 func (s *session) inspectContent(t *transaction, a *inboundStream) error {
 	edited := s.submission != nil || len(t.header.edits) > 0 || s.awaitsCompletion(t)
-	if t.policy.Content == nil && a.Filters == nil && t.senderAuth == nil && !edited && s.client.Login == "" && len(t.policy.Inspection.StoredFields) == 0 {
+	entry := t.entry()
+	checksAuthors := s.client.Login != "" || entry.RestrictsSenders()
+	if t.policy.Content == nil && a.Filters == nil && t.senderAuth == nil && !edited && !checksAuthors && len(t.policy.Inspection.StoredFields) == 0 {
 		return nil // nothing inspects the content
 	}
 	defer s.cancelOnDisconnect(t)()
@@ -30,12 +32,20 @@ func (s *session) inspectContent(t *transaction, a *inboundStream) error {
 	if err := s.authorizeAuthors(m); err != nil {
 		return err
 	}
+	if err := s.checkEntryMessage(t, m.Header); err != nil {
+		return err
+	}
 	readError := s.addContentVariables(t, m)
 	if err := s.finishFilters(t, a, m); err != nil {
 		return err
 	}
 	if err := s.runContentStage(t, m); err != nil {
 		return err
+	}
+	if entry == nil { // a content rule may have assigned a declared name
+		if err := s.checkEntryMessage(t, m.Header); err != nil {
+			return err
+		}
 	}
 	err := readError()
 	if err == nil {

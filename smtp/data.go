@@ -187,10 +187,13 @@ func (s *session) beginUpload(t *transaction, head []byte, fingerprint *intake.F
 // streamContent writes head and the rest of r to the upload and the fingerprint. It reads into buf.
 func (s *session) streamContent(t *transaction, upload Upload, fingerprint *intake.Fingerprint, head []byte, r io.Reader, buf []byte) error {
 	for p, last := head, false; ; {
+		t.size += int64(len(p))
+		if err := s.checkEntrySize(t); err != nil {
+			return err
+		}
 		if _, err := upload.Write(p); err != nil {
 			return err
 		}
-		t.size += int64(len(p))
 		_, _ = fingerprint.Write(p)
 		// RFC 6152, section 3: the next hop must be told about 8-bit content, whatever the client declared.
 		t.envelope.EightBit = t.envelope.EightBit || hasEightBit(p)
@@ -224,14 +227,21 @@ func (s *session) checkMessage(t *transaction, upload *inboundStream) error {
 	if err := s.countActualSize(t); err != nil {
 		return err
 	}
+	sender := t.envelope.From
 	err := s.inspectContent(t, upload)
+	if err == nil {
+		err = s.countCompleteMessage(t)
+	}
 	if err == nil || err == errDiscarded {
 		err = cmp.Or(s.recordFeedback(t, upload.Content), err)
 	}
 	if err != nil {
 		return err
 	}
-	return s.dropSuppressed(t)
+	if err := s.dropSuppressed(t); err != nil {
+		return err
+	}
+	return s.repeatRewrites(t, sender)
 }
 
 // buildSubmission returns the metadata to store with the content, including any journal report.
@@ -259,6 +269,9 @@ func (s *session) buildSubmission(t *transaction, upload *inboundStream) (intake
 
 		PolicyActions: t.actions.List, Application: s.state.app.Event(), AssignedApplication: t.assignedApplication(), Inputs: string(s.acceptedInputs(t, withSubject)),
 		OwnClient: s.IsOwnClient(),
+	}
+	if sandbox := s.sandbox(t); sandbox != nil {
+		submission.Sandbox = event.Sandbox(*sandbox)
 	}
 	omitted := t.omittedRecipients()
 	submission.Omitted = omitted.listed

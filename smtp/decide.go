@@ -22,6 +22,7 @@ import (
 // Stage names, as they appear in logs.
 const (
 	stageConnect = "connect"
+	stageMail    = "mail"
 	stageRcpt    = "rcpt"
 	stageContent = "content"
 	stageFilters = "filters"

@@ -30,7 +30,6 @@ func (c *connState) policyActions() []event.PolicyAction {
 
 // addRecipient appends a recipient to the envelope and records the effects of its rules.
 func (t *transaction) addRecipient(to mail.Recipient, v *connState, d *Decision) {
-	t.assignApplication(d)
 	t.actions.Add(uint32(len(t.envelope.Recipients)), &rules.Outcome{Decision: d.Decision, Effects: d.Effects})
 	t.envelope.Recipients = append(t.envelope.Recipients, to)
 	effects := slices.Concat(v.effects, d.Effects)

@@ -1,6 +1,14 @@
 package smtp
 
 import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"strings"
+
+	"quorumta/mail"
+	"quorumta/mail/header"
+	"quorumta/policy"
 	"quorumta/policy/applications"
 )
 
@@ -32,4 +40,122 @@ func (t *transaction) entry() *applications.Entry {
 // sandbox returns the sandbox that applies to the transaction's message, or nil.
 func (s *session) sandbox(t *transaction) *applications.Sandbox {
 	return t.policy.Applications.SandboxOf(t.entry(), s.state.addr)
+}
+
+// isDeclaredClient reports whether an address is in the clients of a declared application.
+func (p *endpoint) isDeclaredClient(addr netip.Addr) bool {
+	return p.policy().Applications.ByAddress(addr) != nil
+}
+
+// checkEntryEnvelope returns a rejection if the sender or the declared size is not allowed for e, which may be nil.
+func (s *session) checkEntryEnvelope(stage string, e *applications.Entry, to string) *rejection {
+	t := s.tx
+	switch {
+	case e == nil:
+		return nil
+	case e.IsTooLarge(t.declaredSize):
+		return s.rejectEntrySize(stage, e, to)
+	case !e.Senders.Allows(t.originalSender, s.isOwnDomain):
+		text := "Application " + e.Name + " is not authorized to use this sender address"
+		return s.rejectByEntry(stage, e, mail.Reply{Code: 553, Enhanced: "5.7.1", Text: text}, to)
+	}
+	return nil
+}
+
+// checkEntrySize returns a rejection if the content so far exceeds the size limit of the message's application.
+func (s *session) checkEntrySize(t *transaction) error {
+	e := t.entry()
+	if !e.IsTooLarge(t.size) {
+		return nil
+	}
+	if !t.recorded.contentComplete {
+		t.recorded.exceededLimit = e.MaxMessageBytes
+	}
+	return s.rejectEntrySize(stageContent, e, formatRecipients(t.envelope.Recipients))
+}
+
+// checkEntryMessage returns a rejection if the entry of a complete message's application does not allow its size, its
+// sender or an address in its From header. readHeader is called only if the senders are restricted.
+func (s *session) checkEntryMessage(t *transaction, readHeader func() (header.Header, error)) error {
+	e := t.entry()
+	if err := s.checkEntrySize(t); err != nil || !e.RestrictsSenders() {
+		return err
+	}
+	to := formatRecipients(t.envelope.Recipients)
+	if rejected := s.checkEntryEnvelope(stageContent, e, to); rejected != nil {
+		return rejected
+	}
+	h, err := readHeader()
+	if err != nil {
+		return s.stageFailure(stageContent, err)
+	}
+	authors := fromAddresses(h)
+	if len(authors) > maxAuthors {
+		return rejectTooManyAuthors.reply()
+	}
+	for _, a := range authors {
+		if !s.isAllowedAuthor(e, a) {
+			text := "Application " + e.Name + " is not authorized to use the address in the From header"
+			return s.rejectByEntry(stageContent, e, mail.Reply{Code: 550, Enhanced: "5.7.1", Text: text}, to)
+		}
+	}
+	return nil
+}
+
+// isAllowedAuthor reports whether e allows a result of fromAddresses. It allows the author that completing the header
+// gives to mail from the null sender.
+func (s *session) isAllowedAuthor(e *applications.Entry, a mail.Address) bool {
+	if s.tx.originalSender.IsNull() && strings.EqualFold(a.Local, "mailer-daemon") && s.isOwnDomain(a.Domain) {
+		return true
+	}
+	return !a.IsNull() && e.Senders.Allows(a, s.isOwnDomain)
+}
+
+// isOwnDomain reports whether this node or another one completes the client's unqualified addresses with a domain.
+func (s *session) isOwnDomain(domain string) bool {
+	if s.submission != nil && mail.Fold(domain) == mail.Fold(s.submission.Domain) {
+		return true
+	}
+	return s.tx.policy.Env.IsHostname(domain)
+}
+
+// rejectEntrySize logs and returns the rejection of a message that is too large for e.
+func (s *session) rejectEntrySize(stage string, e *applications.Entry, to string) *rejection {
+	d := entrySizeDecision(e)
+	return s.rejectByEntry(stage, e, d.Reply, to)
+}
+
+// entrySizeDecision returns the decision about a message that is too large for e.
+func entrySizeDecision(e *applications.Entry) policy.Decision {
+	text := fmt.Sprintf("Message exceeds the size limit of application %s (%d bytes)", e.Name, e.MaxMessageBytes)
+	return policy.Decision{Rule: e.RuleName(), Verdict: policy.Reject, Reply: mail.Reply{Code: 552, Enhanced: "5.3.4", Text: text}}
+}
+
+// rejectByEntry logs and returns a rejection in the name of e.
+func (s *session) rejectByEntry(stage string, e *applications.Entry, reply mail.Reply, to string) *rejection {
+	s.state.rejectedApplication = e.Name
+	return s.rejectByRule(stage, &policy.Decision{Rule: e.RuleName(), Verdict: policy.Reject, Reply: reply}, to)
+}
+
+// admitForApplication applies the entry and the rate limits of the message's application to a recipient that the rcpt
+// stage has accepted with decision d. input has the name that the stage has assigned, if any.
+func (s *session) admitForApplication(d *Decision, input *policy.Input) error {
+	t := s.tx
+	name := cmp.Or(t.application, d.assignedName())
+	if name != t.application {
+		if rejected := s.checkEntryEnvelope(stageRcpt, t.policy.Applications.ByName(name), input.Rcpt.String()); rejected != nil {
+			s.server.metrics.countRejection(s.conn.Context(), rejected.reason)
+			return rejected.SMTPError
+		}
+	}
+	if d.Verdict == policy.Discard || !t.countsByApplication(name) || (name == "" && t.policy.Rates.NamedByContent) {
+		return nil
+	}
+	if err := s.countApplication(t, input, len(t.effects)+1); err != nil {
+		return err
+	}
+	if t.overLimit.Verdict == policy.Discard {
+		d.Decision = t.overLimit
+	}
+	return nil
 }

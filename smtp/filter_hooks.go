@@ -1,6 +1,7 @@
 package smtp
 
 import (
+	"errors"
 	gosmtp "github.com/emersion/go-smtp"
 
 	"quorumta/mail"
@@ -38,7 +39,7 @@ func (s *session) filterRecipient(to mail.Recipient, input *policy.Input) error 
 // notifyFiltersOfRejection reports a rejected recipient to the filters that subscribe to rejections. Their
 // response is ignored.
 func (s *session) notifyFiltersOfRejection(to mail.Recipient, input *policy.Input, cause error) {
-	reply, ok := cause.(*gosmtp.SMTPError)
+	reply, ok := errors.AsType[*gosmtp.SMTPError](cause)
 	chain, err := s.filterChain(s.tx)
 	if err == nil && ok && len(chain) > 0 {
 		err = chain.NotifyRejected(s.tracedContext(), s.filterMail(s.tx), input, to, fromSMTPError(reply))

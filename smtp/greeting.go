@@ -56,7 +56,7 @@ func (p *endpoint) awaitReadiness(c *wire.Conn) bool {
 // expectsLogin reports whether the listener is a submission port for this client, which cannot log in before the greeting.
 func (p *endpoint) expectsLogin(v *connState) bool {
 	const submissionPort = 587 // RFC 6409
-	return len(p.Logins) > 0 && (p.submissionRules(v.addr) != nil || p.TLS == TLSImplicit || v.server.Port() == submissionPort)
+	return len(p.Logins) > 0 && (p.submissionRules(v.addr, false) != nil || p.TLS == TLSImplicit || v.server.Port() == submissionPort)
 }
 
 // runConnectStage runs the connect stage, stores its effects in the connection state and returns the greeting

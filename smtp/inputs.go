@@ -1,6 +1,7 @@
 package smtp
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -61,6 +62,8 @@ type inputRecording struct {
 	// contentComplete is set once all content, of size bytes, has been received.
 	contentComplete bool
 	size            int64
+	// exceededLimit is the size limit of the application if the content was cut off there.
+	exceededLimit int64
 	// number is assigned when the first recipient is rejected.
 	number uint64
 	// The remaining fields are for replays. before counts accepted recipients that are not replayed. rule
@@ -176,8 +179,8 @@ func (s *session) rejectionInputs(rejected *wire.Rejection, rule string) policy.
 		if !s.recordsSubject(t) {
 			in = in.Without(subjectInputs...)
 		}
-		if rejected.Size > 0 {
-			in = in.WithUnlimited(inputExceededLimit, strconv.FormatInt(rejected.Size, 10))
+		if limit := cmp.Or(t.recorded.exceededLimit, rejected.Size); limit > 0 {
+			in = in.WithUnlimited(inputExceededLimit, strconv.FormatInt(limit, 10))
 		}
 		in = t.withGivenRecipients(in, loggedRecipients)
 	}

@@ -184,11 +184,12 @@ func (p *endpoint) openConnection(transport net.Conn) (c *wire.Conn, done func()
 	if p.isInNetwork(addr, p.Options.PlaintextLogins) {
 		c.AllowPlaintextAuth()
 	}
-	bareLF := p.isInNetwork(addr, p.Options.BareLF) && !p.isInNetwork(addr, p.Options.Strict)
+	declared := clientState.app == nil && p.isDeclaredClient(addr)
+	bareLF := (declared || p.isInNetwork(addr, p.Options.BareLF)) && !p.isInNetwork(addr, p.Options.Strict)
 	if bareLF {
 		c.AllowBareLF()
 	}
-	if bareLF || p.submissionRules(addr) != nil {
+	if bareLF || p.submissionRules(addr, declared) != nil {
 		c.TolerateMalformedCommands()
 	}
 	if c.IsTolerant() && clientState.app == nil { // the API rejects content rather than alter it
@@ -273,8 +274,5 @@ func (p *endpoint) offers(ctx context.Context) wire.Offers {
 
 // NewSession implements wire.Backend.
 func (p *endpoint) NewSession(c *wire.Conn) (wire.Session, error) {
-	v := connStateFrom(c.Context())
-	s := newSession(p, c, v)
-	s.submission = p.submissionRules(v.addr)
-	return s, nil
+	return newSession(p, c, connStateFrom(c.Context())), nil
 }

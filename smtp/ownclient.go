@@ -28,7 +28,7 @@ type classification struct {
 // isOwnConnection reports whether a client is ours before it has logged in or sent any mail.
 func (p *endpoint) isOwnConnection(v *connState, certificate string) bool {
 	clients := p.policy().Clients
-	if v.app != nil || v.account != "" {
+	if v.app != nil || v.account != "" || p.isDeclaredClient(v.addr) {
 		return true
 	}
 	if clients == nil || v.replayed {

@@ -9,17 +9,28 @@ import (
 	"quorumta/smtp/rules"
 )
 
-// countMessage counts a message and its announced size against the rate limits. It returns a rejection if one
+// countIfNamed counts a message against the limits that depend on its application, unless a rule may yet name that. It
+// comes before countMessage, so that an application which exceeds its own limit does not use up the shared ones.
+func (s *session) countIfNamed() error {
+	t := s.tx
+	rates := t.policy.Rates
+	if !rates.DependsOn(t.application) || (t.application == "" && (rates.NamedByRcpt || rates.NamedByContent)) {
+		return nil
+	}
+	return s.countApplication(t, s.policyVariables(mail.Address{}), 0)
+}
+
+// countMessage counts a message and its announced size against the other rate limits. It returns a rejection if one
 // is exceeded.
 func (s *session) countMessage() error {
 	t := s.tx
 	ctx := s.tracedContext()
-	if t.policy.Rates == nil {
+	if t.policy.Rates == nil || len(t.policy.Rates.Rates) == 0 {
 		return nil
 	}
 	d, size, logEntries, err := t.policy.Rates.CountMessage(ctx, t.declaredSize, s.policyVariables(mail.Address{}))
 	t.rateReceipt = size
-	return s.applyRateDecision(ctx, d, logEntries, err)
+	return s.applyRateDecision(ctx, d, "", logEntries, err)
 }
 
 // countActualSize counts a received message against the byte rate limits if it is larger than announced.
@@ -31,7 +42,7 @@ func (s *session) countActualSize(t *transaction) error {
 	t.policy.Rates.Correct(ctx, t.rateReceipt, 0)
 	d, size, logEntries, err := t.policy.Rates.Count(ctx, rules.Bytes, t.size, s.policyVariables(mail.Address{}))
 	t.rateReceipt = size
-	err = s.applyRateDecision(ctx, d, logEntries, err)
+	err = s.applyRateDecision(ctx, d, "", logEntries, err)
 	if err == nil && d.Verdict == policy.Discard {
 		return t.discardMessage(d.Rule)
 	}
@@ -39,12 +50,12 @@ func (s *session) countActualSize(t *transaction) error {
 }
 
 // applyRateDecision applies the result of a rate limit check to the transaction. It returns a rejection if the
-// mail must not proceed.
-func (s *session) applyRateDecision(ctx context.Context, d policy.Decision, logEntries []rules.LogEntry, err error) error {
+// mail must not proceed. assigned is as for reportLimited.
+func (s *session) applyRateDecision(ctx context.Context, d policy.Decision, assigned string, logEntries []rules.LogEntry, err error) error {
 	t := s.tx
 	s.logRuleEntries(ctx, "rates", logEntries)
 	s.countLimitedLogin(ctx, &d)
-	s.reportLimited(&d, "")
+	s.reportLimited(&d, assigned)
 	switch {
 	case err != nil:
 		return s.stageFailure("rates", err)
@@ -54,7 +65,9 @@ func (s *session) applyRateDecision(ctx context.Context, d policy.Decision, logE
 		t.overLimit = d
 	case d.Verdict != "":
 		s.state.rejectedBy = d.Rule
-		s.server.metrics.countRejection(ctx, "rate")
+		if !t.recorded.contentComplete { // otherwise rejectMessage counts it
+			s.server.metrics.countRejection(ctx, "rate")
+		}
 		s.server.o.Log.InfoContext(ctx, "refused", "stage", "rates", "client", s.client.IP, "login", s.client.Login,
 			"from", t.envelope.From.String(), "rule", d.Rule, "reply", d.Reply.String())
 		return &rejection{toSMTPError(d.Reply), "rate"}
@@ -70,10 +83,17 @@ func (s *session) countLimitedLogin(ctx context.Context, d *policy.Decision) {
 	}
 }
 
-// correctCountedSize replaces the size counted at MAIL with the actual size, or with zero if the message was
-// not accepted.
-func (s *session) correctCountedSize(t *transaction) {
-	if len(t.rateReceipt) > 0 {
-		t.policy.Rates.CorrectSize(context.WithoutCancel(s.conn.Context()), t.rateReceipt, t.accepted, t.size)
+// correctCounts replaces the size counted at MAIL with the actual size, or with zero if the message was not accepted. Such
+// a message does not use up its application's limits either.
+func (s *session) correctCounts(t *transaction) {
+	if len(t.rateReceipt)+len(t.usage.receipt)+len(t.usage.sizeReceipt) == 0 {
+		return
+	}
+	ctx := context.WithoutCancel(s.conn.Context())
+	t.policy.Rates.CorrectSize(ctx, t.rateReceipt, t.accepted, t.size)
+	if t.accepted {
+		t.policy.Rates.Correct(ctx, t.usage.sizeReceipt, t.size)
+	} else {
+		s.refundApplication(ctx, t)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	gosmtp "github.com/emersion/go-smtp"
 
 	"quorumta/policy"
+	"quorumta/policy/applications"
 	"quorumta/queue/event"
 	"quorumta/smtp/rules"
 	"quorumta/smtp/wire"
@@ -23,7 +24,7 @@ type Rejection struct {
 	OwnClient bool
 	// App is the API application that sent the message, or "" for an SMTP client.
 	App string
-	// Assigned is the application name that rules had assigned by then, or "".
+	// Assigned is the declared application, or the name that rules had assigned by then, or "".
 	Assigned string
 	// User is the user name of a failed login. Unlike Client.Login, it has not been verified.
 	User string
@@ -98,6 +99,8 @@ func (p *endpoint) describeRejection(c *wire.Conn, rejected wire.Rejection) Reje
 	if s.tx != nil {
 		r.From = cmp.Or(s.tx.originalSender.String(), "<>")
 		r.Assigned = cmp.Or(s.tx.application, r.Assigned)
+	} else if e := p.policy().Applications.Identify(applications.Client{APIKey: r.App, Login: c.Login(), Aliases: s.logins, Addr: v.addr}); e != nil {
+		r.Assigned = e.Name
 	}
 	switch {
 	case rejected.Stage == "mail":

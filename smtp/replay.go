@@ -227,7 +227,7 @@ func (r *Replayer) Replay(ctx context.Context, m *RecordedMail) *ReplayResult {
 	out.ContentUnavailable = m.Stage != "data" && (m.Stage != "rcpt" || r.server.policy.Load().Content != nil || len(r.inspection.Filters) > 0)
 	if t := s.tx; t != nil {
 		t.accepted = end.Verdict == policy.Accept && m.Stage == "data"
-		s.correctCountedSize(t)
+		s.correctCounts(t)
 		out.Rules = t.rules
 		if end.Verdict == policy.Accept {
 			out.Message = rules.Message{Recipients: t.envelope.Recipients, PolicyActions: t.actions.List}
@@ -319,7 +319,6 @@ func (r *Replayer) replayConnectAndMail(s *session) ReplayedRecipient {
 	s.client.Helo = m.Client.Helo
 	s.client.TLS = tls
 	s.certificate = certificate
-	s.submission = s.endpoint.submissionRules(s.state.addr)
 	opts := &gosmtp.MailOptions{Size: r.intInput(inputAnnouncedSize), UTF8: m.UTF8()}
 	if opts.Size > s.endpoint.wire.Load().MaxMessageBytes {
 		return tooLargeOutcome()
@@ -354,6 +353,9 @@ func (r *Replayer) replayMail(s *session, from string, opts *gosmtp.MailOptions)
 		return ReplayedRecipient{Decision: earlier}
 	}
 	err := s.beginTransaction(from, opts, nil)
+	if err == nil {
+		err = s.countIfNamed() // the earlier records of the transaction have been refunded
+	}
 	if err == nil && !repeated {
 		err = s.countMessage()
 	}

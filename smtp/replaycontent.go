@@ -51,6 +51,8 @@ func (r *Replayer) replayContent(s *session, out *ReplayResult) ReplayedRecipien
 	switch {
 	case t.size > limit, r.intInput(inputExceededLimit) >= limit:
 		return tooLargeOutcome()
+	case t.entry().IsTooLarge(max(t.size, r.intInput(inputExceededLimit)+1)):
+		return ReplayedRecipient{Decision: entrySizeDecision(t.entry())}
 	case !whole:
 		return ReplayedRecipient{MissingInput: "the content, which was not received completely"}
 	}
@@ -72,10 +74,7 @@ func (r *Replayer) replayContent(s *session, out *ReplayResult) ReplayedRecipien
 		}
 	}
 	if err == nil {
-		err = r.replayFilters(s, m)
-	}
-	if err == nil {
-		err = s.runContentStage(t, m)
+		err = r.replayInspection(s, m)
 	}
 	if noAuthor {
 		return ReplayedRecipient{MissingInput: "from"}
@@ -86,6 +85,30 @@ func (r *Replayer) replayContent(s *session, out *ReplayResult) ReplayedRecipien
 	outcome := r.outcome(s, err)
 	outcome.Reply.Text = t.recorded.readSubject.ReplaceExcerpts(outcome.Reply.Text, subjectPlaceholder)
 	return outcome
+}
+
+// replayInspection replays the checks of the application's entry, the filters and the content stage, and then what depends on
+// the final name of the application.
+func (r *Replayer) replayInspection(s *session, m *StageInput) error {
+	t := s.tx
+	entry := t.entry()
+	err := s.checkEntryMessage(t, r.fromHeader)
+	if err == nil {
+		err = r.replayFilters(s, m)
+	}
+	if err == nil {
+		err = s.runContentStage(t, m)
+	}
+	if err == nil && entry == nil {
+		err = s.checkEntryMessage(t, r.fromHeader)
+	}
+	if err == nil {
+		err = s.countCompleteMessage(t)
+	}
+	if err == nil {
+		err = s.repeatRewrites(t, t.envelope.From)
+	}
+	return err
 }
 
 // markDiscarded marks the accepted recipients that content rules dropped.

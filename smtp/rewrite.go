@@ -3,20 +3,22 @@ package smtp
 import (
 	"quorumta/mail"
 	"quorumta/policy/rewrite"
+	"quorumta/smtp/rules"
 )
 
 // rewriteSender applies the rewrite rules for in to the envelope sender.
 func (s *session) rewriteSender(place rewrite.Place) error {
-	to, err := s.rewriteAddress(s.tx.envelope.From, place)
+	to, err := s.rewriteAddress(s.tx.envelope.From, place, "")
 	if err == nil {
 		s.tx.envelope.From = to
 	}
 	return err
 }
 
-// rewriteRecipient applies the rewrite rules for in to r.
-func (s *session) rewriteRecipient(r *mail.Recipient, place rewrite.Place) error {
-	to, err := s.rewriteAddress(r.Address, place)
+// rewriteRecipient applies the rewrite rules for place to r. assigned is the application that the recipient's own rules
+// have named, or "".
+func (s *session) rewriteRecipient(r *mail.Recipient, place rewrite.Place, assigned string) error {
+	to, err := s.rewriteAddress(r.Address, place, assigned)
 	if err == nil {
 		*r = r.WithAddress(to)
 	}
@@ -49,13 +51,15 @@ func (t *transaction) isDuplicateRecipient(r *mail.Recipient, original mail.Addr
 }
 
 // rewriteAddress applies the rewrite rules for in to a, and adds the rules that changed it to the transaction.
-// A rule error defers the mail.
-func (s *session) rewriteAddress(a mail.Address, place rewrite.Place) (mail.Address, error) {
+// A rule error defers the mail. assigned is as for rewriteRecipient.
+func (s *session) rewriteAddress(a mail.Address, place rewrite.Place, assigned string) (mail.Address, error) {
 	t := s.tx
 	if !t.policy.Rewrites.AppliesTo(place) {
 		return a, nil
 	}
-	steps, err := t.policy.Rewrites.Rewrite(s.policyVariables(mail.Address{}), a, place, t.envelope.UTF8)
+	input := s.policyVariables(mail.Address{})
+	input.AssignApplication(assigned)
+	steps, err := t.policy.Rewrites.Rewrite(input, a, place, t.envelope.UTF8)
 	if err != nil {
 		s.server.o.Log.Error("failed to rewrite an address", "client", s.client.IP, "from", t.originalSender.String(), "error", err)
 		s.server.metrics.countRejection(s.conn.Context(), "policy_error")
@@ -68,4 +72,34 @@ func (s *session) rewriteAddress(a mail.Address, place rewrite.Place) (mail.Addr
 		a = step.Address
 	}
 	return a, nil
+}
+
+// repeatRewrites rewrites the envelope again if the message was named after some of its recipients had been rewritten.
+// sender is the envelope sender before the filters ran; one that they have set is kept.
+func (s *session) repeatRewrites(t *transaction, sender mail.Address) error {
+	if !t.namedLate {
+		return nil
+	}
+	filtered := t.envelope.From
+	t.envelope.From = t.recorded.checkedSender
+	replacements := map[mail.Address][]mail.Address{}
+	changed := false
+	for _, r := range t.unnamed {
+		to, err := s.rewriteAddress(r.checked, rewrite.EnvelopeTo, "")
+		if err != nil {
+			return err
+		}
+		replacements[r.rewritten] = append(replacements[r.rewritten], to)
+		changed = changed || to != r.rewritten
+	}
+	if changed {
+		m := rules.Message{Recipients: t.envelope.Recipients, PolicyActions: t.actions.List}.WithReplacements(replacements)
+		t.envelope.Recipients = m.Recipients
+		t.actions.List = m.PolicyActions
+	}
+	if filtered != sender {
+		t.envelope.From = filtered
+		return nil
+	}
+	return s.rewriteSender(rewrite.EnvelopeFrom)
 }

@@ -39,7 +39,7 @@ type session struct {
 	logins []string
 	// nameResolved is set once client.Name holds the reverse DNS result.
 	nameResolved bool
-	// submission completes the client's messages. It is nil for relayed mail.
+	// submission completes the client's messages. It is set at MAIL, and is nil for relayed mail.
 	submission *submission.Rules
 	// sentOwnMail is set once a transaction has shown that the client is ours.
 	sentOwnMail bool
@@ -94,6 +94,9 @@ type transaction struct {
 	// recipients had been accepted by then.
 	application string
 	namedLate   bool
+	// unnamed lists the recipients that were accepted while application was "".
+	unnamed []unnamedRecipient
+	usage   applicationUsage
 	// archives lists the recipients of a journal report, possibly with duplicates.
 	archives []mail.Address
 	// returnPathID is the message ID encoded in a recipient that is one of our signed return paths.
@@ -147,9 +150,16 @@ func (s *session) Mail(from string, opts *gosmtp.MailOptions) error {
 	pending := s.newPendingSpan()
 	err := s.beginTransaction(from, opts, pending)
 	if err == nil {
+		err = s.countIfNamed()
+	}
+	if err == nil {
 		err = s.countMessage()
 	}
 	if err != nil {
+		if t := s.tx; t != nil {
+			s.correctCounts(t)
+			s.state.rejectedApplication = t.application
+		}
 		s.tx = nil
 		s.traceRejectedMail(pending, err)
 	}
@@ -163,8 +173,12 @@ func (s *session) beginTransaction(from string, opts *gosmtp.MailOptions, pendin
 		return queueFailureReply(err)
 	}
 	p := s.endpoint.policy()
+	s.submission = s.endpoint.submissionRules(s.state.addr, false)
 	s.setLogin(s.conn.Login()) // the client may have authenticated since EHLO
 	identified := s.identify(p)
+	if identified != nil {
+		s.submission = s.endpoint.submissionRules(s.state.addr, true)
+	}
 	sender, err := mail.ParseAddress(s.qualifySender(from))
 	if err != nil || (!sender.IsNull() && sender.Domain == "") {
 		s.server.metrics.countRejection(s.conn.Context(), "syntax")
@@ -206,6 +220,12 @@ func (s *session) beginTransaction(from string, opts *gosmtp.MailOptions, pendin
 	err = s.checkLoginValid()
 	if err == nil {
 		err = s.authorizeSender(sender)
+	}
+	if err == nil {
+		if rejected := s.checkEntryEnvelope(stageMail, s.tx.entry(), ""); rejected != nil {
+			s.server.metrics.countRejection(s.conn.Context(), rejected.reason)
+			err = rejected
+		}
 	}
 	if err == nil {
 		err = s.rewriteSender(rewrite.SMTP)
@@ -271,6 +291,7 @@ func (s *session) admitRecipient(address mail.Address, opts *gosmtp.RcptOptions)
 		return nil
 	}
 	s.tx.discards.recordReplacements(address, recipient.Address, slices.Concat(s.state.effects, d.Effects))
+	s.tx.assignApplication(&d)
 	if !s.tx.isDuplicateRecipient(&recipient, address) {
 		s.tx.addRecipient(recipient, s.state, &d)
 	}
@@ -297,7 +318,7 @@ func (s *session) isPostmaster(a mail.Address) bool {
 // recipient (RFC 3461, section 4.2) keeps the given one.
 func (s *session) checkRecipient(r *mail.Recipient) (Decision, error) {
 	d := Decision{Decision: policy.Decision{Rule: "srs", Verdict: policy.Accept}}
-	if err := s.rewriteRecipient(r, rewrite.SMTP); err != nil {
+	if err := s.rewriteRecipient(r, rewrite.SMTP, ""); err != nil {
 		return d, err
 	}
 	input := s.policyVariables(r.Address)
@@ -318,7 +339,11 @@ func (s *session) checkRecipient(r *mail.Recipient) (Decision, error) {
 		if err == nil {
 			err = s.checkSuppressed(&d, r.Address)
 		}
+		if err == nil {
+			err = s.admitForApplication(&d, input)
+		}
 		if err != nil {
+			s.tx.policy.Rates.Correct(s.tracedContext(), d.RateReceipt, 0)
 			s.notifyFiltersOfRejection(*r, input, err)
 			return d, err
 		}
@@ -326,7 +351,11 @@ func (s *session) checkRecipient(r *mail.Recipient) (Decision, error) {
 	if err := s.filterRecipient(*r, input); err != nil {
 		return d, err
 	}
-	return d, s.rewriteRecipient(r, rewrite.EnvelopeTo)
+	if err := s.rewriteRecipient(r, rewrite.EnvelopeTo, d.assignedName()); err != nil {
+		return d, err
+	}
+	s.tx.noteUnnamed(&d, input.Rcpt, r.Address)
+	return d, nil
 }
 
 // rejectReturnPath logs and returns the reply for a forged, expired or untagged return path, or for a failure
@@ -395,7 +424,7 @@ func (s *session) Reset() {
 	}
 	t := s.tx
 	s.tx = nil
-	s.correctCountedSize(t)
+	s.correctCounts(t)
 	s.reportAccepted(t)
 	if t.trace == nil {
 		s.startTrace(t, nil, time.Time{})

@@ -61,6 +61,8 @@ type Decision struct {
 	Delay time.Duration
 	// LogEntries are logged.
 	LogEntries []rules.LogEntry
+	// RateReceipt lists the rate limits against which a recipient has been counted.
+	RateReceipt rules.RateReceipt
 	// ContentResult, if not nil, replaces the recipients. It applies only to the content stage.
 	ContentResult *rules.ContentResult
 	// Header, if not nil, replaces StageInput.Header in every outbound copy before signing. New fields are complete

@@ -30,11 +30,17 @@ type Submission struct {
 	submission.Rules
 }
 
-// submissionRules returns the rules that complete a client's mail, or nil if its mail is relayed.
-func (p *endpoint) submissionRules(client netip.Addr) *submission.Rules {
+// submissionRules returns the rules that complete a client's mail, or nil if its mail is relayed. declared says that
+// the client belongs to a declared application.
+func (p *endpoint) submissionRules(client netip.Addr, declared bool) *submission.Rules {
 	s := p.Submission
-	if s == nil || p.isInNetwork(client, p.Options.Strict) {
+	switch {
+	case (s == nil && !declared) || p.isInNetwork(client, p.Options.Strict):
 		return nil
+	case s == nil:
+		return &submission.Rules{Domain: p.server.o.Hostname, Remove: submission.BlindCopyFields()}
+	case declared:
+		return &s.Rules
 	}
 	completesEnvelope := s.From == "" || p.policy().Env.InNetwork(client, s.From)
 	completesHeader := completesEnvelope

@@ -18,15 +18,30 @@ import (
 
 // Rates compiles the inbound rate limits of f.
 func Rates(f *config.File, counters rules.RateCounters, open *rules.ConnectionCounter) (*rules.RateTable, error) {
-	t := &rules.RateTable{Counters: counters, OpenConnections: open}
+	namesApplication := func(r value.Rule) bool { return r.Application != "" && !r.DryRun }
+	t := &rules.RateTable{
+		Counters: counters, OpenConnections: open, Applications: f.ApplicationSet(),
+		NamedByRcpt: slices.ContainsFunc(f.Policy.RCPT, namesApplication), NamedByContent: slices.ContainsFunc(f.Policy.Content, namesApplication),
+	}
+	analyzer := f.Env().NewAnalyzer()
 	for i := range f.Rates {
 		r, err := compileRate(f.Env(), &f.Rates[i])
 		if err != nil {
 			return nil, fmt.Errorf("rate limit %s: %w", f.Rates[i].Name, err)
 		}
+		r.ByApplication = dependsOnApplication(analyzer, &f.Rates[i])
 		t.Rates = append(t.Rates, r)
 	}
 	return t, nil
+}
+
+// dependsOnApplication reports whether a rate limit counts differently once a rule has named the application.
+func dependsOnApplication(z *policy.Analyzer, r *value.Rate) bool {
+	expressions := []*policy.Analysis{z.Analyze(r.If), z.Analyze(r.Per)}
+	for _, l := range r.Limits() {
+		expressions = append(expressions, z.AnalyzeTemplate(l.Text)...)
+	}
+	return slices.ContainsFunc(expressions, func(a *policy.Analysis) bool { return a.Uses("message.application") })
 }
 
 // compileRate compiles one rate limit.

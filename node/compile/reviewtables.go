@@ -31,7 +31,7 @@ func (v *tableReview) tableFindings(all bool) (found []strict.Finding) {
 			found = append(found, v.lineFindings(v.List(name), l, -1, all)...)
 		}
 	}
-	found = slices.Concat(found, v.unusableLimits(), v.unusableNextHops())
+	found = slices.Concat(found, v.unusableLimits(), v.unusableNextHops(), v.unusableApplicationNames())
 	if all {
 		found = append(found, v.unusableActions()...)
 	}

@@ -2,11 +2,13 @@ package counters
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"quorumta/config"
 	"quorumta/node/compile"
 	"quorumta/policy"
+	"quorumta/policy/applications"
 	"quorumta/smtp"
 	"quorumta/smtp/rules"
 )
@@ -20,7 +22,7 @@ func AddLimits(p *smtp.Policy, f *config.File, shared Shared) (err error) {
 			stage[i].Greylist = &rules.Greylist{Delay: wait, Store: shared}
 		}
 	}
-	if len(f.Rates) == 0 {
+	if len(f.Rates) == 0 && !slices.ContainsFunc(f.ApplicationSet().Entries(), (*applications.Entry).HasRateLimit) {
 		return nil
 	}
 	p.Rates, err = compile.Rates(f, shared, shared.connections)
@@ -85,7 +87,8 @@ func (r recipientLimitStage) Decide(ctx context.Context, m *smtp.StageInput) (sm
 	if err != nil || (d.Verdict != policy.Accept && d.Verdict != policy.Hold) {
 		return d, err
 	}
-	overLimit, _, logEntries, err := r.rates.Count(ctx, rules.Recipients, 1, m.Input)
+	overLimit, receipt, logEntries, err := r.rates.Count(ctx, rules.Recipients, 1, m.Input)
+	d.RateReceipt = receipt
 	d.LogEntries = append(d.LogEntries, logEntries...)
 	if overLimit.Verdict != "" {
 		d.Decision = overLimit

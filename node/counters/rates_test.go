@@ -72,7 +72,18 @@ func newTestServer(t *testing.T, f *config.File) testServer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := smtp.Policy{Env: f.Env(), Rcpt: smtp.Rules(stage)}
+	p := smtp.Policy{Env: f.Env(), Applications: f.ApplicationSet(), Rcpt: smtp.Rules(stage)}
+	content, err := compile.Stage(f, f.Policy.Content, policy.ContentStageGroups()...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(content) > 0 {
+		p.Content = smtp.ContentRules(content)
+	}
+	p.Rewrites, err = compile.Rewrites(f)
+	if err != nil {
+		t.Fatal(err)
+	}
 	if err := AddLimits(&p, f, by); err != nil {
 		t.Fatal(err)
 	}

@@ -96,6 +96,11 @@ func (e *Effects) evalApplication(input *policy.Input) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	return ParseApplicationName(text)
+}
+
+// ParseApplicationName returns the name that a rule assigns if its template yields text, or "" if it assigns none.
+func ParseApplicationName(text string) (string, error) {
 	name := strings.ToLower(strings.TrimSpace(text))
 	if name != "" && !mail.ValidApplicationName(name) {
 		return "", fmt.Errorf("%.80q is not a valid name; it must consist of up to 63 letters, digits, dots and hyphens", text)

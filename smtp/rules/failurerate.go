@@ -15,10 +15,10 @@ func (t *RateTable) CountOutcome(ctx context.Context, failed bool, f *policy.Inp
 		r := &t.Rates[i]
 		x, ok, err := r.limitFor(Failures, f)
 		if err == nil && ok {
-			_, err = t.add(ctx, rateIncrement{counterSetName(r.Name, TriedRecipients), x.key, 1, x.Window}, -1)
+			_, err = t.add(ctx, rateIncrement{set: counterSetName(r.Name, TriedRecipients), key: x.key, n: 1, window: x.Window}, -1)
 		}
 		if err == nil && ok && failed {
-			_, err = t.add(ctx, rateIncrement{x.set, x.key, 1, x.Window}, -1)
+			_, err = t.add(ctx, rateIncrement{set: x.set, key: x.key, n: 1, window: x.Window}, -1)
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("rate limit %s: %w", r.Name, err))
@@ -34,10 +34,10 @@ func (t *RateTable) failureRateExceeded(ctx context.Context, r *Rate, x counterL
 		return false, nil
 	}
 	// Adding 0 reads a counter. x.Max is a percentage, which applies from x.MinCount attempts.
-	failed, err := t.add(ctx, rateIncrement{x.set, x.key, 0, x.Window}, -1)
+	failed, err := t.add(ctx, rateIncrement{set: x.set, key: x.key, n: 0, window: x.Window}, -1)
 	if err != nil || failed.Used == 0 || failed.Used*100 <= x.Max*x.MinCount {
 		return false, err
 	}
-	tried, err := t.add(ctx, rateIncrement{counterSetName(r.Name, TriedRecipients), x.key, 0, x.Window}, -1)
+	tried, err := t.add(ctx, rateIncrement{set: counterSetName(r.Name, TriedRecipients), key: x.key, n: 0, window: x.Window}, -1)
 	return err == nil && tried.Used >= x.MinCount && failed.Used*100 > x.Max*tried.Used, err
 }

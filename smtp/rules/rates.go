@@ -9,6 +9,7 @@ import (
 
 	"quorumta/mail"
 	"quorumta/policy"
+	"quorumta/policy/applications"
 )
 
 // Quantity is a quantity that a rate can limit.
@@ -42,6 +43,8 @@ type Rate struct {
 	ReplyText *policy.Template
 	// DryRun only logs the verdict. SkipOnError ignores the rate if it fails.
 	DryRun, SkipOnError bool
+	// ByApplication is set if the condition, the key or a bound depends on the application.
+	ByApplication bool
 }
 
 // RateLimit limits one quantity. The bound may depend on the mail.
@@ -79,6 +82,10 @@ type RateCounters interface {
 type RateTable struct {
 	Rates    []Rate
 	Counters RateCounters
+	// Applications holds the entries whose limits CountEntry applies. It may be nil.
+	Applications *applications.Set
+	// NamedByRcpt and NamedByContent are set if a rule of that stage can name the application.
+	NamedByRcpt, NamedByContent bool
 	// OpenConnections is shared across reloads, since connections outlive the table.
 	OpenConnections *ConnectionCounter
 }
@@ -93,15 +100,27 @@ type rateIncrement struct {
 	set, key string
 	n        int64
 	window   time.Duration
+	// byApplication is that of the Rate.
+	byApplication bool
 }
 
 // Count adds n units of quantity to every matching rate. If a limit is exceeded, it rolls back and returns that rate's
-// decision. An error is a temporary failure.
+// decision. An error is a temporary failure. The messages and bytes of the rates that depend on the application are left to
+// CountByApplication.
 func (t *RateTable) Count(ctx context.Context, quantity Quantity, n int64, f *policy.Input) (policy.Decision, RateReceipt, []LogEntry, error) {
+	perMessage := quantity == Messages || quantity == Bytes
+	return t.countSelected(ctx, quantity, n, f, func(r *Rate) bool { return !perMessage || !r.ByApplication })
+}
+
+// countSelected is Count for the rates that selects chooses.
+func (t *RateTable) countSelected(ctx context.Context, quantity Quantity, n int64, f *policy.Input, selects func(*Rate) bool) (policy.Decision, RateReceipt, []LogEntry, error) {
 	var receipt RateReceipt
 	var logEntries []LogEntry
 	for i := range t.rates() {
 		r := &t.Rates[i]
+		if !selects(r) {
+			continue
+		}
 		d, x, err := t.countRate(ctx, r, quantity, n, f)
 		switch {
 		case err != nil && r.SkipOnError && !policy.IsNotRecorded(err):
@@ -204,7 +223,7 @@ func (t *RateTable) countRate(ctx context.Context, r *Rate, quantity Quantity, n
 		d, err := r.exceededDecision(quantity, f)
 		return d, nil, err
 	}
-	increment := rateIncrement{x.set, x.key, n, x.Window}
+	increment := rateIncrement{set: x.set, key: x.key, n: n, window: x.Window, byApplication: r.ByApplication}
 	count, err := t.add(ctx, increment, x.Max)
 	if err != nil || !count.Exceeded {
 		return policy.Decision{}, RateReceipt{increment}, err
@@ -254,7 +273,7 @@ func (t *RateTable) Record(ctx context.Context, quantity Quantity, n int64, f *p
 		r := &t.Rates[i]
 		x, ok, err := r.limitFor(quantity, f)
 		if err == nil && ok {
-			_, err = t.add(ctx, rateIncrement{x.set, x.key, n, x.Window}, -1)
+			_, err = t.add(ctx, rateIncrement{set: x.set, key: x.key, n: n, window: x.Window}, -1)
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("rate limit %s: %w", r.Name, err))
@@ -267,7 +286,7 @@ func (t *RateTable) Record(ctx context.Context, quantity Quantity, n int64, f *p
 func (t *RateTable) Correct(ctx context.Context, r RateReceipt, n int64) {
 	for _, x := range r {
 		if x.n != n {
-			_, _ = t.add(ctx, rateIncrement{x.set, x.key, n - x.n, x.window}, -1)
+			_, _ = t.add(ctx, rateIncrement{set: x.set, key: x.key, n: n - x.n, window: x.window}, -1)
 		}
 	}
 }
@@ -283,7 +302,7 @@ func (t *RateTable) CurrentCount(ctx context.Context, rate string, f *policy.Inp
 		if err != nil || !ok {
 			return 0, err
 		}
-		count, err := t.add(ctx, rateIncrement{x.set, x.key, 0, x.Window}, -1)
+		count, err := t.add(ctx, rateIncrement{set: x.set, key: x.key, window: x.Window}, -1)
 		return count.Used, err
 	}
 	return 0, nil
