@@ -38,9 +38,13 @@ func applicationTerms(q api.Selection) []syntax.Term {
 
 // confiningApplications returns the applications to which its selection or the caller's scope confines a bulk action. It
 // returns nil if nothing does, and for other requests. A user needs all of them to see the audit record, so they
-// include the applications that the selection only excludes.
+// include the applications that the selection only excludes. Suspending an application counts as a bulk action.
 func (s *Server) confiningApplications(ctx context.Context, request any) []string {
 	selection, bulk := bulkSelection(request)
+	if q, ok := request.(*api.SuspendRequest); ok && q.Subject == "application" {
+		selection = api.Selection{App: q.Name}
+		bulk = true
+	}
 	if !bulk {
 		return nil
 	}

@@ -41,6 +41,8 @@ type uiHooks struct {
 	alerts func(*api.Status)
 	sites  func(ctx context.Context, name string) map[string]*api.Sites
 	users  func(ctx context.Context, name string) WebUser
+	// applications is also used by the commands.
+	applications Applications
 	// handler serves the clients returned by ClientFor. It is built once, because the web UI calls ClientFor for every page.
 	once    sync.Once
 	handler http.Handler

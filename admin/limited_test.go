@@ -31,6 +31,7 @@ var (
 		`{"query":"rival.example"}`, `{"query":"-to:shop.example"}`, `{"query":"application:rival"}`, `{"query":"is:held"}`, `{"query":"is:ended"}`, `{"words":"hold"}`,
 		`{"app":"rival"}`, `{"domain":"rival.example"}`, `{"last":"hour"}`, `{"last":"15m"}`, `{"of":"application","name":"rival"}`, `{"of":"domain","name":"rival.example"}`,
 		`{"since":"2020-01-01T00:00:00Z"}`, `{"recipient":"rival.example"}`, `{"refused":true}`, `{"applications":["rival"]}`,
+		`{"name":"shop"}`, `{"name":"rival"}`, `{"addresses":["*@rival.example"]}`,
 	}
 	idRequests = []string{
 		`{"id":"@ID"}`, `{"id":"@ID","routes":true}`, `{"id":"@ID","at":"2020-01-01T00:00:00Z"}`, `{"query":"@ID"}`, `{"words":"@ID"}`,
@@ -41,6 +42,7 @@ var (
 	bulkRequests = []string{
 		`{"all":true,"act":"remove","dry_run":true}`, `{"all":true,"act":"release"}`, `{"all":true,"act":"retry"}`, `{"app":"rival","act":"hold"}`, `{"all":true,"act":"hold"}`,
 		`{"all":true,"hosts":["mx.shop.example"]}`, `{"all":true}`, `{"domain":"rival.example","act":"remove"}`, `{"all":true,"act":"remove"}`,
+		`{"subject":"application","name":"shop"}`,
 	}
 )
 
@@ -64,8 +66,8 @@ func respond(t *testing.T, h http.Handler, p api.Permissions, method, request st
 	return fmt.Sprint(w.Code, " ", volatile.ReplaceAllString(w.Body.String(), "…"))
 }
 
-// addMail gives an application a queued, a held, a partly delivered and a removed message, a dead letter and a
-// rejection. They all contain its name. It returns when the statistics include them.
+// addMail gives an application a queued, a held, a partly delivered and a removed message, a dead letter, a
+// suppression and a rejection. They all contain its name. It returns when the statistics include them.
 func (h *testNode) addMail(t *testing.T, application string) (ids []mail.MessageID) {
 	t.Helper()
 	domain := application + ".example"
@@ -91,6 +93,9 @@ func (h *testNode) addMail(t *testing.T, application string) (ids []mail.Message
 	}
 	ids = append(ids, h.addDeadLetter(t, application))
 	h.deliver(t, ids[2])
+	if err := h.queue.SetEntry(t.Context(), SuppressionKeyPrefix+application+"/*@"+domain, "{}", time.Time{}); err != nil {
+		t.Fatal(err)
+	}
 	for i, action := range map[int]api.Action{1: api.ActionHold, 3: api.ActionRemove} {
 		if _, err := h.client.ApplyAction(t.Context(), api.ActionRequest{Action: action, ID: ids[i], Reason: application}); err != nil {
 			t.Fatal(err)
@@ -118,6 +123,7 @@ func (h *testNode) addMail(t *testing.T, application string) (ids []mail.Message
 // the same for that application's IDs as for unused ones. No request changes that mail.
 func TestLimitedUsersAreIsolated(t *testing.T) {
 	h := openWithRecords(t)
+	h.enableApplications()
 	h.bounce = func(id mail.MessageID) error {
 		return h.queue.ApplyAction(t.Context(), queue.ActionRemove, id, "ann", "bounced")
 	}

@@ -10,7 +10,7 @@ import (
 // callers who are limited to some applications. If that is nil, they are denied.
 //
 // The response of a limited handler must not depend on other applications' mail. Rerouting has none because it
-// overrides the relay's own routing, and suspending because a team could then lift a suspension of its application.
+// overrides the relay's own routing.
 var procedures = []*procedure{
 	unaryProcedure(api.ProcClusterStatus, classifyStatus(control.RoleViewer).onWitnesses(), (*Server).keyedStatus, nil),
 	unaryProcedure(api.ProcClusterDigest, classifyStatus(control.RoleViewer), (*Server).keyedReplicaDigests, nil),
@@ -43,7 +43,8 @@ var procedures = []*procedure{
 	unaryProcedure(api.ProcQueueShow, classifyRead("queue show"), (*Server).showMessage,
 		requireOwnMessage((*Server).showOwn, func(q *api.ShowRequest) mail.MessageID { return q.ID })),
 	unaryProcedure(api.ProcDeadLetterList, classifyRead("queue dead-letters"), (*Server).listDeadLetters, (*Server).listDeadLetters),
-	unaryProcedure(api.ProcSuppressionList, classifyRead("suppression list"), (*Server).listSuppressions, nil),
+	unaryProcedure(api.ProcSuppressionList, classifyRead("suppression list"), (*Server).listSuppressions, (*Server).listSuppressions),
+	unaryProcedure(api.ProcApplicationList, classifyRead("app"), (*Server).listApplications, (*Server).listApplications),
 	unaryProcedure(api.ProcTopList, classifyRead("top"), (*Server).rankAll, (*Server).rankOwn),
 	unaryProcedure(api.ProcReportShow, classifyRead("report"), (*Server).monthlyReport, (*Server).monthlyReport),
 	unaryProcedure(api.ProcClientList, classifyRead("clients"), (*Server).listClients, (*Server).listClients),
@@ -78,7 +79,7 @@ var procedures = []*procedure{
 	unaryProcedure(api.ProcQueueImport, classifyMailChange("queue import").forAdmins(), (*Server).importMessage, nil),
 	unaryProcedure(api.ProcQueueImportOutcomes, classifyMailChange("queue import").forAdmins(), (*Server).importOutcomes, nil),
 
-	unaryProcedure(api.ProcSiteSuspend, classifyChange(control.RoleOperator, "site suspend"), (*Server).suspendOrResume, nil),
+	unaryProcedure(api.ProcSiteSuspend, classifyChange(control.RoleOperator, "site suspend"), (*Server).suspendOrResume, (*Server).pauseOrResumeOwn),
 	unaryProcedure(api.ProcDeliveryTest, classifyChange(control.RoleOperator, "test delivery"), (*Server).testDelivery, nil),
 	unaryProcedure(api.ProcAlertTest, classifyChange(control.RoleOperator, "test alert"), (*Server).testAlert, nil),
 	unaryProcedure(api.ProcSiteReroute, classifyChange(control.RoleOperator, "site reroute"), (*Server).rerouteDomain, nil),

@@ -23,6 +23,8 @@ type Sites struct {
 	// ThrottlePrefix and SuspensionPrefix are the key prefixes of the shared entries for adaptive throttling and for
 	// suspensions.
 	ThrottlePrefix, SuspensionPrefix string
+	// PausePrefix, followed by an application, is the key of the suspension that its team has made.
+	PausePrefix string
 	// ReroutePrefix is the key prefix of routing overrides. CheckHost validates one of their hosts.
 	ReroutePrefix string
 	CheckHost     func(host string) error
@@ -125,7 +127,9 @@ func (s *Server) NotableSites(keys []string, limit int) []api.Site {
 func (s *Server) suspensions(match func(subject, name string) bool) (list []api.SiteSuspension) {
 	for _, n := range s.queue.ListEntries(s.sites.SuspensionPrefix) {
 		if subject, name, ok := s.sites.Parse(n.Key); ok && match(subject, name) {
-			list = append(list, api.SiteSuspension{Subject: subject, Name: name, By: n.By, Reason: n.Reason, At: api.Time{Time: n.At}, Until: optionalTime(n.Until)})
+			list = append(list, api.SiteSuspension{
+				Subject: subject, Name: name, By: n.By, Reason: n.Reason, At: api.Time{Time: n.At}, Until: optionalTime(n.Until), Pause: n.Key == s.sites.PausePrefix+name,
+			})
 		}
 	}
 	return list

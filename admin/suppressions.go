@@ -41,8 +41,8 @@ func splitSuppressionKey(key string) (application, address string) {
 	return application, address
 }
 
-// findSuppressions returns the entries of the selected suppressions, sorted by key.
-func (s *Server) findSuppressions(f *api.SuppressionFilter) ([]state.Entry, error) {
+// findSuppressions returns the entries of the selected suppressions that the caller may see, sorted by key.
+func (s *Server) findSuppressions(ctx context.Context, f *api.SuppressionFilter) ([]state.Entry, error) {
 	addresses, err := parseResendRecipients(f.Addresses)
 	err = cmp.Or(err, checkFilter("domain", f.Domain, textutil.CheckLiteralDomain), checkFilter("application", f.App, textutil.CheckLiteralApplication))
 	if err != nil {
@@ -51,17 +51,21 @@ func (s *Server) findSuppressions(f *api.SuppressionFilter) ([]state.Entry, erro
 	if !s.queue.EntriesLoaded() {
 		return nil, errSuppressionsUnknown
 	}
+	visible := slices.DeleteFunc(slices.Clone(s.queue.ListEntries(SuppressionKeyPrefix)), func(entry state.Entry) bool {
+		application, _ := splitSuppressionKey(entry.Key)
+		return !s.callerScope(ctx).Has(application)
+	})
 	named := map[string]bool{}
 	for _, a := range addresses {
 		named[a.Key()] = true
 		isSuppressed := func(entry state.Entry) bool { return strings.HasSuffix(entry.Key, "/"+a.Key()) }
 		// An address that looks like a pattern is accepted only if it is suppressed literally.
-		if textutil.CheckLiteralName(a.String()) != nil && !slices.ContainsFunc(s.queue.ListEntries(SuppressionKeyPrefix), isSuppressed) {
+		if textutil.CheckLiteralName(a.String()) != nil && !slices.ContainsFunc(visible, isSuppressed) {
 			return nil, invalidArgumentf("%s is not suppressed, and patterns are not supported; give a whole address, or use --domain %s", a, a.Domain)
 		}
 	}
 	domain := mail.Fold(f.Domain)
-	return slices.DeleteFunc(slices.Clone(s.queue.ListEntries(SuppressionKeyPrefix)), func(entry state.Entry) bool {
+	return slices.DeleteFunc(visible, func(entry state.Entry) bool {
 		application, address := splitSuppressionKey(entry.Key)
 		return (f.App != "" && !strings.EqualFold(application, f.App)) ||
 			(len(named) > 0 && !named[TrimInvisible(address)]) ||
@@ -72,8 +76,8 @@ func (s *Server) findSuppressions(f *api.SuppressionFilter) ([]state.Entry, erro
 }
 
 // listSuppressions returns a page of the selected suppressions.
-func (s *Server) listSuppressions(_ context.Context, q *api.SuppressionListRequest) (*api.Suppressions, error) {
-	entries, err := s.findSuppressions(&q.SuppressionFilter)
+func (s *Server) listSuppressions(ctx context.Context, q *api.SuppressionListRequest) (*api.Suppressions, error) {
+	entries, err := s.findSuppressions(ctx, &q.SuppressionFilter)
 	if err != nil {
 		return nil, err
 	}
@@ -103,7 +107,7 @@ func (s *Server) removeSuppressions(ctx context.Context, q *api.SuppressionRemov
 	case q.Empty() && !q.All:
 		return nil, invalidArgumentf("no suppressions selected; give addresses or a filter, or set \"all\" to select every suppression")
 	}
-	entries, err := s.findSuppressions(&q.SuppressionFilter)
+	entries, err := s.findSuppressions(ctx, &q.SuppressionFilter)
 	if err != nil {
 		return nil, err
 	}

@@ -50,6 +50,9 @@ func (s *Server) suspendOrResume(ctx context.Context, q *api.SuspendRequest) (*a
 	if warning := s.checkSuspension(ctx, q.Subject, name); warning != "" {
 		done.Warn(warning)
 	}
+	if _, paused := s.queue.GetEntry(s.sites.PausePrefix + name); paused && q.Subject == "application" && q.Until != nil {
+		done.Warn("the team of " + name + " has also paused it, and that pause may outlast this suspension")
+	}
 	return done, nil
 }
 
@@ -156,17 +159,21 @@ func (s *Server) checkSuspension(ctx context.Context, subject, name string) stri
 	return s.checkName(ctx, subject, term, matches, ", so the suspension may have no effect")
 }
 
-// resumeDelivery ends a suspension. For a destination, it also clears its adaptive throttling and retries its hosts. It
-// warns about the suspensions that the operator may have meant.
+// resumeDelivery ends a suspension. For a destination, it also clears its adaptive throttling and retries its hosts, and
+// for an application it ends the team's pause. It warns about the suspensions that the operator may have meant.
 func (s *Server) resumeDelivery(ctx context.Context, key, subject, name, by, reason string) (*api.Result, error) {
 	result, err := s.removeEntry(ctx, key, by, reason)
 	if err != nil {
 		return nil, err
 	}
-	if subject == "site" {
-		if err := s.resetDestination(ctx, name, by, reason, result); err != nil {
-			return result, err
-		}
+	switch subject {
+	case "site":
+		err = s.resetDestination(ctx, name, by, reason, result)
+	case "application":
+		err = s.endPause(ctx, name, by, reason, result)
+	}
+	if err != nil {
+		return result, err
 	}
 	if result.Changed == 0 {
 		result.Warn(fmt.Sprintf("the %s %s is not suspended; quorumta site list shows the suspensions", subject, name))

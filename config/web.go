@@ -6,7 +6,7 @@ import "quorumta/config/value"
 func (c *checker) checkWebUI() {
 	v := &c.file.Web
 	c.checkHostPort("web.listen", v.Listen, false)
-	v.Check(sectionChecker{c, "web"}.AddError, c.file.hasCertificate(v.Certificate))
+	v.Check(sectionChecker{c, "web"}.AddError, c.file.hasCertificate(v.Certificate), c.file.Applications)
 	for path, name := range v.Files() {
 		c.checkFile("web."+path, *name)
 	}

@@ -178,7 +178,7 @@ func (p *apiListener) Applications() []api.Application {
 	all := []api.Application{}
 	counted := p.keys.Count()
 	for _, name := range slices.Sorted(maps.Keys(counted)) {
-		status := p.server.DescribeApplication(name)
+		status := sendapi.DescribeApplication(p.o.Queue, name)
 		status.Keys = counted[name]
 		all = append(all, status)
 	}

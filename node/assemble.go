@@ -102,12 +102,13 @@ func (n *node) wire() error {
 	if err := n.wireSMTP(); err != nil {
 		return err
 	}
+	n.wireApplications()
 	n.webUI, err = newWebServices(webOptions{
 		File: n.startConfig, Cluster: n.cluster, Admin: n.admin, TLS: n.listenerCerts.ServerConfig(n.startConfig.Web.Certificate), Logins: n.logins.Logins,
 		Flow: n.mailFlow, DeadLetters: n.listDeadLetters, OldMail: n.newOldMailScanner(), Shortage: n.shortage, Floating: n.floatingAddress,
 		Activity: n.activity, ExpectedApplications: n.expectedApplications, Meter: n.telemetry.Meter("node"),
 		ConnectionGuard: n.connectionGuard(), Lockouts: &n.lockouts, LoginGuard: func() auth.LockoutTracker { return n.loginGuard.Load() },
-		Gather: n.telemetry.Gather, Applications: n.apiListener.Applications, Log: n.log,
+		Gather: n.telemetry.Gather, Log: n.log,
 	})
 	return err
 }

@@ -166,7 +166,9 @@ func (n *node) applyConfig(f *config.File) error {
 	n.smtp.SetLimits(smtpLimits(f))
 	n.apiListener.SetLimits(f)
 	n.apiListener.SetKeyFile(f.API.Keys)
-	n.webUI.SetPasswordFile(f.Web.Passwords)
+	if err := n.webUI.SetUsers(f); err != nil {
+		n.log.Error("the users in web.passwords have no access until the file can be read", "error", err)
+	}
 	n.delivery.SetRules(deliveryRules)
 	n.setHopCheckRules(f, deliveryRules, inboundPolicy.Rewrites)
 	n.retention.Configure(retention.ConfiguredLimits(f))
@@ -175,11 +177,10 @@ func (n *node) applyConfig(f *config.File) error {
 	return nil
 }
 
-// switchesFile reports whether the change to key only names another file of API keys or web UI passwords, as every
-// push of a directory does. A reload applies that.
+// switchesFile reports whether the change to key only names another file of API keys, as every push of a directory
+// does. A reload applies that.
 func switchesFile(key string, before, after *config.File) bool {
-	return (key == "api.keys" && before.API.Keys != "" && after.API.Keys != "") ||
-		(key == "web.passwords" && before.Web.Passwords != "" && after.Web.Passwords != "")
+	return key == "api.keys" && before.API.Keys != "" && after.API.Keys != ""
 }
 
 // changedKeys returns the keys in which two configurations differ, such as "nets" or "keep.history".

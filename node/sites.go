@@ -24,7 +24,7 @@ func (n *node) wireSites() {
 			_, _, ok := suspension.ParseKey(key)
 			// An existing entry may use another spelling.
 			for _, entry := range n.queue.ListEntries(suspension.SuspensionPrefix) {
-				if s, parsedName, ok := suspension.ParseKey(entry.Key); ok && suspension.Key(s, parsedName) == key {
+				if s, parsedName, ok := suspension.ParseKey(entry.Key); ok && suspension.Key(s, parsedName) == key && !strings.HasPrefix(entry.Key, suspension.PausePrefix) {
 					return entry.Key, true
 				}
 			}
@@ -34,7 +34,7 @@ func (n *node) wireSites() {
 			subject, name, ok := suspension.ParseKey(key)
 			return string(subject), name, ok
 		},
-		SuspensionPrefix: suspension.SuspensionPrefix, ThrottlePrefix: suspension.ThrottlePrefix,
+		SuspensionPrefix: suspension.SuspensionPrefix, PausePrefix: suspension.PausePrefix, ThrottlePrefix: suspension.ThrottlePrefix,
 		ReroutePrefix: suspension.ReroutePrefix, CheckHost: route.CheckHost,
 		SuspendedHops: n.delivery.SuspendedHops, Lookup: n.lookupSiteName,
 		All:     func() []api.Site { return n.newDestinationLister().listAll() },

@@ -24,8 +24,11 @@ func (r *webServices) registerUserLookup(o webOptions) {
 		if web.Listen != "" && (len(web.Logins) > 0 || web.OpenID != nil) {
 			user = admin.PossibleWebUser
 		}
-		if r.passwords != nil {
-			switch has, err := r.passwords.Has(name); {
+		if r.authenticator == nil {
+			return user
+		}
+		if passwords := r.authenticator.Passwords(); passwords != nil {
+			switch has, err := passwords.Has(name); {
 			case err != nil:
 				user = admin.PossibleWebUser
 			case has:

@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net"
 	"net/http"
 	"net/netip"
@@ -62,24 +61,32 @@ type webOptions struct {
 	Activity             *alert.Activity
 	ExpectedApplications func() map[string]time.Duration
 	Meter                metric.Meter
-	// Applications returns the API applications, or nil if the node has no API port.
-	Applications func() []api.Application
-	Log          *slog.Logger
+	Log                  *slog.Logger
 }
 
 // webServices holds the alert watcher and, if configured, the web UI server.
 type webServices struct {
 	alerts *alert.Watcher
 	webUI  *webui.Server
-	// passwords is nil unless the web UI has a password file.
-	passwords *auth.PasswordFile
+	// authenticator is nil if webUI is.
+	authenticator *auth.Authenticator
 }
 
-// SetPasswordFile makes a web UI that has a password file read another one. It ignores "".
-func (r *webServices) SetPasswordFile(path string) {
-	if r.passwords != nil && path != "" {
-		r.passwords.SetPath(path)
+// SetUsers applies the roles, teams and password file of f to a running web UI. If the file cannot be read, it returns
+// the error, and the file's users have no access until it can.
+func (r *webServices) SetUsers(f *config.File) (err error) {
+	if r.authenticator == nil {
+		return nil
 	}
+	passwords := r.authenticator.Passwords()
+	switch path := f.Web.Passwords; {
+	case path == "":
+		passwords = nil
+	case passwords == nil || passwords.Path() != path:
+		passwords, err = auth.OpenPasswordFile(path)
+	}
+	r.authenticator.SetUsers(webRoles(f), passwords)
+	return err
 }
 
 // Run runs both until ctx ends.
@@ -101,24 +108,21 @@ func (r *webServices) Serve(ctx context.Context, listening func()) error {
 func newWebServices(o webOptions) (*webServices, error) {
 	callSites.Handle(o.Cluster, func(_ context.Context, name string) (*api.Sites, error) { return o.Admin.LocalSites(name), nil })
 	o.Admin.SetSiteCollector(siteCollector(o))
-	callApplications.Handle(o.Cluster, func(context.Context, struct{}) ([]api.Application, error) { return o.Applications(), nil })
 	r := &webServices{alerts: newAlertWatcher(o)}
 	r.registerUserLookup(o)
 	if o.File.Web.Listen == "" {
 		return r, nil
 	}
-	var err error
-	if path := o.File.Web.Passwords; path != "" {
-		r.passwords, err = auth.OpenPasswordFile(path)
-		if err != nil {
-			return nil, o.File.ErrorAt("web.passwords", err.Error())
-		}
+	if err := r.createWebServer(o); err != nil {
+		return nil, err
 	}
-	r.webUI, err = newWebServer(o, r.passwords)
-	return r, err
+	if err := r.SetUsers(o.File); err != nil {
+		return nil, o.File.ErrorAt("web.passwords", err.Error())
+	}
+	return r, nil
 }
 
-// RPCs for a node's web UI URL, session keys, failed logins, destinations, operation progress, forms and applications.
+// RPCs for a node's web UI URL, session keys, failed logins, destinations, operation progress and forms.
 const (
 	callWebURL       rpc.Method[struct{}, string]                  = "view.where"
 	callSessionKeys  rpc.Method[[]auth.Key, []auth.Key]            = "view.keys"
@@ -126,11 +130,10 @@ const (
 	callSites        rpc.Method[string, *api.Sites]                = "view.sites"
 	callBulkProgress rpc.Method[string, *webui.BulkProgress]       = "view.work"
 	callForm         rpc.Method[webui.FormUpdate, webui.FormState] = "view.form"
-	callApplications rpc.Method[struct{}, []api.Application]       = "view.applications"
 )
 
-// newWebServer creates the web UI server and registers the RPCs that only it needs.
-func newWebServer(o webOptions, passwords *auth.PasswordFile) (*webui.Server, error) {
+// createWebServer creates the web UI server, which has no users yet, and registers the RPCs that only it needs.
+func (r *webServices) createWebServer(o webOptions) error {
 	f := &o.File.Web
 	urls := &peerURLs{cluster: o.Cluster}
 	keys := auth.NewKeys(func(ctx context.Context, local []auth.Key) []auth.Key {
@@ -143,13 +146,13 @@ func newWebServer(o webOptions, passwords *auth.PasswordFile) (*webui.Server, er
 		return keys.Merge(keysOfSigners(sessionSigners(o.Cluster.Nodes(), o.Cluster.Map()), remote)), nil
 	})
 	callWebURL.Handle(o.Cluster, func(context.Context, struct{}) (string, error) { return webURL(o.File), nil })
-	authenticator, err := newAuthenticator(o, keys, passwords)
+	authenticator, err := newAuthenticator(o, keys)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	tlsConfig, err := webTLSConfig(o)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	o.Admin.SetLinkMaker(func(name, role string) string { return webURL(o.File) + authenticator.LoginLink(name, role) })
 	callLoginFailure.Handle(o.Cluster, func(_ context.Context, client string) (struct{}, error) {
@@ -159,7 +162,6 @@ func newWebServer(o webOptions, passwords *auth.PasswordFile) (*webui.Server, er
 	server, err := webui.New(webui.Options{
 		Node: o.File.Node, Listen: f.Listen, TLS: tlsConfig, Auth: authenticator, Keys: keys, Guard: o.ConnectionGuard, Log: o.Log, PeerURLs: urls.current, Preview: o.Admin.PreviewConfiguration,
 		Sites: siteCollector(o), SourcePositions: config.SourcePositionMapper, Records: o.Admin,
-		Apps: func(ctx context.Context) []api.Application { return clusterApplications(ctx, o) },
 		UpdateForm: func(ctx context.Context, node string, u webui.FormUpdate) (webui.FormState, error) {
 			return callForm.Call(ctx, o.Cluster.Call, node, u)
 		},
@@ -168,30 +170,14 @@ func newWebServer(o webOptions, passwords *auth.PasswordFile) (*webui.Server, er
 		},
 		ClientFor: o.Admin.ClientFor,
 	})
-	if err == nil {
-		callBulkProgress.Handle(o.Cluster, func(_ context.Context, id string) (*webui.BulkProgress, error) { return server.BulkProgress(id), nil })
-		callForm.Handle(o.Cluster, func(_ context.Context, u webui.FormUpdate) (webui.FormState, error) { return server.UpdateForm(u), nil })
+	if err != nil {
+		return err
 	}
-	return server, err
-}
-
-// clusterApplications merges the applications of all nodes, since not every node has the API port and key
-// file. It returns nil if none has.
-func clusterApplications(ctx context.Context, o webOptions) (all []api.Application) {
-	remote := callOthers(ctx, o.Cluster, callApplications, struct{}{})
-	remote[o.Cluster.Name()] = o.Applications()
-	for _, node := range slices.Sorted(maps.Keys(remote)) {
-		if remote[node] != nil && all == nil {
-			all = []api.Application{}
-		}
-		for _, a := range remote[node] {
-			if !slices.ContainsFunc(all, func(b api.Application) bool { return a.Name == b.Name }) {
-				all = append(all, a)
-			}
-		}
-	}
-	slices.SortFunc(all, func(a, b api.Application) int { return strings.Compare(a.Name, b.Name) })
-	return all
+	callBulkProgress.Handle(o.Cluster, func(_ context.Context, id string) (*webui.BulkProgress, error) { return server.BulkProgress(id), nil })
+	callForm.Handle(o.Cluster, func(_ context.Context, u webui.FormUpdate) (webui.FormState, error) { return server.UpdateForm(u), nil })
+	r.webUI = server
+	r.authenticator = authenticator
+	return nil
 }
 
 // siteCollector returns a function that queries every node for the destinations that match a name. The value
@@ -255,20 +241,19 @@ func webTLSConfig(o webOptions) (*tls.Config, error) {
 }
 
 // sessionOptions returns the settings of an authenticator that has no external backend.
-func sessionOptions(o webOptions, keys *auth.Keys, passwords *auth.PasswordFile) auth.Options {
+func sessionOptions(o webOptions, keys *auth.Keys) auth.Options {
 	return auth.Options{
-		Roles: webRoles(&o.File.Web), Keys: keys, Passwords: passwords, Secure: strings.HasPrefix(webURL(o.File), "https:"), Log: o.Log, FailedLogins: o.Lockouts, Lockouts: o.LoginGuard,
+		Keys: keys, Secure: strings.HasPrefix(webURL(o.File), "https:"), Log: o.Log, FailedLogins: o.Lockouts, Lockouts: o.LoginGuard,
 		PermissionsOf: func(cert *x509.Certificate) api.Permissions { return admin.PermissionsOf(o.Cluster.AccessOf(cert)) },
 		Revoked:       o.Admin.WebRevocation, Record: o.Admin.RecordLogin,
 		HasAccess: func(name string, since time.Time) bool { return hasAccessSince(o.Cluster.Map(), name, since) },
 	}
 }
 
-// newAuthenticator returns the web UI's authentication, with the configured passwords, backends and OpenID
-// provider.
-func newAuthenticator(o webOptions, keys *auth.Keys, passwords *auth.PasswordFile) (*auth.Authenticator, error) {
+// newAuthenticator returns the web UI's authentication, with the configured backends and OpenID provider.
+func newAuthenticator(o webOptions, keys *auth.Keys) (*auth.Authenticator, error) {
 	f := &o.File.Web
-	authenticator := sessionOptions(o, keys, passwords)
+	authenticator := sessionOptions(o, keys)
 	authenticator.ShareFailure = func(ctx context.Context, client string) {
 		callLoginFailure.CallAll(ctx, o.Cluster.Call, o.Cluster.LivePeers(), time.Second, client)
 	}
@@ -291,10 +276,10 @@ func newAuthenticator(o webOptions, keys *auth.Keys, passwords *auth.PasswordFil
 	return auth.New(authenticator), nil
 }
 
-// webRoles returns the configured roles and teams.
-func webRoles(f *value.Web) auth.Roles {
-	roles := auth.Roles{Viewer: f.Roles.Viewer, Operator: f.Roles.Operator, Admin: f.Roles.Admin}
-	for _, t := range f.Teams {
+// webRoles returns the configured roles and teams, including those of applications.
+func webRoles(f *config.File) auth.Roles {
+	roles := auth.Roles{Viewer: f.Web.Roles.Viewer, Operator: f.Web.Roles.Operator, Admin: f.Web.Roles.Admin}
+	for _, t := range f.Web.AllTeams(f.Applications) {
 		roles.Teams = append(roles.Teams, auth.Team{Applications: t.ApplicationNames(), Viewer: t.Viewer, Operator: t.Operator, Allow: t.Allow})
 	}
 	return roles

@@ -22,7 +22,7 @@ func TestSessionCookieIsSecureWithHTTPS(t *testing.T) {
 		{value.Web{Listen: "127.0.0.1:8025", TLS: "off", URL: "https://mail.example"}, true},
 	} {
 		keys := auth.NewKeys(func(context.Context, []auth.Key) []auth.Key { return nil })
-		o := sessionOptions(webOptions{File: &config.File{Hostname: "n1.example", Web: x.Web}, Log: slog.New(slog.DiscardHandler)}, keys, nil)
+		o := sessionOptions(webOptions{File: &config.File{Hostname: "n1.example", Web: x.Web}, Log: slog.New(slog.DiscardHandler)}, keys)
 		o.Revoked, o.Record, o.HasAccess = nil, nil, nil // they need a cluster
 		authenticator := auth.New(o)
 		w := httptest.NewRecorder()

@@ -6,15 +6,21 @@ import (
 	"strings"
 
 	"quorumta/admin/api"
+	"quorumta/queue"
 )
 
 // maxShownSuppressions limits the suppressions that DescribeApplication lists.
 const maxShownSuppressions = 100
 
-// DescribeApplication returns an application's webhooks and newest suppressions, for display to operators.
-func (s *Server) DescribeApplication(application string) api.Application {
-	out := api.Application{Name: application, Webhooks: []api.ApplicationWebhook{}, Suppressions: []api.Suppression{}}
-	for _, w := range s.webhooksOf(application) {
+// DescribeApplication returns an application's webhooks and newest suppressions, for display to operators. Webhooks is
+// nil if this node cannot decrypt them. It works on nodes without the API port.
+func DescribeApplication(q *queue.Queue, application string) api.Application {
+	out := api.Application{Name: application, Suppressions: []api.Suppression{}}
+	webhooks, complete := webhooksOf(q, application)
+	if complete {
+		out.Webhooks = []api.ApplicationWebhook{}
+	}
+	for _, w := range webhooks {
 		webhook := api.ApplicationWebhook{Name: w.Name, Events: w.Events, LastResponse: w.LastResponse, At: w.At, Accepted: strings.HasPrefix(w.LastResponse, "2")}
 		webhook.Waiting = w.Waiting
 		webhook.Failure = w.Failure
@@ -23,7 +29,7 @@ func (s *Server) DescribeApplication(application string) api.Application {
 		}
 		out.Webhooks = append(out.Webhooks, webhook)
 	}
-	for _, n := range s.o.Queue.ListEntries(suppressionPrefix(application)) {
+	for _, n := range q.ListEntries(suppressionPrefix(application)) {
 		x := toSuppression(n)
 		out.Suppressions = append(out.Suppressions, api.Suppression{Address: x.Address, Reason: x.Reason, Since: x.Since, Until: x.Until})
 	}

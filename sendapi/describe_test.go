@@ -39,7 +39,7 @@ func TestWebhookShowsWaitingEvents(t *testing.T) {
 			if w := list.Webhooks[0]; (backlog{w.Waiting, w.Failure}) != want || w.LastResponse != "200 OK" {
 				t.Errorf("WebhookList returns %+v, want %+v and the last response", w, want)
 			}
-			if w := s.DescribeApplication("shop").Webhooks[0]; (backlog{w.Waiting, w.Failure}) != want {
+			if w := DescribeApplication(q, "shop").Webhooks[0]; (backlog{w.Waiting, w.Failure}) != want {
 				t.Errorf("DescribeApplication returns %+v, want %+v", w, want)
 			}
 		}

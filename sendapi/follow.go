@@ -71,7 +71,7 @@ type follower struct {
 
 // run resumes from the saved checkpoint, and reads and handles events until ctx is canceled.
 func (f *follower) run(ctx context.Context) {
-	f.checkpoint = f.server.loadCheckpoint(f.application, f.name)
+	f.checkpoint = loadCheckpoint(f.server.o.Queue, f.application, f.name)
 	// Discard a checkpoint that was saved for another start time.
 	if !f.Since.Equal(f.since) {
 		f.checkpoint = checkpoint{Since: f.since}

@@ -109,7 +109,7 @@ func TestNewWebhookSkipsEarlierEvents(t *testing.T) {
 		t.Fatal(err)
 	}
 	reads := func() int {
-		at, err := parseCursor(s.loadCheckpoint("shop", "orders").Cursor)
+		at, err := parseCursor(loadCheckpoint(s.o.Queue, "shop", "orders").Cursor)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -109,7 +109,7 @@ func (s *Server) setWebhook(ctx context.Context, q *WebhookSet) (*Webhook, error
 	}
 	application := callerOf(ctx).application
 	now := s.now().UTC().Truncate(time.Millisecond)
-	h, known, err := s.loadHook(application, q.Name)
+	h, known, err := loadHook(s.o.Queue, application, q.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -173,12 +173,12 @@ func (s *Server) storeHook(ctx context.Context, application, name string, h webh
 
 // loadHook returns the stored configuration of a webhook, and whether it exists. It fails if the webhook exists and
 // cannot be decrypted.
-func (s *Server) loadHook(application, name string) (h webhookConfig, ok bool, err error) {
-	n, ok := s.o.Queue.GetEntry(webhookPrefix + application + "/" + name)
+func loadHook(q *queue.Queue, application, name string) (h webhookConfig, ok bool, err error) {
+	n, ok := q.GetEntry(webhookPrefix + application + "/" + name)
 	if !ok {
 		return h, false, nil
 	}
-	text, err := s.o.Queue.DecryptEntry(n)
+	text, err := q.DecryptEntry(n)
 	if err != nil {
 		return h, false, errNoKey()
 	}
@@ -192,25 +192,26 @@ func errNoKey() error {
 
 // listWebhooks handles WebhookList: it returns the caller's webhooks.
 func (s *Server) listWebhooks(ctx context.Context, _ *WebhookList) (*Webhooks, error) {
-	application := callerOf(ctx).application
-	for _, n := range s.o.Queue.ListEntries(webhookPrefix + application + "/") {
-		if _, err := s.o.Queue.DecryptEntry(n); err != nil { // the list would be incomplete
-			return nil, errNoKey()
-		}
+	all, complete := webhooksOf(s.o.Queue, callerOf(ctx).application)
+	if !complete {
+		return nil, errNoKey()
 	}
-	return &Webhooks{Webhooks: s.webhooksOf(application)}, nil
+	return &Webhooks{Webhooks: all}, nil
 }
 
-// webhooksOf returns an application's webhooks, without their secrets.
-func (s *Server) webhooksOf(application string) []Webhook {
-	all := []Webhook{}
-	for _, n := range s.o.Queue.ListEntries(webhookPrefix + application + "/") {
+// webhooksOf returns an application's webhooks, without their secrets. complete is false if one cannot be decrypted.
+func webhooksOf(q *queue.Queue, application string) (all []Webhook, complete bool) {
+	all = []Webhook{}
+	for _, n := range q.ListEntries(webhookPrefix + application + "/") {
 		name := strings.TrimPrefix(n.Key, webhookPrefix+application+"/")
-		h, ok, _ := s.loadHook(application, name)
+		h, ok, err := loadHook(q, application, name)
+		if err != nil {
+			return nil, false
+		}
 		if !ok {
 			continue
 		}
-		p := s.loadCheckpoint(application, name)
+		p := loadCheckpoint(q, application, name)
 		webhook := Webhook{Name: name, URL: h.URL, Events: h.Events, Waiting: p.Waiting, Failure: p.Failure}
 		if !p.At.IsZero() {
 			webhook.LastResponse = p.LastResponse
@@ -218,12 +219,12 @@ func (s *Server) webhooksOf(application string) []Webhook {
 		}
 		all = append(all, webhook)
 	}
-	return all
+	return all, true
 }
 
 // loadCheckpoint returns a follower's checkpoint, or the zero value if there is none.
-func (s *Server) loadCheckpoint(application, name string) (p checkpoint) {
-	if n, ok := s.o.Queue.GetEntry(checkpointPrefix + application + "/" + name); ok {
+func loadCheckpoint(q *queue.Queue, application, name string) (p checkpoint) {
+	if n, ok := q.GetEntry(checkpointPrefix + application + "/" + name); ok {
 		_ = json.Unmarshal([]byte(n.Value), &p) // written by this package
 	}
 	return p
@@ -249,7 +250,7 @@ func errNoWebhook(name string) error {
 // replayWebhook handles WebhookReplay: it restarts a webhook's delivery from a past time.
 func (s *Server) replayWebhook(ctx context.Context, q *WebhookReplay) (*Done, error) {
 	application := callerOf(ctx).application
-	h, ok, err := s.loadHook(application, q.Name)
+	h, ok, err := loadHook(s.o.Queue, application, q.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -271,7 +272,7 @@ func (s *Server) replayWebhook(ctx context.Context, q *WebhookReplay) (*Done, er
 // webhookFollower returns the follower for a stored webhook, or false if the webhook cannot be loaded.
 func (s *Server) webhookFollower(n state.Entry) (*follower, bool) {
 	application, name, _ := strings.Cut(strings.TrimPrefix(n.Key, webhookPrefix), "/")
-	h, ok, _ := s.loadHook(application, name) // a node without the key hands over its shards, and so the posting
+	h, ok, _ := loadHook(s.o.Queue, application, name) // a node without the key hands over its shards, and so the posting
 	p := &webhookSender{server: s, webhookConfig: h}
 	return &follower{server: s, application: application, name: name, since: h.Since, handle: p.postRecord, readEvents: s.o.Queue.ApplicationEvents, show: s.o.Queue.Show}, ok
 }

@@ -48,7 +48,7 @@ func TestWebhookSecretIsEncrypted(t *testing.T) {
 			keys.Store(&encryption.FixedKeys{Loaded: ring, ActiveID: ring.Newest().ID()})
 			time.Sleep(10 * time.Second)
 			n, _ := q.GetEntry(webhookPrefix + "shop/orders")
-			h, _, err := s.loadHook("shop", "orders")
+			h, _, err := loadHook(s.o.Queue, "shop", "orders")
 			if id, _ := encryption.SealingKeyID([]byte(n.Value)); id != ring.Newest().ID() || strings.Contains(n.Value, first.Secret) || h.Secret != first.Secret {
 				t.Fatalf("the webhook is stored as %q and read as %+v, %v; want the same secret under the newest key", n.Value, h, err)
 			}

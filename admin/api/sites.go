@@ -40,13 +40,23 @@ type WarmUp struct {
 
 // SiteSuspension is an operator's suspension of mail.
 type SiteSuspension struct {
-	// Subject is site, sender, domain or login, and Name selects one.
+	// Subject is site, application, sender, domain or login, and Name selects one.
 	Subject string `json:"subject"`
 	Name    string `json:"name"`
 	By      string `json:"by"`
 	Reason  string `json:"why,omitempty"`
 	At      Time   `json:"at"`
 	Until   *Time  `json:"until,omitempty"`
+	// Pause is set if an application's team has made the suspension, and may therefore end it.
+	Pause bool `json:"pause,omitempty"`
+}
+
+// State returns "paused" for a team's pause, and otherwise "suspended".
+func (s *SiteSuspension) State() string {
+	if s.Pause {
+		return "paused"
+	}
+	return "suspended"
 }
 
 // Reroute is a routing override that sends a domain's mail to Hosts regardless of the routers. A request
@@ -106,7 +116,8 @@ type SitesRequest struct {
 	Name string `json:"name,omitempty"`
 }
 
-// SuspendRequest suspends or resumes mail.
+// SuspendRequest suspends or resumes mail. A caller who is limited to applications can only pause one of them, or end
+// such a pause.
 type SuspendRequest struct {
 	Subject string `json:"subject"`
 	Name    string `json:"name"`

@@ -144,7 +144,8 @@ func TestPanicsAreContained(t *testing.T) {
 	v := visiting(t, auth.RoleOperator, func(http.ResponseWriter, *http.Request) { panic("no such shard") }, nil)
 	defer v.cache.shutdown()
 	defer v.bulkJobs.shutdown()
-	for path, want := range map[string]string{"/apps": "Internal error", "/cluster": "internal error", "/": "is not responding"} {
+	v.o.Sites = nil // the page of a destination calls it directly
+	for path, want := range map[string]string{"/site/x.example": "Internal error", "/cluster": "internal error", "/": "is not responding"} {
 		if w := v.open(path); !strings.Contains(w.Body.String(), want) {
 			t.Errorf("GET %s = %d %s, want it to contain %q", path, w.Code, w.Body, want)
 		}

@@ -19,7 +19,6 @@ import (
 	"time"
 
 	"quorumta/admin/api"
-	"quorumta/admin/webui/auth"
 	"quorumta/mail"
 )
 
@@ -87,7 +86,7 @@ func TestEveryActionRunsOnce(t *testing.T) {
 		"/act/retry?q=x": "", "/act/hold?q=x": "", "/act/release?q=x": "", "/act/remove?q=x": "", "/act/bounce?q=x": "", "/act/undo-reroute?q=x": "",
 		"/act/reroute?q=x": "hosts=hop", "/retained/resend-dead-letters": "", "/retained/resend-failed?q=x": "", "/retained/dismiss": "",
 		"/message/" + string(storyID) + "/resend": "recipients=a@y.example", "/site/y.example/reroute": "hosts=hop", "/site/y.example/suspend": "",
-		"/of/login/bob/resume": "", "/app/shop/lift?address=max@y.example": "", "/node/n1/stop": "", "/transcripts": "kind=login&name=bob&seconds=60",
+		"/of/login/bob/resume": "", "/app/shop/pause": "", "/app/shop/resume": "", "/app/shop/lift?address=max@y.example": "", "/node/n1/stop": "", "/transcripts": "kind=login&name=bob&seconds=60",
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var changes atomic.Int64
@@ -199,19 +198,6 @@ func TestViewerOfAnApplicationGetsNoForm(t *testing.T) {
 		expectPage(t, send("operator of another team", http.MethodGet, path), http.StatusForbidden, "requires the operator role")
 	}
 	expectPage(t, send("team operator", http.MethodGet, "/act/hold?id="+string(storyID)), http.StatusOK, "Hold 1 message?")
-}
-
-func TestOnlyOperatorsAreOfferedToRemoveSuppressions(t *testing.T) {
-	for role, want := range map[string]bool{auth.RoleViewer: false, auth.RoleOperator: true} {
-		v := visiting(t, role, func(http.ResponseWriter, *http.Request) {}, nil)
-		v.o.Apps = func(context.Context) []api.Application {
-			return []api.Application{{Name: "shop", Suppressed: 1, Suppressions: []api.Suppression{{Address: "max+1@y.example"}}}}
-		}
-		if page := v.open("/app/shop").Body.String(); strings.Contains(page, `href="/app/shop/lift?address=max%2b1%40y.example"`) != want {
-			t.Errorf("role %s: want a button: %t\n%s", role, want, page)
-		}
-		v.cache.shutdown()
-	}
 }
 
 func TestResumeEndsOnlyExistingSuspensions(t *testing.T) {

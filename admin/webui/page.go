@@ -67,7 +67,7 @@ func (s *Server) requireRole(next handler) http.Handler {
 			s.serveUnauthenticated(w, r, user)
 			return
 		case !admitted && r.Pattern == "GET /{$}": // the overview is about the whole cluster
-			http.Redirect(w, r, "/messages", http.StatusSeeOther)
+			http.Redirect(w, r, teamHome(user.Permissions), http.StatusSeeOther)
 			return
 		case !admitted:
 			if r.Method == http.MethodPost && s.o.Records != nil {
@@ -90,8 +90,8 @@ func (s *Server) requireRole(next handler) http.Handler {
 // routeCommands maps the routes of actions to the command names that appear in the audit log.
 var routeCommands = map[string]string{
 	"POST /message/{id}/resend": "queue resend", "POST /site/{name}/reroute": "site reroute", "POST /node/{name}/stop": "cluster drain",
-	"POST /app/{name}/lift": "suppression remove",
-	"POST /config/try":      "cluster config preview", "POST /config/try/{id}": "cluster config push",
+	"POST /app/{name}/lift": "suppression remove", "POST /app/{name}/pause": "site suspend", "POST /app/{name}/resume": "site resume",
+	"POST /config/try": "cluster config preview", "POST /config/try/{id}": "cluster config push",
 	"POST /config/version/{number}": "cluster config back",
 	"POST /config/confirm":          "cluster config confirm", "POST /transcripts": "transcript", "POST /transcript/{id}/stop": "transcript --stop",
 }

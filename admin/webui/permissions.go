@@ -17,6 +17,8 @@ var limitedRoutes = map[string]func(*url.URL) bool{
 	"GET /message/{id}/resend": nil, "POST /message/{id}/resend": nil, "GET /act": nil, "GET /done/{node}/{id}": nil,
 	"GET /dead-letters": nil, "GET /retained/{action}": nil, "POST /retained/{action}": nil,
 	"GET /record/{kind}/{node}/{cursor}": nil, "GET /report": nil, "GET /report.csv": nil,
+	"GET /apps": nil, "GET /app/{name}": nil, "GET /app/{name}/suppressions": nil,
+	"GET /app/{name}/pause": nil, "POST /app/{name}/pause": nil, "GET /app/{name}/resume": nil, "POST /app/{name}/resume": nil,
 	"GET /act/{act}": isNotReroute, "POST /act/{act}": isNotReroute,
 	"GET /charts":  func(u *url.URL) bool { return isByApplication(u, "of") && u.Query().Get("last") != api.PeriodLive },
 	"GET /senders": func(u *url.URL) bool { return isByApplication(u, "by") },

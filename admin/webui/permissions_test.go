@@ -34,8 +34,11 @@ func sampleAPI(p api.Permissions) http.HandlerFunc {
 			Message: &api.Message{ID: id, Recipients: []api.Recipient{{Address: "b@y.example", State: "pending"}}},
 			History: []api.Event{{Event: "accepted", ID: id, At: now, Acceptance: &api.Acceptance{From: "a@x.example", To: []string{"b@y.example"}, Owner: "shop"}}},
 		},
-		"/v1/ChartShow":     api.Chart{StepSeconds: 3600, AsOf: now, Points: []api.ChartPoint{{At: now}}},
-		"/v1/TopList":       api.TopResponse{Rows: []api.TopRow{{Name: name}}},
+		"/v1/ChartShow": api.Chart{StepSeconds: 3600, AsOf: now, Points: []api.ChartPoint{{At: now}}},
+		"/v1/TopList":   api.TopResponse{Rows: []api.TopRow{{Name: name}}},
+		"/v1/ApplicationList": api.ApplicationList{Applications: []api.ApplicationStatus{{
+			Name: "shop", Suppressed: new(200), ApplicationDetails: &api.ApplicationDetails{SuppressedRecipients: []api.Suppression{{Address: "max+1@y.example"}}},
+		}}},
 		"/v1/ClusterStatus": api.Status{Nodes: []api.Node{{Name: "n1", Alive: true}, {Name: "n2", Alive: true}}},
 	}
 	return func(w http.ResponseWriter, r *http.Request) {
@@ -67,7 +70,6 @@ func sharedUI(t *testing.T) (*Server, func(user, method, path string) *httptest.
 		Sites: func(context.Context, string) map[string]*api.Sites {
 			return map[string]*api.Sites{"n1": {Suspensions: []api.SiteSuspension{{Subject: "login", Name: unlimitedOnly}}}}
 		},
-		Apps: func(context.Context) []api.Application { return []api.Application{{Name: unlimitedOnly}} },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -105,6 +107,8 @@ func TestUsersSeeOnlyLinksThatTheyMayFollow(t *testing.T) {
 		}
 		operator := users[user].HasRole(auth.RoleOperator)
 		for to, want := range map[string]bool{
+			"/app/shop": true, "/app/shop/suppressions": true, "/app/shop/pause": operator || strings.HasSuffix(user, "team operator"),
+			"/app/shop/lift?address=max%2b1%40y.example": operator,
 			message: true, "/charts": true, "/cluster": users[user].Role != "", "/config": user == "admin",
 			"/act/hold?id=" + string(one()[0].ID): operator || strings.HasSuffix(user, "team operator"), "/act/reroute?id=" + string(one()[0].ID): operator,
 		} {
@@ -131,8 +135,15 @@ func TestRoutesAreClosedToLimitedUsersByDefault(t *testing.T) {
 			t.Errorf("%s %s = %d, want 403", method, path, w.Code)
 		}
 	}
-	if to := send("team viewer", http.MethodGet, "/").Header().Get("Location"); to != "/messages" {
-		t.Errorf("the overview redirects to %q, want /messages", to)
+	for user, want := range map[string]string{"team viewer": "/app/shop", "operator of another team": "/apps"} {
+		if to := send(user, http.MethodGet, "/").Header().Get("Location"); to != want {
+			t.Errorf("the overview redirects the %s to %q, want %s", user, to, want)
+		}
+	}
+	for _, path := range []string{"/app/billing", "/app/billing/suppressions", "/app/billing/pause", "/app/billing/resume"} {
+		if w := send("team operator", http.MethodGet, path); w.Code != http.StatusForbidden {
+			t.Errorf("GET %s = %d for another team, want 403", path, w.Code)
+		}
 	}
 }
 

@@ -32,8 +32,6 @@ type Options struct {
 	// Sites returns each node's destinations, or only those that match name. The value is nil for a node that
 	// does not respond before ctx is done.
 	Sites func(ctx context.Context, name string) map[string]*api.Sites
-	// Apps returns the applications that send mail over HTTP, or nil if no node serves that API.
-	Apps func(ctx context.Context) []api.Application
 	// UpdateForm calls Server.UpdateForm on another node.
 	UpdateForm func(ctx context.Context, node string, u FormUpdate) (FormState, error)
 	// BulkProgress fetches the progress of an action from the node that runs it. It returns nil if that node no longer
@@ -266,6 +264,8 @@ func (s *Server) authenticatedRoutes() *http.ServeMux {
 	add("GET /apps", auth.RoleViewer, s.appsPage)
 	add("GET /app/{name}", auth.RoleViewer, s.appPage)
 	add("GET /app/{name}/suppressions", auth.RoleViewer, s.suppressionsPage)
+	action("/app/{name}/pause", s.previewPause, s.submitPause)
+	action("/app/{name}/resume", s.previewEndPause, s.submitEndPause)
 	action("/app/{name}/lift", s.previewUnsuppress, s.submitUnsuppress)
 	add("GET /act", auth.RoleOperator, s.chooseAction)
 	action("/act/{act}", s.previewAction, s.submitAction)

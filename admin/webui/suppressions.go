@@ -27,6 +27,9 @@ func newSuppressionList(app string, rows []presenter.SuppressionRow) suppression
 // suppressionsPage lists all suppressions of an application, or those of one address or domain.
 func (s *Server) suppressionsPage(v *pageRequest) (page, error) {
 	name := v.PathValue("name")
+	if !v.maySeeStats(name) {
+		return otherTeamPage(), nil
+	}
 	main := newSuppressionList(name, nil)
 	main.Query = strings.TrimSpace(v.FormValue("q"))
 	q := api.SuppressionListRequest{SuppressionFilter: api.SuppressionFilter{App: name}, Cursor: v.FormValue("after")}
@@ -43,11 +46,11 @@ func (s *Server) suppressionsPage(v *pageRequest) (page, error) {
 	case err != nil:
 		return page{}, err
 	}
-	app := presenter.AppInput{Application: api.Application{Name: name}}
+	var listed []api.Suppression
 	for _, suppression := range found.Suppressions {
-		app.Suppressions = append(app.Suppressions, suppression.Suppression)
+		listed = append(listed, suppression.Suppression)
 	}
-	main.Rows = presenter.NewAppPage(v.clock, &app).Suppressions
+	main.Rows = presenter.SuppressionRows(v.clock, name, listed)
 	if found.Cursor != "" {
 		main.Links = []presenter.Button{{Name: "Show more", To: main.URL + "?" + url.Values{"q": {main.Query}, "after": {found.Cursor}}.Encode()}}
 	}

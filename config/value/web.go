@@ -17,11 +17,11 @@ type Web struct {
 	TLS         string     `yaml:"tls" type:"~on~, ~off~" default:"on" zero:"unset" show:"shown" doc:"Whether the web UI uses HTTPS. ~off~ is for a reverse proxy on the same host and requires a loopback address in ~web.listen~"`
 	Certificate string     `yaml:"certificate" type:"name" unset:"~tls.cert~" show:"shown" doc:"Name of the entry in ~certificates~ that the web UI presents"`
 	URL         string     `yaml:"url" type:"URL" unset:"built from the host name and port" show:"url" doc:"URL at which browsers reach this node's web UI. Required for OpenID Connect"`
-	Passwords   string     `yaml:"passwords" path:"file secret table" doc:"Password file for web UI users, with one ~NAME:HASH~ entry per line"`
+	Passwords   string     `yaml:"passwords" path:"file secret table" apply:"reload" doc:"Password file for web UI users, with one ~NAME:HASH~ entry per line"`
 	Logins      []string   `yaml:"logins" type:"list of names" show:"shown" doc:"Authentication backends from ~logins~ that check web UI passwords"`
 	OpenID      *WebOpenID `yaml:"openid" doc:"Enables single sign-on with OpenID Connect. See [Logging in](web-ui.md#logging-in)"`
-	Roles       WebRoles   `yaml:"roles"`
-	Teams       []WebTeam  `yaml:"teams" doc:"Users and groups that have a role only for the mail of some applications. See [Limit access to applications](access-control.md#limit-access-to-applications)"`
+	Roles       WebRoles   `yaml:"roles" apply:"reload"`
+	Teams       []WebTeam  `yaml:"teams" apply:"reload" doc:"Users and groups that have a role only for the mail of some applications. See [Limit access to applications](access-control.md#limit-access-to-applications)"`
 }
 
 // WebOpenID configures web UI login through an OpenID Connect provider.
@@ -45,7 +45,7 @@ type WebRoles struct {
 type WebTeam struct {
 	Applications []string `yaml:"applications" type:"list of applications" unset:"required with ~web.listen~" show:"shown" doc:"Applications whose mail the team sees, such as ~billing~, ~login:NAME~ or ~client:ADDRESS~"`
 	Viewer       []string `yaml:"viewer" type:"list of names" show:"shown" doc:"Users and groups, written as in ~web.roles~, that can search, chart and export this mail"`
-	Operator     []string `yaml:"operator" type:"list of names" show:"shown" doc:"Users and groups that can also hold, release, retry, edit, bounce, remove and resend this mail"`
+	Operator     []string `yaml:"operator" type:"list of names" show:"shown" doc:"Users and groups that can also pause these applications, and hold, release, retry, edit, bounce, remove and resend their mail"`
 	Allow        []string `yaml:"allow" type:"list of names" show:"shown" doc:"Additional privileges of the team's operators: ~new-recipients~ (send messages to any address, which discloses their content) and ~release-quarantine~ (deliver mail that a policy rule holds)"`
 }
 
@@ -59,7 +59,18 @@ func (t *WebTeam) ApplicationNames() (names []string) {
 	return names
 }
 
-// checkTeams validates the teams and calls addError for each error.
+// AllTeams returns the teams of web.teams, followed by one for each application that names a viewer or an operator.
+func (v *Web) AllTeams(applications []Application) []WebTeam {
+	teams := slices.Clone(v.Teams)
+	for i := range applications {
+		if a := &applications[i]; len(a.Viewer)+len(a.Operator) > 0 {
+			teams = append(teams, WebTeam{Applications: []string{a.Name}, Viewer: a.Viewer, Operator: a.Operator})
+		}
+	}
+	return teams
+}
+
+// checkTeams validates web.teams and calls addError for each error.
 func (v *Web) checkTeams(addError func(key, message, hint string)) {
 	for i, t := range v.Teams {
 		key := "teams[" + strconv.Itoa(i) + "]"
@@ -80,8 +91,21 @@ func (v *Web) checkTeams(addError func(key, message, hint string)) {
 			addError(key, "this team has no members", `for example: viewer: ["group:support"]`)
 		}
 	}
-	if r := v.Roles; len(v.Teams) > 0 && slices.Contains(slices.Concat(r.Viewer, r.Operator, r.Admin), "*") {
-		addError("roles", `"*" in web.roles lets every user see all mail, including the members of web.teams`, "list the users or groups that may see all mail instead")
+}
+
+// checkRoles validates web.roles against the teams, and calls addError for each error.
+func (v *Web) checkRoles(addError func(key, message, hint string), applications []Application) {
+	members := slices.Concat(v.Roles.Viewer, v.Roles.Operator, v.Roles.Admin)
+	teams := v.AllTeams(applications)
+	switch {
+	case (v.Passwords != "" || v.Logins != nil || v.OpenID != nil) && len(members)+len(teams) == 0:
+		addError("roles", "no web UI roles are assigned, so users who log in would have no access", `for example: roles: {viewer: ["*"], operator: [lena]}`)
+	case len(teams) > 0 && slices.Contains(members, "*"):
+		team := "web.teams"
+		if len(v.Teams) == 0 {
+			team = "the team of application " + teams[0].Applications[0]
+		}
+		addError("roles", `"*" in web.roles lets every user see all mail, including the members of `+team, "list the users or groups that may see all mail instead")
 	}
 }
 
@@ -101,8 +125,8 @@ func (v *Web) Files() map[string]*string {
 }
 
 // Check validates the web section and calls addError for each error. hasCertificate is true if a TLS certificate is
-// available.
-func (v *Web) Check(addError func(key, message, hint string), hasCertificate bool) {
+// available. The teams of the applications count like those of web.teams.
+func (v *Web) Check(addError func(key, message, hint string), hasCertificate bool, applications []Application) {
 	if v.TLS != "" && v.TLS != "on" && v.TLS != "off" {
 		addError("tls", strconv.Quote(v.TLS)+" is not a valid value", "use on or off")
 	}
@@ -128,9 +152,7 @@ func (v *Web) Check(addError func(key, message, hint string), hasCertificate boo
 			addError("url", "OpenID Connect requires the URL of the web UI", "set url: https://mail.example:8443, and register https://mail.example:8443/login/openid/back as the redirect URI with the provider")
 		}
 	}
-	if r := v.Roles; (v.Passwords != "" || v.Logins != nil || v.OpenID != nil) && len(r.Viewer)+len(r.Operator)+len(r.Admin)+len(v.Teams) == 0 {
-		addError("roles", "no web UI roles are assigned, so users who log in would have no access", `for example: roles: {viewer: ["*"], operator: [lena]}`)
-	}
+	v.checkRoles(addError, applications)
 	v.checkTeams(addError)
 }
 

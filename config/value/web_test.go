@@ -8,7 +8,7 @@ func TestWebUIURLMustHaveNoPath(t *testing.T) {
 		"": false, "https://mail.example:8443": false, "https://mail.example/": false, "https://mail.example/quorumta": true, "mail.example": true, "ftp://mail.example": true,
 	} {
 		reported := false
-		(&Web{Listen: ":8443", URL: url}).Check(func(key, _, _ string) { reported = reported || key == "url" }, true)
+		(&Web{Listen: ":8443", URL: url}).Check(func(key, _, _ string) { reported = reported || key == "url" }, true, nil)
 		if reported != invalid {
 			t.Errorf("Check() rejected URL %q: %t, want %t", url, reported, invalid)
 		}

@@ -32,6 +32,9 @@ var Subjects = []Subject{SubjectSite, SubjectSender, SubjectDomain, SubjectLogin
 const (
 	SuspensionPrefix = "suspend/"
 	ThrottlePrefix   = "learnt/"
+	// PausePrefix is followed by an application that its team has paused. A pause is a suspension with a key of its own,
+	// so that the team cannot replace or delete an administrator's. Nodes ignore it before format version 14.
+	PausePrefix = SuspensionPrefix + "paused-application/"
 	// ReroutePrefix is followed by a domain. The value is a space-separated list of hosts.
 	ReroutePrefix = "reroute/"
 )
@@ -50,7 +53,7 @@ func CanonicalName(s Subject, name string) string {
 		return mail.Fold(name)
 	case SubjectLogin:
 		return mail.FoldLogin(name)
-	case SubjectApplication:
+	case SubjectApplication, subjectPause:
 		a, _ := mail.ParseApplication(name) // the zero value on error
 		return a.String()
 	}
@@ -64,8 +67,11 @@ func CanonicalName(s Subject, name string) string {
 	return strings.TrimSuffix(strings.Trim(name, "[]"), ".")
 }
 
-// ParseKey is the inverse of Key.
+// ParseKey is the inverse of Key. It returns SubjectApplication for a pause too.
 func ParseKey(key string) (s Subject, name string, ok bool) {
+	if name, ok := strings.CutPrefix(key, PausePrefix); ok && name != "" {
+		return SubjectApplication, name, true
+	}
 	rest, ok := strings.CutPrefix(key, SuspensionPrefix)
 	subject, name, found := strings.Cut(rest, "/")
 	for _, s := range Subjects {
@@ -142,6 +148,9 @@ type Entry struct {
 	Until      time.Time
 }
 
+// subjectPause is the subject under which a table holds pauses.
+const subjectPause Subject = "pause"
+
 // table is an immutable index of the shared entries. about holds the expiry of each suspension, which is zero
 // for never.
 type table struct {
@@ -174,6 +183,9 @@ func (ls *List) Set(entries []Entry) (nextExpiry time.Time) {
 	for _, entry := range entries {
 		switch s, name, ok := ParseKey(entry.Key); {
 		case ok:
+			if strings.HasPrefix(entry.Key, PausePrefix) {
+				s = subjectPause
+			}
 			if updated.expiries[s] == nil {
 				updated.expiries[s] = map[string]time.Time{}
 			}
@@ -244,10 +256,16 @@ func (t *table) suspends(s Subject, name string, now time.Time) bool {
 	return ok && (until.IsZero() || now.Before(until))
 }
 
-// ApplicationSuspensionKey returns the key of an application's suspension, or "" if there is none.
+// ApplicationSuspensionKey returns the key of an application's suspension, or else that of its pause, or "".
 func (ls *List) ApplicationSuspensionKey(a mail.Application, now time.Time) (key string) {
-	if o := ls.current.Load(); o != nil && len(o.expiries[SubjectApplication]) > 0 && o.suspends(SubjectApplication, a.String(), now) {
+	current := ls.current.Load()
+	switch {
+	case current == nil || len(current.expiries[SubjectApplication])+len(current.expiries[subjectPause]) == 0:
+		return ""
+	case current.suspends(SubjectApplication, a.String(), now):
 		return Key(SubjectApplication, a.String())
+	case current.suspends(subjectPause, a.String(), now):
+		return PausePrefix + a.String()
 	}
 	return ""
 }

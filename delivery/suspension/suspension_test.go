@@ -110,3 +110,22 @@ func TestApplicationSuspensionMatchesItsKind(t *testing.T) {
 		t.Error("an invalid application has a valid key")
 	}
 }
+
+// A suspension and a pause of one application each last until their own end.
+func TestPauseIsIndependentOfSuspension(t *testing.T) {
+	now := time.Unix(1_700_000_000, 0)
+	suspended, paused := Key(SubjectApplication, "shop"), PausePrefix+"shop"
+	for _, c := range []struct {
+		suspendedFor, pausedFor time.Duration
+		want                    string
+	}{{3 * time.Hour, time.Hour, suspended}, {time.Hour, 3 * time.Hour, paused}, {time.Hour, time.Hour, ""}} {
+		var b List
+		b.Set([]Entry{{Key: suspended, Until: now.Add(c.suspendedFor)}, {Key: paused, Until: now.Add(c.pausedFor)}})
+		if got := b.ApplicationSuspensionKey(mail.NamedApplication("shop"), now.Add(2*time.Hour)); got != c.want {
+			t.Errorf("suspended for %v and paused for %v: after 2 hours, the key is %q, want %q", c.suspendedFor, c.pausedFor, got, c.want)
+		}
+		if got := b.ApplicationSuspensionKey(mail.NamedApplication("crm"), now); got != "" {
+			t.Errorf("another application is suspended by %s", got)
+		}
+	}
+}

@@ -123,4 +123,6 @@ const (
 	RecipientActions = 14
 	// Sandbox allows Accepted.Sandbox. An older member would deliver the message to its real recipients.
 	Sandbox = 14
+	// Pauses lets a team pause its application. An older member would keep delivering.
+	Pauses = 14
 )

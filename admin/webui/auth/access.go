@@ -5,12 +5,14 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/x509"
+	"encoding/json"
 	"log/slog"
 	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"quorumta/admin/api"
@@ -101,21 +103,36 @@ func (t ticket) matches(entry string) bool {
 func (r Roles) entries() []string {
 	all := slices.Concat(r.Viewer, r.Operator, r.Admin)
 	for _, team := range r.Teams {
-		all = slices.Concat(all, team.Viewer, team.Operator)
+		all = append(all, team.Viewer...)
+		all = append(all, team.Operator...)
 	}
 	return all
 }
 
-// relevantGroups returns the groups that appear in any role or team.
-func (r Roles) relevantGroups(groups []string) []string {
+// maxSpareGroupBytes limits the groups without a role that a session cookie carries.
+const maxSpareGroupBytes = 1000
+
+// sessionGroups returns the groups to store in a session: those that appear in any role or team, and as many others as
+// fit, since they may get a role while the session lasts.
+func (r Roles) sessionGroups(groups []string) (kept []string) {
 	all := r.entries()
-	return slices.DeleteFunc(slices.Clone(groups), func(g string) bool {
-		return !slices.Contains(all, g) && !slices.Contains(all, groupPrefix+g)
-	})
+	spare := maxSpareGroupBytes
+	for _, g := range groups {
+		encoded, _ := json.Marshal(g) // a string always encodes
+		switch {
+		case slices.Contains(all, g) || slices.Contains(all, groupPrefix+g):
+			kept = append(kept, g)
+		case len(encoded) < spare:
+			kept = append(kept, g)
+			spare -= len(encoded) + 1
+		}
+	}
+	return kept
 }
 
 // Options configures the login methods. A nil or empty field disables its method.
 type Options struct {
+	// Roles and Passwords apply until SetUsers replaces them.
 	Roles Roles
 	// Passwords is a file of password hashes. Check verifies passwords against other backends: it returns the
 	// user's name, "" if the password is wrong, or an error if the result is unknown.
@@ -150,7 +167,8 @@ type Options struct {
 
 // Authenticator authenticates web UI users and manages their sessions. It is safe for concurrent use.
 type Authenticator struct {
-	o Options
+	o     Options
+	users atomic.Pointer[userSettings]
 
 	mu sync.Mutex // guards the fields below
 	// confirmedAt records when each credential fingerprint was last confirmed.
@@ -164,11 +182,30 @@ func New(o Options) *Authenticator {
 	if o.FailedLogins == nil {
 		o.FailedLogins = new(login.Lockout)
 	}
-	if o.Passwords != nil {
-		o.Passwords.setLogger(o.Log)
-	}
-	return &Authenticator{o: o}
+	a := &Authenticator{o: o}
+	a.SetUsers(o.Roles, o.Passwords)
+	return a
 }
+
+// userSettings holds the settings that can change while the web UI runs.
+type userSettings struct {
+	roles     Roles
+	passwords *PasswordFile
+}
+
+// SetUsers replaces the roles and the password file, which may be nil. They apply to the next request of every session.
+func (a *Authenticator) SetUsers(roles Roles, passwords *PasswordFile) {
+	if old := a.users.Load(); passwords != nil && (old == nil || old.passwords != passwords) {
+		passwords.setLogger(a.o.Log)
+	}
+	a.users.Store(&userSettings{roles, passwords})
+}
+
+// Passwords returns the current password file, or nil if there is none.
+func (a *Authenticator) Passwords() *PasswordFile { return a.users.Load().passwords }
+
+// roles returns the current roles and teams.
+func (a *Authenticator) roles() Roles { return a.users.Load().roles }
 
 // ticket is the content of a session cookie or login link.
 type ticket struct {
@@ -236,7 +273,8 @@ func (a *Authenticator) userOf(ctx context.Context, t ticket) User {
 	if time.Now().After(t.Until) || !a.o.Keys.isValid(t.Root) || a.isRevoked(t) {
 		return User{}
 	}
-	if t.FileFingerprint != "" && (a.o.Passwords == nil || a.o.Passwords.fingerprint(t.Name) != t.FileFingerprint) {
+	users := a.users.Load()
+	if t.FileFingerprint != "" && (users.passwords == nil || users.passwords.fingerprint(t.Name) != t.FileFingerprint) {
 		return User{} // the password was changed or the user was removed
 	}
 	if t.CredentialFingerprint != "" && !a.credentialsValid(ctx, t) {
@@ -248,7 +286,7 @@ func (a *Authenticator) userOf(ctx context.Context, t ticket) User {
 	}
 	user := User{Name: t.Name, Permissions: api.Permissions{Role: t.Role}, CanLogOut: true}
 	if t.Role == "" {
-		user.Permissions = a.o.Roles.permissions(t)
+		user.Permissions = users.roles.permissions(t)
 	}
 	return user
 }
@@ -395,5 +433,5 @@ func (a *Authenticator) LoginMethods() (passwords bool, provider string) {
 	if a.o.OpenID != nil {
 		provider = a.o.OpenID.Name()
 	}
-	return a.o.Passwords != nil || a.o.Check != nil, provider
+	return a.Passwords() != nil || a.o.Check != nil, provider
 }

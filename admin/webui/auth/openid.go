@@ -135,7 +135,7 @@ func (a *Authenticator) FinishOpenID(w http.ResponseWriter, r *http.Request) (to
 	ctx, cancel := context.WithTimeout(oidc.ClientContext(r.Context(), a.o.OpenID.Client), providerTimeout)
 	defer cancel()
 	t, claimsErr, err := a.o.OpenID.identify(ctx, r.FormValue("code"), &pending)
-	t.Groups = a.o.Roles.relevantGroups(t.Groups)
+	t.Groups = a.roles().sessionGroups(t.Groups)
 	method := "OpenID Connect"
 	if t.Unverified {
 		method += " with an unverified address"
@@ -158,7 +158,7 @@ func (a *Authenticator) checkOpenIDUser(t ticket, claimsErr error) error {
 	switch {
 	case a.isBlocked(t.Name):
 		return ErrRevoked
-	case !a.o.Roles.permissions(t).IsZero():
+	case !a.roles().permissions(t).IsZero():
 		return nil
 	case t.GroupsOnly:
 		err := fmt.Errorf("OpenID provider %s has not verified the email address %s, and has named no group of yours that has a role in the web UI", a.o.OpenID.Name(), t.Name)

@@ -26,17 +26,18 @@ import (
 // PasswordFile is a password file with one NAME:HASH per line, as written by htpasswd or with "openssl passwd". It is
 // reloaded when it changes.
 type PasswordFile struct {
-	verifier *login.Passwords
-	log      *slog.Logger // nil disables logging of invalid lines
-
-	mu       sync.Mutex // guards the fields below
 	path     string
+	verifier *login.Passwords
+
+	mu       sync.Mutex   // guards the fields below
+	log      *slog.Logger // nil disables logging of invalid lines
 	stamp    fileutil.Stamp
 	hashes   map[string]string
 	parseErr error // describes the invalid lines
 }
 
-// OpenPasswordFile loads a password file. Invalid lines are skipped, and reported by Mistakes.
+// OpenPasswordFile loads a password file, and skips its invalid lines. After an error, the result accepts no login
+// until the file can be read.
 func OpenPasswordFile(path string) (*PasswordFile, error) {
 	f := &PasswordFile{path: path}
 	f.verifier = login.NewPasswords(login.PasswordsOptions{
@@ -47,12 +48,8 @@ func OpenPasswordFile(path string) (*PasswordFile, error) {
 	return f, err
 }
 
-// SetPath makes the passwords come from another file, starting with the next login.
-func (f *PasswordFile) SetPath(path string) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.path = path
-}
+// Path returns the path of the file.
+func (f *PasswordFile) Path() string { return f.path }
 
 // setLogger sets the logger for invalid lines, and logs the current ones.
 func (f *PasswordFile) setLogger(log *slog.Logger) {
@@ -179,7 +176,7 @@ func (a *Authenticator) Login(w http.ResponseWriter, r *http.Request, name, pass
 		err = ErrBadCredentials
 	case a.isBlocked(t.Name) || a.isBlocked(name):
 		err = ErrRevoked
-	case a.o.Roles.permissions(t).IsZero():
+	case a.roles().permissions(t).IsZero():
 		err = ErrNoRole
 	default:
 		a.addLoggedIn(name)
@@ -203,11 +200,11 @@ const unknownUser = "(unknown user)"
 // in before.
 func (a *Authenticator) RecordedName(typed string) string {
 	namesUser := func(entry string) bool { return entry != "*" && ticket{Name: typed}.matches(entry) }
-	if slices.ContainsFunc(a.o.Roles.entries(), namesUser) || a.isBlocked(typed) {
+	if slices.ContainsFunc(a.roles().entries(), namesUser) || a.isBlocked(typed) {
 		return typed
 	}
-	if a.o.Passwords != nil {
-		if listed, _ := a.o.Passwords.Has(typed); listed { // Login reports an unreadable file
+	if f := a.Passwords(); f != nil {
+		if listed, _ := f.Has(typed); listed { // Login reports an unreadable file
 			return typed
 		}
 	}
@@ -238,7 +235,7 @@ func (a *Authenticator) addLoggedIn(name string) {
 // checkPassword verifies a password against the file, and then against the other backends. The ticket has no
 // name if the password is wrong.
 func (a *Authenticator) checkPassword(ctx context.Context, client netip.Addr, name, password string) (t ticket, err error) {
-	if f := a.o.Passwords; f != nil {
+	if f := a.Passwords(); f != nil {
 		result, err := f.verifier.Check(ctx, login.Attempt{Login: mail.FoldLogin(name), Password: password, Client: client})
 		if err != nil || result.Login != "" {
 			return ticket{Name: result.Login, FileFingerprint: f.fingerprint(result.Login)}, err

@@ -6,7 +6,10 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"net/url"
+	"os"
+	"path/filepath"
 	"reflect"
+	"slices"
 	"testing"
 
 	"quorumta/admin/api"
@@ -63,6 +66,10 @@ func TestOpenIDGroupsOfTeams(t *testing.T) {
 	if got := withoutTeams.Authenticate(v.request()); !got.IsZero() {
 		t.Errorf("on a node without teams the session has %+v, want no permissions", got)
 	}
+	d.SetUsers(Roles{Teams: []Team{{Applications: []string{"crm"}, Viewer: []string{"group:other"}}}}, nil)
+	if got := d.Authenticate(v.request()).Permissions; !reflect.DeepEqual(got, api.Permissions{View: []string{"crm"}}) {
+		t.Errorf("after its other group has got a team, the session has %+v, want to be a viewer of crm only", got)
+	}
 }
 
 func TestPrivilegesStayWithinTheirTeam(t *testing.T) {
@@ -73,5 +80,52 @@ func TestPrivilegesStayWithinTheirTeam(t *testing.T) {
 	}}.permissions(ticket{Name: "ann"})
 	if want := map[string][]string{api.PrivilegeNewRecipients: {"shop"}}; !reflect.DeepEqual(p.Allowed, want) {
 		t.Errorf("Allowed = %v, want %v", p.Allowed, want)
+	}
+}
+
+// New roles and password files apply to the sessions that exist.
+func TestUsersChangeDuringASession(t *testing.T) {
+	open := func(text string) *PasswordFile {
+		path := filepath.Join(t.TempDir(), "people")
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		file, err := OpenPasswordFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return file
+	}
+	d := New(Options{Keys: NewKeys(noPeers), Log: slog.New(slog.DiscardHandler)})
+	d.SetUsers(teamRoles(), open("ann:"+secret))
+	v, w := &visitor{}, httptest.NewRecorder()
+	if err := d.Login(w, v.request(), "ann", "secret"); err != nil {
+		t.Fatal(err)
+	}
+	v.keep(w)
+	crm := Roles{Teams: []Team{{Applications: []string{"crm"}, Viewer: []string{"ann"}}}}
+	for i, c := range []struct {
+		roles     Roles
+		passwords *PasswordFile
+		want      api.Permissions
+	}{
+		{crm, open("ann:" + secret), api.Permissions{View: []string{"crm"}}},
+		{Roles{}, open("ann:" + secret), api.Permissions{}},
+		{crm, open("ann:" + other), api.Permissions{}},
+		{crm, nil, api.Permissions{}},
+	} {
+		d.SetUsers(c.roles, c.passwords)
+		if got := d.Authenticate(v.request()).Permissions; !reflect.DeepEqual(got, c.want) {
+			t.Errorf("change %d: the session has %+v, want %+v", i, got, c.want)
+		}
+	}
+}
+
+// A session keeps every group with a role, and as many others as fit into a cookie.
+func TestSessionGroupsAreLimited(t *testing.T) {
+	groups := append(slices.Repeat([]string{"department"}, 1000), "finance")
+	kept := teamRoles().sessionGroups(groups)
+	if len(kept) < 2 || len(kept) > 100 || kept[len(kept)-1] != "finance" {
+		t.Errorf("the session has %d groups, want up to 100 that end with finance: %q", len(kept), kept)
 	}
 }

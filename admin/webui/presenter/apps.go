@@ -7,35 +7,47 @@ import (
 	"quorumta/admin/api"
 )
 
-// AppInput is an application with the last day's ranking of API keys. Mail is nil if that is not available.
-type AppInput struct {
-	api.Application
-	Mail *api.TopResponse
-}
-
 // Apps is the data of the applications page.
 type Apps struct {
 	Headline, Detail Line
 	Issues           []Issue
 	Rows             []AppRow
+	// Unknown says which figures could not be read.
+	Unknown []string
 }
 
 // AppRow is one application in the list.
 type AppRow struct {
 	Name, Sent, Failed, Webhooks Line
-	Suppressed                   string
-	Keys                         int
+	State                        State
+	Suppressed, Keys             string
 }
 
 // App is the data of one application's page.
 type App struct {
 	Headline, Detail Line
-	Actions          []Button
-	Facts            []Fact
-	Webhooks         []WebhookRow
-	Suppressions     []SuppressionRow
+	// Class selects the color of the headline.
+	Class   string
+	Issues  []Issue
+	Actions []Button
+	Figures []Figure
+	Unknown []string
+	Day     *Chart
+	Quotas  []Fact
+	// Each list has a sentence that replaces it if it is empty.
+	Failures                               []SearchRow
+	Webhooks                               []WebhookRow
+	Suppressions                           []SuppressionRow
+	NoFailures, NoWebhooks, NoSuppressions string
+	Keys                                   string
 	// Others is the number of suppressions that are not listed.
 	Others int
+}
+
+// AppAccess says what a user may do with an application.
+type AppAccess struct {
+	// Operate allows pausing it and ending a pause. EndSuspension also allows ending an administrator's suspension.
+	Operate, EndSuspension bool
 }
 
 // WebhookRow is one webhook of an application.
@@ -57,122 +69,246 @@ type SuppressionRow struct {
 // AppURL returns the path of an application's page.
 func AppURL(name string) string { return "/app/" + escape(name) }
 
-// NewAppsPage builds the applications page, with failing webhooks and mail counts. responded is whether any node
-// serves the HTTP API.
-func NewAppsPage(c Clock, all []AppInput, responded bool) Apps {
-	out := Apps{Headline: NewLine("Applications that use the HTTP API")}
-	for i := range all {
-		a := &all[i]
-		for j := range a.Webhooks {
-			if w := &a.Webhooks[j]; webhookFailing(w) {
-				out.Issues = append(out.Issues, Issue{
-					Class: "failed", Title: NewLine("Webhook ", Untrusted(w.Name), " of ", Untrusted(a.Name), " is failing"),
-					Text: NewLine(": ", webhookFailure(w)), Link: NewLine(TextLink(AppURL(a.Name), "View application")),
-				})
-			}
+// unknownFigure stands for a figure that could not be read.
+const unknownFigure = "unknown"
+
+// NewAppsPage builds the applications page, with their problems and mail counts.
+func NewAppsPage(c Clock, list *api.ApplicationList) Apps {
+	out := Apps{Headline: NewLine("Applications"), Unknown: list.Unknown}
+	failing := 0
+	for i := range list.Applications {
+		a := &list.Applications[i]
+		for _, issue := range slices.Concat(appSuspensionIssues(c, a), webhookIssues(a)) {
+			issue.Link = NewLine(TextLink(AppURL(a.Name), "View application"))
+			out.Issues = append(out.Issues, issue)
 		}
-		sent, failed := a.mailCounts()
+		failing += len(webhookIssues(a))
 		out.Rows = append(out.Rows, AppRow{
-			Name: NewLine(NameLink(AppURL(a.Name), a.Name)), Sent: sent, Failed: failed, Webhooks: a.webhookStatus(),
-			Suppressed: FormatCount(uint64(a.Suppressed)), Keys: a.Keys,
+			Name: NewLine(NameLink(AppURL(a.Name), a.Name)), State: appState(a), Webhooks: webhookStatus(a),
+			Sent:       figureLink(volumeFigure(a, "", "", func(c *api.Counts) uint64 { return c.Recipients })),
+			Failed:     figureLink(volumeFigure(a, "", " is:failed", func(c *api.Counts) uint64 { return c.Failed })),
+			Suppressed: optionalCount(a.Suppressed), Keys: optionalCount(a.Keys),
 		})
 	}
-	switch n := len(out.Issues); {
-	case len(all) == 0 && !responded:
-		out.Headline = NewLine("The HTTP API is not enabled")
-		out.Detail = NewLine("To let applications send mail over HTTP, add an api section to the configuration and create a key with “quorumta api key”.")
-	case len(all) == 0:
-		out.Headline = NewLine("No application has an API key")
-		out.Detail = NewLine("Create a key with “quorumta api key”.")
-	case n == 1:
-		out.Headline = NewLine("1 webhook is failing")
-	case n > 1:
-		out.Headline = NewLine(n, " webhooks are failing")
+	switch {
+	case len(out.Rows) == 0:
+		out.Headline = NewLine("No application is declared")
+		out.Detail = NewLine("Add an entry to the applications section of the configuration, or create a key with “quorumta api key”.")
+	case failing > 0:
+		out.Headline = NewLine(Plural(uint64(failing), "webhook is failing", "webhooks are failing"))
 	}
 	return out
 }
 
-// NewAppPage builds an application's page, with its webhooks, mail counts and suppressions.
-func NewAppPage(c Clock, a *AppInput) App {
-	out := App{Headline: NewLine(Untrusted(a.Name), " receives delivery events by webhook"), Others: a.Suppressed - len(a.Suppressions)}
-	if len(a.Webhooks) == 0 {
-		out.Headline = NewLine(Untrusted(a.Name), " has no webhook")
-		out.Detail = NewLine("The application can poll the API for delivery events instead.")
+// NewAppPage builds the page of the only application in list, which must have its details. day is its chart, or nil.
+func NewAppPage(c Clock, list *api.ApplicationList, day *api.Chart, access AppAccess) App {
+	a := &list.Applications[0]
+	out := App{
+		Headline: NewLine(Untrusted(a.Name)), Unknown: list.Unknown, Figures: appFigures(a), Day: dayChart(c, "application", day), Keys: optionalCount(a.Keys),
+		Actions: appButtons(a, access), Suppressions: SuppressionRows(c, a.Name, a.SuppressedRecipients),
+		NoFailures:     emptyOrUnknown(a.Failures != nil, "No message of the last 24 hours has failed."),
+		NoWebhooks:     emptyOrUnknown(a.Webhooks != nil, "The application has no webhook."),
+		NoSuppressions: emptyOrUnknown(a.Suppressed != nil, "No recipients are suppressed."),
+	}
+	if issues := slices.Concat(appSuspensionIssues(c, a), quotaIssues(a), webhookIssues(a)); len(issues) > 0 {
+		first := issues[0]
+		out.Headline = first.Title
+		out.Class = first.Class
+		out.Detail = first.Advice
+		out.Issues = issues[1:]
+	}
+	if a.Suppressed != nil {
+		out.Others = *a.Suppressed - len(out.Suppressions)
+	}
+	for _, q := range a.Quotas {
+		used := unknownFigure
+		if q.Used != nil {
+			used = FormatCount(uint64(max(*q.Used, 0)))
+		}
+		out.Quotas = append(out.Quotas, Fact{strings.ToUpper(q.Unit[:1]) + q.Unit[1:], NewLine(used, " of ", FormatCount(uint64(q.Limit)), " per ", q.Period())})
+	}
+	for i := range a.Failures {
+		out.Failures = append(out.Failures, foundRow(c, &a.Failures[i]))
 	}
 	for i := range a.Webhooks {
-		w := &a.Webhooks[i]
-		row := WebhookRow{Name: w.Name, Host: w.Host, Events: strings.Join(w.Events, ", "), Response: decisiveResponse(w), State: State("OK/delivered")}
-		switch {
-		case w.At == nil && w.Waiting == 0:
-			row.State = State("No events yet/next")
-			row.At = "–"
-		case webhookFailing(w):
-			row.State = State("Failing/failed")
-			out.Headline = NewLine("Webhook ", Untrusted(w.Name), " of ", Untrusted(a.Name), " is failing")
-			out.Detail = NewLine(Untrusted(w.Host), ": ", webhookFailure(w))
-		}
-		if w.At != nil {
-			row.At = c.At(w.At.Time)
-		}
-		out.Webhooks = append(out.Webhooks, row)
+		out.Webhooks = append(out.Webhooks, webhookRow(c, &a.Webhooks[i]))
 	}
-	sent, failed := a.mailCounts()
-	out.Facts = []Fact{{"Sent in the last 24 hours", NewLine(sent, " (recipients)")}, {"Failed", failed}, {"API keys", NewLine(a.Keys)}}
-	out.Actions = []Button{{Name: "View messages", To: SearchURL("app:" + a.Name)}, {Name: "View failed messages", To: SearchURL("app:" + a.Name + " is:failed")}, {Name: "Charts", To: ChartsURL("app", a.Name, "day")}}
-	for i := range a.Suppressions {
-		x := &a.Suppressions[i]
-		row := SuppressionRow{Plain: x.Address, Address: NewLine(NameLink(SearchURL("app:"+a.Name+" "+x.Address), x.Address)), Since: c.At(x.Since.Time), Until: "–"}
+	return out
+}
+
+// emptyOrUnknown returns the sentence for a list without entries.
+func emptyOrUnknown(known bool, empty string) string {
+	if known {
+		return empty
+	}
+	return "This list is unknown at the moment."
+}
+
+// optionalCount formats a count that is nil if it is unknown.
+func optionalCount(n *int) string {
+	if n == nil {
+		return unknownFigure
+	}
+	return FormatCount(uint64(*n))
+}
+
+// appState says whether an application's mail is being held back.
+func appState(a *api.ApplicationStatus) State {
+	switch {
+	case a.Suspensions == nil:
+		return State("Unknown/next")
+	case len(a.Suspensions) == 0:
+		return State("Active/delivered")
+	case a.Suspensions[0].Pause: // an administrator's suspension would come first
+		return State("Paused/held")
+	}
+	return State("Suspended/held")
+}
+
+// appButtons returns the actions and links of an application's page.
+func appButtons(a *api.ApplicationStatus, access AppAccess) (buttons []Button) {
+	paused := slices.ContainsFunc(a.Suspensions, func(s api.SiteSuspension) bool { return s.Pause })
+	switch {
+	case access.Operate && (paused || (access.EndSuspension && len(a.Suspensions) > 0)):
+		buttons = append(buttons, Button{Name: "Resume…", To: AppURL(a.Name) + "/resume", Main: true})
+	case access.Operate:
+		buttons = append(buttons, Button{Name: "Pause…", To: AppURL(a.Name) + "/pause"})
+	}
+	term := Term("application", a.Name)
+	return append(buttons,
+		Button{Name: "View messages", To: SearchURL(term)}, Button{Name: "View failed messages", To: SearchURL(term + " is:failed")},
+		Button{Name: "Charts", To: ChartsURL("application", a.Name, "day")},
+	)
+}
+
+// appFigures returns an application's volume of the last day, and the size of its queue.
+func appFigures(a *api.ApplicationStatus) []Figure {
+	queued := Figure{Label: "Queued messages", Number: unknownFigure}
+	if a.Queue != nil {
+		queued.Number = FormatCount(a.Queue.Total)
+		queued.To = SearchURL(Term("application", a.Name) + " is:open")
+	}
+	messages := volumeFigure(a, "Messages", "", func(c *api.Counts) uint64 { return c.Messages })
+	if a.Volume != nil && a.Volume.Bytes > 0 {
+		messages.Small = FormatSize(int64(a.Volume.Bytes))
+	}
+	return []Figure{
+		messages,
+		volumeFigure(a, "Recipients", "", func(c *api.Counts) uint64 { return c.Recipients }),
+		volumeFigure(a, "Delivered", " is:delivered", func(c *api.Counts) uint64 { return c.Delivered }),
+		volumeFigure(a, "Failed", " is:failed", func(c *api.Counts) uint64 { return c.Failed }),
+		volumeFigure(a, "Rejections", " is:refused", func(c *api.Counts) uint64 { return c.Rejected }),
+		queued,
+	}
+}
+
+// volumeFigure returns one count of the last day. Unless that is 0, it links to a search with the additional terms.
+func volumeFigure(a *api.ApplicationStatus, label, terms string, count func(*api.Counts) uint64) Figure {
+	if a.Volume == nil || (a.Partial && count(a.Volume) == 0) {
+		return Figure{Label: label, Number: unknownFigure}
+	}
+	figure := Figure{Label: label, Number: FormatCount(count(a.Volume))}
+	if a.Partial {
+		figure.Number = "at least " + figure.Number
+	}
+	if count(a.Volume) > 0 {
+		figure.To = SearchURL(Term("application", a.Name) + " since:1d" + terms)
+	}
+	return figure
+}
+
+// figureLink returns the number of a figure, with its link if it has one.
+func figureLink(f Figure) Line {
+	if f.To == "" {
+		return NewLine(f.Number)
+	}
+	return NewLine(TextLink(f.To, f.Number))
+}
+
+// appIssue returns an issue whose explanation can also stand below a headline.
+func appIssue(class string, title, explanation Line) Issue {
+	return Issue{Class: class, Title: title, Advice: explanation}
+}
+
+// appSuspensionIssues returns an issue for an application's suspension, and one for its pause.
+func appSuspensionIssues(c Clock, a *api.ApplicationStatus) (all []Issue) {
+	for _, s := range a.Suspensions {
+		text := NewLine("It was ", s.State(), " ", describeSuspension(c, s), ". Its mail is accepted, and stays queued.")
+		if !s.Pause {
+			text = NewLine(text, " Only an operator for all applications can end this suspension.")
+		}
+		all = append(all, appIssue("held", NewLine(Untrusted(a.Name), " is ", s.State()), text))
+	}
+	return all
+}
+
+// quotaIssues returns an issue for each quota that is used up.
+func quotaIssues(a *api.ApplicationStatus) (all []Issue) {
+	for _, q := range a.Quotas {
+		if q.IsExhausted() {
+			title := NewLine(Untrusted(a.Name), " has used up its quota of ", q.Unit)
+			all = append(all, appIssue("deferred", title, NewLine("Further mail is deferred until earlier mail has left the period of ", q.Period(), ".")))
+		}
+	}
+	return all
+}
+
+// webhookIssues returns an issue for each failing webhook.
+func webhookIssues(a *api.ApplicationStatus) (all []Issue) {
+	for i := range a.Webhooks {
+		if w := &a.Webhooks[i]; w.IsFailing() {
+			title := NewLine("Webhook ", Untrusted(w.Name), " of ", Untrusted(a.Name), " is failing")
+			all = append(all, appIssue("failed", title, NewLine(Untrusted(w.Host), ": ", webhookFailure(w))))
+		}
+	}
+	return all
+}
+
+// webhookRow returns the table row of a webhook.
+func webhookRow(c Clock, w *api.ApplicationWebhook) WebhookRow {
+	row := WebhookRow{Name: w.Name, Host: w.Host, Events: strings.Join(w.Events, ", "), Response: decisiveResponse(w), State: State("OK/delivered"), At: "–"}
+	switch {
+	case w.IsFailing():
+		row.State = State("Failing/failed")
+	case w.At == nil:
+		row.State = State("No events yet/next")
+	}
+	if w.At != nil {
+		row.At = c.At(w.At.Time)
+	}
+	return row
+}
+
+// SuppressionRows returns the table rows of an application's suppressions.
+func SuppressionRows(c Clock, application string, all []api.Suppression) (rows []SuppressionRow) {
+	for i := range all {
+		x := &all[i]
+		row := SuppressionRow{Plain: x.Address, Address: NewLine(NameLink(SearchURL(Term("application", application)+" "+x.Address), x.Address)), Since: c.At(x.Since.Time), Until: "–"}
 		if x.Reason != "" {
 			row.Reason = NewLine(Quoted(x.Reason))
 		}
 		if x.Until != nil {
 			row.Until = c.At(x.Until.Time)
 		}
-		out.Suppressions = append(out.Suppressions, row)
+		rows = append(rows, row)
 	}
-	return out
-}
-
-// mailCounts returns the numbers of accepted and failed recipients of the last day, prefixed with "at least" if the
-// ranking may lack some.
-func (a *AppInput) mailCounts() (sent, failed Line) {
-	if a.Mail == nil {
-		return NewLine("unknown"), NewLine("unknown")
-	}
-	var counts api.Counts
-	i := slices.IndexFunc(a.Mail.Rows, func(r api.TopRow) bool { return strings.EqualFold(r.Name, a.Name) })
-	if i >= 0 {
-		counts = a.Mail.Rows[i].Counts
-	}
-	link := func(n uint64, query string) Line {
-		text := FormatCount(n)
-		if a.Mail.Partial || (i < 0 && a.Mail.NameCount > len(a.Mail.Rows)) {
-			text = "at least " + text
-		}
-		if text == "0" {
-			return NewLine(text)
-		}
-		return NewLine(TextLink(SearchURL("app:"+a.Name+query), text))
-	}
-	return link(counts.Recipients, " since:1d"), link(counts.Failed, " since:1d is:failed")
+	return rows
 }
 
 // webhookStatus summarizes an application's webhooks, naming the first that is failing.
-func (a *AppInput) webhookStatus() Line {
-	if len(a.Webhooks) == 0 {
+func webhookStatus(a *api.ApplicationStatus) Line {
+	switch {
+	case a.Webhooks == nil:
+		return NewLine(unknownFigure)
+	case len(a.Webhooks) == 0:
 		return NewLine("none")
 	}
 	for i := range a.Webhooks {
-		if w := &a.Webhooks[i]; webhookFailing(w) {
+		if w := &a.Webhooks[i]; w.IsFailing() {
 			return NewLine(Untrusted(w.Name), ": ", decisiveResponse(w))
 		}
 	}
 	return NewLine(Plural(uint64(len(a.Webhooks)), "webhook, OK", "webhooks, OK"))
-}
-
-// webhookFailing reports whether events await a retry, or the latest delivery to a webhook has failed.
-func webhookFailing(w *api.ApplicationWebhook) bool {
-	return w.Waiting > 0 || (w.At != nil && !w.Accepted)
 }
 
 // webhookFailure says how a webhook fails, and how much is waiting.

@@ -11,7 +11,7 @@ import (
 func suspensionIssues(c Clock, s *api.Sites, w *api.WaitingMail, canOperate bool) (all []Issue) {
 	for _, o := range s.Suspensions {
 		t := Issue{
-			Class: "held", Title: NewLine(describeSuspended(o), " has been suspended"), Text: NewLine(" ", describeSuspension(c, o)),
+			Class: "held", Title: NewLine(describeSuspended(o), " has been ", o.State()), Text: NewLine(" ", describeSuspension(c, o)),
 			Advice: NewLine(describeAmount(w.ForSuspension(o)), ". Its mail stays queued until it is resumed."), Link: NewLine(TextLink(SiteURL(o.Name), "View destination")),
 		}
 		if o.Until != nil {
@@ -19,6 +19,8 @@ func suspensionIssues(c Clock, s *api.Sites, w *api.WaitingMail, canOperate bool
 		}
 		switch {
 		case o.Subject == "site" || (o.Subject == "domain" && !canOperate): // keep the link to the destination
+		case o.Pause:
+			t.Link = NewLine(TextLink(AppURL(o.Name), "View application"))
 		case canOperate:
 			t.Link = NewLine(TextLink(resumeURL(o), "Resume…"))
 		default:

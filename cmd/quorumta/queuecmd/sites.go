@@ -74,7 +74,7 @@ func printSites(ctx context.Context, s cli.Streams, t cli.Target, name string) e
 	}
 	w := cli.NewTable(s.Out, 0)
 	for _, o := range all.Suspensions {
-		fmt.Fprintf(w, "%s %s\tsuspended by %s%s\t%s%s\n", o.Subject, mail.Printable(o.Name), mail.Printable(o.By), formatUntil(o.Until),
+		fmt.Fprintf(w, "%s %s\t%s by %s%s\t%s%s\n", o.Subject, mail.Printable(o.Name), o.State(), mail.Printable(o.By), formatUntil(o.Until),
 			mail.Printable(o.Reason), formatWaitingCount(all, all.Waiting.ForSuspension(o)))
 	}
 	for _, r := range all.Reroutes {
