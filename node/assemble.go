@@ -80,8 +80,7 @@ func (n *node) wire() error {
 	n.admin.SetCAAndBackup(n.caFingerprint, n.writeBackup)
 	n.admin.SetLogger(n.log)
 	n.admin.SetLocalStatus(n.localStatus)
-	n.wireRecords()
-	if err := errors.Join(n.wirePushes(), n.wireCounters(), n.wireDomainCheck(), n.registerEncryptionMetrics()); err != nil {
+	if err := errors.Join(n.wireRecords(), n.wirePushes(), n.wireCounters(), n.wireDomainCheck(), n.registerEncryptionMetrics()); err != nil {
 		return err
 	}
 	if err := errors.Join(n.wireDrift(), n.wireNotifier(), n.wireDelivery(), n.wireFallback()); err != nil {
