@@ -61,6 +61,8 @@ func TestConditionOnAnUnknownApplication(t *testing.T) {
 	}{
 		{name: "billing"},
 		{name: "login:erp"},
+		{name: "client:10.0.0.2"},
+		{name: "client:10.0.0.1", want: "defect"},
 		{name: "shop", assigned: "shop"},
 		{name: "biling", assigned: "${client.helo}"},
 		{name: "shop", hasPeers: true},
@@ -74,6 +76,15 @@ policy:
   content: [{name: r, if: message.application == "`+c.name+`", do: hold}]`)
 		if got := messages(f, ConditionOptions{HasPeers: c.hasPeers}); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
+
+func TestExpectedMailOfAnUnknownApplication(t *testing.T) {
+	for name, want := range map[string]string{"billing": "", "login:ann": "", "login:ERP": "write billing", "biling": "write billing"} {
+		f := loadConditioncheck(t, "applications: [{name: billing, users: [erp]}]\nexpect_mail: [{application: '"+name+"', every: 1h}]")
+		if got := messages(f, ConditionOptions{}); !strings.Contains(got, want) || (got == "") != (want == "") {
+			t.Errorf("%s: got %q, want %q", name, got, want)
 		}
 	}
 }

@@ -65,5 +65,5 @@ func conditionFindings(f *config.File, analyzer *policy.Analyzer, o ConditionOpt
 			}
 		}
 	}
-	return slices.Concat(slices.Compact(all), listFindings(f, uses), orderFindings(f, analyzer), applicationFindings(f, analyzer))
+	return slices.Concat(slices.Compact(all), listFindings(f, uses), orderFindings(f, analyzer), applicationFindings(f, analyzer), defined.referenceFindings())
 }

@@ -103,7 +103,11 @@ func (d *definitions) problems(path string, s analyzedExpression) (found []expre
 		}
 	}
 	for _, c := range s.Comparisons {
-		m := d.checkValue(newLiteralTest(c))
+		t := newLiteralTest(c)
+		m := d.checkValue(t)
+		if t.name == "message.application" {
+			m = d.checkApplication(path, t)
+		}
 		m.negated = c.Negated
 		found = append(found, m)
 	}
@@ -145,9 +149,6 @@ func (d *definitions) checkVariable(path, name string) string {
 
 // checkValue returns an error if t compares a variable with a value that it never has, and otherwise the zero value.
 func (d *definitions) checkValue(t literalTest) expressionError {
-	if t.name == "message.application" {
-		return d.checkApplication(t)
-	}
 	values, hasFixedValues := d.values[t.name]
 	if !hasFixedValues || t.function != policy.Equals || t.conversion != "" || t.literal == "" || slices.Contains(values, t.literal) {
 		return expressionError{}

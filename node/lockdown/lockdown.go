@@ -87,9 +87,12 @@ func (x *Examiner) Examine(a *event.Accepted, found *api.ClientRelay) (senders [
 	}
 	used := []mail.Address{given.Sender}
 	for _, author := range given.Authors {
-		if author.Domain == "" {
+		switch {
+		case author.Domain == "":
 			found.HasMalformedAuthor = true
-		} else if author != given.Sender {
+		case given.Sender.IsNull() && strings.EqualFold(author.Local, "mailer-daemon") && x.file.Env().IsHostname(author.Domain):
+			// The node has added it, and every entry allows it.
+		case author != given.Sender:
 			used = append(used, author)
 		}
 	}

@@ -69,14 +69,16 @@ type proposedEntry struct {
 	// members is sorted. clients holds the rows of each member.
 	members []entryIdentity
 	clients map[entryIdentity][]*api.MailClient
+	// assigned holds the rows of the other clients that a rule assigns to the entry, whose senders it also restricts.
+	assigned []*api.MailClient
 }
 
-// rows returns the rows of all members.
+// rows returns the rows of all clients that the entry applies to.
 func (e *proposedEntry) rows() (all []*api.MailClient) {
 	for _, id := range e.members {
 		all = append(all, e.clients[id]...)
 	}
-	return all
+	return append(all, e.assigned...)
 }
 
 // lockDown holds the entries that replace the rules by which clients have relayed.
@@ -177,7 +179,7 @@ func (l *lockDown) groupClients() {
 		if others := slices.DeleteFunc(names, func(n string) bool { return n == "" || n == name }); len(others) > 0 {
 			l.renamed = append(l.renamed, id.String()+" ("+strings.Join(others, ", ")+")")
 		}
-		group := cmp.Or(name, id.String())
+		group := cmp.Or(name, "only "+id.String())
 		if name == "" && id.kind == byAddress {
 			group = "senders " + strings.Join(allowedSenders(l.clients[id], l.list.Hostnames).items, "\n")
 		}
@@ -188,6 +190,11 @@ func (l *lockDown) groupClients() {
 			l.entries = append(l.entries, e)
 		}
 		e.members = append(e.members, id)
+	}
+	for _, c := range l.uncovered {
+		if e := byGroup[assignedNames([]*api.MailClient{c})[0]]; e != nil {
+			e.assigned = append(e.assigned, c)
+		}
 	}
 }
 

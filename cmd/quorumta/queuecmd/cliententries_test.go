@@ -61,6 +61,7 @@ func TestEntriesForClients(t *testing.T) {
 		relayed(api.MailClient{Login: "crm", Owner: "crm", Relay: &api.ClientRelay{HasMalformedAuthor: true}}, "a@crm.example"),
 		relayed(api.MailClient{Address: "10.0.4.1", Relay: &api.ClientRelay{Declared: "billing", Rejecting: []string{"rest"}}}, "a@corp.example"),
 		relayed(api.MailClient{Address: "10.0.4.2", Relay: &api.ClientRelay{Assigned: "billing"}}, "a@corp.example"),
+		api.MailClient{Address: "192.0.2.2", Relay: &api.ClientRelay{Assigned: "shop"}, Senders: []api.ClientSender{{Address: "b@shop.example"}}},
 		api.MailClient{Address: "192.0.2.1", Relay: &api.ClientRelay{}},
 	)
 	want := []writtenEntry{
@@ -69,7 +70,7 @@ func TestEntriesForClients(t *testing.T) {
 		{Name: "client-2001-db8-1", Clients: []string{"2001:db8::1"}, Senders: []string{"<>"}},
 		{Name: "crm", Clients: []string{"10.0.3.1"}, Users: []string{"crm"}},
 		{Name: "scanner", Clients: []string{"10.0.0.9", "10.0.0.10"}, Senders: []string{"scanner"}},
-		{Name: "shop", Senders: []string{"a@shop.example"}},
+		{Name: "shop", Senders: []string{"a@shop.example", "b@shop.example"}},
 		{Name: "shop-2", Clients: []string{"10.0.1.1"}, Senders: []string{"j.doe@", "news.example"}},
 	}
 	if !reflect.DeepEqual(entries, want) {
