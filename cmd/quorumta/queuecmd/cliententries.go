@@ -259,7 +259,7 @@ func (l *lockDown) suggestName(e *proposedEntry) string {
 }
 
 // genericLocal matches a local part that says nothing about the application.
-var genericLocal = regexp.MustCompile(`(?i)^(no-?reply|do-?not-?reply|root|bounces?\b.*|.*[=+].*)$`)
+var genericLocal = regexp.MustCompile(`(?i)^(no-?reply|do-?not-?reply|root|admin|info|bounces?\b.*|.*[=+].*)$`)
 
 // writeEntry writes one entry.
 func (l *lockDown) writeEntry(b *strings.Builder, e *proposedEntry) {
