@@ -247,7 +247,7 @@ func acceptanceDetails(e *event.Accepted) *api.Acceptance {
 		Client: e.Client.IP, Helo: e.Client.Helo, Protocol: e.Client.Protocol, Login: e.Client.Login,
 		Rules: event.RuleNames(e.Rules), ResentOf: e.Resent.OriginalID, Cause: e.Cause, JournalReport: e.JournalReport, Journal: e.Journal,
 		DeliverBy: optionalTime(e.Envelope.DeliverBy.At), Return: e.Envelope.DeliverBy.Return,
-		Omitted: toAPIOmitted(e.Omitted), MoreOmitted: int(e.MoreOmitted),
+		Omitted: toAPIOmitted(e.Omitted), MoreOmitted: int(e.MoreOmitted), Sandbox: toAPISandbox(e.Sandbox),
 	}
 	for _, edit := range e.Header {
 		details.Header = append(details.Header, edit.Lines()...)

@@ -404,6 +404,8 @@ type Acceptance struct {
 	// Omitted lists the first recipients that were rejected or discarded, and MoreOmitted counts the others.
 	Omitted     []OmittedRecipient `json:"omitted,omitempty"`
 	MoreOmitted int                `json:"more_omitted,omitempty"`
+	// Sandbox is set if a sandbox restricts who receives the message.
+	Sandbox *Sandbox `json:"sandbox,omitempty"`
 
 	// Client, Helo, Protocol and Login identify the submitting client.
 	Client   string `json:"client,omitempty"`

@@ -63,3 +63,23 @@ func configuredSandbox(set *applications.Set, input *policy.Input) *applications
 	}
 	return nil // the relay's own mail, such as an alert
 }
+
+// SelectiveRouters returns the names of the routers that may send only a part of a domain's mail to their hosts, such as
+// that of one application. A reroute of the domain replaces these hosts too.
+func SelectiveRouters(f *config.File, domain string) (names []string) {
+	named := map[string]bool{}
+	for i := range f.Applications {
+		named[f.Applications[i].Router] = true
+	}
+	input := &policy.Input{Rcpt: mail.Address{Local: "postmaster", Domain: domain}, Fields: policy.Fields{Queries: policy.NewOfflineCache()}}
+	p := policy.PartialEvaluator{Env: f.Env(), Input: input, KnownVariables: []string{"rcpt.domain"}}
+	for i := range f.Routers {
+		r := &f.Routers[i]
+		canMatch, canBeFalse := p.EvalCondition(r.If)
+		hasHosts := r.MX != nil || len(r.Hosts)+len(r.Upstreams) > 0
+		if hasHosts && (named[r.Name] || (canMatch && canBeFalse)) {
+			names = append(names, r.Name)
+		}
+	}
+	return names
+}

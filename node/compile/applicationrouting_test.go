@@ -3,8 +3,10 @@ package compile
 import (
 	"log/slog"
 	"net/netip"
+	"slices"
 	"testing"
 
+	"quorumta/config"
 	"quorumta/delivery/route"
 	"quorumta/internal/formatversion"
 	"quorumta/mail"
@@ -55,5 +57,22 @@ func TestSandboxRequiresItsFormatVersion(t *testing.T) {
 	f.Applications = f.Applications[:1]
 	if err := CheckFormatVersion(f, formatversion.Sandbox-1); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestSelectiveRouters(t *testing.T) {
+	f := load(t, t.TempDir(), sandboxedApplications)
+	f.Applications[0].Router = "ses"
+	hosts := config.Hosts{{"192.0.2.1"}}
+	f.Routers = []config.Router{
+		{Name: "sink", If: `message.application == "staging"`, Hosts: hosts},
+		{Name: "drop", If: `message.application == "test"`, Accept: "nowhere"},
+		{Name: "bank", If: `rcpt.domain == "bank.example"`, Hosts: hosts},
+		{Name: "partner", If: `rcpt.domain == "partner.example" && client.tls`, Hosts: hosts},
+		{Name: "rest", Hosts: hosts},
+		{Name: "ses", Hosts: hosts},
+	}
+	if got := SelectiveRouters(f, "bank.example"); !slices.Equal(got, []string{"sink", "ses"}) {
+		t.Errorf("SelectiveRouters() = %q, want sink and ses", got)
 	}
 }

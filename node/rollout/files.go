@@ -18,6 +18,7 @@ import (
 	"quorumta/internal/errutil"
 	"quorumta/internal/formatversion"
 	"quorumta/internal/rpc"
+	"quorumta/node/compile"
 )
 
 // The files of a directory are uploaded to one full node, and the configuration's text names them by their ID.
@@ -125,6 +126,11 @@ func (r *Manager) checkFilesPushable(shared config.Part) error {
 	f, err := config.DecodeLeniently(shared.Text, r.pushedPath(), "")
 	if err == nil && len(f.SharedSections) > 0 && r.o.Node.Map().FormatVersion < formatversion.WorkingCopy {
 		return fmt.Errorf("the key \"shared\" requires format version %d; upgrade all nodes and run quorumta cluster upgrade finish", formatversion.WorkingCopy)
+	}
+	if err == nil {
+		if err := compile.CheckFormatVersion(f, r.o.Node.Map().FormatVersion); err != nil {
+			return err
+		}
 	}
 	if shared.FileSetID == "" {
 		return nil

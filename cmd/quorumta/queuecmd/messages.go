@@ -228,6 +228,7 @@ func printMessageHistory(s cli.Streams, id mail.MessageID, show *api.ShowRespons
 	}
 	if len(show.History) > 0 && show.History[0].Acceptance != nil {
 		printOmitted(s.Out, show.History[0].Acceptance)
+		printSandbox(s.Out, show.History[0].Sandbox)
 	}
 	printOperatorNotes(s.Out, show)
 	printNotification(s, show)
