@@ -47,6 +47,16 @@ func (s *Server) warnOfOlderNodes(result *api.Result, hosts []string) {
 	}
 }
 
+// warnOfSelectiveRouters names the routers whose special hosts the reroute of a domain replaces. result may be nil.
+func (s *Server) warnOfSelectiveRouters(result *api.Result, domain string) {
+	if result == nil || s.sites.SelectiveRouters == nil {
+		return
+	}
+	if names := s.sites.SelectiveRouters(domain); len(names) > 0 {
+		result.Warn("the reroute also overrides these routers, which may send some of the mail for " + domain + " elsewhere: " + strings.Join(names, ", "))
+	}
+}
+
 // rerouteDomain sets a domain's routing override, or removes it if the request has no hosts.
 func (s *Server) rerouteDomain(ctx context.Context, q *api.Reroute) (*api.Result, error) {
 	by := actorName(ctx, q.By)
@@ -67,6 +77,7 @@ func (s *Server) rerouteDomain(ctx context.Context, q *api.Reroute) (*api.Result
 	entry := state.Entry{Key: s.sites.ReroutePrefix + domain, Value: strings.Join(q.Hosts, " "), By: by, Reason: q.Reason, Until: timeOrZero(q.Until)}
 	if len(q.Hosts) > 0 {
 		result, err := s.setEntry(ctx, entry)
+		s.warnOfSelectiveRouters(result, domain)
 		s.warnOfOlderNodes(result, q.Hosts)
 		return result, err
 	}

@@ -28,6 +28,8 @@ type Sites struct {
 	// ReroutePrefix is the key prefix of routing overrides. CheckHost validates one of their hosts.
 	ReroutePrefix string
 	CheckHost     func(host string) error
+	// SelectiveRouters names the routers that take only a part of a domain's mail. It may be nil.
+	SelectiveRouters func(domain string) []string
 	// All lists this node's destinations.
 	All func() []api.Site
 	// Notable is like All for the configured destinations, those with the given keys, and at least the limit worst others.

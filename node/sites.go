@@ -14,6 +14,7 @@ import (
 	"quorumta/delivery/site"
 	"quorumta/delivery/suspension"
 	"quorumta/internal/netutil"
+	"quorumta/node/compile"
 )
 
 // wireSites registers the admin API handlers for destinations.
@@ -36,7 +37,8 @@ func (n *node) wireSites() {
 		},
 		SuspensionPrefix: suspension.SuspensionPrefix, PausePrefix: suspension.PausePrefix, ThrottlePrefix: suspension.ThrottlePrefix,
 		ReroutePrefix: suspension.ReroutePrefix, CheckHost: route.CheckHost,
-		SuspendedHops: n.delivery.SuspendedHops, Lookup: n.lookupSiteName,
+		SelectiveRouters: func(domain string) []string { return compile.SelectiveRouters(n.runningConfig.Load(), domain) },
+		SuspendedHops:    n.delivery.SuspendedHops, Lookup: n.lookupSiteName,
 		All:     func() []api.Site { return n.newDestinationLister().listAll() },
 		Notable: func(keys []string, limit int) []api.Site { return n.newDestinationLister().listNotable(keys, limit) },
 		WarmUps: n.listWarmUps, Retry: n.delivery.Retry, RetryPastCutoff: n.delivery.RetryPastCutoff,
