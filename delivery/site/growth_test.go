@@ -2,6 +2,7 @@ package site
 
 import (
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
@@ -34,6 +35,8 @@ type burst struct {
 	scan func(concurrent int) time.Duration
 	// earlier is the number of messages that have raised the connection limit before.
 	earlier int
+	// randomLoss is the share of segments that the line loses at any load.
+	randomLoss float64
 }
 
 const warm = 100
@@ -67,6 +70,8 @@ func (c *modelConn) Sample() (uplink.Sample, bool) {
 	return c.sample, true
 }
 
+func (c *modelConn) Probe(time.Duration) {}
+
 func (c *modelConn) Abort() { panic("a transfer that makes progress was aborted") }
 
 // transfer gives the connection its share of the line for one step.
@@ -89,6 +94,9 @@ func (b *burst) share(senders int) (bytes, loss float64, rtt time.Duration) {
 	n := float64(max(senders, 1))
 	rate := b.mbits * 1e6 / 8
 	wanted := float64(min(b.sizeBytes, modelWindow))
+	if b.randomLoss > 0 {
+		wanted = min(wanted, modelSegment*math.Sqrt(1.5/b.randomLoss))
+	}
 	fits := rate * (modelRTT + b.queue).Seconds() / n
 	window := min(wanted, fits)
 	if wanted > fits {
@@ -96,7 +104,7 @@ func (b *burst) share(senders int) (bytes, loss float64, rtt time.Duration) {
 		loss = min(0.4, 1.5/(segments*segments))
 	}
 	rtt = max(modelRTT, time.Duration(n*window/rate*float64(time.Second)))
-	return window * modelStep.Seconds() / rtt.Seconds(), loss, rtt
+	return window * modelStep.Seconds() / rtt.Seconds(), max(loss, b.randomLoss), rtt
 }
 
 // newQueues returns the queues of all nodes.
@@ -211,23 +219,23 @@ func TestConnectionsGrowOnlyWithThroughput(t *testing.T) {
 		// These limit the connections on average, and in total.
 		average, total int
 	}{
-		"slow line":           {burst{2, 100 * ms, 1, 1, 100, 250e3, nil, warm}, 6, 15},
-		"very slow line":      {burst{0.5, 100 * ms, 1, 1, 60, 100e3, nil, warm}, 12, 25},
-		"short queue":         {burst{10, 20 * ms, 1, 1, 400, 250e3, nil, warm}, 12, 20},
-		"long queue":          {burst{4, 2000 * ms, 1, 1, 60, 1e6, nil, warm}, 8, 15},
-		"small messages":      {burst{2, 100 * ms, 1, 1, 2000, 10e3, nil, warm}, 15, 45},
-		"huge messages":       {burst{10, 100 * ms, 1, 1, 20, 20e6, nil, warm}, 12, 20},
-		"three nodes":         {burst{2, 100 * ms, 3, 1, 40, 250e3, nil, warm}, 15, 40},
-		"many domains":        {burst{2, 100 * ms, 1, 100, 1, 250e3, nil, warm}, 10, 100},
-		"domains with queues": {burst{2, 100 * ms, 1, 20, 6, 250e3, nil, warm}, 12, 90},
-		"saturated hop":       {burst{1000, 10 * ms, 1, 1, 600, 10e3, serial, 0}, 25, 40},
-		"quick scan":          {burst{1000, 10 * ms, 1, 1, 2000, 10e3, fixed(200 * ms), warm}, 60, 60},
-		"first scan":          {burst{1000, 10 * ms, 1, 1, 2000, 10e3, fixed(200 * ms), 0}, 60, 60},
-		"long scan":           {burst{1000, 10 * ms, 1, 1, 600, 10e3, fixed(15 * time.Second), warm}, 60, 60},
-		"varying scan":        {burst{1000, 10 * ms, 1, 1, 6000, 10e3, varying, warm}, 60, 60},
-		"scan of large mail":  {burst{1000, 10 * ms, 1, 1, 1000, 1e6, fixed(2 * time.Second), warm}, 60, 60},
-		"scan on a slow line": {burst{2, 100 * ms, 1, 1, 1000, 10e3, fixed(5 * time.Second), warm}, 60, 90},
-		"fast line":           {burst{1000, 10 * ms, 1, 100, 10, 1e6, nil, warm}, 1000, 1000},
+		"slow line":           {burst{2, 100 * ms, 1, 1, 100, 250e3, nil, warm, 0}, 6, 15},
+		"very slow line":      {burst{0.5, 100 * ms, 1, 1, 60, 100e3, nil, warm, 0}, 12, 25},
+		"short queue":         {burst{10, 20 * ms, 1, 1, 400, 250e3, nil, warm, 0}, 12, 20},
+		"long queue":          {burst{4, 2000 * ms, 1, 1, 60, 1e6, nil, warm, 0}, 8, 15},
+		"small messages":      {burst{2, 100 * ms, 1, 1, 2000, 10e3, nil, warm, 0}, 15, 45},
+		"huge messages":       {burst{10, 100 * ms, 1, 1, 20, 20e6, nil, warm, 0}, 12, 20},
+		"three nodes":         {burst{2, 100 * ms, 3, 1, 40, 250e3, nil, warm, 0}, 15, 40},
+		"many domains":        {burst{2, 100 * ms, 1, 100, 1, 250e3, nil, warm, 0}, 10, 100},
+		"domains with queues": {burst{2, 100 * ms, 1, 20, 6, 250e3, nil, warm, 0}, 12, 90},
+		"saturated hop":       {burst{1000, 10 * ms, 1, 1, 600, 10e3, serial, 0, 0}, 25, 40},
+		"quick scan":          {burst{1000, 10 * ms, 1, 1, 2000, 10e3, fixed(200 * ms), warm, 0}, 60, 60},
+		"first scan":          {burst{1000, 10 * ms, 1, 1, 2000, 10e3, fixed(200 * ms), 0, 0}, 60, 60},
+		"long scan":           {burst{1000, 10 * ms, 1, 1, 600, 10e3, fixed(15 * time.Second), warm, 0}, 60, 60},
+		"varying scan":        {burst{1000, 10 * ms, 1, 1, 6000, 10e3, varying, warm, 0}, 60, 60},
+		"scan of large mail":  {burst{1000, 10 * ms, 1, 1, 1000, 1e6, fixed(2 * time.Second), warm, 0}, 60, 60},
+		"scan on a slow line": {burst{2, 100 * ms, 1, 1, 1000, 10e3, fixed(5 * time.Second), warm, 0}, 60, 90},
+		"fast line":           {burst{1000, 10 * ms, 1, 100, 10, 1e6, nil, warm, 0}, 1000, 1000},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := c.run(t, false)
@@ -237,6 +245,35 @@ func TestConnectionsGrowOnlyWithThroughput(t *testing.T) {
 				t.Errorf("%d connections on average and %d in total, want at most %d and %d", got.average, got.total, c.average, c.total)
 			}
 			if got.took > unguarded.took*105/100 {
+				t.Errorf("the burst took %v, but %v with every connection that the limit allows", got.took, unguarded.took)
+			}
+		})
+	}
+}
+
+func TestRandomLossDoesNotLimitConnections(t *testing.T) {
+	const ms = time.Millisecond
+	for name, c := range map[string]struct {
+		burst
+		// average limits the connections.
+		average int
+	}{
+		"7%":           {burst{1000, 10 * ms, 1, 1, 6000, 250e3, nil, warm, 0.07}, 60},
+		"15%":          {burst{1000, 10 * ms, 1, 1, 4000, 250e3, nil, warm, 0.15}, 60},
+		"25%":          {burst{1000, 10 * ms, 1, 1, 4000, 250e3, nil, warm, 0.25}, 60},
+		"slow line":    {burst{30, 20 * ms, 1, 1, 1500, 250e3, nil, warm, 0.07}, 30},
+		"many domains": {burst{100, 20 * ms, 1, 20, 300, 250e3, nil, warm, 0.15}, 150},
+	} {
+		t.Run(name, func(t *testing.T) {
+			got := c.run(t, false)
+			unguarded := c.run(t, true)
+			t.Logf("%s, %d connections on average; unguarded: %s, %d", got.took, got.average, unguarded.took, unguarded.average)
+			if got.average > c.average {
+				t.Errorf("%d connections on average, want at most %d", got.average, c.average)
+			}
+			// The trials take a few periods to reach the limit, and a pause if one fails by chance. Without them, a burst
+			// takes several times as long.
+			if got.took > unguarded.took+time.Minute {
 				t.Errorf("the burst took %v, but %v with every connection that the limit allows", got.took, unguarded.took)
 			}
 		})

@@ -5,6 +5,9 @@
 // Further connections would then only take throughput from the others. Connections that wait for a server, or for its
 // receive window, never count. Nodes that share a line see the same delay and loss, so they need no coordination.
 //
+// Loss without queuing delay may be random. Further connections are then tried, and kept if they raise throughput.
+//
 // A full path still delivers some packets, whereas a black hole delivers none. A connection that retransmits in vain
-// is therefore aborted, unless other connections show that its packets are lost to congestion.
+// therefore probes its path with frequent retransmissions, and is aborted unless the congestion that it or its own
+// destination has shown could account for the loss of them all.
 package uplink

@@ -14,10 +14,6 @@ const (
 	contentBytes = 1024
 	// evidenceTTL is how long one observation of congestion remains valid.
 	evidenceTTL = 5 * time.Second
-	// A flow that has lost packets to congestion is aborted only after minStrikes retransmissions without it, of which
-	// the last has had strikeWait to be acknowledged.
-	minStrikes = 2
-	strikeWait = 2 * time.Second
 )
 
 // Sample is the state of a TCP connection. The counts are totals.
@@ -36,6 +32,9 @@ type Sample struct {
 type Socket interface {
 	// Sample returns the connection's state, or false if it is closed. It must not block.
 	Sample() (Sample, bool)
+	// Probe has the connection retransmit at least once per interval, if the kernel can. An interval of 0 restores the
+	// usual backoff. It must not block.
+	Probe(interval time.Duration)
 	// Abort ends a connection whose packets vanish. It is called without locks.
 	Abort()
 }
@@ -46,21 +45,12 @@ type Flow struct {
 	socket Socket
 	remote netip.Addr
 	// timeout is how long the flow may retransmit in vain.
-	timeout time.Duration
-	last    Sample
+	timeout  time.Duration
+	openedAt time.Time
+	last     Sample
 	// progressAt is when content was last acknowledged, and lossAt when a segment was last retransmitted.
 	progressAt, lossAt time.Time
 	stall              stall
-}
-
-// stall describes a series of retransmission timeouts without progress.
-type stall struct {
-	since time.Time
-	// congested is set if congestion has been seen during the stall. strikes counts the timeouts without congestion, of
-	// which the last was at struckAt.
-	congested bool
-	strikes   int
-	struckAt  time.Time
 }
 
 // Close stops watching the flow. Call it before closing the socket, so that a short connection is measured too.
@@ -87,6 +77,8 @@ func (f *Flow) record(s Sample, now time.Time) {
 	// The counters wrap around, and LostSegments falls if a retransmission turns out to be needless.
 	change := loss{sent: float64(int32(s.Segments - last.Segments)), lost: float64(int32(s.LostSegments - last.LostSegments))}
 	p.loss.add(change)
+	p.trial.record(acked, change)
+	p.link.trial.record(acked, change)
 	if acked >= contentBytes {
 		f.progressAt = now
 		// Only progress after a loss tells congestion from a black hole.
@@ -119,33 +111,6 @@ func (f *Flow) earnCredit(acked float64, now time.Time) {
 	}
 }
 
-// recordStall starts, continues or ends the flow's stall. last is the previous sample.
-func (f *Flow) recordStall(last Sample, now time.Time) {
-	if f.last.Timeouts == 0 || f.last.AckedBytes != last.AckedBytes {
-		f.stall = stall{}
-		return
-	}
-	if f.stall.since.IsZero() {
-		f.stall.since = now
-	}
-	if f.path.link.explainsLossLocked(f.remote, now) {
-		f.stall.congested = true
-		f.path.congestedAt = now
-	} else if f.last.Timeouts > last.Timeouts {
-		f.stall.strikes++
-		f.stall.struckAt = now
-	}
-}
-
-// isLost reports whether the flow's packets vanish for another reason than congestion.
-func (f *Flow) isLost(now time.Time) bool {
-	s := &f.stall
-	if s.since.IsZero() || now.Sub(s.since) < f.timeout {
-		return false
-	}
-	return !s.congested || (s.strikes >= minStrikes && now.Sub(s.struckAt) >= strikeWait)
-}
-
 // isDelayed reports whether the flow's packets wait in a queue.
 func (f *Flow) isDelayed() bool {
 	return f.last.RTT-f.last.MinRTT >= queuedDelay || f.last.RTT >= starvingRTT
@@ -164,6 +129,19 @@ func (f *Flow) currentLoad(now time.Time) load {
 		return load{queued: 1}
 	}
 	return load{}
+}
+
+// currentUsage returns what the flow contributes to the usage of its path at this moment.
+func (f *Flow) currentUsage(now time.Time) usage {
+	switch {
+	case f.last.Sending && f.isDelayed():
+		return usage{active: 1, sending: 1, delayed: 1}
+	case f.last.Sending:
+		return usage{active: 1, sending: 1}
+	case isFresh(f.progressAt, now), isFresh(f.openedAt, now):
+		return usage{active: 1}
+	}
+	return usage{}
 }
 
 // isFresh reports whether an observation made at the given time is still valid.

@@ -3,7 +3,6 @@ package uplink
 import (
 	"math/bits"
 	"net/netip"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,19 +13,18 @@ type script func(age time.Duration) Sample
 
 // scriptedSocket is a Socket that follows a script.
 type scriptedSocket struct {
-	script   script
-	began    time.Time
-	lifetime atomic.Int64
+	script script
+	began  time.Time
 }
 
 func (s *scriptedSocket) Sample() (Sample, bool) { return s.script(time.Since(s.began)), true }
-func (s *scriptedSocket) Abort()                 { s.lifetime.Store(int64(time.Since(s.began))) }
+func (s *scriptedSocket) Probe(time.Duration)    {}
+func (s *scriptedSocket) Abort()                 {}
 
 // open starts a connection to 192.0.2.host, which lasts until the end of the test.
-func open(t *testing.T, p *Path, host byte, s script) *scriptedSocket {
+func open(t *testing.T, p *Path, host byte, s script) {
 	socket := &scriptedSocket{script: s, began: time.Now()}
 	t.Cleanup(p.Watch(socket, netip.AddrFrom4([4]byte{192, 0, 2, host}), 30*time.Second).Close)
-	return socket
 }
 
 // vanishing loses everything after its commands, and doubles its retransmission timeout from 200 ms.
@@ -42,41 +40,6 @@ func sending(percent int, until time.Duration) script {
 		segments := int(age / interval)
 		lost := int(min(age, until)/interval) * percent / 100
 		return Sample{AckedBytes: uint64(segments-lost) * 1400, Segments: uint32(segments), LostSegments: uint32(lost), Sending: true}
-	}
-}
-
-func TestOnlyBlackHolesAreAborted(t *testing.T) {
-	const never = time.Hour
-	for name, c := range map[string]struct {
-		// others holds the other connections by host. The stalled one goes to host 1.
-		others map[byte]script
-		// want is when it is aborted, within 3 seconds, or 0.
-		want time.Duration
-	}{
-		"alone":                       {nil, 30 * time.Second},
-		"others vanish too":           {map[byte]script{1: vanishing, 2: vanishing, 3: vanishing}, 30 * time.Second},
-		"another works":               {map[byte]script{1: sending(0, 0)}, 30 * time.Second},
-		"another destination is slow": {map[byte]script{2: sending(20, never)}, 30 * time.Second},
-		"congestion ends early":       {map[byte]script{1: sending(20, 2*time.Second)}, 30 * time.Second},
-		"congestion ends late":        {map[byte]script{1: sending(20, 35*time.Second)}, 103 * time.Second},
-		"the path is full":            {map[byte]script{1: sending(20, never)}, 0},
-		"the link is full":            {map[byte]script{2: sending(20, never), 3: sending(20, never)}, 0},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				var link Link
-				paths := map[byte]*Path{1: link.NewPath(), 2: link.NewPath(), 3: link.NewPath()}
-				stalled := open(t, paths[1], 1, vanishing)
-				for host, s := range c.others {
-					open(t, paths[host], host, s)
-				}
-				time.Sleep(4 * time.Minute)
-				got := time.Duration(stalled.lifetime.Load())
-				if got < c.want || got > c.want+3*time.Second {
-					t.Errorf("aborted after %v, want %v", got, c.want)
-				}
-			})
-		})
 	}
 }
 

@@ -44,7 +44,8 @@ type Link struct {
 	lossyAt map[netip.Addr]time.Time
 	load    load
 	// loss covers only the flows that make progress.
-	loss loss
+	loss  loss
+	trial trial
 	// These count the bytes that were recently acknowledged with and without congestion.
 	congestedBytes, clearBytes float64
 	// full is the verdict of the last sample, and fullAt is when it was last true.
@@ -66,6 +67,10 @@ func (l *Link) addLocked(f *Flow) {
 	}
 	l.flows[f] = struct{}{}
 	f.path.flows++
+	for _, t := range []*trial{&l.trial, &f.path.trial} {
+		t.endOpening()
+		t.active++
+	}
 	if l.timer == nil {
 		l.timer = time.AfterFunc(sampleInterval, l.sample)
 	}
@@ -73,6 +78,7 @@ func (l *Link) addLocked(f *Flow) {
 
 // removeLocked stops sampling a flow. A path without flows is not updated, so its state is reset.
 func (l *Link) removeLocked(f *Flow) {
+	f.endStall()
 	delete(l.flows, f)
 	f.path.flows--
 	if f.path.flows == 0 {
@@ -103,6 +109,7 @@ func (l *Link) update(samples map[*Flow]Sample, now time.Time) (lost []*Flow) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	loads := map[*Path]load{}
+	usages := map[*Path]usage{}
 	for f, s := range samples {
 		if _, watched := l.flows[f]; !watched {
 			continue
@@ -116,14 +123,20 @@ func (l *Link) update(samples map[*Flow]Sample, now time.Time) (lost []*Flow) {
 		sum := loads[f.path]
 		sum.add(f.currentLoad(now))
 		loads[f.path] = sum
+		used := usages[f.path]
+		used.add(f.currentUsage(now))
+		usages[f.path] = used
 	}
 	var total load
+	var totalUsage usage
 	for p, current := range loads {
-		p.updateLocked(current, now)
+		p.updateLocked(current, usages[p], now)
+		totalUsage.add(usages[p])
 		total.add(load{queued: min(current.queued, pathShare), starving: min(current.starving, pathShare)})
 	}
 	l.load.follow(total)
 	l.ageLocked(now)
+	l.trial.update(totalUsage, l.full, now)
 	if len(l.flows) > 0 {
 		l.timer.Reset(sampleInterval)
 	} else {
@@ -157,6 +170,7 @@ func (l *Link) resetLocked() {
 	l.timer = nil
 	l.load = load{}
 	l.loss = loss{}
+	l.trial = trial{}
 	l.congestedBytes = 0
 	l.clearBytes = 0
 	l.full = false
@@ -164,10 +178,9 @@ func (l *Link) resetLocked() {
 	l.credit = min(l.credit, baseCredit)
 }
 
-// explainsLossLocked reports whether congestion accounts for a series of lost packets to an address: other packets
-// get through to it amid losses, or the connections to several other addresses are starving too.
-func (l *Link) explainsLossLocked(remote netip.Addr, now time.Time) bool {
-	return isFresh(l.lossyAt[remote], now) || (len(l.lossyAt) > 1 && l.loss.exceeds(starvingLoss))
+// isOverloadedLocked reports whether so many connections are congested that one should be closed.
+func (l *Link) isOverloadedLocked() bool {
+	return l.trial.hasSurplus() || (l.full && l.load.reaches(linkShedQueued, linkShedStarving) && !l.trial.covers())
 }
 
 // refillLocked adds the credit for the time that has passed.

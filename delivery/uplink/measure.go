@@ -4,7 +4,7 @@ package uplink
 const decay = 0.9
 
 // These are the shares of lost segments that mark a bottleneck, and one at which connections time out repeatedly. A
-// lower loss may be random, and then more connections do raise throughput.
+// trial shows whether such a loss is random instead.
 const (
 	queuedLoss   = 0.05
 	starvingLoss = 0.12
@@ -25,6 +25,9 @@ func (l *loss) decay() {
 	l.sent *= decay
 	l.lost *= decay
 }
+
+// share returns the share of the segments that was lost.
+func (l *loss) share() float64 { return max(l.lost, 0) / max(l.sent, 1) }
 
 // exceeds reports whether at least the given share of segments was lost, and more than a single one.
 func (l *loss) exceeds(share float64) bool { return l.lost > 1 && l.lost >= share*l.sent }

@@ -10,6 +10,8 @@ const (
 	pathFullQueued, pathFullStarving = 3.5, 1.5
 	// It closes connections once more than pathShedStarving are starving, or more than pathFullQueued at severeLoss.
 	pathShedStarving = 6.5
+	// They must be at least shedShare of those in use. Otherwise the server, and not the path, limits the throughput.
+	shedShare = 0.25
 )
 
 const (
@@ -32,8 +34,9 @@ type Path struct {
 
 // measurements is what a path's open connections have shown.
 type measurements struct {
-	load load
-	loss loss
+	load  load
+	loss  loss
+	trial trial
 	// congestedAt is when a connection was last slowed by congestion.
 	congestedAt time.Time
 	// shedAt is when a connection was last closed because of an overload, and kept is how many remained.
@@ -44,9 +47,9 @@ type measurements struct {
 }
 
 // Watch samples a connection to remote until the flow or the socket is closed. It aborts the connection if that has
-// retransmitted in vain for the timeout, and congestion does not explain it.
+// retransmitted in vain for the timeout, or for longer while its own congestion explains that.
 func (p *Path) Watch(socket Socket, remote netip.Addr, timeout time.Duration) *Flow {
-	f := &Flow{path: p, socket: socket, remote: remote.Unmap(), timeout: timeout}
+	f := &Flow{path: p, socket: socket, remote: remote.Unmap(), timeout: timeout, openedAt: time.Now()}
 	p.link.mu.Lock()
 	defer p.link.mu.Unlock()
 	p.link.addLocked(f)
@@ -54,8 +57,9 @@ func (p *Path) Watch(socket Socket, remote netip.Addr, timeout time.Duration) *F
 }
 
 // updateLocked records the current load of the path's flows, and reduces the weight of past observations.
-func (p *Path) updateLocked(current load, now time.Time) {
+func (p *Path) updateLocked(current load, used usage, now time.Time) {
 	p.load.follow(current)
+	p.trial.update(used, p.seemsFullLocked(now), now)
 	p.loss.decay()
 	p.credit *= decay
 	if current.queued > 0 {
@@ -68,7 +72,11 @@ func (p *Path) updateLocked(current load, now time.Time) {
 func (p *Path) IsFull() bool {
 	p.link.mu.Lock()
 	defer p.link.mu.Unlock()
-	now := time.Now()
+	return p.seemsFullLocked(time.Now()) && !p.trial.hasRoom()
+}
+
+// seemsFullLocked reports whether the path is full, unless its loss is random.
+func (p *Path) seemsFullLocked(now time.Time) bool {
 	replaced := int(now.Sub(p.congestedAt) / evidenceTTL)
 	return p.load.reaches(pathFullQueued, pathFullStarving) || (now.Sub(p.shedAt) < shedTTL && p.flows >= p.kept+replaced)
 }
@@ -87,7 +95,7 @@ func (p *Path) CanAfford(sizeBytes int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.refillLocked(time.Now())
-	return max(p.credit, l.credit) >= l.costLocked(sizeBytes)
+	return (l.full && l.trial.hasRoomFor(sizeBytes)) || max(p.credit, l.credit) >= l.costLocked(sizeBytes)
 }
 
 // Charge records a new connection with a message of the given size. It takes the cost from the path's own credit if
@@ -97,6 +105,8 @@ func (p *Path) Charge(sizeBytes int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.refillLocked(time.Now())
+	l.trial.opening++
+	p.trial.opening++
 	cost := l.costLocked(sizeBytes)
 	if p.credit >= cost {
 		p.credit -= cost
@@ -111,6 +121,8 @@ func (p *Path) Charge(sizeBytes int64) {
 func (p *Path) Refund() {
 	p.link.mu.Lock()
 	defer p.link.mu.Unlock()
+	p.link.trial.endOpening()
+	p.trial.endOpening()
 	p.link.credit += p.charged
 	p.charged = 0
 }
@@ -122,8 +134,9 @@ func (p *Path) ShouldShed() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
-	linkSheds := l.full && l.load.reaches(linkShedQueued, linkShedStarving) && isFresh(p.congestedAt, now)
-	pathSheds := p.load.starving > pathShedStarving || (p.load.starving > pathFullQueued && p.loss.exceeds(severeLoss))
+	linkSheds := l.isOverloadedLocked() && isFresh(p.congestedAt, now)
+	starves := p.load.starving > pathShedStarving || (p.load.starving > pathFullQueued && p.loss.exceeds(severeLoss))
+	pathSheds := p.trial.hasSurplus() || (starves && p.load.starving >= shedShare*float64(p.trial.active) && !p.trial.covers())
 	if (!pathSheds && !linkSheds) || now.Sub(p.shedAt) < shedInterval {
 		return false
 	}
@@ -131,5 +144,7 @@ func (p *Path) ShouldShed() bool {
 	p.kept = max(p.flows-1, 1)
 	p.load.shed()
 	l.load.shed()
+	p.trial.shed()
+	l.trial.shed()
 	return true
 }

@@ -20,6 +20,10 @@ const stallTimeout = 30 * time.Second
 // full path would stay silent long after the path has cleared. Since Linux 6.15, an option limits the pause.
 const maxRetransmitPause = 15 * time.Second
 
+// The kernel gives up after the time that 15 retransmissions would take, which is only seconds while a connection is
+// probing. probeUserTimeout replaces that limit, and leaves the decision to the watch.
+const probeUserTimeout = 10 * time.Minute
+
 // errStalled is the timeout error of an aborted session.
 var errStalled = fmt.Errorf("the host does not acknowledge our packets; check the firewall and the path MTU: %w", os.ErrDeadlineExceeded)
 
@@ -36,9 +40,7 @@ func (s *socket) watch(path *uplink.Path, timeout time.Duration) {
 	if _, isTCP := s.Conn.(*net.TCPConn); !isTCP || s.raw == nil {
 		return
 	}
-	_ = s.raw.Control(func(fd uintptr) {
-		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_RTO_MAX_MS, int(maxRetransmitPause.Milliseconds())) // older kernels lack it
-	})
+	s.setTCPOption(unix.TCP_RTO_MAX_MS, maxRetransmitPause.Milliseconds())
 	remote, _ := s.RemoteAddr().(*net.TCPAddr)
 	s.flow = path.Watch(s, remote.AddrPort().Addr(), timeout)
 }
@@ -61,6 +63,25 @@ func (s *socket) Sample() (uplink.Sample, bool) {
 		RTT:     time.Duration(info.Rtt) * time.Microsecond,
 		MinRTT:  time.Duration(info.Min_rtt) * time.Microsecond,
 	}, true
+}
+
+// Probe implements uplink.Socket. Before Linux 6.15, it only adds six early retransmissions of a command or of the
+// last few segments of a message.
+func (s *socket) Probe(interval time.Duration) {
+	if interval == 0 {
+		s.setTCPOption(unix.TCP_RTO_MAX_MS, maxRetransmitPause.Milliseconds())
+		s.setTCPOption(unix.TCP_THIN_LINEAR_TIMEOUTS, 0)
+		s.setTCPOption(unix.TCP_USER_TIMEOUT, 0)
+		return
+	}
+	s.setTCPOption(unix.TCP_USER_TIMEOUT, probeUserTimeout.Milliseconds())
+	s.setTCPOption(unix.TCP_THIN_LINEAR_TIMEOUTS, 1)
+	s.setTCPOption(unix.TCP_RTO_MAX_MS, min(interval, maxRetransmitPause).Milliseconds())
+}
+
+// setTCPOption sets an option, unless the kernel lacks it or the socket is closed.
+func (s *socket) setTCPOption(option int, value int64) {
+	_ = s.raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, option, int(value)) })
 }
 
 // Abort implements uplink.Socket.

@@ -54,16 +54,23 @@ func TestLostPacketsAbortTheSession(t *testing.T) {
 
 func TestRetransmissionPauseIsLimited(t *testing.T) {
 	client, _ := watchedPair(t)
-	var millis int
-	var optionErr error
-	if err := client.raw.Control(func(fd uintptr) {
-		millis, optionErr = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_RTO_MAX_MS)
-	}); err != nil {
-		t.Fatal(err)
+	expect := func(state string, pauseMillis, userTimeoutMillis, linear int) {
+		for option, want := range map[int]int{unix.TCP_RTO_MAX_MS: pauseMillis, unix.TCP_USER_TIMEOUT: userTimeoutMillis, unix.TCP_THIN_LINEAR_TIMEOUTS: linear} {
+			var got int
+			var optionErr error
+			if err := client.raw.Control(func(fd uintptr) { got, optionErr = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, option) }); err != nil {
+				t.Fatal(err)
+			}
+			if !errors.Is(optionErr, unix.ENOPROTOOPT) && got != want { // older kernels lack TCP_RTO_MAX_MS
+				t.Errorf("%s, option %d is %d (%v), want %d", state, option, got, optionErr, want)
+			}
+		}
 	}
-	if !errors.Is(optionErr, unix.ENOPROTOOPT) && millis != 15_000 { // older kernels lack the option
-		t.Errorf("the longest pause is %d ms (%v), want 15 s", millis, optionErr)
-	}
+	expect("at first", 15_000, 0, 0)
+	client.Probe(time.Second)
+	expect("while probing", 1000, 600_000, 1)
+	client.Probe(0)
+	expect("after probing", 15_000, 0, 0)
 }
 
 func TestClosedWindowIsNoStall(t *testing.T) {
