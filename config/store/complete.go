@@ -63,7 +63,7 @@ func (s *FileSets) Complete(o CompleteOptions) (c Completion, err error) {
 		own, present := checkout.Find(file.Path)
 		switch {
 		case present:
-			fromCurrent[file.Path] = s.differOnlyInLineEndings(storedFile{o.Checkout.SetID, checkout, own}, storedFile{o.Current.SetID, current, file})
+			fromCurrent[file.Path] = s.isConverted(storedFile{o.Checkout.SetID, checkout, own}, storedFile{o.Current.SetID, current, file})
 		case file.Included && keepsLayout:
 			m.Files = append(m.Files, file)
 			fromCurrent[file.Path] = true
@@ -173,13 +173,14 @@ func (r *references) usesOf(ref config.FileRef) []string {
 	return r.uses[ref.Key]
 }
 
-// differOnlyInLineEndings reports whether Git may have converted one public file into the other.
-func (s *FileSets) differOnlyInLineEndings(a, b storedFile) bool {
-	if a.file.Size == b.file.Size || a.file.Secret || b.file.Secret {
+// isConverted reports whether Git may have made a file from the original by converting its line endings. The removal of
+// CRs from a secret does not count, because it may be a repair.
+func (s *FileSets) isConverted(file, original storedFile) bool {
+	if file.file.Size == original.file.Size || (original.file.Secret && file.file.Size < original.file.Size) {
 		return false
 	}
-	first, err := s.sumWithoutCRs(a, a.manifest)
-	second, secondErr := s.sumWithoutCRs(b, a.manifest)
+	first, err := s.sumWithoutCRs(file, file.manifest)
+	second, secondErr := s.sumWithoutCRs(original, file.manifest)
 	return err == nil && secondErr == nil && bytes.Equal(first, second)
 }
 

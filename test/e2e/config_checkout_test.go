@@ -47,8 +47,6 @@ func TestCheckoutWithoutSecrets(t *testing.T) {
 	nodes := startCluster(t, o).Nodes
 	on := func(i int, args ...string) []string { return append(args, "--config", nodes[i].Config) }
 	onConfig := func(i int, args ...string) []string { return on(i, append([]string{"cluster", "config"}, args...)...) }
-	must(t, onConfig(1, "diff", checkOut(t, nodes[0].Config), "--exit-code")...) // no version is stored yet
-
 	settings := strings.Replace(fmt.Sprintf(directoryConfig, o.Smarthost), "file: users}", "file: users}, {name: tokens, file: partners}, {name: empty, folder: empty}", 1)
 	writeSecret(t, filepath.Join(dir, "quorumta.yaml"), settings+"lists: {blocked: {file: blocked}}\n")
 	writeSecret(t, filepath.Join(dir, "partners"), "shop sesame\n")
@@ -116,6 +114,21 @@ func TestCheckoutWithoutSecrets(t *testing.T) {
 	}
 	must(t, onConfig(0, "push", export)...) // it lacks the only file that has changed
 	one.expect(t, out, "older export", nodes[2].SMTP)
+}
+
+// Before its first version, a cluster takes the secrets from the nodes' directories.
+func TestCheckoutOfAClusterWithoutVersions(t *testing.T) {
+	t.Parallel()
+	o := harness.ClusterOptions{Nodes: 1, Smarthost: (&smtptest.NextHop{}).Start(t), Edit: func(_ string, text []byte) []byte {
+		return append(text, "transports: [{name: isp, smtp: {auth: {hosts: [relay.test], user: relay, password_file: isp}}}]\n"...)
+	}}
+	node := startPreparedCluster(t, o, func(t *testing.T, dir string) { writeSecret(t, filepath.Join(dir, "n1", "isp"), "sesame\n") }).Nodes[0]
+	checkout := checkOut(t, node.Config)
+	must(t, "cluster", "config", "diff", checkout, "--exit-code", "--config", node.Config)
+	must(t, "cluster", "config", "push", checkout, "--config", node.Config)
+	if text, err := os.ReadFile(filepath.Join(filepath.Dir(node.Config), "isp")); string(text) != "sesame\n" {
+		t.Errorf("after the push, the password is %q (%v)", text, err)
+	}
 }
 
 // A refused apply says whether the node has loaded an edited table, and a mistyped entry keeps its previous version.
