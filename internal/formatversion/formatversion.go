@@ -125,4 +125,6 @@ const (
 	Sandbox = 14
 	// Pauses lets a team pause its application. An older member would keep delivering.
 	Pauses = 14
+	// ConfigurationReasons allows control.Item.Reason, and makes all nodes accept a reason for a push or a reload.
+	ConfigurationReasons = 14
 )
