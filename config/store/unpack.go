@@ -70,6 +70,8 @@ func (in *installation) planFiles() (err error) {
 	}
 	slices.Sort(changed)
 	state.Changed = slices.Compact(changed)
+	// An empty directory has no changed file, so the node does not read it from the store. unpack reports any error.
+	_ = in.withConfinedDir(in.makeDirs)
 	return nil
 }
 
@@ -102,13 +104,8 @@ func (in *installation) storeOriginals(t confinedDir) (err error) {
 	return err
 }
 
-// unpack makes the changed files in the directory equal to those of the set.
-func (in *installation) unpack(t confinedDir) error {
-	for _, location := range t.list(displacedDir, maxSetFiles) { // left by a crash
-		if err := in.deleteOrSaveDisplaced(t, strings.TrimPrefix(location, displacedDir+"/")); err != nil {
-			return err
-		}
-	}
+// makeDirs creates the directories that the set has even if they are empty.
+func (in *installation) makeDirs(t confinedDir) error {
 	for _, dir := range in.manifest.Dirs {
 		if t.exists(dir) {
 			continue
@@ -116,6 +113,19 @@ func (in *installation) unpack(t confinedDir) error {
 		if err := t.makeDir(dir); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// unpack makes the changed files in the directory equal to those of the set.
+func (in *installation) unpack(t confinedDir) error {
+	for _, location := range t.list(displacedDir, maxSetFiles) { // left by a crash
+		if err := in.deleteOrSaveDisplaced(t, strings.TrimPrefix(location, displacedDir+"/")); err != nil {
+			return err
+		}
+	}
+	if err := in.makeDirs(t); err != nil {
+		return err
 	}
 	for _, name := range in.incoming.Changed {
 		var err error
