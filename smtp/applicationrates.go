@@ -19,8 +19,8 @@ type applicationUsage struct {
 	hasEntryMessage, hasMessage bool
 	size                        int64
 	recipients                  int
-	// receipt has the increments for the message and its recipients, and sizeReceipt those for its size.
-	receipt, sizeReceipt rules.RateReceipt
+	// messageReceipt and sizeReceipt have the increments for the message and its size in rates, and receipt all others.
+	messageReceipt, sizeReceipt, receipt rules.RateReceipt
 }
 
 // countsByApplication reports whether countApplication has anything to count or to refund for an assigned name, or "".
@@ -38,8 +38,8 @@ func (s *session) countApplication(t *transaction, input *policy.Input, recipien
 	}
 	u := &t.usage
 	if u.name != name {
-		s.refundApplication(ctx, t)
-		u.name = name
+		t.policy.Rates.Correct(ctx, slices.Concat(u.messageReceipt, u.sizeReceipt, u.receipt), 0)
+		*u = applicationUsage{name: name}
 	}
 	if !u.hasEntryMessage {
 		if err := s.countEntry(ctx, t, rules.Messages, 1, input); err != nil {
@@ -76,7 +76,7 @@ func (s *session) countMessageByApplication(ctx context.Context, t *transaction,
 		if err := s.applyApplicationRate(ctx, t, d, logEntries, err); err != nil {
 			return err
 		}
-		u.receipt = append(u.receipt, receipt...)
+		u.messageReceipt = receipt
 		u.hasMessage = true
 		u.size = -1 // a size of 0 is counted too, to check that the limit has not been reached
 	}
@@ -140,10 +140,4 @@ func (s *session) recountUnnamedRecipients(t *transaction) error {
 		}
 	}
 	return nil
-}
-
-// refundApplication undoes the counts of countApplication.
-func (s *session) refundApplication(ctx context.Context, t *transaction) {
-	t.policy.Rates.Correct(ctx, slices.Concat(t.usage.receipt, t.usage.sizeReceipt), 0)
-	t.usage = applicationUsage{}
 }

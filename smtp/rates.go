@@ -10,13 +10,15 @@ import (
 )
 
 // countIfNamed counts a message against the limits that depend on its application, unless a rule may yet name that. It
-// comes before countMessage, so that an application which exceeds its own limit does not use up the shared ones.
-func (s *session) countIfNamed() error {
+// comes before countMessage, so that an application which exceeds its own limit does not use up the shared ones. If
+// repeated is set, an earlier replay of the same transaction has counted the message against the rates.
+func (s *session) countIfNamed(repeated bool) error {
 	t := s.tx
 	rates := t.policy.Rates
 	if !rates.DependsOn(t.application) || (t.application == "" && (rates.NamedByRcpt || rates.NamedByContent)) {
 		return nil
 	}
+	t.usage = applicationUsage{name: t.application, hasMessage: repeated}
 	return s.countApplication(t, s.policyVariables(mail.Address{}), 0)
 }
 
@@ -84,16 +86,15 @@ func (s *session) countLimitedLogin(ctx context.Context, d *policy.Decision) {
 }
 
 // correctCounts replaces the size counted at MAIL with the actual size, or with zero if the message was not accepted. Such
-// a message does not use up its application's limits either.
+// a message does not use up the limits in its application's entry either.
 func (s *session) correctCounts(t *transaction) {
 	if len(t.rateReceipt)+len(t.usage.receipt)+len(t.usage.sizeReceipt) == 0 {
 		return
 	}
 	ctx := context.WithoutCancel(s.conn.Context())
 	t.policy.Rates.CorrectSize(ctx, t.rateReceipt, t.accepted, t.size)
-	if t.accepted {
-		t.policy.Rates.Correct(ctx, t.usage.sizeReceipt, t.size)
-	} else {
-		s.refundApplication(ctx, t)
+	t.policy.Rates.CorrectSize(ctx, t.usage.sizeReceipt, t.accepted, t.size)
+	if !t.accepted {
+		t.policy.Rates.Correct(ctx, t.usage.receipt, 0)
 	}
 }

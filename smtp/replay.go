@@ -354,7 +354,7 @@ func (r *Replayer) replayMail(s *session, from string, opts *gosmtp.MailOptions)
 	}
 	err := s.beginTransaction(from, opts, nil)
 	if err == nil {
-		err = s.countIfNamed() // the earlier records of the transaction have been refunded
+		err = s.countIfNamed(repeated)
 	}
 	if err == nil && !repeated {
 		err = s.countMessage()

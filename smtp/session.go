@@ -150,7 +150,7 @@ func (s *session) Mail(from string, opts *gosmtp.MailOptions) error {
 	pending := s.newPendingSpan()
 	err := s.beginTransaction(from, opts, pending)
 	if err == nil {
-		err = s.countIfNamed()
+		err = s.countIfNamed(false)
 	}
 	if err == nil {
 		err = s.countMessage()

@@ -174,3 +174,18 @@ rewrites:
 		})
 	}
 }
+
+func TestOnlyRatesCountAMessageThatIsRejectedLater(t *testing.T) {
+	r := newTestServer(t, load(t, t.TempDir(), `
+applications: [{name: billing, clients: [10.0.0.1], messages: 1/1h}, {name: shop, clients: [10.0.0.2]}]
+rates: [{name: r, if: 'message.application == "shop"', messages: 1/1h}]
+`))
+	aborted := []string{"MAIL FROM:<a@corp.example>", "RSET"}
+	one := message("a@corp.example", "c@customer.example")
+	r.check(
+		exchange{"10.0.0.1", "", aborted, []string{"!< 450"}},
+		exchange{"10.0.0.1", "", one, []string{"accepted:"}},
+		exchange{"10.0.0.2", "", aborted, []string{"!< 450"}},
+		exchange{"10.0.0.2", "", one, []string{"< 450 4.7.1"}},
+	)
+}
