@@ -86,7 +86,7 @@ func apiSMTPListeners(f *config.File) []smtp.Listener {
 		return nil
 	}
 	l := smtp.Listener{
-		Name: f.API.Listener().Name, Address: inProcessPrefix, TLS: smtp.TLSOff, MaxHold: sendapi.MaxSendDelay,
+		Name: f.API.Listener().Name, Address: inProcessPrefix, IsAPI: true, TLS: smtp.TLSOff, MaxHold: sendapi.MaxSendDelay,
 		Submission: &smtp.Submission{Rules: submission.Rules{Domain: f.Hostname, HideClient: true, Remove: submission.BlindCopyFields()}},
 		Options:    smtp.ListenerOptions{PerClient: math.MaxInt}, // the API port applies its own limits
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"quorumta/policy/applications"
+	"quorumta/queue/event"
 	"quorumta/smtp"
 )
 
@@ -102,5 +103,20 @@ func BenchmarkApplications(b *testing.B) {
 				c.send("From: a@example.net\r\n\r\nx\r\n")
 			}
 		})
+	}
+}
+
+func TestReplayTellsAPIKeysFromUsers(t *testing.T) {
+	p := testPolicy(t, "false")
+	p.Applications = applications.NewSet([]*applications.Entry{{Name: "erp"}, {Name: "billing", Users: []string{"erp"}}}, p.Env)
+	r, err := smtp.NewReplayer(smtp.Options{Hostname: "relay1.example.com", Policy: p, Listeners: []smtp.Listener{{Name: "api", IsAPI: true}, {Name: "mx"}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for listener, want := range map[string]string{"api": "erp", "mx": "billing"} {
+		m := &smtp.RecordedMail{Client: event.Client{IP: "192.0.2.1", Login: "erp", Listener: listener}, Stage: "rcpt", From: "a@example.net", To: []string{"b@example.org"}}
+		if got := r.Replay(t.Context(), m).Application; got != want {
+			t.Errorf("listener %s: the application is %q, want %q", listener, got, want)
+		}
 	}
 }
