@@ -130,6 +130,7 @@ func (f *previewFixture) compile(t *testing.T, settings string) *preview.Configu
 	if err != nil {
 		t.Fatal(err)
 	}
+	file.Env().BindHostnames(nil) // the node has no queue
 	return c
 }
 

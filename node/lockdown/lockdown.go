@@ -161,11 +161,13 @@ func (x *Examiner) skipsRules(input *policy.Input) bool {
 	return !input.ClientIP.IsValid() && !slices.ContainsFunc(x.file.Listeners, func(l value.Listener) bool { return l.Name == input.Listener })
 }
 
-// The address of an unknown client, which is never contacted, and a recipient that no configuration knows.
-var (
-	unknownClient    = netip.MustParseAddr("28.77.3.77")
-	unknownRecipient = mail.Address{Local: "anybody", Domain: "elsewhere.invalid"}
-)
+// unknownClient is the address of a client that no configuration knows. It is never contacted.
+var unknownClient = netip.MustParseAddr("28.77.3.77")
+
+// unknownRecipient returns an address in a domain that no configuration knows.
+func unknownRecipient() mail.Address {
+	return mail.Address{Local: "anybody", Domain: "elsewhere.invalid"}
+}
 
 // isInbound reports whether an unknown client could send the mail in input, but could not relay.
 func (x *Examiner) isInbound(input policy.Input) bool {
@@ -175,7 +177,7 @@ func (x *Examiner) isInbound(input policy.Input) bool {
 	if !x.trace(other).isAccepted() {
 		return false
 	}
-	other.Rcpt = unknownRecipient
+	other.Rcpt = unknownRecipient()
 	return !x.trace(other).isAccepted()
 }
 
@@ -226,7 +228,7 @@ func (x *Examiner) trace(input policy.Input) (t ruleTrace) {
 
 // acceptsAnyRecipient reports whether rule i would also accept the mail in input for an unknown domain.
 func (x *Examiner) acceptsAnyRecipient(i int, input policy.Input) bool {
-	input.Rcpt = unknownRecipient
+	input.Rcpt = unknownRecipient()
 	input.EntryRule = ""
 	o, err := rules.Decide(x.rcpt[i:i+1], &input, nil)
 	return err == nil && o.Verdict == policy.Accept

@@ -251,7 +251,8 @@ func (l *lockDown) suggestName(e *proposedEntry) string {
 		candidates = append(candidates, host)
 	}
 	for _, text := range candidates {
-		if text = strings.ToLower(text); readableName.MatchString(text) && !strings.HasPrefix(text, "ipv6") {
+		text = strings.ToLower(text)
+		if readableName.MatchString(text) && !strings.HasPrefix(text, "ipv6") {
 			return text
 		}
 	}
