@@ -38,7 +38,7 @@ type rootCommand struct {
 	Setup       setupCommands            `embed:"" group:"Setup commands:"`
 	Queue       queuecmd.QueueCommands   `cmd:"" group:"Mail commands:" help:"List, inspect, hold, retry or remove queued messages."`
 	Site        queuecmd.SiteCommands    `cmd:"" group:"Mail commands:" help:"Inspect, suspend or reroute delivery to destinations."`
-	App         queuecmd.AppCommands     `cmd:"" group:"Mail commands:" aliases:"application" help:"Show an application's volume, quotas and failures, or pause it."`
+	App         queuecmd.AppCommands     `cmd:"" group:"Mail commands:" help:"Show an application's volume and quotas, or pause it."`
 	Rate        rateCommands             `cmd:"" group:"Mail commands:" help:"Inspect or reset inbound rate limit counters."`
 	API         apiCommands              `cmd:"" group:"Mail commands:" name:"api" help:"Manage access to the HTTP API for sending mail."`
 	Suppression suppressionCommands      `cmd:"" group:"Mail commands:" help:"List or remove the suppressed recipients of applications."`

@@ -59,9 +59,9 @@ func TestRuleNamedApplication(t *testing.T) {
 	if err := send("shop", "nobody"); err == nil || !strings.Contains(err.Error(), "suppression list of application shop") {
 		t.Errorf("sending to a suppressed recipient: %v, want a rejection", err)
 	}
-	if got := usage(); !strings.Contains(got, `"class":"suppressions","application":"shop","entries":1`) {
-		t.Errorf("cluster usage = %s, want the suppression", got)
-	}
+	waitFor(t, "cluster usage has the suppression, which takes effect before it is committed", func() bool {
+		return strings.Contains(usage(), `"class":"suppressions","application":"shop","entries":1`)
+	})
 	deferred := must[sent](h, "shop", "MessageSend", `{"key":"k","from":"a@shop.example","to":["later@x.example"],"text":"x"}`).ID
 	if got := usage(); !strings.Contains(got, `"class":"idempotency-keys","application":"shop","entries":1`) {
 		t.Errorf("cluster usage = %s, want the idempotency key", got)

@@ -233,7 +233,7 @@ func appIssue(class string, title, explanation Line) Issue {
 // appSuspensionIssues returns an issue for an application's suspension, and one for its pause.
 func appSuspensionIssues(c Clock, a *api.ApplicationStatus) (all []Issue) {
 	for _, s := range a.Suspensions {
-		text := NewLine("It was ", s.State(), " ", describeSuspension(c, s), ". Its mail is accepted, and stays queued.")
+		text := NewLine("It has been ", s.State(), " ", describeSuspension(c, s), ". Its mail is accepted, and stays queued.")
 		if !s.Pause {
 			text = NewLine(text, " Only an operator for all applications can end this suspension.")
 		}

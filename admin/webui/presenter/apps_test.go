@@ -30,7 +30,7 @@ func TestApplications(t *testing.T) {
 		{app(stuck), "1 webhook is failing", "Webhook orders of shop is failing | shop.example: 422 Unprocessable. The events of 5 messages are waiting. They are retried until their history expires."},
 		{app(takes), "Applications", "shop | "},
 		{app(api.ApplicationWebhook{Name: "new"}), "Applications", "shop | "},
-		{paused, "Applications", "shop is paused | It was paused by lena " + noon().Since(then.Time) + ". Its mail is accepted, and stays queued."},
+		{paused, "Applications", "shop is paused | It has been paused by lena " + noon().Since(then.Time) + ". Its mail is accepted, and stays queued."},
 		{exhausted, "Applications", "shop has used up its quota of messages | Further mail is deferred until earlier mail has left the period of 1h."},
 	} {
 		all := &api.ApplicationList{Applications: []api.ApplicationStatus{x.app}}

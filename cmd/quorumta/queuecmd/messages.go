@@ -37,7 +37,7 @@ type QueueCommands struct {
 
 // HistoryCommands holds the top-level commands that read the message history and the audit log.
 type HistoryCommands struct {
-	Search searchCmd `cmd:"" help:"Search for messages that are queued, have left the queue or were rejected." example:"quorumta search to:bob@else.example since:2d"`
+	Search searchCmd `cmd:"" help:"Search for queued, completed or rejected messages." example:"quorumta search to:bob@else.example since:2d"`
 	Events eventsCmd `cmd:"" help:"Print the history of mail events, one JSON object per line." example:"quorumta events --follow --recipient else.example"`
 	Top    topCmd    `cmd:"" help:"Rank senders or destinations by volume, rejections or bounces." example:"quorumta top --by application --last day"`
 	Audit  auditCmd  `cmd:"" help:"Show or follow the audit log of actions, logins and reads." example:"quorumta audit remove --since 7d"`
