@@ -88,6 +88,7 @@ func (c *checker) checkAll() {
 	}
 	c.checkDNS()
 	c.checkExpectMail()
+	c.checkExamples()
 	c.checkDomainCheck()
 	c.checkConstraints()
 }

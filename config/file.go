@@ -56,6 +56,7 @@ type File struct {
 	ARC            []value.ARC            `yaml:"arc" apply:"reload" preview:"evaluated" doc:"ARC sealing rules for outbound mail. The first matching rule applies. See [ARC](security.md#arc)"`
 	SRS            *value.SRS             `yaml:"srs" apply:"reload" preview:"evaluated" doc:"Rewrites the envelope sender of forwarded mail with the Sender Rewriting Scheme, so that it passes SPF. See [SRS](security.md#srs)"`
 	BATV           *value.BATV            `yaml:"batv" apply:"reload" preview:"evaluated" doc:"Signs the envelope sender of mail that is not forwarded with a BATV tag, so that forged bounces can be rejected. See [BATV](security.md#batv)"`
+	Examples       []value.Example        `yaml:"examples" apply:"reload" preview:"irrelevant" doc:"Messages, each with the result that the configuration must produce. ~check~ runs them, and ~apply~ refuses a change that breaks one. See [Applications](applications.md)"`
 	Keep           value.Retention        `yaml:"keep"`
 	DNS            DNS                    `yaml:"dns" apply:"reload"`
 	DomainCheck    DomainCheck            `yaml:"domain_check" apply:"reload"`

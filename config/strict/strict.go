@@ -158,7 +158,7 @@ func (d *Decoder) Decode(n *yaml.Node, v reflect.Value, path string) {
 		d.decodeScalar(n, s, path)
 		return
 	}
-	if _, ok := v.Addr().Interface().(SingleEntryList); ok && n.Kind == yaml.MappingNode {
+	if _, ok := v.Addr().Interface().(SingleEntryList); ok && isSingleEntry(n, v) {
 		n = &yaml.Node{Kind: yaml.SequenceNode, Line: n.Line, Column: n.Column, Content: []*yaml.Node{n}}
 	}
 	if w, ok := v.Addr().Interface().(Shorthand); ok && n.Kind != yaml.MappingNode {
@@ -414,4 +414,12 @@ func JoinPath(path, name string) string {
 		return name
 	}
 	return path + "." + name
+}
+
+// isSingleEntry reports whether n has the form of one entry of list.
+func isSingleEntry(n *yaml.Node, list reflect.Value) bool {
+	if list.Type().Elem().Kind() == reflect.String {
+		return n.Kind == yaml.ScalarNode && !isNull(n)
+	}
+	return n.Kind == yaml.MappingNode
 }
