@@ -1,12 +1,15 @@
 package node
 
 import (
+	"context"
+
 	"quorumta/admin"
 	"quorumta/config"
 	"quorumta/delivery"
 	"quorumta/delivery/limit"
 	"quorumta/node/compile"
 	"quorumta/node/hopcheck"
+	"quorumta/node/simulation"
 	"quorumta/policy/rewrite"
 )
 
@@ -32,7 +35,10 @@ func (n *node) wireHopCheck(initialRules delivery.Rules) error {
 
 // setHopCheckRules makes tests and checks use the rules that the node applies to mail.
 func (n *node) setHopCheckRules(f *config.File, r delivery.Rules, rewrites rewrite.Rules) {
-	n.hopCheck.Configure(hopcheck.Settings{File: f, Router: r.Router, TLS: r.TLS, Outgoing: r.Outgoing, Rewrites: rewrites})
+	accept := func(ctx context.Context, m *simulation.Mail) (*simulation.Acceptance, error) {
+		return SimulateAcceptance(ctx, f, r.Router, n.resolver, m)
+	}
+	n.hopCheck.Configure(hopcheck.Settings{File: f, Router: r.Router, TLS: r.TLS, Outgoing: r.Outgoing, Rewrites: rewrites, Accept: accept})
 }
 
 // loginBudget returns the budget of failed logins that delivery, checks and alert mail share.

@@ -36,7 +36,7 @@ func newValidator(path, name string, store *memo.Store, examine func(*config.Fil
 		}
 		return f, examine(f), nil
 	}
-	return reload.NewValidator(reload.Options{Path: path, Node: name, Build: build, Compare: changeFindings, Load: load, Memo: store, BeforeTrial: func(text []byte) ([]byte, error) {
+	return reload.NewValidator(reload.Options{Path: path, Node: name, Build: build, Compare: changeFindings, Examples: failedExamples, Load: load, Memo: store, BeforeTrial: func(text []byte) ([]byte, error) {
 		return rollout.LastConfirmedIfOnTrial(path, text)
 	}})
 }

@@ -31,6 +31,9 @@ func NewExpansionIndex(m *state.Message) *ExpansionIndex {
 	return b
 }
 
+// Message returns the message with the expansions that have been applied. The caller must not modify it.
+func (b *ExpansionIndex) Message() *state.Message { return b.m }
+
 // index adds recipient n to the present and children maps.
 func (b *ExpansionIndex) index(n uint32) {
 	r := &b.m.Recipients[n]

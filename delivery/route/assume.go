@@ -54,14 +54,22 @@ func (r *router) enforcedTLS() TLSMode {
 	return r.TLS
 }
 
-// unresolvedHosts returns the names and ports of the router's hosts, including those of its upstreams.
+// unresolvedHosts returns the names and ports of the router's hosts, including those of its upstreams. The hosts that a
+// message may try first are in group 0.
 func (r *router) unresolvedHosts() (hosts []Host) {
-	for i := range r.upstreams {
-		hosts = append(hosts, r.upstreams[i].unresolvedHosts()...)
+	rank := 0
+	for i, upstream := range r.HostOptions.Upstreams[:len(r.upstreams)] {
+		if i > 0 && (upstream.Weight == 0 || r.HostOptions.Upstreams[i-1].Weight == 0) {
+			rank++
+		}
+		for _, h := range r.upstreams[i].unresolvedHosts() {
+			h.Group += rank
+			hosts = append(hosts, h)
+		}
 	}
-	for _, group := range slices.Concat(r.groups, r.fallback) {
+	for i, group := range slices.Concat(r.groups, r.fallback) {
 		for _, e := range group {
-			hosts = append(hosts, Host{Name: e.name, Port: e.port})
+			hosts = append(hosts, Host{Name: e.name, Port: e.port, Group: rank + i})
 		}
 	}
 	return hosts

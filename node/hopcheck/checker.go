@@ -27,6 +27,7 @@ import (
 	"quorumta/delivery/site"
 	"quorumta/delivery/suspension"
 	"quorumta/internal/rpc"
+	"quorumta/node/simulation"
 	"quorumta/policy/rewrite"
 	"quorumta/queue"
 	"quorumta/security/tlspolicy"
@@ -74,6 +75,8 @@ type Settings struct {
 	Outgoing *outgoing.Rules
 	// Rewrites are the rules that apply when a message is accepted.
 	Rewrites rewrite.Rules
+	// Accept runs a message through policy. It fails if no listener can serve the client.
+	Accept func(context.Context, *simulation.Mail) (*simulation.Acceptance, error)
 }
 
 // Checker runs tests on request and checks periodically. It is safe for concurrent use.

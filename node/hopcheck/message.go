@@ -14,6 +14,7 @@ import (
 	"quorumta/admin/api"
 	"quorumta/delivery/recipient"
 	"quorumta/mail"
+	"quorumta/node/simulation"
 	"quorumta/policy/rewrite"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
@@ -30,6 +31,8 @@ const maxNameBytes = 256
 type message struct {
 	*state.Message
 	content string
+	// submission is set once a session has accepted the message.
+	submission *intake.Submission
 }
 
 // OpenContent implements recipient.Opener.
@@ -108,7 +111,37 @@ func (s *Settings) compose(from, to mail.Address) *message {
 		Envelope: mail.Envelope{From: from, Recipients: []mail.Recipient{rcpt}, UTF8: !author.IsASCII() || !to.ToASCII().IsASCII()},
 		HeaderID: headerID, Size: int64(len(content)),
 	}
-	return &message{&state.Message{Accepted: accepted, At: now, Recipients: []state.Recipient{{Recipient: rcpt}}}, content}
+	return &message{Message: &state.Message{Accepted: accepted, At: now, Recipients: []state.Recipient{{Recipient: rcpt}}}, content: content}
+}
+
+// accept makes m the message that a node would queue. Policy runs if m has a client or a login that one of the listeners can
+// serve, and no application has been imposed on it. Otherwise only the rewrite rules apply.
+func (m *message) accept(ctx context.Context, s *Settings) error {
+	a := &m.Accepted
+	if s.Accept == nil || a.Client.IP+a.Client.Login == "" || !a.AssignedApplication.IsZero() {
+		return m.rewriteEnvelope(s.Rewrites)
+	}
+	fields, body, _ := strings.Cut(m.content, "\r\n\r\n")
+	described := &simulation.Mail{
+		Login: a.Client.Login, Listener: a.Client.Listener, Sender: a.Envelope.From.String(), To: []string{m.Recipients[0].Address.String()},
+		Header: strings.Split(fields, "\r\n"), Body: body,
+	}
+	described.Client, _ = netip.ParseAddr(a.Client.IP) // it is valid or absent
+	result, err := s.Accept(ctx, described)
+	switch {
+	case err != nil:
+		return m.rewriteEnvelope(s.Rewrites)
+	case result.Replies[0].Code >= 400:
+		return errors.New("policy refuses the mail: " + result.Replies[0].Describe())
+	case result.Message == nil:
+		return errors.New("policy discards the mail")
+	}
+	m.submission = &result.Message.Submission
+	for i := range m.submission.Envelope.Recipients {
+		m.submission.Envelope.Recipients[i].Notify = mail.NotifyNever
+	}
+	m.Message = simulation.NewMessage(ctx, *m.submission, nil, []byte(m.content)).Message
+	return nil
 }
 
 // rewriteEnvelope applies the rewrite rules as an SMTP session does, and in the same order.
@@ -139,7 +172,7 @@ func (c *Checker) send(ctx context.Context, s *Settings, m *message) *api.TestMe
 
 // submit adds m to the queue and returns its ID.
 func (c *Checker) submit(ctx context.Context, s *Settings, m *message) (mail.MessageID, error) {
-	if err := m.rewriteEnvelope(s.Rewrites); err != nil {
+	if err := m.accept(ctx, s); err != nil {
 		return "", err
 	}
 	upload, err := c.o.Queue.Begin(ctx, nil, nil, func(id mail.MessageID) []byte {
@@ -151,6 +184,9 @@ func (c *Checker) submit(ctx context.Context, s *Settings, m *message) (mail.Mes
 	if _, err := io.WriteString(upload, m.content); err != nil {
 		upload.Abort()
 		return "", err
+	}
+	if m.submission != nil {
+		return upload.Commit(*m.submission)
 	}
 	a := &m.Accepted
 	return upload.Commit(intake.Submission{Envelope: a.Envelope, Client: a.Client, AssignedApplication: a.AssignedApplication, HeaderID: a.HeaderID, Subject: testSubject})

@@ -59,7 +59,7 @@ func (r *testRun) testMessage(ctx context.Context, m *message) (hops []*hop, com
 func (r *testRun) routeMessage(ctx context.Context, m *message) (hops []*hop, complete bool) {
 	ctx, cancel := context.WithTimeout(ctx, routeTimeout)
 	defer cancel()
-	if err := m.rewriteEnvelope(r.Rewrites); err != nil {
+	if err := m.accept(ctx, r.Settings); err != nil {
 		return []*hop{newHop(m, 0, "").failWith(api.StageRoute, err.Error())}, true
 	}
 	rules := recipient.RoutingRules{

@@ -42,6 +42,9 @@ type buildResult struct {
 	keys *signingKeySet
 	// cachedDefects caches the result of Defects.
 	cachedDefects []strict.Finding
+	// exampleFailures caches the result of Options.Examples once ranExamples is set.
+	exampleFailures []string
+	ranExamples     bool
 }
 
 // startError returns the error that would keep a node from starting, or nil.

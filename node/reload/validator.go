@@ -26,6 +26,8 @@ type Options struct {
 	// requires, is like Build but reads no tables.
 	Compare func(previous, next *config.File) []strict.Finding
 	Load    func(text []byte, path string, o config.Options) (*config.File, error)
+	// Examples runs the examples of a configuration that Build has returned, and describes their failures. It may be nil.
+	Examples func(*config.File) []string
 	// BeforeTrial returns the text with which a node must start instead of an unconfirmed one, and otherwise nil.
 	BeforeTrial func(text []byte) ([]byte, error)
 	// Memo, if set, is the store with which Build and Load share parsed tables.

@@ -17,18 +17,15 @@ import (
 	"quorumta/config"
 	"quorumta/delivery/explain"
 	"quorumta/delivery/outgoing"
-	"quorumta/delivery/recipient"
 	"quorumta/delivery/retry"
 	"quorumta/delivery/route"
 	"quorumta/dns"
 	"quorumta/mail"
 	"quorumta/mail/header"
 	"quorumta/node/compile"
+	"quorumta/node/simulation"
 	"quorumta/policy"
 )
-
-// maxExpansions limits the number of addresses from alias expansion that are routed.
-const maxExpansions = 10_000
 
 // The exit statuses of "test address". They follow Exim's -bt.
 const (
@@ -91,6 +88,8 @@ type routeResult struct {
 	// place of Address, if they differ. Only the top-level result has these fields.
 	Rewrites  []envelopeRewrite `json:"rewrites,omitempty"`
 	Rewritten string            `json:"rewritten,omitempty"`
+	// Policy is what policy does with the mail. Only the top-level result has it, and only if a client is described.
+	Policy *policyResult `json:"policy,omitempty"`
 	// Item is "|command" or "/file" if the alias target is a pipe or a file.
 	Item string `json:"item,omitempty"`
 	// Trace holds the routers' decisions and the settings of the destination. Its Result is "duplicate" for an
@@ -118,7 +117,6 @@ func (c *addressCmd) Run(ctx context.Context, s cli.Streams) error {
 	if err != nil {
 		return err
 	}
-	postmaster := isPostmaster(f, to)
 	if to == (mail.Address{Local: "postmaster"}) {
 		to = mail.Address(f.Postmaster) // RFC 5321, section 4.5.1
 	}
@@ -131,7 +129,11 @@ func (c *addressCmd) Run(ctx context.Context, s cli.Streams) error {
 		return err
 	}
 	defer t.resolver.Close()
-	a, err := t.routeEnvelope(ctx, f, input, postmaster)
+	m := &simulation.Mail{
+		Client: input.ClientIP, Helo: c.Helo, Login: c.Login, Listener: c.Listener,
+		Sender: input.Sender.String(), To: []string{c.Address}, Header: c.Header, SizeBytes: c.Size,
+	}
+	a, err := t.routeMail(ctx, f, m, input)
 	if err != nil {
 		return err
 	}
@@ -184,13 +186,9 @@ type simulator struct {
 	isUntrusted func(*policy.Input) bool
 	// noSecrets is set if the user may not read the node's secrets, so that outgoingErr says nothing about the node.
 	noSecrets bool
-	// originalSender is the sender before routeEnvelope has rewritten it, and utf8 is set if the envelope needs SMTPUTF8.
+	// originalSender is the sender before the session has rewritten it, and utf8 is set if the envelope needs SMTPUTF8.
 	originalSender mail.Address
 	utf8           bool
-	// seen holds the addresses that receive the mail or are still to be routed. shown counts the addresses
-	// produced by alias expansion.
-	seen       map[string]bool
-	shownCount int
 }
 
 // newSimulator builds the resolver, lookup tables and routers of f. The caller must close the resolver.
@@ -199,7 +197,7 @@ func newSimulator(f *config.File, warnings io.Writer) (*simulator, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &simulator{seen: map[string]bool{}}
+	t := &simulator{}
 	t.resolver, err = dns.New(settings, 0, noop.NewMeterProvider().Meter(""))
 	if err != nil {
 		return nil, err
@@ -216,51 +214,32 @@ func newSimulator(f *config.File, warnings io.Writer) (*simulator, error) {
 	return t, t.setUpTracer(f, log)
 }
 
-// route routes an address and, recursively, the addresses that it expands to. inherited is the handling inherited
-// from its ancestors.
-func (s *simulator) route(ctx context.Context, q route.Request, inherited mail.Handling) *routeResult {
-	rcpt := q.Input.Rcpt
-	a := &routeResult{Address: rcpt.String(), Item: q.Item}
-	var d route.Decision
-	a.Trace, d = s.tracer.Trace(ctx, q, &mail.Envelope{From: q.Input.Sender})
-	handling := inherited.Merge(d.Handling)
-	switch a.Result {
-	case "deliver":
-		a.addHandling(handling)
-		a.Delivery = s.previewDelivery(ctx, q, handling, d.Target.Transport, len(a.Hosts) == 0)
-		a.addFailure(cmp.Or(a.Delivery.failure, s.checkCredentials(d, q.Input)))
-	case "expand", "discard":
-		delete(s.seen, recipient.DedupKey(rcpt, q.Item)) // as on a node, an expanded address may appear again
-		follow := make([]bool, len(d.Children))
-		for i, c := range d.Children {
-			key := recipient.DedupKey(c.Address, c.Item)
-			follow[i] = (c.Self || !s.seen[key]) && s.shownCount < maxExpansions
-			if follow[i] {
-				s.seen[key] = true
-				s.shownCount++
-			}
-		}
-		for i, c := range d.Children {
-			if !follow[i] {
-				a.Children = append(a.Children, &routeResult{Address: c.Address.String(), Item: c.Item, Trace: explain.Trace{Steps: []route.Step{}, Result: "duplicate"}})
-				continue
-			}
-			a.Children = append(a.Children, s.routeChild(ctx, q, c, d.Router, inherited, handling))
-		}
-	}
-	return a
+// route routes the recipients of m and the addresses that they expand to.
+func (s *simulator) route(ctx context.Context, m *simulation.Message) ([]*routeResult, error) {
+	traces := map[*simulation.Route]explain.Trace{}
+	routes, err := m.Route(ctx, func(r *simulation.Route) (d route.Decision) {
+		traces[r], d = s.tracer.Trace(ctx, r.Request, &m.Accepted.Envelope)
+		return d
+	})
+	return s.describeRoutes(ctx, routes, traces), err
 }
 
-// routeChild routes c, one of the addresses that router produced when it expanded parent.
-func (s *simulator) routeChild(ctx context.Context, parent route.Request, c route.Child, router string, inherited, handling mail.Handling) *routeResult {
-	if c.Self {
-		handling = inherited
+// describeRoutes returns the results for routes and their expansions.
+func (s *simulator) describeRoutes(ctx context.Context, routes []*simulation.Route, traces map[*simulation.Route]explain.Trace) (results []*routeResult) {
+	for _, r := range routes {
+		q := r.Request
+		a := &routeResult{Address: q.Input.Rcpt.String(), Item: q.Item, Trace: traces[r], Children: s.describeRoutes(ctx, r.Children, traces)}
+		switch {
+		case r.Duplicate:
+			a.Trace = explain.Trace{Steps: []route.Step{}, Result: "duplicate"}
+		case a.Result == "deliver":
+			a.addHandling(r.Handling)
+			a.Delivery = s.previewDelivery(ctx, q, r.Handling, r.Decision.Target.Transport, len(a.Hosts) == 0)
+			a.addFailure(cmp.Or(a.Delivery.failure, s.checkCredentials(r.Decision, q.Input)))
+		}
+		results = append(results, a)
 	}
-	input := *parent.Input
-	input.Rcpt = c.Address
-	input.Data = handling.Data
-	ancestors := append([]route.Ancestor{{Address: parent.Input.Rcpt, Router: router}}, parent.Ancestors...)
-	return s.route(ctx, route.Request{Input: &input, Item: c.Item, Ancestors: ancestors, Explain: true}, handling)
+	return results
 }
 
 // addFailure changes the result to what a node does if delivery fails with err, unless that is nil or means only
@@ -298,6 +277,9 @@ func printTree(w io.Writer, a *routeResult, indent string) error {
 		name += " = " + a.Item
 	}
 	fmt.Fprintf(&b, "%s%s\n", indent, name)
+	for _, line := range a.Policy.lines() {
+		fmt.Fprintf(&b, "%s  %s\n", indent, mail.Printable(line))
+	}
 	for _, r := range a.Rewrites {
 		fmt.Fprintf(&b, "%s  %s\n", indent, mail.Printable(r.String()))
 	}
