@@ -51,7 +51,7 @@ type CheckOptions struct {
 	Force bool
 	// NoSecrets is for a machine that is not a node: secrets are not read, and the host is not examined.
 	NoSecrets bool
-	// AllowDefects reports new defects without failing.
+	// AllowDefects reports new defects and failed examples without failing.
 	AllowDefects bool
 	// Baseline, if set, is a configuration file whose defects are not new. The default is what the node has accepted.
 	Baseline string
@@ -68,10 +68,12 @@ type CheckResult struct {
 	NewDefects int
 	// OpenRelayAtFirstStart is set if the node would refuse its first start as an open relay.
 	OpenRelayAtFirstStart bool
+	// Examples counts the examples. They are run only if the configuration has no errors.
+	Examples ExampleCounts
 }
 
 // Check validates a configuration and writes its warnings and errors to w, one per line. It fails if there are
-// errors. New defects and an even number of members are errors unless o permits them.
+// errors. New defects, failed examples and an even number of members are errors unless o permits them.
 // It also writes a line for each thing that it could not check. If a node has run with this file, it fails for the
 // edits that a start would reject, and says what the node would run instead.
 func Check(ctx context.Context, o CheckOptions, w io.Writer) (CheckResult, error) {
@@ -85,6 +87,8 @@ func Check(ctx context.Context, o CheckOptions, w io.Writer) (CheckResult, error
 	validator := newValidator(o.Path, o.Node, o.memo, func(f *config.File) reload.Findings { return inspectOnHost(f, nil) })
 	var addedDefects []strict.Finding
 	opensRelay := false
+	var examples ExampleCounts
+	var exampleLines strings.Builder
 	out := io.MultiWriter(w, &printed)
 	r, err := checkFile(ctx, o, out, func() *config.File { return nil }, func(f *config.File, defects []strict.Finding) []strict.Finding {
 		addedDefects = newDefects(validator, o, f, defects)
@@ -92,15 +96,20 @@ func Check(ctx context.Context, o CheckOptions, w io.Writer) (CheckResult, error
 			addedDefects = withoutKeys(addedDefects, f.ExportedDefects())
 		}
 		opensRelay = !isCheckout && slices.ContainsFunc(defects, relaycheck.IsOpenRelay) && setup.WillCreateCluster(f)
+		examples = checkExamples(ctx, f, &exampleLines) // while the stand-ins exist
 		return addedDefects
 	})
+	if err == nil {
+		r.Examples = examples
+		fmt.Fprint(w, exampleLines.String())
+	}
 	r.NewDefects = len(addedDefects)
 	r.OpenRelayAtFirstStart = opensRelay
 	for _, line := range reload.DescribeFindings(addedDefects, "") {
 		fmt.Fprintln(out, line)
 		r.Warnings++
 	}
-	if len(addedDefects) > 0 && !o.AllowDefects {
+	if (len(addedDefects) > 0 || r.Examples.Failed > 0) && !o.AllowDefects {
 		err = cmp.Or(err, ErrPrinted)
 	}
 	if opensRelay && o.AllowDefects {

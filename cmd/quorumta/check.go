@@ -17,7 +17,7 @@ import (
 type checkCmd struct {
 	Config    string `help:"Configuration file to validate." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
 	Node      string `help:"Node to use if the configuration file defines several nodes. Default: the value of the file's \"node\" setting."`
-	Force     bool   `help:"Allow an even number of cluster members, and defects and edits that need \"reload --force\" unless they would keep the node from starting."`
+	Force     bool   `help:"Allow an even number of cluster members, and failed examples, defects and edits that need \"reload --force\" unless they would keep the node from starting."`
 	NoSecrets bool   `help:"Check on a machine that is not a node, such as in CI. Secrets are not read, and files outside the configuration's directory may be missing. Lists everything that was not checked. This is the default for an export or its checkout."`
 }
 
@@ -32,7 +32,13 @@ func (c *checkCmd) Run(ctx context.Context, s cli.Streams) error {
 	if result.NewDefects > 0 && !c.Force {
 		fmt.Fprintf(s.Err, "%s has %s that the node has not accepted; correct the entries above, or use --force\n", c.Config, textutil.FormatCount(result.NewDefects, "defect"))
 	}
-	if errors.Is(err, node.ErrPrinted) || (err == nil && result.OpenRelayAtFirstStart) {
+	examples := result.Examples
+	if examples.Failed+examples.Unknown > 0 {
+		fmt.Fprintf(s.Err, "%s: examples: %d passed, %d failed, %d unknown\n", c.Config, examples.Passed, examples.Failed, examples.Unknown)
+	} else if examples.Passed > 0 {
+		fmt.Fprintf(s.Out, "%s: %s passed\n", c.Config, textutil.FormatCount(examples.Passed, "example"))
+	}
+	if errors.Is(err, node.ErrPrinted) || (err == nil && (result.OpenRelayAtFirstStart || (examples.Unknown > 0 && !c.Force))) {
 		return cli.ErrReported
 	}
 	if err != nil {
@@ -48,6 +54,8 @@ func checkSummary(r node.CheckResult) string {
 	switch {
 	case r.FailingTokens > 0:
 		text = "has no errors, but the node is failing to get " + textutil.FormatCount(r.FailingTokens, "OAuth token")
+	case r.Examples.Failed+r.Examples.Unknown > 0:
+		text = "has no errors, but " + textutil.FormatCount(r.Examples.Failed+r.Examples.Unknown, "example") + " did not pass"
 	case r.Unchecked > 0:
 		text = "has no errors, but " + textutil.FormatCount(r.Unchecked, "item") + " could not be checked"
 	case r.Warnings > 0:

@@ -36,13 +36,13 @@ func (o *OpenedTables) Withhold(f *config.File, gaps GapRecorder) (tables map[st
 	nets := map[string]policy.NetSet{}
 	for name := range o.nets {
 		if f.HasStandIn("nets." + name) {
-			nets[name] = withheldSet[netip.Addr]{"the file of nets." + name, gaps}
+			nets[name] = withheldNets{"the file of nets." + name, gaps}
 		}
 	}
 	lists := map[string]policy.NameSet{}
 	for name := range o.lists {
 		if f.HasStandIn("lists." + name) {
-			lists[name] = withheldSet[string]{"the file of lists." + name, gaps}
+			lists[name] = withheldNames{"the file of lists." + name, gaps}
 		}
 	}
 	f.Env().Bind(nets, lists, lookups)
@@ -76,14 +76,26 @@ func (t withheldItems) Find(context.Context, ...string) ([]string, string, error
 	return nil, "", t.gaps.RecordMissing(t.name)
 }
 
-// withheldSet is a set of networks or names whose entries are unavailable.
-type withheldSet[T any] struct {
-	name string
-	gaps GapRecorder
-}
+// withheldNames is a list whose entries are unavailable.
+type withheldNames withheldTable
 
-// Contains implements policy.NetSet and policy.NameSet.
-func (s withheldSet[T]) Contains(T) bool {
+// Contains implements policy.NameSet.
+func (s withheldNames) Contains(string) bool {
 	s.gaps.Assume(s.name)
 	return false
+}
+
+// withheldNets is a set of networks whose entries are unavailable.
+type withheldNets withheldTable
+
+// Contains implements policy.NetSet.
+func (s withheldNets) Contains(addr netip.Addr) bool {
+	_, ok := s.Match(addr)
+	return ok
+}
+
+// Match implements policy.NetSet.
+func (s withheldNets) Match(netip.Addr) (bits int, ok bool) {
+	s.gaps.Assume(s.name)
+	return 0, false
 }

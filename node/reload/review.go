@@ -218,7 +218,7 @@ func (r *review) build(text []byte, extraCopies []string) *buildResult {
 	return o
 }
 
-// problems lists the errors of an outcome, and the ways in which it is worse than the accepted configuration.
+// problems lists the errors and failed examples of an outcome, and the ways in which it is worse than the accepted configuration.
 func (r *review) problems(o *buildResult) []string {
 	// If the previous settings are known, building them shows which openings are new.
 	all := append(errorMessages(o.startError()), o.openedRelays(r.previous.Profile, r.previousText != nil)...)
@@ -226,6 +226,7 @@ func (r *review) problems(o *buildResult) []string {
 	if o.file != nil && r.previous.Profile != nil && r.previousText != nil && !r.settings.externallyManaged {
 		all = slices.Concat(all, errorMessages(o.Deferred), o.losses(r.previous.Profile))
 	}
+	all = append(all, r.failedExamples(o)...)
 	for i := range all {
 		all[i] = config.WithOriginalPaths(all[i], r.validator.path)
 	}
