@@ -35,7 +35,7 @@ type Expectation struct {
 	Application *string       `yaml:"application" type:"application" show:"shown" doc:"Application that the message belongs to, or an empty string for one without a name"`
 	Recipients  Strings       `yaml:"recipients" type:"address or list of addresses" show:"shown" doc:"All addresses that receive the message, after rewrites, aliases and the sandbox. An empty list means nobody"`
 	Sender      *string       `yaml:"sender" type:"address or ~<>~" show:"shown" doc:"Envelope sender at the next hop"`
-	Router      Strings       `yaml:"router" type:"name or list of names" show:"shown" doc:"All routers that deliver or discard the message"`
+	Router      Strings       `yaml:"router" type:"name or list of names" show:"shown" doc:"All routers that deliver the message or, if nobody receives it, that discard it"`
 	Host        Strings       `yaml:"host" type:"host or list of hosts" show:"shown" doc:"Next hops that are tried first, as ~name~ or ~name:port~"`
 	TLS         string        `yaml:"tls" choices:"off try require verify" zero:"unset" doc:"TLS level that the routers require of the next hops"`
 }

@@ -244,10 +244,14 @@ func (c *comparison) compareSender(want string) {
 	c.compareSet("sender", []string{want}, &s)
 }
 
-// compareRouters compares the routers that deliver or discard the mail.
+// compareRouters compares the routers that deliver the mail or, if nobody receives it, those that discard it.
 func (c *comparison) compareRouters(want []string) {
+	ends := c.deliveries()
+	if len(ends) == 0 && c.out.RoutesUnknown == "" {
+		ends = c.out.Ends
+	}
 	var s valueSet
-	for _, e := range c.out.Ends {
+	for _, e := range ends {
 		if e.Obstacle == "" {
 			s.addExact(e.Router, want)
 		}

@@ -73,3 +73,38 @@ func TestAddressQualifiesLimitOfSharedDestination(t *testing.T) {
 		}
 	}
 }
+
+func TestAddressWithClientGoesThroughPolicy(t *testing.T) {
+	const (
+		routers  = "  - {name: sink, if: message.application == \"named\", hosts: [192.0.2.9]}\n"
+		sections = `listeners: [{name: smtp, address: "127.0.0.1:2525"}]
+applications: [{name: staging, clients: [10.30.0.0/16], sandbox: {to: qa@corp.example}}]
+filters: [{name: scan, clamd: "127.0.0.1:9", if: sender.local == "scanned"}]
+rewrites: [{name: own, if: 'message.application == "staging" && address.local == "old"', to: '"new@far.example"', in: [envelope_to]}]
+policy:
+  rcpt:
+    - {name: later, if: rcpt.local == "later", do: defer}
+    - {name: moved, if: rcpt.local == "moved", redirect: ann@corp.example}
+    - {name: inside, if: 'client.ip in nets.inside && message.application != "staging"', application: named, do: accept}
+`
+	)
+	for _, test := range []struct {
+		client, sender, to string
+		status             int
+		want               string
+	}{
+		{"10.1.0.1", "", "b@far.example", 0, "application named\n  policy: accept by inside\n"},
+		{"10.1.0.1", "", "b@far.example", 0, "sink: accepted"},
+		{"10.1.0.1", "", "moved@far.example", 0, "<moved@far.example> becomes <ann@corp.example>"},
+		{"10.1.0.1", "scanned@x.example", "b@far.example", 0, "the filter scan was not asked"},
+		{"10.1.0.1", "", "later@far.example", 1, "policy: defer by later\n"},
+		{"10.30.0.7", "", "b@far.example", 0, "\n    qa@corp.example\n"},
+		{"10.30.0.7", "", "old@far.example", 0, "rewrite own: the recipient <old@far.example> becomes <new@far.example>"},
+		{"192.0.2.1", "", "b@far.example", 2, "policy: reject\n  → fails: 550 5.7.1"},
+	} {
+		got, status := runAddress(t, addressCmd{Address: test.to, messageFlags: messageFlags{Client: test.client, Sender: test.sender}}, routers, sections)
+		if status != test.status || !strings.Contains(got, test.want) {
+			t.Errorf("%+v: got status %d and\n%s", test, status, got)
+		}
+	}
+}
