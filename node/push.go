@@ -160,6 +160,8 @@ func (n *node) checkPushedFile(ctx context.Context, q rollout.Candidate) rollout
 	}
 	if err != nil {
 		explainUnreadableFiles(&out, path)
+	} else if !q.Stored { // a rollback is never blocked
+		defects.Added = append(n.brokenExamples(ctx, next, &out), defects.Added...)
 	}
 	found := rollout.Findings{Output: out.String(), Invalid: err != nil, Defects: defects}
 	if err == nil && compile.NoMailReason(n.runningConfig.Load()) == "" { // the file may already have the change

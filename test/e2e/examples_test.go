@@ -226,7 +226,7 @@ func TestExamplesAgreeWithCluster(t *testing.T) {
 		g := applicationGenerator{routingGenerator{rand.New(rand.NewPCG(seed, 0)), hops}}
 		settings := g.settings()
 		setMailSections(t, n, settings)
-		must(t, "apply", "--force", "--yes", "--config", n.Config)
+		must(t, "apply", "--force", "--config", n.Config)
 		examples := make([]observedExample, 30)
 		for i := range examples {
 			to := slices.Compact([]string{g.address(), g.address()}[:1+g.IntN(2)])
@@ -283,7 +283,7 @@ examples:
 			writeSecret(t, aliases, "team: ann@x.example\n")
 			setMailSections(t, n, good+"  - {name: dns, client: 127.0.0.1, rcpt: a@mx.example, expect: {host: mx.example}}\n")
 			mustFail(t, 1, `example "dns" is unknown`, "check", "--config", n.Config)
-			must(t, "apply", "--yes", "--config", n.Config)
+			must(t, "apply", "--config", n.Config)
 
 			const failure = `example "team" fails`
 			setMailSections(t, n, strings.Replace(good, "{name: smarthost", "{name: renamed", 1))
@@ -291,7 +291,7 @@ examples:
 				mustFail(t, 1, failure, change, "--config", n.Config)
 			}
 			setMailSections(t, n, good)
-			must(t, "apply", "--yes", "--config", n.Config)
+			must(t, "apply", "--config", n.Config)
 
 			writeSecret(t, aliases, "team: intruder@x.example\n")
 			for _, change := range []string{"check", "apply", "reload"} {
@@ -308,11 +308,11 @@ examples:
 				}
 			}
 			awaitTeam("ann@x.example")
-			must(t, "apply", "--force", "--yes", "--config", n.Config)
+			must(t, "apply", "--force", "--config", n.Config)
 			awaitTeam("intruder@x.example")
 			if nodes > 1 {
 				writeSecret(t, aliases, "team: ann@x.example\n")
-				must(t, "apply", "--yes", "--config", n.Config)
+				must(t, "apply", "--config", n.Config)
 				must(t, "cluster", "config", "rollback", "--config", n.Config)
 				awaitTeam("intruder@x.example")
 			}
