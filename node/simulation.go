@@ -124,10 +124,23 @@ func newOffline(f *config.File, lookups map[string]*compile.Table, gaps *simulat
 	}
 	p := &o.SMTP.Policy
 	p.Inspection.SenderAuth = nil
+	if f.HasStandIn("nets") || f.HasStandIn("lists") {
+		p.Clients = nil // it tries the rules on other mail, whose gaps must not count for this message
+	}
 	p.Sources.Replay = &gaps.Replay // nothing is recorded, so every query to DNS or another server fails
 	p.Sources.Rejection = assumer.GuardRejection(p.Sources.Rejection)
 	o.SMTP.LookupReverse = func(context.Context, netip.Addr) (string, error) { return "", gaps.RecordMissing("client.name") }
 	simulator, err := simulation.New(o)
 	envelopeRules := &outgoing.Rules{Rewrites: p.Rewrites, ReturnPaths: p.ReturnPaths}
 	return &simulation.Offline{Simulator: simulator, Routers: routers, Outgoing: envelopeRules}, closeLogins, err
+}
+
+// LoadForSimulation is like config.LoadAny, but gives a checkout stand-ins for the files that it lacks. cleanup, which is
+// never nil, removes them.
+func LoadForSimulation(path, name string) (f *config.File, cleanup func(), err error) {
+	if isInCheckout(path, name) {
+		return loadForCheck(CheckOptions{Path: path, Node: name, NoSecrets: true})
+	}
+	f, err = config.LoadAny(path, name)
+	return f, func() {}, err
 }

@@ -64,11 +64,11 @@ func (g applicationGenerator) settings() string {
 	fmt.Fprintf(&b, "  - {name: staging, clients: [127.0.2.0/24], %s}\n", sandbox())
 	b.WriteString("policy:\n  rcpt:\n")
 	for i := range 2 {
-		action := g.pick("do: reject", "do: defer", "do: discard", "do: accept", "copy: "+g.address(), "redirect: "+g.address())
+		action := g.pick("do: reject", "do: defer", "do: discard", "do: accept")
 		fmt.Fprintf(&b, "    - {name: p%d, if: '%s && %s', %s}\n", i, g.condition("rcpt", "sender"), g.pick(g.application(), g.condition("sender")), action)
 	}
 	b.WriteString("    - {name: named, if: 'client.ip in nets.loopback && string(client.ip) == \"127.0.3.1\"', application: named, do: accept}\n")
-	fmt.Fprintf(&b, "  content:\n    - {name: content, if: '%s && %s', do: reject}\n", g.application(), g.condition("sender"))
+	fmt.Fprintf(&b, "  content:\n    - {name: content, if: '%s && %s', %s}\n", g.application(), g.condition("sender"), g.pick("do: reject", "copy: "+g.address(), "redirect: "+g.address()))
 	b.WriteString("transports: [{name: other, smtp: {}}]\nrewrites:\n")
 	for i := range 3 {
 		in := g.pick("[envelope_from]", "[envelope_to]", "[envelope]", "[smtp]", "[envelope_from, envelope_to], transports: [other]")

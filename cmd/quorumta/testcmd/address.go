@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"go.opentelemetry.io/otel/metric/noop"
@@ -22,6 +23,7 @@ import (
 	"quorumta/dns"
 	"quorumta/mail"
 	"quorumta/mail/header"
+	"quorumta/node"
 	"quorumta/node/compile"
 	"quorumta/node/simulation"
 	"quorumta/policy"
@@ -113,9 +115,15 @@ func (c *addressCmd) Run(ctx context.Context, s cli.Streams) error {
 	if err != nil || to.IsNull() {
 		return cli.UsageError{Text: fmt.Sprintf("%s is not a valid email address; use the form user@domain", c.Address)}
 	}
-	f, err := config.LoadAny(c.Config, c.Node)
+	f, cleanup, err := node.LoadForSimulation(c.Config, c.Node)
+	defer cleanup()
 	if err != nil {
 		return err
+	}
+	for _, u := range f.UncheckedValues() {
+		if section, _, _ := strings.Cut(strings.ReplaceAll(u.Key, "[", "."), "."); slices.Contains([]string{"nets", "lists", "lookups", "routers"}, section) {
+			fmt.Fprintf(s.Err, "the real route may differ, because %s is not available: %s\n", u.Key, u.Description)
+		}
 	}
 	if to == (mail.Address{Local: "postmaster"}) {
 		to = mail.Address(f.Postmaster) // RFC 5321, section 4.5.1

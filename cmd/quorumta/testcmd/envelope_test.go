@@ -84,8 +84,8 @@ rewrites: [{name: own, if: 'message.application == "staging" && address.local ==
 policy:
   rcpt:
     - {name: later, if: rcpt.local == "later", do: defer}
-    - {name: moved, if: rcpt.local == "moved", redirect: ann@corp.example}
     - {name: inside, if: 'client.ip in nets.inside && message.application != "staging"', application: named, do: accept}
+  content: [{name: moved, if: rcpt.local == "moved", redirect: ann@corp.example}]
 `
 	)
 	for _, test := range []struct {
