@@ -97,7 +97,7 @@ var exampleResults = [][2]string{
 	{`client: 10.20.1.5, rcpt: b@x.example, expect: {application: shop}`, "fails: application: expected shop, got billing"},
 	{`user: erp, sender: erp@corp.example, rcpt: b@x.example, expect: {application: billing, router: ses}`, ""},
 	{`user: erp, sender: boss@corp.example, rcpt: b@x.example, expect: {reply: 5xx}`, ""},
-	{`user: erp, client: 10.30.0.7, rcpt: b@x.example, expect: {application: billing, recipients: qa@corp.example}`, ""},
+	{`user: erp, client: 10.30.0.7, sender: erp@corp.example, rcpt: b@x.example, expect: {application: billing, recipients: qa@corp.example}`, ""},
 	{`api_key: billing, sender: a@corp.example, rcpt: b@x.example, expect: {application: billing, router: ses}`, ""},
 	{`client: 10.50.0.1, listener: other, rcpt: b@x.example, expect: {reply: 250}`, "is unknown: this node has no listener named other"},
 	{`client: 10.50.0.1, sender: a@old.example, rcpt: team@old.example, expect: {sender: a@corp.example, recipients: [ann@corp.example, bob@partner.example], router: [partner, smarthost]}`, ""},

@@ -69,3 +69,12 @@ func sandboxHandling(m *state.Message) *mail.Handling {
 func (r *RoutingResult) PostponeSandboxMailbox() {
 	r.Groups = slices.DeleteFunc(r.Groups, func(g Group) bool { return g.isSandboxMailbox })
 }
+
+// ConfineRewrite returns the recipient that the next hop is given if a transport rewrites routed. A rewrite never leads out of
+// the sandbox, which may be nil.
+func ConfineRewrite(sandbox *event.Sandbox, routed, rewritten mail.Recipient) mail.Recipient {
+	if sandbox != nil && !sandbox.Allows(rewritten.Address) {
+		return routed
+	}
+	return rewritten
+}

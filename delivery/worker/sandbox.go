@@ -17,9 +17,7 @@ func (a *Attempt) enforceSandbox(m *transport.Message) {
 	mayNotify := sender.IsNull() || sandbox.Allows(sender)
 	for i, n := range a.recipients {
 		r := &m.Recipients[i]
-		if !sandbox.Allows(r.Address) {
-			*r = a.Message.Recipients[n].Recipient
-		}
+		*r = recipient.ConfineRewrite(sandbox, a.Message.Recipients[n].Recipient, *r)
 		if !mayNotify {
 			r.Notify = mail.NotifyNever
 		}

@@ -195,7 +195,8 @@ func (r *testRun) prepare(ctx context.Context, h *hop, peer transport.Peer) (out
 		return prepared, mail.Address{}, err
 	}
 	prepared.Close()
-	to := []mail.Recipient{h.message.Recipients[h.recipientIndex].Recipient}
+	routed := h.message.Recipients[h.recipientIndex].Recipient
+	to := []mail.Recipient{routed}
 	err = r.Outgoing.RewriteRecipients(h.Transport, to, func(int) *policy.Input { return input }, a.Envelope.UTF8)
-	return prepared, to[0].Address, err
+	return prepared, recipient.ConfineRewrite(recipient.SandboxOf(r.Router, h.message.Message), routed, to[0]).Address, err
 }

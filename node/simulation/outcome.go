@@ -9,6 +9,7 @@ import (
 
 	"quorumta/config"
 	"quorumta/delivery/outgoing"
+	"quorumta/delivery/recipient"
 	"quorumta/delivery/route"
 	"quorumta/mail"
 	"quorumta/policy"
@@ -169,9 +170,10 @@ func (o *Offline) describeDelivery(e *End, m *Message, r *Route) error {
 		e.Recipient = item
 		return nil
 	}
-	to := []mail.Recipient{{Address: r.Request.Input.Rcpt}}
+	routed := mail.Recipient{Address: r.Request.Input.Rcpt}
+	to := []mail.Recipient{routed}
 	err := o.Outgoing.RewriteRecipients(target.Transport, to, func(int) *policy.Input { return o.transportVariables(r) }, m.Accepted.Envelope.UTF8)
-	e.Recipient = to[0].Address.String()
+	e.Recipient = recipient.ConfineRewrite(o.Routers.SandboxOf(&r.Request), routed, to[0]).Address.String()
 	return err
 }
 

@@ -324,3 +324,24 @@ examples:
 		})
 	}
 }
+
+// "test delivery --client" takes the route of the client's application, and stops where policy refuses the mail.
+func TestDeliveryTestGoesThroughPolicy(t *testing.T) {
+	t.Parallel()
+	provider, sink := new(smtptest.NextHop), new(smtptest.NextHop)
+	providerAddress := provider.Start(t)
+	n := startCluster(t, harness.ClusterOptions{Nodes: 1, Smarthost: providerAddress}).Nodes[0]
+	setMailSections(t, n, `applications: [{name: staging, clients: [10.30.0.0/16], router: sink, sandbox: {to: qa@corp.example}}]
+policy: {rcpt: [{name: own, if: client.ip in nets.loopback, do: accept}]}
+routers: [{name: provider, hosts: ["`+providerAddress+`"]}, {name: sink, hosts: ["`+sink.Start(t)+`"]}]
+`)
+	must(t, "apply", "--force", "--config", n.Config)
+	must(t, "test", "delivery", "b@customer.example", "--client", "10.30.0.7", "--send", "--config", n.Config)
+	if got := sink.Messages(); len(got) != 1 || !slices.Equal(got[0].To, []string{"qa@corp.example"}) {
+		t.Errorf("the sink has received %v, want one message for the sandbox", got)
+	}
+	out, _, status := command(t, "test", "delivery", "b@customer.example", "--client", "192.0.2.1", "--send", "--config", n.Config)
+	if status != 1 || !strings.Contains(out, "policy refuses the mail: 550") || len(provider.Messages()) > 0 {
+		t.Errorf("a stranger's test has the status %d and sends %d messages, want 1 and none:\n%s", status, len(provider.Messages()), out)
+	}
+}

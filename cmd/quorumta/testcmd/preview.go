@@ -16,6 +16,7 @@ import (
 	"quorumta/delivery/explain"
 	"quorumta/delivery/limit"
 	"quorumta/delivery/outgoing"
+	"quorumta/delivery/recipient"
 	"quorumta/delivery/retry"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
@@ -105,6 +106,7 @@ func (s *simulator) previewDelivery(ctx context.Context, q route.Request, handli
 		p.failure = err
 		return p
 	}
+	to[0] = recipient.ConfineRewrite(s.table.SandboxOf(&q), mail.Recipient{Address: q.Input.Rcpt}, to[0])
 	if to[0].Address != q.Input.Rcpt {
 		p.Recipient = to[0].Address.String()
 	}
