@@ -190,7 +190,7 @@ func TestMalformedExamplesAreErrors(t *testing.T) {
 	_, out, err := checkExampleText(t, examples...)
 	for i, test := range tests {
 		line := strings.Count(exampleBase, "\n") + 2 + i
-		if !regexp.MustCompile(":" + strconv.Itoa(line) + ":.*" + regexp.QuoteMeta(test[1])).MatchString(out) || err == nil {
+		if !regexp.MustCompile(":"+strconv.Itoa(line)+":.*"+regexp.QuoteMeta(test[1])).MatchString(out) || err == nil {
 			t.Errorf("%s: got %v, want an error with %q in line %d:\n%s", test[0], err, test[1], line, out)
 		}
 	}
