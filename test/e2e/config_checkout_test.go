@@ -90,7 +90,7 @@ func TestCheckoutWithoutSecrets(t *testing.T) {
 	replaceIn(t, filepath.Join(checkout, "tables/aliases"), "team1", "moved")
 	replaceIn(t, main, "drain_grace: 1s", "drain_grace: 2s")
 	for _, flag := range []string{"--check", "--reason=commit 1a2b3c"} {
-		said := must(t, onConfig(2, "push", checkout, flag)...)
+		said := must(t, onConfig(2, "push", checkout, "--force", flag)...)
 		if !strings.Contains(said, "+drain_grace: 2s") || !strings.Contains(said, "+sales@corp.example: moved@") || !strings.Contains(said, "preview:") {
 			t.Errorf("push %s must print the changes and their preview:\n%s", flag, said)
 		}
