@@ -1,8 +1,6 @@
 package state
 
 import (
-	"iter"
-
 	"quorumta/mail"
 	"quorumta/queue/state/keys"
 )
@@ -24,8 +22,8 @@ func PeriodOf(id mail.MessageID) Period { return Period(id[:min(len(id), periodL
 // end returns a string that sorts after the IDs of the period, and before those of all later ones.
 func (p Period) end() mail.MessageID { return mail.MessageID(p + "\xff") }
 
-// QueuedPeriods returns the periods that have queued messages, oldest first. It loads no message.
-func QueuedPeriods(r Reader) iter.Seq[Period] {
+// QueuedPeriods iterates over the periods that have queued messages, oldest first. It loads no message.
+func QueuedPeriods(r Reader) func(yield func(Period) bool) {
 	return func(yield func(Period) bool) {
 		for after := mail.MessageID(""); ; {
 			var next Period
