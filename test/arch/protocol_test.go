@@ -58,18 +58,22 @@ func TestProtocol(t *testing.T) {
 	}
 	heading := regexp.MustCompile(`(?m)^### (\d+)\. `)
 	rules := map[int]string{} // the text of each rule
-	last := 0
 	for _, at := range heading.FindAllSubmatchIndex(text, -1) {
 		n, _ := strconv.Atoi(string(text[at[2]:at[3]]))
-		if n != last+1 {
-			t.Errorf("docs/internals/protocol.md: rule %d comes after rule %d", n, last)
+		if _, ok := rules[n]; ok {
+			t.Errorf("docs/internals/protocol.md: two rules have the number %d", n)
 		}
-		last = n
 		output := string(text[at[1]:])
 		if next := heading.FindStringIndex(output); next != nil {
 			output = output[:next[0]]
 		}
 		rules[n] = output
+	}
+	// The rules are grouped by subject, so their numbers are not in order, but none is skipped.
+	for n := 1; n <= len(rules); n++ {
+		if _, ok := rules[n]; !ok {
+			t.Errorf("docs/internals/protocol.md: there is no rule %d", n)
+		}
 	}
 	known := map[int]bool{}
 	sources(t, func(name, text string) {
