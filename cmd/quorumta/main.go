@@ -44,7 +44,7 @@ type rootCommand struct {
 	Suppression suppressionCommands      `cmd:"" group:"Mail commands:" help:"List or remove the suppressed recipients of applications."`
 	Report      queuecmd.ReportCommand   `cmd:"" group:"Mail commands:" help:"Report a month's mail and delivery times by application." example:"quorumta report --month last --csv\nquorumta report --application shop --daily"`
 	Record      queuecmd.HistoryCommands `embed:"" group:"Diagnostic commands:"`
-	Clients     queuecmd.ClientsCommand  `cmd:"" group:"Diagnostic commands:" help:"List sending clients, or write entries or rules that allow only them." example:"quorumta clients --since 3d\nquorumta clients --applications\nquorumta clients --rules --network 10.0.0.0/8"`
+	Clients     queuecmd.ClientsCommand  `cmd:"" group:"Diagnostic commands:" help:"List sending clients, or write entries that allow only them." example:"quorumta clients --since 3d\nquorumta clients --applications\nquorumta clients --rules --network 10.0.0.0/8"`
 	Test        testCmd                  `cmd:"" group:"Diagnostic commands:" help:"Test routing, policy and lookups without sending mail."`
 	Transcript  transcriptCmd            `cmd:"" group:"Diagnostic commands:" help:"Show the live SMTP dialogue of a client, login or next hop." example:"quorumta transcript --client 10.0.0.7\nquorumta transcript --next-hop smtp.isp.example --for 2m"`
 	Web         webCmd                   `cmd:"" group:"Diagnostic commands:" help:"Print a login link for the web UI."`
