@@ -15,14 +15,14 @@ type Example struct {
 	Name        string      `yaml:"name" type:"string" required:"true" show:"shown" doc:"Says what the example shows, and identifies it in reports"`
 	Client      string      `yaml:"client" type:"IP address" unset:"required without ~user~ and ~api_key~" show:"shown" doc:"Address of the client"`
 	ClientName  string      `yaml:"client_name" type:"name" unset:"unknown" show:"shown" doc:"Reverse DNS name of the client"`
-	Helo        string      `yaml:"helo" type:"name" unset:"~client.example~" show:"shown" doc:"Name that the client gives in EHLO"`
+	Helo        string      `yaml:"helo" type:"name" default:"client.example" zero:"unset" show:"shown" doc:"Name that the client gives in EHLO"`
 	User        string      `yaml:"user" type:"name" show:"shown" doc:"User who has logged in, or the system account that runs ~sendmail~. No password is checked"`
 	APIKey      string      `yaml:"api_key" type:"name" show:"shown" doc:"Name of the API key with which the message is sent through the HTTP API"`
 	Listener    string      `yaml:"listener" type:"name" unset:"the first that the client can use" show:"shown" doc:"Listener that receives the message"`
 	StartTLS    bool        `yaml:"starttls" doc:"The client uses STARTTLS where it is optional. A client that logs in always does"`
 	Sender      string      `yaml:"sender" type:"address" unset:"the null sender" show:"shown" doc:"Envelope sender"`
 	Rcpt        Strings     `yaml:"rcpt" type:"address or list of addresses" required:"true" show:"shown" doc:"Recipients, as the client gives them"`
-	From        string      `yaml:"from" type:"string" unset:"~sender~" show:"shown" doc:"Value of the ~From~ header"`
+	From        string      `yaml:"from" type:"string" unset:"the envelope sender" show:"shown" doc:"Value of the ~From~ header"`
 	Headers     []string    `yaml:"headers" type:"list of strings" show:"shown" doc:"Further headers, each in the form ~Name: value~"`
 	Size        Size        `yaml:"size" unset:"a few hundred bytes" doc:"Size of the message, at most 1GB"`
 	AssumeClean bool        `yaml:"assume_clean" doc:"Assumes that the filters find and change nothing. Otherwise the result is unknown if a filter would see the message"`

@@ -102,7 +102,7 @@ func (c *comparison) compareReplies(want value.ReplyPattern, to []string) {
 		case r.Unknown != "":
 			c.leaveUnknown(key, string(want), r.Unknown)
 		case !want.Matches(r.Reply):
-			c.fail(key, string(want), strings.ReplaceAll(r.Describe(), string(messageID), "ID"))
+			c.fail(key, string(want), strings.ReplaceAll(r.Describe(), string(messageID()), "ID"))
 		}
 	}
 }

@@ -27,13 +27,13 @@ type Message struct {
 	lookUpClientName func() (string, error)
 }
 
-// messageID is the ID of every simulated message. An ID selects the pool address and the order of upstreams, so a fixed one
+// messageID returns the ID of every simulated message. An ID selects the pool address and the order of upstreams, so a fixed one
 // makes the results repeatable.
-var messageID = mail.NewMessageID(time.Unix(0, 0), 1, [5]byte{})
+func messageID() mail.MessageID { return mail.NewMessageID(time.Unix(0, 0), 1, [5]byte{}) }
 
 // NewMessage returns the message that the queue would hold after s. received is our own part of the header, and may be empty.
 func NewMessage(ctx context.Context, s intake.Submission, received, content []byte) *Message {
-	a := intake.SimulateAccepted(ctx, messageID, s, int64(len(received)), int64(len(received)+len(content)))
+	a := intake.SimulateAccepted(ctx, messageID(), s, int64(len(received)), int64(len(received)+len(content)))
 	m := &Message{Message: &state.Message{Accepted: *a, At: time.Now()}, Content: slices.Concat(received, content), Submission: s}
 	for _, r := range a.Envelope.Recipients {
 		m.Recipients = append(m.Recipients, state.Recipient{Recipient: r})
@@ -131,7 +131,7 @@ func (*store) CheckHeaderEdits() error { return nil }
 
 // Begin implements smtp.Store.
 func (s *store) Begin(_ context.Context, _ *intake.Fingerprint, _ intake.OutageWaiter, received func(mail.MessageID) []byte) (smtp.Upload, error) {
-	s.received = received(messageID)
+	s.received = received(messageID())
 	s.content.Reset()
 	return s, nil
 }
@@ -148,5 +148,5 @@ func (*store) Abort() {}
 // Commit implements smtp.Upload.
 func (s *store) Commit(submission intake.Submission) (mail.MessageID, error) {
 	s.message = NewMessage(s.ctx, submission, s.received, s.content.Bytes())
-	return messageID, nil
+	return messageID(), nil
 }
