@@ -6,9 +6,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"quorumta/delivery/outgoing"
 	"quorumta/delivery/recipient"
 	"quorumta/mail"
 	"quorumta/mail/header"
+	"quorumta/policy"
+	"quorumta/policy/rewrite"
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
@@ -86,6 +89,33 @@ func TestSandboxHoldsForAnEditAndAReroute(t *testing.T) {
 		h.waitEmpty()
 		if got := receivers(standby); got != "qa@qa.example" {
 			t.Errorf("the new host got mail for %q, want qa@qa.example; history: %s", got, h.history(id))
+		}
+	})
+}
+
+func TestSandboxUndoesATransportRewriteThatLeadsOutside(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		env, err := policy.NewEnv(nil, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		always, err := env.AddressCondition("")
+		if err != nil {
+			t.Fatal(err)
+		}
+		to, err := env.AddressText(`address.local == "out" ? "bob@customer.example" : "ann@corp.example"`)
+		if err != nil {
+			t.Fatal(err)
+		}
+		h := open(t, nil)
+		h.rules(func(r *Rules) {
+			r.Outgoing = &outgoing.Rules{Rewrites: rewrite.Rules{{Name: "moved", If: always, To: to, Places: rewrite.EnvelopeTo, Transports: []string{"smtp"}}}}
+		})
+		corp := h.remote("corp.example")
+		h.submit(sandboxed, "out@corp.example", "in@corp.example")
+		h.waitEmpty()
+		if got := receivers(corp); got != "ann@corp.example out@corp.example" {
+			t.Errorf("the next hop got mail for %q, want only the rewrite that stays inside", got)
 		}
 	})
 }
