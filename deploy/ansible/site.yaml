@@ -3,6 +3,25 @@
 #   ansible-playbook -i inventory.yaml site.yaml
 #
 # The hosts need the quorumta package, and the control machine needs the quorumta binary.
+# inventory.yaml and group_vars/all.yaml describe the variables.
+#
+# New files are validated on all nodes in /etc/quorumta/staged, under the service's restrictions. If a
+# setting needs a restart, the playbook waits until the node can stop without interrupting mail. A failed
+# reload restores that node's files and stops the rollout. The playbook also stops at a defect that a node
+# has not accepted, unless you add -e quorumta_force=true.
+#
+# To change the cluster's members, prepare as follows and run the playbook again:
+#
+#   Add a node                Install the package, and add the host to the inventory. At five nodes, also
+#                             raise the number of replicas.
+#   Replace a dead machine    Install the package on a new machine, and give it the dead one's name in the
+#                             inventory. Its address may differ.
+#   Replace a lost data disk  Stop the service and delete /etc/quorumta/quorumta.yaml. Until then the
+#                             playbook stops, because the disk may only be unmounted.
+#   Remove a node             Run "quorumta cluster remove NAME", and delete the host from the inventory.
+#
+# New nodes join one at a time, with a token and the CA key from a running member. The cluster must have a
+# quorum, but secrets/ is not needed. With --limit, include at least one existing member.
 
 - name: Validate the configuration on all nodes, and start those that are not running
   hosts: quorumta

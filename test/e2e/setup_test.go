@@ -12,7 +12,7 @@ import (
 	"quorumta/internal/testenv"
 )
 
-// TestThreeNodesFromTheManual follows "Set up three nodes", and then changes users, keys and tables on that cluster.
+// TestThreeNodesFromTheManual follows "Three nodes for authenticated users", and then changes users, keys and tables on that cluster.
 func TestThreeNodesFromTheManual(t *testing.T) {
 	t.Parallel()
 	requireNamespaces(t)
@@ -20,7 +20,7 @@ func TestThreeNodesFromTheManual(t *testing.T) {
 	w := newWorld(t)
 	w.startACME()
 	w.setOwnMX("mail.corp.example") // this cluster only sends mail
-	blocks := codeBlocks(t, "installation.md", "Set up three nodes")
+	blocks := codeBlocks(t, "installation.md", "Three nodes for authenticated users")
 	if count := strings.Count(blocks[0]+blocks[1]+blocks[1]+blocks[2], "\n"); count > 12 {
 		t.Errorf("the setup takes %d commands, want at most 12", count)
 	}

@@ -14,7 +14,7 @@ import (
 // setUpThreeNodes follows the installation page, without the flags of init that older packages lack.
 func (l lab) setUpThreeNodes(unsupported ...string) {
 	l.t.Helper()
-	create, addUser, _ := strings.Cut(codeBlocks(l.t, "installation.md", "Set up three nodes")[0], "\n")
+	create, addUser, _ := strings.Cut(codeBlocks(l.t, "installation.md", "Three nodes for authenticated users")[0], "\n")
 	for _, flag := range unsupported {
 		create = strings.Replace(create, flag, "", 1)
 	}
@@ -26,7 +26,7 @@ func (l lab) setUpThreeNodes(unsupported ...string) {
 // join adds machines to the cluster of mx1, as the installation page does.
 func (l lab) join(machines ...string) {
 	l.t.Helper()
-	token, join, _ := strings.Cut(codeBlocks(l.t, "installation.md", "Set up three nodes")[1], "\n")
+	token, join, _ := strings.Cut(codeBlocks(l.t, "installation.md", "Three nodes for authenticated users")[1], "\n")
 	for _, name := range machines {
 		l.runOn(name, "echo "+strings.TrimSpace(l.runOn("mx1", token))+" | "+join)
 	}

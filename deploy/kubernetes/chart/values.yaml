@@ -1,4 +1,8 @@
 # docs/kubernetes.md describes how to install and operate the chart.
+#
+# Quote text that looks like a boolean or a number, because Helm reads an unquoted no as false and 0660
+# as 432. The chart refuses a boolean or number where it expects text, except for the keywords on and off.
+# Avoid leading zeros in counts and numeric names: Helm reads them as octal, which the chart cannot detect.
 image:
   repository: quorumta
   # The default is the chart's appVersion. Quote a tag that looks like a number.
@@ -28,14 +32,17 @@ zones:
 domain: cluster.local
 postmaster: postmaster@localhost.localdomain
 # A kubernetes.io/tls Secret with the certificate to present to clients, for example from
-# cert-manager. The default is mx.pem and mx.key from the Secret of each node.
+# cert-manager. The default is mx.pem and mx.key from the Secret of each node. Nodes reload the
+# certificate when it changes.
 tlsSecret: ""
 # A Secret whose entry encryption.keys is the key file for encryption at rest, as written by
-# "quorumta encryption new-key". Encryption cannot be turned off again.
+# "quorumta encryption new-key". Encryption cannot be turned off again. To rotate the key, append a new
+# one to the entry, and run "kubectl rollout restart" on the StatefulSet.
 encryptionSecret: ""
 # The value of cluster.managed_by. With "files", the nodes refuse pushes, because Helm owns their configuration.
 managedBy: files
 # The configuration, which overrides the settings that the chart generates. docs/reference.md lists all keys.
+# For ACME, set tls.acme.http to ":8080", and map port 80 to it in service.ports.
 config:
   nets:
     # Only the pod itself may relay until you name the networks of your applications. Exclude load balancers
@@ -52,12 +59,18 @@ config:
   routers:
     - {name: internet, mx: {}, ignore_target_hosts: [private]}
 # More configuration, as the text of a quorumta.yaml. It overrides config, and Helm does not parse it, so
-# values such as no and 0660 need no quotes.
+# values such as no and 0660 need no quotes. It overrides key by key, and its lists replace whole lists.
+# It cannot set node, data, cluster.listen, cluster.members, admin.socket, admin.listen or admin.metrics,
+# on which the chart's objects depend.
 configText: ""
 # Tables and included files, by their paths relative to the configuration. They are not secret.
+# They are validated and rolled back with the configuration. Write each text as a block after "|". With
+# --set-file, escape the dots in a name: 'files.rules\.yaml=rules.yaml'. configText and files must be
+# UTF-8, and can total 200 KB.
 files: {}
 # Environment variables for the configuration, Secrets to mount at /secrets/NAME, and ConfigMaps to
-# mount at /files/NAME.
+# mount at /files/NAME. A Secret or ConfigMap must exist before the upgrade that first names it. If it
+# belongs to the same umbrella chart or Argo CD application, add it in one upgrade and name it in the next.
 env: []
 secrets: []
 configMaps: []
@@ -99,7 +112,8 @@ storage:
 resources:
   requests: {cpu: 500m, memory: 768Mi}
   limits: {memory: 1536Mi}
-# Resources of the init container, the agent and the hook.
+# Resources of the init container, the agent and the hook. Commands that you run in "prepare" during
+# maintenance have this memory limit too.
 helperResources:
   requests: {cpu: 10m, memory: 48Mi}
   limits: {memory: 512Mi}
