@@ -4,6 +4,7 @@ import (
 	"flag"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"quorumta/internal/formatversion"
@@ -46,9 +47,14 @@ func TestManualMatchesStoredReports(t *testing.T) {
 		checkGenerated(t, file, CompactJSON)
 	}
 	reports := storedReports(t)
-	for _, page := range []string{"README.md", "docs/performance.md", "docs/internals/measurements.md"} {
-		checkGenerated(t, root+page, func(text []byte) ([]byte, error) {
-			if !generatedTextPattern.Match(text) {
+	pages, err := filepath.Glob(root + "docs/*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	required := []string{root + "README.md", root + "docs/internals/measurements.md"}
+	for _, page := range slices.Concat(required, pages) {
+		checkGenerated(t, page, func(text []byte) ([]byte, error) {
+			if slices.Contains(required, page) && !generatedTextPattern.Match(text) {
 				t.Errorf("%s has no generated figures", page)
 			}
 			rendered, err := reports.Render(string(text))

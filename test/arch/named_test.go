@@ -17,6 +17,11 @@ import (
 // The code that pages refer to exists: `path/file.go`, `path/file.go: Name`, `path/of/package`, test names,
 // and the packages in go commands.
 func TestDocsCode(t *testing.T) {
+	report(t, deadCode(pages(t), declaredTests(t)))
+}
+
+// declaredTests returns the names of all tests, fuzz targets and benchmarks in the module.
+func declaredTests(t *testing.T) map[string]bool {
 	tests := map[string]bool{}
 	declared := regexp.MustCompile(`(?m)^func ((?:Test|Fuzz|Benchmark)\w+)\(`)
 	sources(t, func(name, text string) {
@@ -26,7 +31,7 @@ func TestDocsCode(t *testing.T) {
 			}
 		}
 	})
-	report(t, deadCode(pages(t), tests))
+	return tests
 }
 
 func deadCode(all []page, tests map[string]bool) (findings []string) {
