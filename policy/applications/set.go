@@ -10,29 +10,22 @@ import (
 
 // Set holds the entries of a configuration. A nil Set is empty.
 type Set struct {
-	entries []*Entry
-	byName  map[string]*Entry
-	byUser  map[string]*Entry
-	// networks has the clients of all entries, and sandboxed those of the entries with a sandbox.
-	networks, sandboxed networkIndex
+	entries  []*Entry
+	byName   map[string]*Entry
+	byUser   map[string]*Entry
+	networks networkIndex
 }
 
 // NewSet indexes entries, which must not be modified afterward. env resolves their named networks. If a name, a user or a
 // network occurs twice, the first entry wins.
 func NewSet(entries []*Entry, env *policy.Env) *Set {
-	s := &Set{
-		entries: entries, byName: map[string]*Entry{}, byUser: map[string]*Entry{},
-		networks: networkIndex{env: env}, sandboxed: networkIndex{env: env},
-	}
+	s := &Set{entries: entries, byName: map[string]*Entry{}, byUser: map[string]*Entry{}, networks: networkIndex{env: env}}
 	for _, e := range entries {
 		addOnce(s.byName, e.Name, e)
 		for _, user := range e.Users {
 			addOnce(s.byUser, mail.FoldLogin(user), e)
 		}
 		s.networks.add(e)
-		if e.Sandbox != nil {
-			s.sandboxed.add(e)
-		}
 	}
 	return s
 }
@@ -84,15 +77,12 @@ func (s *Set) Identify(c Client) *Entry {
 }
 
 // SandboxOf returns the sandbox for mail that belongs to entry and comes from addr, or nil. It is that of the entry, which
-// may be nil, or else that of the most specific sandboxed network. Credentials therefore never lead out of a sandbox.
+// may be nil, or else that of the entry for addr. Credentials therefore never lead out of a sandbox.
 func (s *Set) SandboxOf(entry *Entry, addr netip.Addr) *Sandbox {
 	if entry != nil && entry.Sandbox != nil {
 		return entry.Sandbox
 	}
-	if s == nil {
-		return nil
-	}
-	if e := s.sandboxed.find(addr); e != nil {
+	if e := s.ByAddress(addr); e != nil {
 		return e.Sandbox
 	}
 	return nil

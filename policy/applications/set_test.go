@@ -23,7 +23,7 @@ func networks(list ...string) (all []netip.Prefix) {
 func TestIdentify(t *testing.T) {
 	sandbox := &Sandbox{}
 	s := NewSet([]*Entry{
-		{Name: "billing", Users: []string{"ERP"}, Networks: networks("10.20.0.0/16", "2001:db8::/32")},
+		{Name: "billing", Users: []string{"ERP"}, Networks: networks("10.20.0.0/16", "10.30.5.5/32", "2001:db8::/32")},
 		{Name: "shop"},
 		{Name: "staging", Networks: networks("10.30.0.0/16"), Sandbox: sandbox},
 	}, nil)
@@ -38,6 +38,7 @@ func TestIdentify(t *testing.T) {
 		{Client{Addr: staging, APIKey: "erp", Login: "erp"}, "staging", true},
 		{Client{Addr: staging, Login: "erp"}, "billing", true},
 		{Client{Addr: staging, Login: "shop"}, "staging", true},
+		{Client{Addr: netip.MustParseAddr("10.30.5.5")}, "billing", false},
 		{Client{APIKey: "staging"}, "staging", true},
 		{Client{Login: "erp@corp.example", Aliases: []string{"erp@corp.example", "erp"}}, "billing", false},
 		{Client{Addr: netip.MustParseAddr("::ffff:10.20.1.1")}, "billing", false},
