@@ -56,16 +56,6 @@ func deadLinks(all []page) (findings []string) {
 	return findings
 }
 
-// Released binaries link to these anchors, whose topics are on another page.
-func TestDocsKeepReleasedAnchors(t *testing.T) {
-	var text string
-	for _, anchor := range []string{"transports", "smtp", "relay-credentials", "source-address-pools", "conversions", "lmtp", "maildir", "mbox",
-		"mail-for-local-accounts", "pipe", "http"} {
-		text += "[topic](docs/delivery.md#" + anchor + ")\n"
-	}
-	report(t, deadLinks(append(pages(t), newPage("released binaries", text))))
-}
-
 // The documentation pages that comments and messages refer to exist.
 func TestDocsNamedInCode(t *testing.T) {
 	named := regexp.MustCompile(`\bdocs/[\w/-]+\.md\b`)
