@@ -49,11 +49,11 @@ type RelayLogin struct {
 	Hosts        []string `yaml:"hosts" type:"list of hosts" unset:"every host that a router names, but no MX host" show:"shown" doc:"The only hosts that receive these credentials, written as in a router's ~hosts~ or as ~*.DOMAIN~. Without a port, any port matches. A template matches the hosts that a router obtains from the same template"`
 	If           string   `yaml:"if" type:"condition" unset:"always" doc:"Selects the mail that uses these credentials. Variables: ~client~, ~sender~, ~rcpt~, ~message~"`
 	User         string   `yaml:"user" type:"template" unset:"required, except for ~EXTERNAL~" doc:"User name for SMTP AUTH. If it evaluates to an empty string, mail is sent without authentication"`
-	Password     string   `yaml:"password" type:"template" secret:"password" doc:"Password for SMTP AUTH. Set only one of ~password~, ~password_file~, ~token_file~ and ~oauth~"`
+	Password     string   `yaml:"password" type:"template" secret:"password" doc:"Password for SMTP AUTH. If it evaluates to an empty string, the message is deferred. Set only one of ~password~, ~password_file~, ~token_file~ and ~oauth~"`
 	PasswordFile string   `yaml:"password_file" path:"file secret" doc:"File whose first line is the password. It must have mode 0600"`
 	TokenFile    string   `yaml:"token_file" path:"file secret" doc:"File whose first line is an OAuth access token. It must have mode 0600"`
 	OAuth        *OAuth   `yaml:"oauth" doc:"Obtains and renews OAuth access tokens automatically. See [OAuth](providers.md#oauth)"`
-	Mechanisms   []string `yaml:"mechanisms" type:"list of keywords" unset:"all that suit the credentials" show:"shown" doc:"SASL mechanisms to use, in order of preference"`
+	Mechanisms   []string `yaml:"mechanisms" type:"list of keywords" unset:"all that suit the credentials" show:"shown" doc:"SASL mechanisms to use, in order of preference. For passwords, the default order is SCRAM, PLAIN, LOGIN"`
 	MinSecurity  string   `yaml:"over" type:"keyword" choices:"verified tls clear" default:"verified" zero:"unset" doc:"Minimum security for sending credentials: ~verified~ (TLS with a verified certificate), ~tls~ (any TLS) or ~clear~ (TLS not required)"`
 	Optional     bool     `yaml:"optional" doc:"Delivers without AUTH if the server does not offer it or ~over~ is not met. Any valid certificate then counts as ~verified~, whatever the router's ~tls~ setting"`
 	PerHost      bool     `yaml:"per_host" doc:"Selects credentials separately for each host, with only that host in ~site.hosts~. By default, all hosts of a router use the same credentials"`
@@ -81,7 +81,7 @@ type SOCKSProxy struct {
 // ProxyProtocol configures the PROXY protocol on outbound connections.
 type ProxyProtocol struct {
 	Version int    `yaml:"version" type:"~1~, ~2~" min:"1" max:"2" subject:"the PROXY protocol version" zero:"unset" doc:"Sends a PROXY protocol header of this version on outbound connections"`
-	Server  string `yaml:"server" type:"address:port" show:"shown" doc:"Outbound proxy to connect to instead of the destination host. The PROXY header gives it the destination address"`
+	Server  string `yaml:"server" type:"address:port" show:"shown" doc:"Outbound proxy to connect to instead of the destination host. The PROXY header gives it the destination address and, if ~source~ or ~pool~ is set, the source address"`
 }
 
 // SMTPTimeouts limits the phases of a session. Zero selects the default (RFC 5321, section 4.5.3.2).

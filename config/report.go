@@ -7,7 +7,7 @@ type DSN struct {
 	WarnAfter    []value.Duration `yaml:"warn_after" default:"[4h]" doc:"Message ages at which the sender receives a delay warning. See [Bounces and delay warnings](delivery.md#bounces-and-delay-warnings)"`
 	WarnIf       string           `yaml:"warn_if" type:"condition" default:"'!message.bulk'" zero:"unset" doc:"Selects the mail for which delay warnings are sent. Variables: ~client~, ~sender~, ~rcpt~, ~message~, ~header~, ~report~, ~error~, ~reply~"`
 	Return       string           `yaml:"return" choices:"headers full" default:"headers" doc:"How much of the original message a bounce includes, unless the sender specified it with the RET parameter"`
-	MaxBody      value.Size       `yaml:"max_body" default:"50KB" doc:"Largest message that a bounce includes in full. For larger messages, only the headers are included"`
+	MaxBody      value.Size       `yaml:"max_body" default:"50KB" doc:"Largest message that a bounce includes in full. For larger messages, and those with lines over 998 bytes, only the headers are included"`
 	Templates    string           `yaml:"templates" path:"directory" doc:"Directory that contains custom DSN templates"`
 	Language     []value.Language `yaml:"language" doc:"Rules that select the language or template set of a DSN. The first matching rule applies"`
 	CopyTo       Address          `yaml:"copy_to" show:"shown" doc:"Address that receives a copy of every bounce"`

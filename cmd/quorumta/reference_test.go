@@ -34,7 +34,7 @@ func TestReference(t *testing.T) {
 	const path = "../../docs/reference.md"
 	var b strings.Builder
 	b.WriteString("# Reference\n\nThis page lists all [configuration keys](#configuration-keys), [variables](#variables), [functions](#functions), [commands](#commands), " +
-		"[metrics](#metrics), [alerts](#alerts), [event columns](#event-columns) and [provider profiles](#provider-profiles). " +
+		"[metrics](#metrics), [alerts](#alerts), [event columns](#event-columns), [provider profiles](#provider-profiles) and [delivery failures](#delivery-failures). " +
 		"It is generated from the source code by `go test ./cmd/quorumta -run TestReference -update`.\n")
 	writeKeys(&b)
 	writeWords(&b)
@@ -43,6 +43,7 @@ func TestReference(t *testing.T) {
 	writeAlarms(&b)
 	writeColumns(&b)
 	writeKnownSites(&b)
+	writeFailures(t, &b)
 	if *update {
 		if err := os.WriteFile(path, []byte(b.String()), 0o644); err != nil {
 			t.Fatal(err)
@@ -90,6 +91,16 @@ func sentence(text string) string { return strings.TrimSuffix(text, ".") + "." }
 func writeWords(b *strings.Builder) {
 	b.WriteString("\n## Expression language\n\nConditions and expressions are written in CEL. See [Conditions and expressions](policy.md#conditions-and-expressions) for an introduction.\n")
 	fmt.Fprintf(b, "\n### Variables\n\n%s\n### Functions\n\n%s", config.VariablesDoc, config.FunctionsDoc)
+}
+
+// writeFailures appends the error names, reply scopes and template fields that the settings for failed deliveries use.
+func writeFailures(t *testing.T, b *strings.Builder) {
+	t.Helper()
+	text, err := os.ReadFile("../../config/failures.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	fmt.Fprintf(b, "\n%s", text)
 }
 
 func writeCommands(t *testing.T, b *strings.Builder) {

@@ -10,10 +10,10 @@ type Login struct {
 	Name        string     `yaml:"name" type:"name" required:"true" show:"shown" doc:"Name by which ~listeners[].logins~ and ~web.logins~ refer to this backend"`
 	Password    string     `yaml:"password" type:"expression" secret:"hash" preview:"evaluated" doc:"Returns the user's password hash, usually from a lookup table. Variables: ~login~, ~login.local~, ~login.domain~"`
 	Plain       bool       `yaml:"plain" doc:"Allows ~password~ to return a plaintext password instead of a hash"`
-	Dovecot     Sockets    `yaml:"dovecot" type:"string" path:"socket" show:"url" doc:"Authenticates through Dovecot at this auth socket (a path or host:port). Separate multiple sockets with spaces"`
+	Dovecot     Sockets    `yaml:"dovecot" type:"string" path:"socket" show:"url" doc:"Authenticates through Dovecot at this socket of its ~service auth~ (a path or host:port). Separate multiple sockets with spaces"`
 	LDAP        *LoginLDAP `yaml:"ldap" doc:"Authenticates by binding to an LDAP directory as the user"`
-	Saslauthd   string     `yaml:"saslauthd" path:"socket" doc:"Authenticates through Cyrus saslauthd at this socket"`
-	Command     []string   `yaml:"command" type:"list of strings" path:"program" doc:"Authenticates by running this program with these arguments. It reads the user name and password from standard input and exits with 0 (valid) or 1 (invalid)"`
+	Saslauthd   string     `yaml:"saslauthd" path:"socket" doc:"Authenticates through Cyrus saslauthd at this socket, with the service name ~smtp~. Run saslauthd with ~-r~ if user names contain a domain"`
+	Command     []string   `yaml:"command" type:"list of strings" path:"program" doc:"Program and arguments that check a login, as the node's user. It reads the user name and password as two lines of input, finds the client's IP address in ~CLIENT_ADDRESS~, and exits with 0 (valid) or 1 (invalid)"`
 	Certificate bool       `yaml:"certificate" doc:"Authenticates clients by their TLS certificate (SASL EXTERNAL). The name in the certificate becomes the user name"`
 	ExactNames  bool       `yaml:"exact_names" doc:"Makes rules match only the user name that ~dovecot~, ~saslauthd~ or ~command~ reports, as in Postfix. If the backend ignores domains, ~bob@anything~ then escapes rules and limits for ~bob~"`
 	Senders     string     `yaml:"senders" type:"expression" unset:"no restriction" preview:"evaluated" doc:"Returns the users who may send from the address in the variable ~address~, separated by commas or spaces, like ~smtpd_sender_login_maps~ in Postfix"`

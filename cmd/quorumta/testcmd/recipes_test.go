@@ -53,7 +53,7 @@ func manualRecipes(t *testing.T) map[string]string {
 	t.Helper()
 	all := map[string]string{"a partner": partnerRecipe}
 	block := regexp.MustCompile("(?ms)^ *```yaml\n(.*?)^ *```")
-	for page, wanted := range map[string]string{"recipes.md": ".", "providers.md": "auth:", "transports.md": "auth:", "security.md": "dkim:"} {
+	for page, wanted := range map[string]string{"recipes.md": ".", "providers.md": "auth:", "transports.md": "auth:", "signing.md": "dkim:"} {
 		text, err := os.ReadFile("../../../docs/" + page)
 		if err != nil {
 			t.Fatal(err)
