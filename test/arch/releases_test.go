@@ -11,13 +11,9 @@ import (
 
 // The headings of the upgrade notes name every release, newest first.
 func TestDocsUpgradeNotesCoverReleases(t *testing.T) {
-	var text []byte
-	for _, name := range []string{"upgrading.md", "upgrading-older.md"} {
-		page, err := os.ReadFile("../../docs/" + name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		text = append(text, page...)
+	text, err := os.ReadFile("../../docs/upgrading.md")
+	if err != nil {
+		t.Fatal(err)
 	}
 	var got, want []string
 	for _, heading := range regexp.MustCompile(`(?m)^## From .*`).FindAllString(string(text), -1) {
@@ -29,6 +25,6 @@ func TestDocsUpgradeNotesCoverReleases(t *testing.T) {
 		want = append(want, release.Commit)
 	}
 	if !slices.Equal(got, want) {
-		t.Errorf("the headings in docs/upgrading.md and docs/upgrading-older.md name %q, but testenv.Releases has %q", got, want)
+		t.Errorf("the headings in docs/upgrading.md name %q, but testenv.Releases has %q", got, want)
 	}
 }
