@@ -35,6 +35,13 @@ type transcriptCmd struct {
 	Stop    string        `xor:"subject" placeholder:"ID" help:"End a capture and print it."`
 }
 
+// Help implements kong.HelpProvider.
+func (*transcriptCmd) Help() string {
+	return `A capture needs the operator role for all applications, and is recorded in the audit log. If AUTH itself is refused, use --client instead of --login.
+
+A capture ends early on a node that has recorded 5,000 lines or 512 KB. Nodes keep a transcript in memory for 15 minutes after its scheduled end.`
+}
+
 // selector returns the sessions to capture, or the zero value if the command is about existing captures.
 func (c *transcriptCmd) selector() transcript.Selector {
 	return transcript.Selector{Client: c.Client, Login: c.Login, NextHop: c.NextHop}

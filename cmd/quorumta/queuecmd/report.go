@@ -26,6 +26,25 @@ type ReportCommand struct {
 	CSV         bool     `help:"Print CSV." name:"csv"`
 }
 
+// Help implements kong.HelpProvider.
+func (*ReportCommand) Help() string {
+	return `These columns count recipients:
+
+  ACCEPTED   entered the queue; the sum of the next four columns
+  DELIVERED  accepted by the next hop, even if a bounce came later
+  FAILED     rejected permanently, expired, or bounced by an operator
+  REMOVED    removed without a bounce
+  QUEUED     still waiting
+
+An alias counts as its members, a resent message counts again, and a duplicate counts once. Imported mail counts on the day of its import.
+
+IN 10S, IN 1M and IN 1H are the shares of ACCEPTED that were delivered within that time, rounded down. Failed, held and queued mail lowers them. Scheduled mail is timed from its release time.
+
+BYTES counts each message once, however many recipients it has. PEAK/MIN is the number of messages that the cluster accepted in the busiest minute, which JSON and CSV give as busiest_minute.
+
+On each day, a shard counts up to 1,000 unnamed clients and 1,000 other applications separately. It combines the rest as other:clients and other:applications, and the total stays exact.`
+}
+
 // Validate rejects invalid months, empty selections and conflicting flags.
 func (c *ReportCommand) Validate(k *kong.Context) error {
 	if c.CSV && c.JSON {

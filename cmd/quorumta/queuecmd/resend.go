@@ -31,6 +31,7 @@ type resendCmd struct {
 func (c *resendCmd) Help() string {
 	return "The selection flags select retained messages instead of queued ones. --domain and --search also restrict the recipients. " +
 		"Recipients that have been resent before are skipped, as are messages that have been resent to another address, so it is safe to repeat the command. " +
+		"Held mail and recipients that an operator has bounced are skipped too. " +
 		"The exception is a single message ID without --failed or --dead-letters, which is sent again; the command names earlier resends, and asks first on a terminal. " +
 		"Recipients that have unsubscribed or complained are always skipped."
 }

@@ -41,15 +41,19 @@ func (*searchCmd) Help() string {
   '2026-12-16 14:00..15:00'  range of acceptance times
   '"mailbox is full"'        phrase in the subject or in an SMTP reply
 
-To search one field, write KEY:VALUE. The keys are to, from, subject, host, reply, client, login, api-key, application, tag, is, since and until. Put a minus sign before a term to exclude its matches:
+To search one field, write KEY:VALUE. The keys are to, from, subject, host, hop, reply, client, login, api-key, application, tag, is, since and until. Put a minus sign before a term to exclude its matches:
 
   quorumta search from:shop.example -is:delivered since:2d
 
 application:NAME (also app:NAME) finds all of an application's mail, as --app does. api-key:NAME finds the mail that API keys with that name can see, which excludes bounces and resent copies.
 
-is:STATE finds a message if one of its recipients is in that state. is:failed and is:bounced both find all mail that was rejected, has expired or was bounced.
+is:STATE finds a message if one of its recipients is in that state. is:failed and is:bounced both find all mail that was rejected, has expired or was bounced. If you name a recipient or host, is: and reply: test only the matching recipients.
 
-Mail that matches only part of a name, such as harbour in harbour-foods.example, is listed on standard error if the output is a terminal or nothing else matches. Display names, message bodies and attachments are not searched.
+host:NAME finds mail that has been tried at a host. hop:NAME finds mail that waits for it, and also takes a quoted name from "site list".
+
+Mail that matches only part of a name, such as harbour in harbour-foods.example, is listed on standard error if the output is a terminal or nothing else matches. Queue commands never select it. Except for retry and hold, they refuse an exclusion that matches only parts of names; mark a complete name as in -to:@shop.example or '-to:<ann>'.
+
+Words match regardless of case, character width and accents. Names cannot contain wildcards. subject:*sale* matches the whole word, and commands that only read also accept subject:sale*. Write a literal * as in 'to:<a*b@shop.example>' or 'subject:"a*b"'. Display names, message bodies and attachments are not searched.
 
 The most recent matching rejections are listed too, and so is mail that a rule or filter has discarded. Use is:refused or is:discarded to list only these.`
 }

@@ -20,6 +20,11 @@ type topCmd struct {
 	Limit int    `help:"Maximum number of rows." default:"20"`
 }
 
+// Help implements kong.HelpProvider.
+func (*topCmd) Help() string {
+	return `Recipients are counted as in "quorumta report", but at the time of their outcome. Bounces and other mail with the null sender are listed under <>. The median delivery time is a range, such as 1-3m; JSON gives its upper end.`
+}
+
 // Run prints one row of statistics for each of the top senders or destinations.
 func (c *topCmd) Run(ctx context.Context, s cli.Streams) error {
 	client, err := c.Dial()
