@@ -66,7 +66,7 @@ func (h *floatingHost) describe(address netip.Addr, routerID int) api.NodeAddres
 		a.State = api.AddressNoFile
 		a.Obstacle = "keepalived is set up for " + h.file.Address.String() + " instead"
 		a.Repair = "All nodes of a subnet need the same address. Move each node that has the unwanted one to the other, as " +
-			`"Change the floating address" in docs/high-availability.md describes.`
+			`"Change the floating address" in docs/operations.md describes.`
 	default:
 		a.State = api.AddressNoFile
 		a.Obstacle = "keepalived is not set up for the address"

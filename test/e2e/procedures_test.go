@@ -168,7 +168,7 @@ func TestManualProcedures(t *testing.T) {
 	for range 3 { // HAProxy tries each node in turn, and must not fail any client
 		w.runOn("mx1", "swaks --server 10.0.0.4 --from me@corp.example --to bob@else.example")
 	}
-	token, join, _ := strings.Cut(codeBlocks(t, "high-availability.md", "Replace a dead node")[0], "\n")
+	token, join, _ := strings.Cut(codeBlocks(t, "operations.md", "Replace a dead node")[0], "\n")
 	w.runOn("mx3", strings.NewReplacer("TOKEN", strings.TrimSpace(w.runOn("mx1", token)), "NAME", "mx3").Replace(join))
 	w.awaitNodes()
 	w.runOn("mx3", "quorumta test alert webhook")

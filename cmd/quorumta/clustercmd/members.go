@@ -49,7 +49,7 @@ func (c *tokenCmd) Run(ctx context.Context, s cli.Streams) error {
 		t, err := client.CreateJoinToken(ctx, lifetime)
 		if err == nil {
 			if t.NoSigner {
-				fmt.Fprintln(s.Err, `warning: no running member has the CA key, so none can admit a node; see "Replace a dead node" in docs/high-availability.md`)
+				fmt.Fprintln(s.Err, `warning: no running member has the CA key, so none can admit a node; see "Replace a dead node" in docs/operations.md`)
 			}
 			if status, err := client.Status(ctx); err == nil { // the token is valid regardless
 				warnAboutLoopback(s.Err, status.Nodes)
