@@ -19,7 +19,7 @@ type File struct {
 	User           string                 `yaml:"user" type:"user" unset:"the user that starts the node" show:"shown" doc:"System account that the node switches to at startup, as ~name~ or ~name:group~. See [Dropping privileges](security.md#dropping-privileges)"`
 	Hostname       string                 `yaml:"hostname" scope:"node" type:"name" required:"true" show:"shown" doc:"Host name used in the SMTP banner, in EHLO and in ~Received~ headers. It should match the node's reverse DNS" hint:"set it to the name that this node's IP address resolves to"`
 	Postmaster     Address                `yaml:"postmaster" required:"true" show:"shown" preview:"evaluated" doc:"Address that receives mail sent to ~<postmaster>~" hint:"set it to an address that a person reads, as RFC 5321 requires"`
-	DataDir        string                 `yaml:"data" scope:"node" default:"/var/lib/quorumta" path:"output" doc:"Data directory, created with mode 0700. It holds the node's identity, the Raft logs, the queue and message content. See [Data and disk](configuration.md#data-and-disk)"`
+	DataDir        string                 `yaml:"data" scope:"node" default:"/var/lib/quorumta" path:"output" doc:"Data directory, created with mode 0700. It holds the node's identity, the Raft logs, the queue and message content. See [Resource limits](reference.md#resource-limits)"`
 	Cluster        value.Cluster          `yaml:"cluster" scope:"node"`
 	Encryption     value.Encryption       `yaml:"encryption" scope:"node" apply:"reload"`
 	Admin          value.Admin            `yaml:"admin" scope:"node"`
@@ -35,7 +35,7 @@ type File struct {
 	Logins         []value.Login          `yaml:"logins" apply:"reload" doc:"Authentication backends for SMTP AUTH. Each has exactly one of ~password~, ~dovecot~, ~ldap~, ~saslauthd~, ~command~ and ~certificate~. See [SMTP authentication](security.md#smtp-authentication)"`
 	Limits         value.Limits           `yaml:"limits" apply:"reload"`
 	Applications   []value.Application    `yaml:"applications" apply:"reload" preview:"evaluated" doc:"Applications that may relay, each with its clients, senders, limits, router and team. See [Applications](applications.md)"`
-	Filters        []value.Filter         `yaml:"filters" apply:"reload" preview:"evaluated" doc:"Content filters, such as spam and virus scanners. Each has exactly one of ~rspamd~, ~spamd~, ~clamd~ and ~milter~. See [Filtering](filtering.md)"`
+	Filters        []value.Filter         `yaml:"filters" apply:"reload" preview:"evaluated" doc:"Content filters, such as spam and virus scanners. Each has exactly one of ~rspamd~, ~spamd~, ~clamd~ and ~milter~. See [Filters](policy.md#filters)"`
 	Policy         Policy                 `yaml:"policy" apply:"reload"`
 	Rates          []value.Rate           `yaml:"rates" apply:"reload" preview:"evaluated" doc:"Rate limits for inbound mail, enforced across the cluster. See [Rate limits](policy.md#rate-limits)"`
 	ExpectMail     []ExpectedMail         `yaml:"expect_mail" apply:"reload" preview:"irrelevant" doc:"Applications that raise an alert if they stop sending mail. See [Silent applications](monitoring.md#silent-applications)"`

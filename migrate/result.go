@@ -103,7 +103,7 @@ func (r *Result) WithPlaintextLogins(listener Mapping, network Expression, path 
 // else that tolerates. path is the program's configuration file.
 func (r *Result) WithBareLF(listener Mapping, program, path string) Mapping {
 	r.ReportGeneral(path, "bare line feeds (default)", "as in "+program+", all clients may send them, but listeners[].bare_lf also lets all clients omit HELO "+
-		"and send malformed commands, envelopes and content that "+program+" may reject (see \"What listeners tolerate\" in docs/configuration.md); to prevent that, set bare_lf to your own network")
+		"and send malformed commands, envelopes and content that "+program+" may reject (see \"Protocol errors\" in docs/devices.md); to prevent that, set bare_lf to your own network")
 	return listener.With("bare_lf", strings.TrimPrefix(r.AllNetworks().Text, "nets."))
 }
 

@@ -35,15 +35,19 @@ func TestReference(t *testing.T) {
 	var b strings.Builder
 	b.WriteString("# Reference\n\nThis page lists all [configuration keys](#configuration-keys), [variables](#variables), [functions](#functions), [commands](#commands), " +
 		"[metrics](#metrics), [alerts](#alerts), [event columns](#event-columns), [provider profiles](#provider-profiles) and [delivery failures](#delivery-failures). " +
+		"It also has the exact rules and limits for [configuration syntax](#configuration-syntax), [configuration changes](#configuration-changes), " +
+		"[inbound mail](#inbound-mail-in-detail), [tables and routing](#tables-and-routing-in-detail) and the [process environment](#process-environment). " +
 		"It is generated from the source code by `go test ./cmd/quorumta -run TestReference -update`.\n")
 	writeKeys(&b)
+	writeFragments(t, &b, "syntax.md", "changes.md")
 	writeWords(&b)
+	writeFragments(t, &b, "expressions.md", "inbound.md", "routing.md", "process.md")
 	writeCommands(t, &b)
 	writeMetrics(t, &b)
 	writeAlarms(&b)
 	writeColumns(&b)
 	writeKnownSites(&b)
-	writeFailures(t, &b)
+	writeFragments(t, &b, "failures.md")
 	if *update {
 		if err := os.WriteFile(path, []byte(b.String()), 0o644); err != nil {
 			t.Fatal(err)
@@ -51,6 +55,18 @@ func TestReference(t *testing.T) {
 	}
 	if text, err := os.ReadFile(path); err != nil || string(text) != b.String() {
 		t.Errorf("%s is out of date: run go test ./cmd/quorumta -run TestReference -update (%v)", path, err)
+	}
+}
+
+// writeFragments copies Markdown files from config/reference. Their links are relative to docs/reference.md.
+func writeFragments(t *testing.T, b *strings.Builder, names ...string) {
+	t.Helper()
+	for _, name := range names {
+		text, err := os.ReadFile(filepath.Join("../../config/reference", name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		fmt.Fprintf(b, "\n%s", text)
 	}
 }
 
@@ -69,7 +85,7 @@ var keySections = map[string]string{
 func writeKeys(b *strings.Builder) {
 	b.WriteString("\n## Configuration keys\n\n" +
 		"In a key's path, `[]` marks a list entry and `NAME` stands for a name that you choose. " +
-		"[Value types](configuration.md#value-types) describes the syntax of each type. " +
+		"[Value types](#value-types) describes the syntax of each type. " +
 		"A *network name* is a name defined under `nets`, and a *keyword* is one of the values listed in the description.\n")
 	for _, k := range config.Schema().Keys() {
 		if title, ok := keySections[k.Path]; ok {
@@ -91,16 +107,6 @@ func sentence(text string) string { return strings.TrimSuffix(text, ".") + "." }
 func writeWords(b *strings.Builder) {
 	b.WriteString("\n## Expression language\n\nConditions and expressions are written in CEL. See [Conditions and expressions](policy.md#conditions-and-expressions) for an introduction.\n")
 	fmt.Fprintf(b, "\n### Variables\n\n%s\n### Functions\n\n%s", config.VariablesDoc, config.FunctionsDoc)
-}
-
-// writeFailures appends the error names, reply scopes and template fields that the settings for failed deliveries use.
-func writeFailures(t *testing.T, b *strings.Builder) {
-	t.Helper()
-	text, err := os.ReadFile("../../config/failures.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	fmt.Fprintf(b, "\n%s", text)
 }
 
 func writeCommands(t *testing.T, b *strings.Builder) {

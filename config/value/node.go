@@ -31,7 +31,7 @@ type Retention struct {
 	Refused     Duration `yaml:"refused" apply:"reload" default:"7d" preview:"irrelevant" doc:"How long each node retains its records of [rejected](queue.md#rejected-mail) and [discarded mail](queue.md#discarded-mail), up to 90 MB each. ~0s~ disables both"`
 	Audit       Duration `yaml:"audit" default:"400d" apply:"reload" min:"1h" preview:"irrelevant" doc:"How long records of the [audit log](access-control.md#audit-log) are retained. A [reduction](retention.md#change-retention) takes effect after a day" hint:"the audit log cannot be turned off"`
 	AuditSize   Size     `yaml:"audit_size" default:"64MB" apply:"reload" min:"64KB" preview:"irrelevant" doc:"Maximum size of each class of audit records. A record takes about 300 bytes. Above it, the class's oldest records are deleted and an alert is raised" hint:"for example: audit_size: 64MB"`
-	FreeDisk    Size     `yaml:"free_disk" default:"5GB" doc:"Minimum free disk space. On a disk under 100 GB, the default is 5%, but at least 500 MB. If a majority of a shard's replicas have less, the shard defers new mail. See [Data and disk](configuration.md#data-and-disk)"`
+	FreeDisk    Size     `yaml:"free_disk" default:"5GB" doc:"Minimum free disk space. On a disk under 100 GB, the default is 5%, but at least 500 MB. If a majority of a shard's replicas have less, the shard defers new mail. See [Resource limits](reference.md#resource-limits)"`
 }
 
 // Log configures the log format, destination and level.

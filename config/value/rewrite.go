@@ -5,7 +5,7 @@ type Rewrite struct {
 	Name       string   `yaml:"name" type:"name" required:"true" show:"shown" preview:"irrelevant" doc:"Unique name of the rewrite rule"`
 	If         string   `yaml:"if" type:"condition" unset:"always" preview:"evaluated" doc:"Selects the addresses to rewrite. Variables: ~address~, ~client~, ~sender~, ~message~"`
 	To         string   `yaml:"to" type:"expression" unset:"required unless ~stop~ is set" show:"result" preview:"evaluated" doc:"Returns the new address, or an empty string to leave the address unchanged"`
-	In         []string `yaml:"in" type:"list of keywords" default:"[headers, envelope]" zero:"unset" show:"shown" preview:"evaluated" doc:"Addresses to rewrite: ~from~, ~sender~, ~reply_to~, ~to~, ~cc~, ~bcc~ or all these ~headers~; [rarer ones](routing.md#address-rewriting); ~envelope_from~, ~envelope_to~ or both as ~envelope~; ~smtp~ before the policy"`
+	In         []string `yaml:"in" type:"list of keywords" default:"[headers, envelope]" zero:"unset" show:"shown" preview:"evaluated" doc:"Addresses to rewrite: ~from~, ~sender~, ~reply_to~, ~to~, ~cc~, ~bcc~ or all these ~headers~; [rarer ones](reference.md#rewrite-targets); ~envelope_from~, ~envelope_to~ or both as ~envelope~; ~smtp~ before the policy"`
 	Whole      bool     `yaml:"whole" preview:"evaluated" doc:"Replaces the display name as well as the address with the result of ~to~"`
 	Repeat     bool     `yaml:"repeat" preview:"evaluated" doc:"Applies the rule again to its own result, up to 10 times"`
 	Stop       bool     `yaml:"stop" preview:"evaluated" doc:"Skips all later rewrite rules if this rule matches"`
