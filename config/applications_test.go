@@ -22,6 +22,7 @@ func TestInvalidApplications(t *testing.T) {
 		`{name: Billing}`:                       "lowercase",
 		`{clients: [10.0.0.1]}`:                 "name",
 		`{name: a, clients: [ofice]}`:           "unknown network ofice",
+		`{name: a, clients: ofice}`:             "unknown network ofice",
 		`{name: a, clients: [10.0.0.1/8]}`:      "not a valid client",
 		`{name: a, messages: "500"}`:            "COUNT/PERIOD",
 		`{name: a, recipients: 1.500/1d}`:       "whole number",
@@ -47,7 +48,7 @@ func TestInvalidApplications(t *testing.T) {
 func TestApplicationsWithNamedNetworks(t *testing.T) {
 	f := loadMinimal(t, applicationNets+`applications:
   - {name: wide, clients: [10.0.0.0/8, 10.0.0.0/8]}
-  - {name: desks, clients: [desks]}
+  - {name: desks, clients: desks}
   - {name: printer, clients: [10.1.2.3]}
 `)
 	for addr, want := range map[string]string{"10.2.0.1": "wide", "10.1.2.4": "desks", "10.9.0.5": "desks", "10.1.7.1": "wide", "10.1.2.3": "printer"} {

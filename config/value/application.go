@@ -3,7 +3,7 @@ package value
 // Application declares an application: how it is recognized, and what it may do.
 type Application struct {
 	Name       string   `yaml:"name" type:"name" required:"true" show:"shown" preview:"evaluated" doc:"Name of the application. An API key of the same name identifies it"`
-	Clients    []string `yaml:"clients" type:"list of networks" show:"shown" preview:"evaluated" doc:"IP addresses, CIDR networks and names from ~nets~ that identify the application. The most specific network wins"`
+	Clients    Strings  `yaml:"clients" type:"network or list of networks" show:"shown" preview:"evaluated" doc:"IP addresses, CIDR networks and names from ~nets~ that identify the application. The most specific network wins"`
 	Users      []string `yaml:"users" type:"list of names" show:"shown" preview:"evaluated" doc:"SMTP logins, and system accounts that run ~sendmail~, that identify the application"`
 	Senders    []string `yaml:"senders" type:"list of strings" unset:"any sender" show:"shown" preview:"evaluated" doc:"Addresses and domains that the application may use in the envelope and in the ~From~ header. The null sender is always allowed"`
 	Messages   string   `yaml:"messages" type:"rate" unset:"unlimited" show:"shown" preview:"evaluated" doc:"Maximum number of messages per period, such as ~500/1h~"`
