@@ -1,14 +1,17 @@
 package sendapi
 
 import (
-	"cmp"
 	"crypto/tls"
 	"net/http"
 	"net/netip"
 	"strings"
-
-	"quorumta/security/clientlimit"
 )
+
+// peerAddr returns the address of the other end of a request's connection, which may be a proxy.
+func peerAddr(r *http.Request) netip.Addr {
+	at, _ := netip.ParseAddrPort(r.RemoteAddr) // the zero value if it is not an IP address
+	return at.Addr().Unmap().WithZone("")
+}
 
 // requestTLS returns the parameters of the TLS session by which a request left its client, or nil if there was none.
 // Only a local proxy is trusted to report one, and its parameters are then unknown.
@@ -40,5 +43,5 @@ func (s *Server) reportRefusedKey(r *http.Request, origin *caller, lockedOut boo
 	case !strings.HasPrefix(header, "Bearer "):
 		reason = "the Authorization header does not have the form Bearer KEY"
 	}
-	s.o.KeyRefused(cmp.Or(clientlimit.RequestAddr(r), origin.addr), origin.application, reason)
+	s.o.KeyRefused(origin.addr, origin.application, reason)
 }

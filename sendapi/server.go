@@ -1,6 +1,7 @@
 package sendapi
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
@@ -302,10 +303,9 @@ func (s *Server) authenticate(next http.Handler) http.Handler {
 		admitter := s.limits.Load().admission
 		rest := lingerFactor * admitter.maxRequestBytes
 		origin.keyValid = func() bool { return s.o.Application(key) == origin.application }
-		if at, err := netip.ParseAddrPort(r.RemoteAddr); err == nil {
-			origin.addr = at.Addr().Unmap().WithZone("")
-		}
-		origin.tls = requestTLS(r, origin.addr)
+		peer := peerAddr(r)
+		origin.addr = cmp.Or(clientlimit.RequestAddr(r), peer)
+		origin.tls = requestTLS(r, peer)
 		if s.checkLockout(clientlimit.RequestAddr(r), key, origin.application) {
 			s.reportRefusedKey(r, &origin, true)
 			s.rejectRequest(w, r, apiErrorf(connect.CodeResourceExhausted, "too many requests with invalid API keys came from your IP address; try again in a few minutes"), 0)
