@@ -1,6 +1,7 @@
 package applications
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 
@@ -77,15 +78,25 @@ func (s *Set) Identify(c Client) *Entry {
 }
 
 // SandboxOf returns the sandbox for mail that belongs to entry and comes from addr, or nil. It is that of the entry, which
-// may be nil, or else that of the entry for addr. Credentials therefore never lead out of a sandbox.
+// may be nil, or else that of the entry for addr. If both have one, only the domains that both exempt receive the mail.
+// Credentials therefore never lead out of a sandbox.
 func (s *Set) SandboxOf(entry *Entry, addr netip.Addr) *Sandbox {
-	if entry != nil && entry.Sandbox != nil {
-		return entry.Sandbox
+	own := entry.sandbox()
+	network := s.ByAddress(addr).sandbox()
+	if own == nil || network == nil || own == network {
+		return cmp.Or(own, network)
 	}
-	if e := s.ByAddress(addr); e != nil {
-		return e.Sandbox
+	both := *own
+	both.Except = slices.DeleteFunc(slices.Clone(own.Except), func(domain string) bool { return !slices.Contains(network.Except, domain) })
+	return &both
+}
+
+// sandbox returns the sandbox of e. Both may be nil.
+func (e *Entry) sandbox() *Sandbox {
+	if e == nil {
+		return nil
 	}
-	return nil
+	return e.Sandbox
 }
 
 // byCredentials returns the entry for a client's API key or user, or nil.

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"testing"
 
@@ -50,6 +51,18 @@ func TestIdentify(t *testing.T) {
 		if e != s.ByName(c.want) || (s.SandboxOf(e, c.client.Addr) == sandbox) != c.sandboxed {
 			t.Errorf("Identify(%+v) = %+v, want %q and sandboxed = %v", c.client, e, c.want, c.sandboxed)
 		}
+	}
+}
+
+func TestLoginCannotWidenTheSandboxOfItsNetwork(t *testing.T) {
+	pilot := &Entry{Name: "pilot", Sandbox: &Sandbox{Application: "pilot", Except: []string{"customer.example", "corp.example"}}}
+	staging := &Entry{Name: "staging", Networks: networks("10.30.0.0/16"), Sandbox: &Sandbox{Except: []string{"corp.example", "lab.example"}}}
+	s := NewSet([]*Entry{pilot, staging}, nil)
+	if got := s.SandboxOf(pilot, netip.MustParseAddr("10.30.0.7")); got.Application != "pilot" || !slices.Equal(got.Except, []string{"corp.example"}) {
+		t.Errorf("in the sandboxed network: %+v", got)
+	}
+	if got := s.SandboxOf(pilot, netip.MustParseAddr("10.40.0.7")); !slices.Equal(got.Except, []string{"customer.example", "corp.example"}) {
+		t.Errorf("outside it: %+v", got)
 	}
 }
 
