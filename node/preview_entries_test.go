@@ -27,3 +27,21 @@ func TestPreviewOfApplications(t *testing.T) {
 		}
 	}
 }
+
+func TestPreviewObjectsIfDroppedMailLeavesItsSandbox(t *testing.T) {
+	t.Parallel()
+	f := newPreviewFixture(t)
+	f.history.add(t, "ann@corp.example", []string{"bob@dest.example"}, "")
+	const entry = "applications: [{name: app, clients: [192.0.2.1]"
+	for keys, want := range map[string]bool{
+		"":                                    true,
+		", sandbox: {except: [dest.example]}": true,
+		", sandbox: {except: [else.example]}": false,
+		", sandbox: {to: qa@corp.example}":    false,
+	} {
+		got := f.preview(t, entry+", sandbox: {}}]", entry+keys+"}]", nil)
+		if got.LosesMail() != want {
+			t.Errorf("%q: needs consent = %t, want %t: %s", keys, got.LosesMail(), want, got.Summary)
+		}
+	}
+}

@@ -100,8 +100,11 @@ func (m *recordedMail) wasVerifiedBy(verification string) bool {
 }
 
 // losesMail reports whether the change c makes mail that was delivered miss a recipient, reach another one or travel
-// with weaker TLS, although the client is told that it has been accepted.
+// with weaker TLS, although the client is told that it has been accepted. It also does if mail would leave a sandbox.
 func (m *recordedMail) losesMail(c change, before, after *recipientOutcome) bool {
+	if m.history != nil && leavesSandbox(c, before, after) {
+		return true
+	}
 	if before.Action != string(policy.Accept) || before.deliveries == 0 || !m.wasDelivered(before) {
 		return false
 	}
@@ -116,6 +119,24 @@ func (m *recordedMail) losesMail(c change, before, after *recipientOutcome) bool
 		return countReplies(after, "4") == 0 && !slices.Equal(outboundRecipients(before), outboundRecipients(after))
 	}
 	return false
+}
+
+// leavesSandbox reports whether the change c delivers mail to an address for which a sandbox has dropped it.
+func leavesSandbox(c change, before, after *recipientOutcome) bool {
+	if len(before.confined) == 0 || (c.kind != "route" && c.kind != "recipients") {
+		return false
+	}
+	reached := after.reachedSet()
+	return slices.ContainsFunc(before.confined, func(address string) bool { return reached[strings.ToLower(address)] })
+}
+
+// reachedSet returns the addresses that f delivers to, in lowercase.
+func (f *recipientOutcome) reachedSet() map[string]bool {
+	reached := map[string]bool{}
+	for _, address := range f.reached {
+		reached[strings.ToLower(address)] = true
+	}
+	return reached
 }
 
 // wasDelivered reports whether the history shows a delivery for the recipient with the outcome f.
@@ -143,10 +164,7 @@ func missesRecipient(before, after *recipientOutcome) bool {
 	if mayArrive && after.discards <= before.discards && countReplies(after, "5") <= countReplies(before, "5") {
 		return false
 	}
-	reached := map[string]bool{}
-	for _, address := range after.reached {
-		reached[strings.ToLower(address)] = true
-	}
+	reached := after.reachedSet()
 	return slices.ContainsFunc(before.reached, func(address string) bool { return !reached[strings.ToLower(address)] })
 }
 

@@ -218,6 +218,8 @@ type recipientOutcome struct {
 	// reached lists the addresses of the routes that deliver, and security the TLS policies of those that use hosts.
 	reached  []string
 	security []hopSecurity
+	// confined lists the addresses whose mail a sandbox drops.
+	confined []string
 	// expandedBy lists the routers that have replaced the recipient with other addresses.
 	expandedBy []string
 }
@@ -340,6 +342,9 @@ func (s *configReplayer) route(ctx context.Context, p *smtp.ReplayResult, n uint
 		}
 		for _, a := range q.Ancestors {
 			outcome.expandedBy = appendName(outcome.expandedBy, a.Router)
+		}
+		if d.Router == route.SandboxStep {
+			outcome.confined = append(outcome.confined, apiRoute.Address)
 		}
 		if d.Kind == route.Expand || (d.Kind == route.Deliver && s.discards(d.Target.Transport)) {
 			outcome.discards++

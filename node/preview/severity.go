@@ -26,6 +26,8 @@ func severityOf(c change, before, after *recipientOutcome, queued bool) api.Seve
 		return api.SeverityRedirected
 	case c.kind != "route" && c.kind != "recipients":
 		return api.SeverityMinor
+	case queued && leavesSandbox(c, before, after):
+		return api.SeverityRedirected
 	case !deliverable:
 		return api.SeverityRoute
 	case after.discards > before.discards:
