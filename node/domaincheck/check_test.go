@@ -159,6 +159,14 @@ func TestUnknown(t *testing.T) {
 	}
 }
 
+func TestRouterOfAnApplicationIsChecked(t *testing.T) {
+	const routers = "routers: [{name: internet, mx: {}}, {name: ses, hosts: [ses.example]}]\n"
+	f := newFixture(t, routers+signing+receiving+"applications: [{name: a, router: ses, senders: [invoices@corp.example]}]")
+	f.expect("unknown setup Router ses")
+	f.configure(routers + signing + receiving + "applications: [{name: a, router: ses, senders: [other.example]}]")
+	f.expect("no unknown setup")
+}
+
 // Only the pools, routers and keys that the domain's mail can use are checked.
 func TestOtherDomainsSettingsAreIgnored(t *testing.T) {
 	f := newFixture(t, receiving+`routers:

@@ -47,6 +47,12 @@ func (p *profiler) addFlows(ctx context.Context) {
 // recipient is in an arbitrary domain. Fixed hosts for particular domains are not judged by public DNS.
 func (p *profiler) addRoutes(ctx context.Context, s sample) {
 	initialFlowCount := len(p.Flows)
+	named := p.applicationRouters(s)
+	for i := range p.File.Routers {
+		if r := &p.File.Routers[i]; named[r.Name] {
+			p.addApplicationRoute(ctx, s, r)
+		}
+	}
 	reachesRouter := true // whether mail for an arbitrary domain gets as far as this router
 	for i := range p.File.Routers {
 		r := &p.File.Routers[i]
@@ -57,11 +63,13 @@ func (p *profiler) addRoutes(ctx context.Context, s sample) {
 		isFinal := len(r.Prefix)+len(r.Suffix) == 0 && !r.Unseen && !r.PassOnTimeout && !canPass(r.HostFindFailed) && !canPass(r.Self)
 		hosts, isComputed := p.smarthosts(r, s)
 		if matchesArbitraryDomain, mayNotMatch := s.withKnown("rcpt.domain").EvalCondition(r.If); reachesRouter && matchesArbitraryDomain && len(hosts)+len(r.Upstreams) > 0 {
-			p.addSmarthostFlows(ctx, s, r, hosts)
+			if !named[r.Name] {
+				p.addSmarthostFlows(ctx, s, r, hosts)
+			}
 			reachesRouter = mayNotMatch || !isFinal
 		}
-		if transport := cmp.Or(r.Transport, "smtp"); r.MX != nil && p.smtpSettings(transport) != nil {
-			p.addFlow(ctx, s, r, transport, p.sources(s, transport))
+		if !named[r.Name] {
+			p.addDirectFlow(ctx, s, r)
 		}
 		if delivers := r.MX != nil || r.Accept != "" || len(r.Upstreams) > 0 || (len(r.Hosts) > 0 && !isComputed); delivers && isFinal && !canBeFalse {
 			break
@@ -70,6 +78,31 @@ func (p *profiler) addRoutes(ctx context.Context, s sample) {
 	if len(p.Flows) == initialFlowCount && !s.bounce {
 		p.addFinding(unknownFinding(checkSetup, "No router delivers this domain's mail to arbitrary other domains, so no source address was checked."))
 		p.addFlow(ctx, s, &config.Router{}, "smtp", []source{{Smarthost: true}})
+	}
+}
+
+// applicationRouters returns the names of the routers of the applications that may send the sample. Bounces use none.
+func (p *profiler) applicationRouters(s sample) map[string]bool {
+	named := map[string]bool{}
+	for _, e := range p.File.ApplicationSet().Entries() {
+		if !s.bounce && e.Router != "" && e.Senders.AllowsDomain(p.domain, s.Env.IsHostname) {
+			named[e.Router] = true
+		}
+	}
+	return named
+}
+
+// addApplicationRoute adds the flows of a router that an application names, wherever it stands.
+func (p *profiler) addApplicationRoute(ctx context.Context, s sample, r *config.Router) {
+	hosts, _ := p.smarthosts(r, s)
+	p.addSmarthostFlows(ctx, s, r, hosts)
+	p.addDirectFlow(ctx, s, r)
+}
+
+// addDirectFlow adds the flow through r if it delivers to MX hosts.
+func (p *profiler) addDirectFlow(ctx context.Context, s sample, r *config.Router) {
+	if transport := cmp.Or(r.Transport, "smtp"); r.MX != nil && p.smtpSettings(transport) != nil {
+		p.addFlow(ctx, s, r, transport, p.sources(s, transport))
 	}
 }
 

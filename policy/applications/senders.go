@@ -64,6 +64,20 @@ func (s *Senders) Allows(a mail.Address, isOwnDomain func(string) bool) bool {
 	return slices.Contains(listed, "") || slices.ContainsFunc(listed, isOwnDomain) || slices.ContainsFunc(s.domains, isOwnDomain)
 }
 
+// AllowsDomain reports whether some address in a domain may be used. isOwnDomain is as for Allows.
+func (s *Senders) AllowsDomain(domain string, isOwnDomain func(string) bool) bool {
+	if s.Allows(mail.Address{Local: "postmaster", Domain: domain}, isOwnDomain) {
+		return true
+	}
+	domain = mail.Fold(domain)
+	for _, listed := range s.domainsByLocal {
+		if slices.Contains(listed, domain) || (isOwnDomain(domain) && slices.Contains(listed, "")) {
+			return true
+		}
+	}
+	return false
+}
+
 // addAddress adds an address, or only its local part, and reports whether it is valid.
 func (s *Senders) addAddress(text string, withDomain bool) bool {
 	a, err := mail.ParseAddress(text)
