@@ -46,6 +46,7 @@ type applicationFacts struct {
 	keysComplete bool
 	// volumes is nil if the statistics could not be read.
 	volumes     *stats.Totals
+	recorded    recordedMail
 	suspensions map[string][]api.SiteSuspension
 	// entriesLoaded is false while suspensions, suppressions and webhooks may be missing.
 	entriesLoaded bool
@@ -76,7 +77,7 @@ func (s *Server) listApplications(ctx context.Context, q *api.ApplicationsReques
 	if name != "" {
 		queries.Go(func() { details = s.applicationDetails(ctx, name) })
 	}
-	facts := s.readApplicationFacts(ctx)
+	facts := s.readApplicationFacts(ctx, name)
 	queries.Wait()
 
 	names := []string{name}
@@ -94,14 +95,18 @@ func (s *Server) listApplications(ctx context.Context, q *api.ApplicationsReques
 	return out, nil
 }
 
-// readApplicationFacts reads the sources that cover all applications.
-func (s *Server) readApplicationFacts(ctx context.Context) *applicationFacts {
+// readApplicationFacts reads the sources that cover all applications. name is the only one that is asked about, or "".
+func (s *Server) readApplicationFacts(ctx context.Context, name string) *applicationFacts {
 	facts := &applicationFacts{configured: s.ui.applications.Configured(), suspensions: map[string][]api.SiteSuspension{}, entriesLoaded: s.queue.EntriesLoaded()}
 	var queries goroutine.Group
 	queries.Go(func() { facts.keys, facts.keysComplete = s.ui.applications.Keys(ctx) })
 	if span, err := s.parseChartSpan("day"); err == nil {
+		facts.recorded = s.readRecordedMail(ctx, name, span) // first, so that the statistics include all of this mail
 		if totals, err := s.records.Stats.Totals(ctx, stats.Owner, span); err == nil {
 			facts.volumes = &totals
+			if !totals.Since.Equal(facts.recorded.since) { // an hour has begun between the two queries
+				facts.recorded = recordedMail{}
+			}
 		}
 	}
 	queries.Wait()
@@ -122,7 +127,7 @@ func (s *Server) visibleApplications(ctx context.Context, facts *applicationFact
 	names = slices.AppendSeq(names, maps.Keys(facts.keys))
 	names = slices.AppendSeq(names, maps.Keys(facts.suspensions))
 	if facts.volumes != nil {
-		for name := range facts.volumes.Current {
+		for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(facts.volumes.Current)), maps.Keys(facts.recorded.counts)) {
 			if mail.ValidApplicationName(name) {
 				names = append(names, name)
 			}
@@ -137,7 +142,8 @@ func (s *Server) applicationStatus(name string, facts *applicationFacts, details
 	a := api.ApplicationStatus{Name: name, Declared: facts.configured[name], Suspensions: facts.suspensions[name], ApplicationDetails: details}
 	if facts.volumes != nil {
 		a.Volume = new(toAPICounts(facts.volumes.Current[stats.NameOf(stats.Owner, name).Text]))
-		a.Partial = facts.volumes.Partial || facts.membersDown > 0
+		wasTooLow := raiseCounts(a.Volume, facts.recorded.counts[name])
+		a.Partial = facts.volumes.Partial || facts.membersDown > 0 || wasTooLow || !facts.recorded.isComplete
 	}
 	if keys := facts.keys[name]; keys > 0 || facts.keysComplete {
 		a.Keys = &keys
@@ -201,7 +207,7 @@ func describeUnknown(all []api.ApplicationStatus) (notes []string) {
 			}
 		}
 		add(a.Volume == nil, "the volume is unknown, because this node cannot read the mail statistics")
-		add(a.Partial, "the volume may be too low, because a node is down or there were too many names to count")
+		add(a.Partial, "the volume may be too low, because a node is down, nodes crashed before saving their statistics, or there were too many names to count")
 		add(a.Keys == nil, "the number of API keys is unknown, because a node has not responded")
 		add(a.Suppressed == nil, "suspensions, suppressions and webhooks are unknown, because this node has not loaded them from all shards")
 		add(a.Suppressed != nil && a.Webhooks == nil, "the webhooks are unknown, because this node lacks their encryption key")

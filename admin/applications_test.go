@@ -3,11 +3,13 @@ package admin
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
 
 	"quorumta/admin/api"
+	"quorumta/admin/stats"
 )
 
 // enableApplications gives the server suspensions, and the declared applications shop and rival.
@@ -99,6 +101,25 @@ func TestApplicationFigures(t *testing.T) {
 	}
 	if _, err := h.client.Applications(t.Context(), "shpo"); !errors.Is(err, api.ErrNotFound) {
 		t.Errorf("Applications(a misspelled name) = %v, want not found", err)
+	}
+}
+
+// The statistics lose their latest counts if all nodes crash. The replicated totals correct and mark the volume.
+func TestVolumeThatTheStatisticsHaveLostIsMarked(t *testing.T) {
+	h := openWithRecords(t)
+	h.enableApplications()
+	h.addMail(t, "shop")
+	empty := stats.New(stats.Options{Dir: t.TempDir(), Shards: h.queue.HostedShards, View: h.queue.View, Peers: func() []string { return nil }, Now: time.Now, Log: slog.New(slog.DiscardHandler)})
+	h.records.Go(func() { _ = empty.Run(t.Context()) }) // it always returns nil
+	restarted := &Server{queue: h.server.queue, node: h.server.node, ui: h.server.ui, sites: h.server.sites, records: Records{Stats: empty}}
+	for _, name := range []string{"shop", ""} {
+		facts := restarted.readApplicationFacts(t.Context(), name)
+		if a := h.server.applicationStatus("shop", facts, nil); a.Volume.Messages != 5 || !a.Partial {
+			t.Errorf("query %q: volume of shop = %+v, partial: %t, want at least 5 messages", name, a.Volume, a.Partial)
+		}
+		if a := h.server.applicationStatus("rival", facts, nil); a.Volume.Messages != 0 || a.Partial {
+			t.Errorf("query %q: volume of rival = %+v, partial: %t, want exactly 0 messages", name, a.Volume, a.Partial)
+		}
 	}
 }
 

@@ -20,10 +20,13 @@ func ParseSpan(name string) (Span, bool) {
 	return s, ok
 }
 
-// firstMinute returns the Unix minute at which the span starts if it ends at now.
-func (s Span) firstMinute(now time.Time) int64 {
-	return minuteOf(now.Truncate(s.Step).Add(-time.Duration(s.Steps-1) * s.Step))
+// Start returns the time at which the span starts if it ends at now.
+func (s Span) Start(now time.Time) time.Time {
+	return now.Truncate(s.Step).Add(-time.Duration(s.Steps-1) * s.Step)
 }
+
+// firstMinute returns Start as a Unix minute.
+func (s Span) firstMinute(now time.Time) int64 { return minuteOf(s.Start(now)) }
 
 // stepMinutes returns the length of a step in minutes.
 func (s Span) stepMinutes() int64 { return int64(s.Step / time.Minute) }

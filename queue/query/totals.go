@@ -57,6 +57,9 @@ func (client *Client) MonthlyTotals(ctx context.Context, q totals.Query) (totals
 	summary.Sums, summary.Gaps = totals.Combine(responses)
 	summary.Gaps = totals.MergeGaps(summary.Gaps, q.Month, client.o.Now())
 	summary.Volumes = totals.Measure(q.Month, responses)
+	if !q.Since.IsZero() {
+		summary.Recent = totals.CountSince(q.Since, responses)
+	}
 	return summary, nil
 }
 

@@ -216,10 +216,19 @@ func totalsMonthKeys(month time.Time) (from, to []byte) {
 	return totalsDayKey(keys.DayOf(month)), totalsDayKey(keys.DayOf(month.AddDate(0, 1, 0)))
 }
 
+// totalsQueryKeys returns the range of keys that a query reads.
+func totalsQueryKeys(q totals.Query) (from, to []byte) {
+	from, to = totalsMonthKeys(q.Month)
+	if q.Since.After(q.Month) {
+		from = totalsDayKey(keys.DayOf(q.Since))
+	}
+	return from, to
+}
+
 // SumTotals returns the shard's answer to a query, without its series.
 func SumTotals(r Reader, shard uint16, q totals.Query) totals.ShardSummary {
 	byOrigin := map[uint64][]totals.Row{}
-	from, to := totalsMonthKeys(q.Month)
+	from, to := totalsQueryKeys(q)
 	scanTotals(r, from, to, func(_ []byte, row *totalsRow) bool {
 		if row.Counts != (totals.Counts{}) {
 			byOrigin[row.origin] = append(byOrigin[row.origin], row.Row)

@@ -59,7 +59,7 @@ func allMinutes(r Reader, row *totalsRow) totals.Minutes {
 // ReadSeries returns a page of the shard's series that a query selects. It starts at a cursor, which is nil at first,
 // and returns the cursor of the next page, which is nil after the last.
 func ReadSeries(r Reader, q totals.Query, cursor []byte) (page []totals.Series, next []byte) {
-	from, to := totalsMonthKeys(q.Month)
+	from, to := totalsQueryKeys(q)
 	if cursor != nil {
 		from = cursor
 	}

@@ -12,6 +12,8 @@ type Query struct {
 	Month time.Time `json:"month"`
 	// Applications selects some applications, or all if it is nil.
 	Applications []string `json:"applications"`
+	// Since, unless it is zero, lets a shard omit the days before it, and asks for Summary.Recent.
+	Since time.Time `json:"since,omitzero"`
 }
 
 // Selects reports whether the query covers an application.
@@ -71,6 +73,8 @@ type Summary struct {
 	Sums
 	Volumes Volumes
 	Gaps    []Gap
+	// Recent holds each application's number of measured messages from the minute of Query.Since on.
+	Recent map[string]int64
 	// Stale lists the shards for which a replica other than the leader answered, and Unreachable those for which
 	// none did.
 	Stale, Unreachable []uint16

@@ -97,6 +97,23 @@ func Measure(month time.Time, shards []ShardSummary) Volumes {
 	return volumes
 }
 
+// CountSince returns each application's number of messages from the minute that contains since on.
+func CountSince(since time.Time, shards []ShardSummary) map[string]int64 {
+	counts := map[string]int64{}
+	firstDay := dayOf(since)
+	firstMinute := MinuteOfDay(since)
+	for day, byApplication := range distinctSeries(shards) {
+		for application, list := range byApplication {
+			for minute, count := range countByMinute(list) {
+				if day > firstDay || (day == firstDay && minute >= firstMinute) {
+					counts[application] += count
+				}
+			}
+		}
+	}
+	return counts
+}
+
 // distinctSeries returns the series of each origin once, by day and application.
 func distinctSeries(shards []ShardSummary) map[uint32]map[string][]Series {
 	source := map[uint64]int{} // the shard that answers for an origin
@@ -126,17 +143,24 @@ func distinctSeries(shards []ShardSummary) map[uint32]map[string][]Series {
 // measureDay returns the combined volume of series of the day that starts at midnight.
 func measureDay(midnight time.Time, list []Series) Volume {
 	var v Volume
-	perMinute := map[uint16]int64{}
 	for _, s := range list {
 		v.Bytes += s.Bytes
-		minutes := Minutes(s.Minutes)
-		for offset := 0; offset+minuteRecordBytes <= len(minutes); offset += minuteRecordBytes {
-			minute, count := minutes.recordAt(offset)
-			perMinute[minute] += int64(count)
-		}
 	}
-	for minute, count := range perMinute {
+	for minute, count := range countByMinute(list) {
 		v = v.plus(Volume{Messages: count, Peak: count, PeakAt: midnight.Add(time.Duration(minute) * time.Minute)})
 	}
 	return v
+}
+
+// countByMinute adds up series of one day.
+func countByMinute(list []Series) map[uint16]int64 {
+	counts := map[uint16]int64{}
+	for _, s := range list {
+		minutes := Minutes(s.Minutes)
+		for offset := 0; offset+minuteRecordBytes <= len(minutes); offset += minuteRecordBytes {
+			minute, count := minutes.recordAt(offset)
+			counts[minute] += int64(count)
+		}
+	}
+	return counts
 }
