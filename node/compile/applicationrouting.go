@@ -25,6 +25,24 @@ func CheckFormatVersion(f *config.File, version int) error {
 		name, formatversion.Sandbox, version)
 }
 
+// CheckMemberVersion returns an error if f has a section that a member's binary does not know, so that the member would keep
+// its previous configuration. version is the newest format version that the binary supports, or 0 if that is unknown.
+func CheckMemberVersion(f *config.File, member string, version int) error {
+	if version == 0 || version >= formatversion.Sandbox { // one release has introduced sandboxes and both sections
+		return nil
+	}
+	var section string
+	switch {
+	case len(f.Applications) > 0:
+		section = "applications"
+	case len(f.Examples) > 0:
+		section = "examples"
+	default:
+		return nil
+	}
+	return fmt.Errorf("nothing was changed, because %s runs an older version of quorumta, which does not know the key %q; upgrade and start every node first", member, section)
+}
+
 // applicationRouting returns the routers and sandboxes of the declared applications.
 func applicationRouting(set *applications.Set) route.Applications {
 	out := route.Applications{Routers: map[string]string{}}

@@ -60,6 +60,24 @@ func TestSandboxRequiresItsFormatVersion(t *testing.T) {
 	}
 }
 
+// Entries and examples need upgraded binaries, but not a finished upgrade.
+func TestNewSectionsRequireUpgradedMembers(t *testing.T) {
+	const old = formatversion.Sandbox - 1
+	for text, isNew := range map[string]bool{
+		"applications: [{name: billing, clients: [10.20.0.0/16]}]\n":                          true,
+		"examples: [{name: a, client: 192.0.2.1, rcpt: b@x.example, expect: {reply: 550}}]\n": true,
+		"": false,
+	} {
+		f := load(t, t.TempDir(), text)
+		for _, version := range []int{0, old, formatversion.Sandbox} {
+			want := isNew && version == old
+			if err := CheckMemberVersion(f, "n3", version); (err != nil) != want {
+				t.Errorf("CheckMemberVersion(%q, %d) = %v, want an error: %t", text, version, err, want)
+			}
+		}
+	}
+}
+
 func TestSelectiveRouters(t *testing.T) {
 	f := load(t, t.TempDir(), sandboxedApplications)
 	f.Applications[0].Router = "ses"

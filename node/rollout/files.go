@@ -131,6 +131,11 @@ func (r *Manager) checkFilesPushable(shared config.Part) error {
 		if err := compile.CheckFormatVersion(f, r.o.Node.Map().FormatVersion); err != nil {
 			return err
 		}
+		for _, n := range r.o.Node.Nodes() { // a member that is down cannot validate the configuration itself
+			if err := compile.CheckMemberVersion(f, n.Name, n.MaxFormatVersion); err != nil {
+				return err
+			}
+		}
 	}
 	if shared.FileSetID == "" {
 		return nil
