@@ -12,6 +12,7 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
+	"strings"
 	"syscall"
 	"time"
 
@@ -276,6 +277,9 @@ var ErrUnreachable = errors.New("cannot reach the node")
 // ErrNotFound matches the error of a request for something that does not exist, such as a message.
 var ErrNotFound = errors.New("not found")
 
+// unknownFieldPrefix begins the error with which an older node rejects a field. That error has no code of its own.
+const unknownFieldPrefix = "unmarshal message: invalid JSON: json: unknown field "
+
 // ErrInvalidRequest means that the node rejected a value in the request, or a field that it does not know.
 var ErrInvalidRequest = errors.New("invalid request")
 
@@ -298,6 +302,9 @@ func explainError(err error) error {
 		return errutil.Mark(fmt.Errorf(interrupted+"; if it is still running, your certificate does not grant access, so ask a cluster administrator for a new one", remote.Message()), ErrOutcomeUnknown)
 	case remote.Code() == connect.CodeNotFound:
 		return errutil.Mark(errors.New(remote.Message()), ErrNotFound)
+	case remote.Code() == connect.CodeInvalidArgument && strings.HasPrefix(remote.Message(), unknownFieldPrefix):
+		field := strings.TrimPrefix(remote.Message(), unknownFieldPrefix)
+		return errutil.Mark(fmt.Errorf("the node does not support the option %s of this request; upgrade it, or send the request to an upgraded node", field), ErrInvalidRequest)
 	case remote.Code() == connect.CodeInvalidArgument:
 		return errutil.Mark(errors.New(remote.Message()), ErrInvalidRequest)
 	case remote.Code() == connect.CodeUnimplemented && !connect.IsWireError(err):
