@@ -45,6 +45,7 @@ func TestImpactSummary(t *testing.T) {
 		{`routers: [` + moved + `]`, "would go to other.example", false},
 		{`routers: [` + moved + `], ` + edit, "would go to other.example", false},
 		{`rcpt: [{name: x, if: 'rcpt.local == "nobody"', do: discard}]`, "none of the last 6 messages would", false},
+		{`examples: [{name: x, client: 192.0.2.1, rcpt: a@b.example, expect: {reply: 550}}]`, "none of the last 6 messages would", false},
 		{edit, "is unknown, because these settings are not evaluated: header_edits[strip]", false},
 	} {
 		result := f.preview(t, "", test.settings, nil)
