@@ -13,6 +13,9 @@ import (
 // maxExampleBytes limits the size of an example's message, which is held in memory.
 const maxExampleBytes = 1 << 30
 
+// senderHint accompanies an error about a sender.
+const senderHint = `use the form user@domain, or "<>" for the null sender`
+
 // checkExamples validates the form of the examples. It does not run them.
 func (c *checker) checkExamples() {
 	names := map[string]bool{}
@@ -53,9 +56,11 @@ func (c *checker) checkExampleClient(path string, e *value.Example) {
 
 // checkExampleMessage validates the keys of an example that describe its message.
 func (c *checker) checkExampleMessage(path string, e *value.Example) {
-	c.checkExampleSender(path+".sender", e.Sender)
+	if _, err := ParseSubmittedAddress(e.Sender); err != nil {
+		c.errorAt(path+".sender", strconv.Quote(e.Sender)+" is not a valid email address", senderHint)
+	}
 	for i, to := range e.Rcpt {
-		if a, err := mail.ParseAddress(to); err != nil || a.IsNull() {
+		if a, err := ParseSubmittedAddress(to); err != nil || a.IsNull() {
 			c.errorAt(path+".rcpt["+strconv.Itoa(i)+"]", strconv.Quote(to)+" is not a valid email address", "use the form user@domain, or a list of such addresses")
 		}
 	}
@@ -70,11 +75,17 @@ func (c *checker) checkExampleMessage(path string, e *value.Example) {
 	}
 }
 
-// checkExampleSender validates an envelope sender, which may be empty or "<>".
-func (c *checker) checkExampleSender(path, text string) {
-	if _, err := mail.ParseAddress(text); err != nil && text != "<>" {
-		c.errorAt(path, strconv.Quote(text)+" is not a valid email address", `use the form user@domain, or "<>" for the null sender`)
+// ParseSubmittedAddress parses an address as a client may give it: with or without angle brackets, and possibly without a
+// domain, as in <scanner>. The session decides whether it completes or rejects such an address.
+func ParseSubmittedAddress(text string) (mail.Address, error) {
+	if strings.HasPrefix(text, "<") && strings.HasSuffix(text, ">") {
+		text = text[1 : len(text)-1]
 	}
+	if text == "" || strings.Contains(text, "@") {
+		return mail.ParseAddress(text)
+	}
+	a, err := mail.ParseAddress(text + "@domain.invalid")
+	return mail.Address{Local: a.Local}, err
 }
 
 // checkExpectation validates what an example expects.
@@ -83,7 +94,9 @@ func (c *checker) checkExpectation(path string, e *value.Expectation) {
 		c.errorAt(path, "the example expects nothing", `set at least one of reply, application, recipients, sender, router, host and tls in "expect"`)
 	}
 	if e.Sender != nil {
-		c.checkExampleSender(path+".sender", *e.Sender)
+		if _, err := mail.ParseAddress(*e.Sender); err != nil && *e.Sender != "<>" {
+			c.errorAt(path+".sender", strconv.Quote(*e.Sender)+" is not a valid email address", senderHint)
+		}
 	}
 	for key, list := range map[string]value.Strings{"router": e.Router, "host": e.Host} {
 		if list != nil && len(list) == 0 {

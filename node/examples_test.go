@@ -92,6 +92,9 @@ var exampleResults = [][2]string{
 	{`client: 10.20.1.5, sender: a@corp.example, rcpt: b@x.example, expect: {sender: relay@corp.example}`, ""}, // beyond the quota
 	{`client: 10.20.1.5, sender: a@x.example, rcpt: b@x.example, expect: {reply: 5xx, application: billing}`, ""},
 	{`client: 10.20.1.5, sender: a@corp.example, from: a@x.example, rcpt: b@x.example, expect: {reply: 5xx}`, ""},
+	{`client: 10.50.0.1, sender: scanner, rcpt: b@x.example, expect: {reply: 250, sender: scanner@mx1.corp.example}`, ""},
+	{`client: 10.50.0.1, sender: <scanner>, rcpt: <b@x.example>, expect: {sender: scanner@mx1.corp.example, recipients: b@x.example}`, ""},
+	{`client: 192.0.2.1, sender: scanner, rcpt: b@x.example, expect: {reply: 501}`, ""},
 	{`client: 10.20.1.5, size: 2MB, rcpt: b@x.example, expect: {reply: 552}`, ""},
 	{`client: 10.20.1.5, size: 900KB, rcpt: b@x.example, expect: {reply: 250}`, ""},
 	{`client: 10.20.1.5, rcpt: b@x.example, expect: {application: shop}`, "fails: application: expected shop, got billing"},

@@ -58,7 +58,10 @@ func (o *Offline) RunExample(ctx context.Context, e *value.Example) Verdict {
 func MailOf(e *value.Example) *Mail {
 	m := &Mail{
 		ClientName: e.ClientName, Helo: e.Helo, Login: e.User, APIKey: e.APIKey, Listener: e.Listener, StartTLS: e.StartTLS,
-		Sender: withoutBrackets(e.Sender), To: e.Rcpt, Header: slices.Clone(e.Headers), SizeBytes: int64(e.Size), AssumeClean: e.AssumeClean,
+		Sender: withoutBrackets(e.Sender), Header: slices.Clone(e.Headers), SizeBytes: int64(e.Size), AssumeClean: e.AssumeClean,
+	}
+	for _, to := range e.Rcpt {
+		m.To = append(m.To, withoutBrackets(to))
 	}
 	m.Client, _ = netip.ParseAddr(e.Client) // it is valid or absent
 	if e.From != "" {
@@ -67,12 +70,9 @@ func MailOf(e *value.Example) *Mail {
 	return m
 }
 
-// withoutBrackets returns "" for the null sender, and any other address unchanged.
-func withoutBrackets(sender string) string {
-	if sender == "<>" {
-		return ""
-	}
-	return sender
+// withoutBrackets returns a valid address without its angle brackets, if it has any.
+func withoutBrackets(address string) string {
+	return strings.TrimSuffix(strings.TrimPrefix(address, "<"), ">")
 }
 
 // comparison collects the differences between an outcome and the expected one.

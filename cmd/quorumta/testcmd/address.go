@@ -128,7 +128,7 @@ func (c *addressCmd) Run(ctx context.Context, s cli.Streams) error {
 	if to == (mail.Address{Local: "postmaster"}) {
 		to = mail.Address(f.Postmaster) // RFC 5321, section 4.5.1
 	}
-	input, err := c.policyInput(to)
+	input, err := c.submittedInput(to)
 	if err != nil {
 		return err
 	}
@@ -153,6 +153,22 @@ func (c *addressCmd) Run(ctx context.Context, s cli.Streams) error {
 		return err
 	}
 	return a.exitStatus()
+}
+
+// submittedInput is like policyInput. If a client is described, the sender may lack a domain, which its session may add.
+func (c *addressCmd) submittedInput(to mail.Address) (*policy.Input, error) {
+	sender, err := config.ParseSubmittedAddress(c.Sender)
+	if err != nil || c.Client+c.Login == "" {
+		return c.policyInput(to)
+	}
+	flags := c.messageFlags
+	flags.Sender = ""
+	input, err := flags.policyInput(to)
+	if err != nil {
+		return nil, err
+	}
+	input.Sender = sender
+	return input, nil
 }
 
 // exitStatus returns exitBounced if any address in the tree would bounce, otherwise exitDeferred if any would

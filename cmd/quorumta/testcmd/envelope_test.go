@@ -51,6 +51,14 @@ func TestAddressIsRewrittenBeforeRouting(t *testing.T) {
 	}
 }
 
+func TestAddressAcceptsAScannersSender(t *testing.T) {
+	c := addressCmd{Address: "ann@corp.example", messageFlags: messageFlags{Client: "10.50.0.1", Sender: "scanner"}}
+	got, _ := runAddress(t, c, "", "listeners: [{name: smtp, address: \"127.0.0.1:2525\", tls: \"off\"}]\napplications: [{name: scanners, clients: [10.50.0.1]}]\n")
+	if !strings.Contains(got, "the sender <scanner> becomes <scanner@") {
+		t.Errorf("the sender is not completed:\n%s", got)
+	}
+}
+
 func TestAddressQualifiesLimitOfSharedDestination(t *testing.T) {
 	const (
 		slow      = `  - {name: slow, if: rcpt.domain == "slow.example", hosts: [192.0.2.9]`
