@@ -80,8 +80,10 @@ type NodeTest struct {
 	Node   string     `json:"node"`
 	Result TestResult `json:"result"`
 	// Error says why the node has tested nothing, or only some of the hops.
-	Error string    `json:"error,omitempty"`
-	Hops  []HopTest `json:"hops"`
+	Error string `json:"error,omitempty"`
+	// Note says which part of policy the node has not checked.
+	Note string    `json:"note,omitempty"`
+	Hops []HopTest `json:"hops"`
 }
 
 // HopTest is the test of one next hop for one recipient.

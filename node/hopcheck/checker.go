@@ -164,7 +164,7 @@ func (c *Checker) testLocally(ctx context.Context, q api.DeliveryTestRequest) (a
 		return api.NodeTest{}, err
 	}
 	hops, complete := r.testMessage(ctx, m)
-	out := api.NodeTest{Hops: []api.HopTest{}}
+	out := api.NodeTest{Note: m.unchecked, Hops: []api.HopTest{}}
 	if !complete {
 		out.Result = api.TestUnknown
 		out.Error = "the address has too many recipients and next hops to test them all"

@@ -33,6 +33,8 @@ type message struct {
 	content string
 	// submission is set once a session has accepted the message.
 	submission *intake.Submission
+	// unchecked says which part of policy has not been run for the message's client, or is "".
+	unchecked string
 }
 
 // OpenContent implements recipient.Opener.
@@ -128,9 +130,12 @@ func (m *message) accept(ctx context.Context, s *Settings) error {
 	}
 	described.Client, _ = netip.ParseAddr(a.Client.IP) // it is valid or absent
 	result, err := s.Accept(ctx, described)
-	switch {
-	case err != nil:
+	if err != nil {
+		m.unchecked = simulation.DescribeSkippedPolicy(err)
 		return m.rewriteEnvelope(s.Rewrites)
+	}
+	m.unchecked = result.DescribeAssumption()
+	switch {
 	case result.Replies[0].Code >= 400:
 		return errors.New("policy refuses the mail: " + result.Replies[0].Describe())
 	case result.Message == nil:

@@ -110,6 +110,19 @@ type Acceptance struct {
 	Unknown string
 }
 
+// DescribeAssumption returns a note on what a simulation with DNS and databases has left out, or "".
+func (a *Acceptance) DescribeAssumption() string {
+	if a.Unknown == "" {
+		return ""
+	}
+	return a.Unknown + " was not asked, and is assumed to have no objection"
+}
+
+// DescribeSkippedPolicy returns a note for a message that is routed although its simulation has failed with err.
+func DescribeSkippedPolicy(err error) string {
+	return "the application was not determined and no policy rule was run, because " + err.Error()
+}
+
 // Reply is a reply to the client.
 type Reply struct {
 	mail.Reply

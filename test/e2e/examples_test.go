@@ -334,8 +334,15 @@ func TestDeliveryTestGoesThroughPolicy(t *testing.T) {
 	setMailSections(t, n, `applications: [{name: staging, clients: [10.30.0.0/16], router: sink, sandbox: {to: qa@corp.example}}]
 policy: {rcpt: [{name: own, if: client.ip in nets.loopback, do: accept}]}
 routers: [{name: provider, hosts: ["`+providerAddress+`"]}, {name: sink, hosts: ["`+sink.Start(t)+`"]}]
+filters: [{name: scan, clamd: "127.0.0.1:9", if: sender.local == "scanned"}]
 `)
 	must(t, "apply", "--force", "--config", n.Config)
+	for sender, isAssumed := range map[string]bool{"scanned@corp.example": true, "other@corp.example": false} {
+		out, _, _ := command(t, "test", "delivery", "b@customer.example", "--client", "10.30.0.7", "--sender", sender, "--config", n.Config)
+		if strings.Contains(out, "Policy on n1: the filter scan was not asked") != isAssumed {
+			t.Errorf("mail from %s: want a note about the filter: %t, got:\n%s", sender, isAssumed, out)
+		}
+	}
 	must(t, "test", "delivery", "b@customer.example", "--client", "10.30.0.7", "--send", "--config", n.Config)
 	if got := sink.Messages(); len(got) != 1 || !slices.Equal(got[0].To, []string{"qa@corp.example"}) {
 		t.Errorf("the sink has received %v, want one message for the sandbox", got)

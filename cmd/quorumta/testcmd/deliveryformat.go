@@ -3,6 +3,7 @@ package testcmd
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -30,6 +31,7 @@ func formatDeliveryTest(r *api.DeliveryTest) string {
 			fmt.Fprintf(&b, "%s: %s\n", n.Node, mail.Printable(n.Error))
 		}
 	}
+	writeNotes(&b, r.Nodes)
 	var parts []string
 	for _, result := range []api.TestResult{api.TestFailed, api.TestUnknown, api.TestOK} {
 		if len(nodes[result]) > 0 {
@@ -41,6 +43,19 @@ func formatDeliveryTest(r *api.DeliveryTest) string {
 		b.WriteString("No message was sent. Add --send to send one.\n")
 	}
 	return b.String()
+}
+
+// writeNotes writes each distinct note once, with the nodes that have made it.
+func writeNotes(b *strings.Builder, nodes []api.NodeTest) {
+	reporters := map[string][]string{}
+	for _, n := range nodes {
+		if n.Note != "" {
+			reporters[n.Note] = append(reporters[n.Note], n.Node)
+		}
+	}
+	for _, note := range slices.Sorted(maps.Keys(reporters)) {
+		fmt.Fprintf(b, "Policy on %s: %s.\n", strings.Join(reporters[note], ", "), mail.Printable(note))
+	}
 }
 
 // groupByHop returns the hops of all nodes in the order of their first appearance.

@@ -75,7 +75,7 @@ func (s *simulator) routeMail(ctx context.Context, f *config.File, m *simulation
 	}
 	a, err := s.routeWithoutPolicy(ctx, f, m, input)
 	if err == nil {
-		a.Policy = &policyResult{Result: "unknown", Note: "the application was not determined and no policy rule was run, because " + policyErr.Error()}
+		a.Policy = &policyResult{Result: "unknown", Note: simulation.DescribeSkippedPolicy(policyErr)}
 	}
 	return a, err
 }
@@ -119,10 +119,7 @@ func (s *simulator) routeWithoutPolicy(ctx context.Context, f *config.File, m *s
 
 // routeAccepted shows the result of a session, and routes the message that it would queue.
 func (s *simulator) routeAccepted(ctx context.Context, f *config.File, m *simulation.Mail, input *policy.Input, accepted *simulation.Acceptance) (*routeResult, error) {
-	p := &policyResult{Result: "discard", Application: accepted.Application.String()}
-	if accepted.Unknown != "" {
-		p.Note = accepted.Unknown + " was not asked, and is assumed to have no objection"
-	}
+	p := &policyResult{Result: "discard", Application: accepted.Application.String(), Note: accepted.DescribeAssumption()}
 	a := &routeResult{Address: input.Rcpt.String(), Trace: explain.Trace{Steps: []route.Step{}, Result: "discard"}, Policy: p}
 	if reply := accepted.Replies[0]; reply.Code >= 400 {
 		a.addRejection(reply)
