@@ -28,6 +28,8 @@ func PushedFilesDir(path string) string { return filepath.Join(filepath.Dir(path
 var pushedFilesIDPattern = lazyregexp.New(`^[0-9a-f]{32}$`)
 
 // overridableKeys are the node-specific keys whose files a push can replace.
+// Their files are distributed even if their sections are not shared, so that credentials work on every node. On each
+// node, they replace the file with the same relative path.
 var overridableKeys = []string{"api.keys", "web.passwords"}
 
 // IsPushable reports whether pushing a directory includes the file or directory.

@@ -88,6 +88,7 @@ func (n *node) requiredDependencies() []errutil.Dependency {
 }
 
 // probeDependency checks a service of the running configuration.
+// Any regular answer counts as success, including "not found" and "wrong password".
 func (n *node) probeDependency(ctx context.Context, id errutil.Dependency) error {
 	switch id.Kind {
 	case errutil.DependencyFilter:

@@ -37,6 +37,7 @@ func keyChangeRecords(before, after control.Map) (list []audit.Record) {
 
 // runAudit runs the audit log until ctx ends. While this node leads the control group, it records the changes to the
 // cluster's keys.
+// A failover at the moment of a change can lose its record.
 func (n *node) runAudit(ctx context.Context) error {
 	ended := make(chan error, 1)
 	go func() { ended <- n.records.Audit.Run(ctx) }()

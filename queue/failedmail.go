@@ -58,6 +58,8 @@ func (q *Queue) discardFailed(ctx context.Context, l *leader.Leader) {
 
 // failedRetention returns how long a shard can retain failed mail, given the age of the oldest, and whether a lack of
 // disk space has shortened that. Failed mail never goes before the delivered mail that keep.content retains.
+// The period shrinks, so that the oldest mail goes first, once a majority of the replicas are close to
+// keep.free_disk.
 func (q *Queue) failedRetention(shard uint16, oldest time.Duration) (period time.Duration, evicting bool) {
 	switch {
 	case errors.Is(q.members.CheckAccepting(shard), cluster.ErrDiskFull):

@@ -143,6 +143,7 @@ type Credential string
 func LoginCredential(name string) Credential { return Credential(loginKeyPrefix + name) }
 
 // APIClientCredential returns the credential that stands for the API keys of a client address.
+// A wrong key is thereby attributed to the application that has been sending from that address.
 func APIClientCredential(address string) Credential { return Credential(apiClientKeyPrefix + address) }
 
 // wallClock returns the time without its monotonic reading, which other nodes would not see.

@@ -33,6 +33,9 @@ type event struct {
 	run func(context.Context, *relay) error
 }
 
+// events lists all events. A lost site or a power cut discards unsynced writes. A kill or a freeze affects the mail
+// server, but not keepalived. Postfix's health check is an SMTP session, and its planned restart stops keepalived
+// first. Paused machines answer no packets.
 var events = []event{
 	{name: "restart", description: "Planned restart", run: restart},
 	{name: "kill", description: "Server is killed", run: kill},

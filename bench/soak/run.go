@@ -53,6 +53,7 @@ type uptimeRun struct {
 //
 // The mail is sent in equal batches. After each, the queue drains and the nodes are measured at rest, so that the
 // result does not depend on the speed of the machine.
+// The measured heap excludes the caches of Pebble and the search index.
 func RunUptime(ctx context.Context, o UptimeOptions) (UptimeReport, error) {
 	if o.Messages < uptimeBatches || o.Messages > maxMessages {
 		return UptimeReport{}, fmt.Errorf("--messages must be between %d and %d", uptimeBatches, maxMessages)

@@ -148,6 +148,9 @@ func (b *Breaker) Judge(t *Transaction, probe Probe) {
 
 // Adopt adds the deferrals in t, which an earlier leader or a helper node has judged, to their failure groups. It skips
 // recipients that are already waiting here, and replies that cannot indicate an outage.
+//
+// After a restart or an election, only a stored reply that IsAnnotated shows an outage. Rejected content whose wait
+// ends while its shard has no leader is transmitted once more, because the new leader may not know of an outage yet.
 func (b *Breaker) Adopt(t *Transaction) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -49,6 +49,9 @@ func (b *Breaker) pastDeliveriesLocked(r *Result, match func(*PastOutcome) bool)
 // selectProbesLocked returns the envelopes with which to probe the hop after the rejection r. Without recent
 // deliveries, an unknown user would bounce at once, so it is then compared with the application's past recipients,
 // unless the transport rewrites recipients.
+//
+// If there are no such recipients, a lost directory looks like a stale list until streakRecipients recipients of
+// several senders have been rejected.
 func (b *Breaker) selectProbesLocked(t *Transaction, r *Result, h hint) probeSelection {
 	if h != hintMailbox || len(b.deliveries.domains) > 0 || r.From.IsNull() || r.To != r.QueuedEnvelope.To {
 		return b.deliveries.selectFor(r)

@@ -76,6 +76,8 @@ func (b *Breaker) investigate(t *Transaction, r *Result, h hint, p *prober) find
 	b.mu.Unlock()
 	// A delivery may have used another session, while this one still has the hop's settings from before a repair.
 	// Probes show that, so they overrule the delivery.
+	// Such a session can still bounce a waiting message, if its probes get no reply or it rejects content for the
+	// first time.
 	if deliveredSince {
 		fallback = mailAtFault
 	}

@@ -202,6 +202,8 @@ func (g *group) compareWaiters(waiters []*failure, update domainUpdate, now time
 
 // suggestsOutage reports whether the waiters for which a domain has accepted nothing are worth a retest. It takes more
 // of them if an earlier retest has failed.
+// A refused probe in the domain is enough, and so is a single deferral that is old or that silence has followed.
+// Replies about a mailbox need more addresses than others.
 func (g *group) suggestsOutage(stranded []*failure, retestFailed bool, now time.Time) bool {
 	var messages []mail.MessageID
 	var recipients []mail.Address

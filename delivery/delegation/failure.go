@@ -75,6 +75,7 @@ type Failure struct {
 	// Sticky is set if new mail should go to the helper without a local attempt for a while.
 	Sticky bool
 	// Check, unless nil, reports whether the failure has ended, without sending mail.
+	// A signing failure or a rejection after DATA has none, so only real mail or idleTTL ends its alert.
 	Check func(context.Context) bool
 	// CheckOften is set if Check limits its own cost, so that the time between two calls need not grow.
 	CheckOften bool

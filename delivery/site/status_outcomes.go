@@ -52,6 +52,7 @@ const (
 	maxReplies = 4
 	maxWaiters = 32
 	// failureTTL is how long a failure that left no mail waiting is still reported.
+	// A change of the routers' hosts, a reroute or a resume clears it sooner.
 	failureTTL = time.Hour
 )
 

@@ -17,6 +17,7 @@ import (
 const countsFile = "counts"
 
 // saveInterval is how often a single node saves its counts. Nodes in a cluster save only when they stop.
+// If several of them crash together, the counts since then can be lost.
 const saveInterval = time.Minute
 
 // Run loads the saved counts, runs the counters until ctx ends, and saves them. Load and save errors are only

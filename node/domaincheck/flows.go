@@ -177,6 +177,7 @@ func (p *profiler) addFlow(ctx context.Context, s sample, r *config.Router, tran
 }
 
 // addKeys adds the key of each DKIM rule that can sign the sample's class of mail.
+// A rule counts if its condition can be true, even if it matches only some clients.
 func (p *profiler) addKeys(f *flow, s sample, author mail.Address) {
 	input := *s.Input
 	input.Author = func() mail.Address { return author }

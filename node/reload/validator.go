@@ -37,6 +37,8 @@ type Options struct {
 // Findings describe a configuration that could be loaded.
 type Findings struct {
 	// Fatal errors keep a node from starting, and Deferred errors make some mail fail.
+	// Check fails for both, but a node starts despite a Deferred error and logs it, so that it can relay the other
+	// mail.
 	Fatal, Deferred strict.ConfigErrors
 	// OpenRelays describes the unintended open relays, by the name of the listener.
 	OpenRelays map[string]string

@@ -16,6 +16,7 @@ import (
 
 // Before a node writes a configuration on trial to its file, it saves the last confirmed one next to it, in
 // the fallback file. With that, it can leave the trial without the cluster: when it starts, and at the deadline.
+// A configuration that crashes the node therefore cannot keep it down.
 
 const (
 	// FallbackSuffix turns the name of a configuration file into that of its fallback file.
