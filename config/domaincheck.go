@@ -13,7 +13,7 @@ import (
 
 // DomainCheck configures the check of our own domains' DNS records.
 type DomainCheck struct {
-	Domains  []string          `yaml:"domains" type:"list of domains" show:"shown" preview:"irrelevant" doc:"Domains for which each node repeats ~quorumta test domain~ and raises an alert on errors. See [Checking DNS records](security.md#checking-dns-records)"`
+	Domains  []string          `yaml:"domains" type:"list of domains" show:"shown" preview:"irrelevant" doc:"Domains for which each node repeats ~quorumta test domain~ and raises an alert on errors. See [Checking DNS records](signing.md#checking-dns-records)"`
 	Interval value.Duration    `yaml:"interval" default:"1h" min:"1m" zero:"unset" preview:"irrelevant" doc:"Time between two checks. A check that finds errors or is incomplete is repeated within five minutes"`
 	Servers  []string          `yaml:"servers" type:"list of IP addresses" unset:"the settings under ~dns~" show:"shown" doc:"Resolvers for the check and for staged DKIM keys. Set this if the node's resolvers see internal versions of your zones"`
 	NAT      map[string]string `yaml:"nat" type:"IP address" show:"shown" preview:"irrelevant" doc:"Public address under which the Internet sees the local IP address or network NAME. The most specific entry applies. Without it, the check cannot judge a private address"`

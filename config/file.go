@@ -38,7 +38,7 @@ type File struct {
 	Filters        []value.Filter         `yaml:"filters" apply:"reload" preview:"evaluated" doc:"Content filters, such as spam and virus scanners. Each has exactly one of ~rspamd~, ~spamd~, ~clamd~ and ~milter~. See [Filters](policy.md#filters)"`
 	Policy         Policy                 `yaml:"policy" apply:"reload"`
 	Rates          []value.Rate           `yaml:"rates" apply:"reload" preview:"evaluated" doc:"Rate limits for inbound mail, enforced across the cluster. See [Rate limits](policy.md#rate-limits)"`
-	ExpectMail     []ExpectedMail         `yaml:"expect_mail" apply:"reload" preview:"irrelevant" doc:"Applications that raise an alert if they stop sending mail. See [Silent applications](monitoring.md#silent-applications)"`
+	ExpectMail     []ExpectedMail         `yaml:"expect_mail" apply:"reload" preview:"irrelevant" doc:"Applications that raise an alert if they stop sending mail. See [Silent applications](alerts.md#silent-applications)"`
 	Priorities     []value.Priority       `yaml:"priorities" apply:"reload" preview:"evaluated" doc:"Rules that set a message's delivery priority, overriding the client's request. The first matching rule applies. See [Priorities](delivery.md#priorities)"`
 	Lookups        []Lookup               `yaml:"lookups" apply:"reload" preview:"evaluated" doc:"Lookup tables. Each has exactly one of ~file~, ~folder~, ~pairs~, ~sql~ and ~ldap~. See [Tables](tables.md)"`
 	Pools          []AddressPool          `yaml:"pools" apply:"reload" doc:"Pools of source IP addresses for outbound mail. See [Source address pools](transports.md#source-address-pools)"`
@@ -52,10 +52,10 @@ type File struct {
 	Freeze         value.Freeze           `yaml:"freeze" apply:"reload"`
 	Rewrites       []value.Rewrite        `yaml:"rewrites" apply:"reload" preview:"evaluated" doc:"Address rewriting rules, applied in order. See [Address rewriting](routing.md#address-rewriting)"`
 	HeaderEdits    []value.HeaderEdit     `yaml:"header_edits" apply:"reload" doc:"Changes to the headers that match a pattern, made at delivery before ~rewrites~ and signing. The first matching edit applies to each header. See [Header edits](routing.md#header-edits)"`
-	DKIM           []value.DKIM           `yaml:"dkim" apply:"reload" preview:"evaluated" doc:"DKIM signing rules for outbound mail. Every matching rule adds a signature. See [DKIM](security.md#dkim)"`
-	ARC            []value.ARC            `yaml:"arc" apply:"reload" preview:"evaluated" doc:"ARC sealing rules for outbound mail. The first matching rule applies. See [ARC](security.md#arc)"`
-	SRS            *value.SRS             `yaml:"srs" apply:"reload" preview:"evaluated" doc:"Rewrites the envelope sender of forwarded mail with the Sender Rewriting Scheme, so that it passes SPF. See [SRS](security.md#srs)"`
-	BATV           *value.BATV            `yaml:"batv" apply:"reload" preview:"evaluated" doc:"Signs the envelope sender of mail that is not forwarded with a BATV tag, so that forged bounces can be rejected. See [BATV](security.md#batv)"`
+	DKIM           []value.DKIM           `yaml:"dkim" apply:"reload" preview:"evaluated" doc:"DKIM signing rules for outbound mail. Every matching rule adds a signature. See [DKIM](signing.md#dkim)"`
+	ARC            []value.ARC            `yaml:"arc" apply:"reload" preview:"evaluated" doc:"ARC sealing rules for outbound mail. The first matching rule applies. See [ARC](signing.md#arc)"`
+	SRS            *value.SRS             `yaml:"srs" apply:"reload" preview:"evaluated" doc:"Rewrites the envelope sender of forwarded mail with the Sender Rewriting Scheme, so that it passes SPF. See [SRS](signing.md#srs)"`
+	BATV           *value.BATV            `yaml:"batv" apply:"reload" preview:"evaluated" doc:"Signs the envelope sender of mail that is not forwarded with a BATV tag, so that forged bounces can be rejected. See [BATV](signing.md#batv)"`
 	Examples       []value.Example        `yaml:"examples" apply:"reload" preview:"irrelevant" doc:"Messages, each with the result that the configuration must produce. ~check~ runs them, and ~apply~ refuses a change that breaks one. See [Applications](applications.md)"`
 	Keep           value.Retention        `yaml:"keep"`
 	DNS            DNS                    `yaml:"dns" apply:"reload"`

@@ -251,7 +251,7 @@ func writeColumns(b *strings.Builder) {
 }
 
 func writeAlarms(b *strings.Builder) {
-	b.WriteString("\n## Alerts\n\nThe nodes evaluate these [alerts](monitoring.md#alerts) themselves. " +
+	b.WriteString("\n## Alerts\n\nThe nodes evaluate these [alerts](alerts.md#what-raises-an-alert) themselves. " +
 		"They also raise [`QuorumtaNodeDown`](troubleshooting.md#a-node-is-down). " +
 		"`deploy/prometheus/alerts.yml` contains the same rules for Prometheus, plus three that detect unreachable nodes. " +
 		"In Prometheus, critical alerts have the severity `page`, warnings have `ticket`, and notices have `info`.\n\n| Alert | Summary | Severity | Condition |\n| --- | --- | --- | --- |\n")

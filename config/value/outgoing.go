@@ -10,8 +10,8 @@ type DKIM struct {
 	Key      string   `yaml:"key" type:"expression" required:"true" path:"file secret" optional_if:"optional" show:"result" preview:"evaluated" doc:"Returns the path of the private key file, which must have mode 0600"`
 	Optional bool     `yaml:"optional" preview:"evaluated" doc:"Sends the message unsigned if the key file does not exist. By default, the message is deferred"`
 	Staged   bool     `yaml:"staged" preview:"evaluated" doc:"Signs only once DNS has the key under its selector. If the lookup fails before a node knows the answer, and no other rule signs for the domain, the message is deferred"`
-	Headers  []string `yaml:"headers" type:"list of names" unset:"see [DKIM](security.md#dkim)" show:"shown" preview:"evaluated" doc:"Headers to sign if they are present"`
-	Oversign []string `yaml:"oversign" type:"list of names" unset:"see [DKIM](security.md#dkim)" show:"shown" preview:"evaluated" doc:"Headers to oversign, so that adding another header of the same name breaks the signature"`
+	Headers  []string `yaml:"headers" type:"list of names" unset:"see [DKIM](signing.md#dkim)" show:"shown" preview:"evaluated" doc:"Headers to sign if they are present"`
+	Oversign []string `yaml:"oversign" type:"list of names" unset:"see [DKIM](signing.md#dkim)" show:"shown" preview:"evaluated" doc:"Headers to oversign, so that adding another header of the same name breaks the signature"`
 	Canon    string   `yaml:"canon" type:"keyword" choices:"relaxed/relaxed relaxed/simple simple/relaxed simple/simple" default:"relaxed/relaxed" zero:"unset" preview:"evaluated" doc:"Canonicalization of the headers and the body, written as ~HEADERS/BODY~. Each is ~relaxed~ or ~simple~"`
 	Expire   Duration `yaml:"expire" unset:"never" preview:"evaluated" doc:"How long the signature remains valid (the ~x=~ tag)"`
 }

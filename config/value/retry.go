@@ -25,7 +25,7 @@ type Suppress struct {
 type Retry struct {
 	Name      string     `yaml:"name" type:"name" required:"true" show:"shown" preview:"irrelevant" doc:"Unique name of the retry rule"`
 	If        string     `yaml:"if" type:"condition" unset:"always" doc:"Selects the mail that uses this retry schedule. Variables: ~sender~, ~rcpt~"`
-	Errors    []string   `yaml:"errors" type:"list of error names" unset:"all errors" show:"shown" doc:"[Delivery errors](delivery.md#retry-error-names) that this rule applies to, such as ~rcpt_452~ or ~timeout~"`
+	Errors    []string   `yaml:"errors" type:"list of error names" unset:"all errors" show:"shown" doc:"[Delivery errors](reference.md#retry-error-names) that this rule applies to, such as ~rcpt_452~ or ~timeout~"`
 	Steps     []string   `yaml:"steps" type:"list of steps" required:"present" missing:"the retry rule has no steps" show:"shown" doc:"Steps of the retry schedule. For example, ~F 2h 15m~ retries every 15 minutes for 2 hours. ~[]~ bounces after the first failure" hint:"add a schedule such as steps: [F 2h 15m, G 16h 1h 1.5, F 4d 6h], or steps: [] to bounce after the first failure"`
 	WarnAfter []Duration `yaml:"warn_after" unset:"~dsn.warn_after~" doc:"Message ages at which the sender receives a delay warning, for mail that uses this rule"`
 }

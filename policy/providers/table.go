@@ -31,7 +31,7 @@ type Rule struct {
 	Also      string  `yaml:"also" json:"also,omitempty" type:"regular expression" show:"shown" doc:"Second pattern that the reply must also match"`
 	Unless    string  `yaml:"unless" json:"unless,omitempty" type:"regular expression" show:"shown" doc:"Pattern that the reply must not match"`
 	Meaning   Meaning `yaml:"means" json:"means" type:"keyword" unset:"required for a new rule" show:"shown" doc:"[Category](#reply-categories) assigned to a matching reply"`
-	Scope     Scope   `yaml:"scope" json:"scope" type:"keyword" unset:"depends on ~means~" show:"shown" doc:"[What the reply is about](delivery.md#reply-scopes): ~recipient~, ~message~, ~sender~, ~connection~, ~account~ or ~ip~"`
+	Scope     Scope   `yaml:"scope" json:"scope" type:"keyword" unset:"depends on ~means~" show:"shown" doc:"[What the reply is about](reference.md#reply-scopes): ~recipient~, ~message~, ~sender~, ~connection~, ~account~ or ~ip~"`
 	Action    Action  `yaml:"do" json:"do" type:"keyword" unset:"depends on ~means~" show:"shown" doc:"[Action](#reply-actions) to take after a matching reply"`
 	Temporary bool    `yaml:"temporary" json:"temporary,omitempty" doc:"Treats a matching 5xx reply as a temporary failure, unless ~do~ is ~give_up~ or ~suppress~"`
 	Note      string  `yaml:"note" json:"note,omitempty" show:"shown" preview:"irrelevant" doc:"Comment on the reply rule. It has no effect on delivery"`
