@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"quorumta/bench/availability"
 )
@@ -18,42 +19,48 @@ var failureRows = []struct {
 	{"all machines or disks pause", []string{"pause", "all-paused"}},
 }
 
-// overview returns the README's comparison with Postfix.
+// overview returns what the README says that the cluster gains over two Postfix servers.
 func (r *Reports) overview() string {
-	failover := fmt.Sprintf("When a node dies, its queue moves again within %.1f s. The queue of a dead Postfix server waits for its repair.", r.worstFailover())
+	off, _ := r.availability.bySetting()
+	cluster, pair := off.total("disk")
+	destroyed := fmt.Sprintf("With one disk destroyed, quorumta lost %s of %s messages and Postfix lost %s, which were in its queue.",
+		formatInteger(cluster.Lost), formatInteger(cluster.Sent), formatInteger(pair.Lost))
+	others := slices.DeleteFunc(availability.Events(), func(name string) bool { return name == "disk" })
+	cluster, pair = off.total(others...)
+	otherwise := fmt.Sprintf("In %d other events, they lost %s and %s of %s.",
+		len(others), formatInteger(cluster.Lost), formatInteger(pair.Lost), formatInteger(cluster.Sent))
+	cluster, pair = off.total("kill")
+	killed := fmt.Sprintf("With one server down for %g s, the slowest of %s messages took %.1f s, against %.1f s with Postfix, whose queue waits for the repair.",
+		r.availability[0].OutageSeconds, formatInteger(cluster.Sent), cluster.DelaySeconds, pair.DelaySeconds)
+	failover := fmt.Sprintf("In %s failovers, delivery resumed within %.1f s.", formatInteger(sumRounds(r.failover).Rounds), r.worstFailover())
 	sum := sumRounds(r.faults)
-	injected := fmt.Sprintf("We also inject power cuts, hung disks, partitions and other faults. In %s rounds, %s.", formatInteger(sum.Rounds), describeLoss(sum))
-	return joinParagraphs(r.availability.overviewTable(), failover, r.overviewRates(), injected)
+	injected := fmt.Sprintf("In %s rounds of power cuts, hung disks, partitions and other faults, %s.", formatInteger(sum.Rounds), describeLoss(sum))
+	return "- " + strings.Join([]string{destroyed + " " + otherwise, killed + " " + failover, injected}, "\n- ")
 }
 
-// overviewTable returns a table with one value per cell. It counts the refusals of the patient client, and has the
-// pair's figures from the runs without the fallback queue.
-func (runs availabilityRuns) overviewTable() string {
+// refusalTable returns the README's table of refusals. It counts those of the patient client, and has the pair's figures
+// from the runs without the fallback queue.
+func (runs availabilityRuns) refusalTable() string {
 	off, on := runs.bySetting()
-	t := newMarkdownTable(1, "Messages", "quorumta", "With the fallback queue", "Two Postfix servers")
-	add := func(label string, value func(availability.Tally) int, events ...string) {
-		installed, pair := off.total(events...)
-		fallback, _ := on.total(events...)
-		t.add(label, formatInteger(value(installed)), formatInteger(value(fallback)), formatInteger(value(pair)))
-	}
-	lost := func(t availability.Tally) int { return t.Lost }
-	add("Accepted, then lost with a destroyed disk", lost, "disk")
-	add("Accepted, then lost in any other failure", lost, slices.DeleteFunc(availability.Events(), func(name string) bool { return name == "disk" })...)
+	t := newMarkdownTable(1, "Messages refused when", "Sent", "quorumta", "With the fallback queue", "Two Postfix servers")
 	for _, row := range failureRows {
-		installed, _ := off.total(row.events...)
-		label := fmt.Sprintf("Refused when %s, of %s sent", row.label, formatInteger(installed.Sent))
-		add(label, func(t availability.Tally) int { return t.RefusedWithLongTimeout }, row.events...)
+		installed, pair := off.total(row.events...)
+		fallback, _ := on.total(row.events...)
+		t.add(row.label, formatInteger(installed.Sent), formatInteger(installed.RefusedWithLongTimeout),
+			formatInteger(fallback.RefusedWithLongTimeout), formatInteger(pair.RefusedWithLongTimeout))
 	}
 	return t.String()
 }
 
-// overviewRates compares the throughput with many sessions and with one.
+// overviewRates compares the latency in all workloads, and the throughput with many sessions and with one.
 func (r *Reports) overviewRates() string {
+	c := r.throughput
+	workloads := c.workloads()
 	many := standardWorkload(referenceSessions, plainRelay)
-	return fmt.Sprintf("With %d SMTP sessions, the cluster relays %s messages of 10 KB per second, which is %.1f times as many as one Postfix. "+
-		"With a single session it relays %.1f times as many as Postfix, because each message waits for a second disk.",
-		referenceSessions, formatInteger(r.throughput.medians(many, clusterSubject).RelayRate),
-		median(r.throughput.ratios(many, postfixSubject)), median(r.throughput.ratios(standardWorkload(1, plainRelay), postfixSubject)))
+	return fmt.Sprintf("The `250` comes later than from Postfix in %d of %d workloads, and a single SMTP session reaches %.0f%% of Postfix's throughput. "+
+		"With %d sessions, however, the cluster relays %s messages of 10 KB per second, which is %.1f times as many as one Postfix.",
+		c.countSlowerReplies(), len(workloads), 100*median(c.ratios(standardWorkload(1, plainRelay), postfixSubject)),
+		referenceSessions, formatInteger(c.medians(many, clusterSubject).RelayRate), median(c.ratios(many, postfixSubject)))
 }
 
 // worstFailover returns the longest time in any failover round until delivery resumed, in seconds.

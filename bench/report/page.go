@@ -49,6 +49,8 @@ func (r *Reports) texts() map[string]string {
 	return map[string]string{
 		"throughput-headline": r.throughputHeadline(),
 		"overview":            r.overview(),
+		"overview-refusals":   r.availability.refusalTable(),
+		"overview-rates":      r.overviewRates(),
 		"availability":        r.availability.section(),
 		"chart":               r.chart(),
 		"cpu-plain":           r.cpuPerNode(plainRelay),

@@ -60,15 +60,15 @@ func exampleAvailability() Availability {
 
 func TestAvailabilityShowsUnfavorableRows(t *testing.T) {
 	r := exampleReports(t)
-	const page = "<!-- measured: availability -->\n<!-- end --><!-- measured: overview --><!-- end -->"
+	const page = "<!-- measured: availability -->\n<!-- end --><!-- measured: overview --><!-- end --><!-- measured: overview-refusals --><!-- end -->"
 	text, err := r.Render(page)
 	for _, want := range []string{
 		"| power | **120/3** | **150/12** | 0/3 | **3/0** | 9.0/3.0 |\n| pause | **9/3** | **21/12** | 0/3 | 0/0 | 2.0/3.0 |\n",
 		"| partition | **15/3** | **33/12** | 0/3 | 0/0 | 2.0/3.0 |\n\n| With the fallback queue |",
 		"| restart | 0/3 | 0/12 |", "| power | **9/3** | **18/12** | 0/3 | 0/0 | 2.0/3.0 |",
 		"3 runs of 100 to 100 messages", "0.0 to 11.0",
-		"destroyed disk | 0 | 0 | 3 |", "any other failure | 0 | 0 | 33 |", "one server fails, of 1,500 sent | 12 | 12 | 15 |",
-		"down or cut off, of 1,500 sent | 168 | 57 | 15 |", "disks pause, of 600 sent | 21 | 21 | 6 |",
+		"lost 0 of 300 messages and Postfix lost 3,", "they lost 0 and 33 of 3,300.", "one server fails | 1,500 | 12 | 12 | 15 |",
+		"down or cut off | 1,500 | 168 | 57 | 15 |", "disks pause | 600 | 21 | 21 | 6 |",
 	} {
 		if err != nil || !strings.Contains(text, want) {
 			t.Errorf("the section lacks %q: %v\n%s", want, err, text)
@@ -139,8 +139,8 @@ func TestFiguresFollowFromReports(t *testing.T) {
 	rounds := 3 * len(faults.Names())
 	for _, c := range []struct{ name, want string }{
 		{"faults", fmt.Sprintf("In %d rounds, none of the %d,000 acknowledged", rounds, rounds)},
-		{"overview", "2,000 messages of 10 KB per second, which is 4.0 times as many"},
-		{"overview", fmt.Sprintf("In %d rounds, none of the %d,000 acknowledged", rounds, rounds)},
+		{"overview-rates", "2,000 messages of 10 KB per second, which is 4.0 times as many"},
+		{"overview", fmt.Sprintf("In %d rounds of power cuts, hung disks, partitions and other faults, none of the %d,000 acknowledged", rounds, rounds)},
 		{"overview", "within 3.0 s"},
 		{"throughput-headline", "2 Example cores relay 2,000 messages per second (10 KB each, 50 sessions). That is 4.0 times"},
 		{"chart", "bar [40, 400, 2000, 8000, 40000]\n    line [10, 100, 500, 2000, 10000]"},
@@ -191,7 +191,7 @@ func TestEveryEventIsInOneRowOfTheOverview(t *testing.T) {
 
 func TestAvailabilityEventsMayBeSpreadOverRuns(t *testing.T) {
 	r := exampleReports(t)
-	const page = "<!-- measured: availability --><!-- end --><!-- measured: overview --><!-- end -->"
+	const page = "<!-- measured: availability --><!-- end --><!-- measured: overview --><!-- end --><!-- measured: overview-refusals --><!-- end -->"
 	_, want, _ := strings.Cut(r.availability.section(), "Each row")
 	first := r.availability[0]
 	r.availability[0].Results = first.Results[5:]

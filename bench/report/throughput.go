@@ -101,7 +101,6 @@ func (c Comparison) section() string {
 	}
 	t := newMarkdownTable(1, headings...)
 	ahead := 0
-	slowerReply := 0
 	workloads := c.workloads()
 	for _, workload := range workloads {
 		ours := c.medians(workload, clusterSubject)
@@ -116,12 +115,19 @@ func (c Comparison) section() string {
 		if median(ratios) > 1 {
 			ahead++
 		}
-		if ours.Latency.P50 > theirs.Latency.P50 {
-			slowerReply++
-		}
 	}
 	return joinParagraphs(describeRuns(*c.Provenance), t.String(),
-		fmt.Sprintf("The cluster is ahead of Postfix in %d of these %d workloads. Its median latency is higher than Postfix's in %d.", ahead, len(workloads), slowerReply))
+		fmt.Sprintf("The cluster is ahead of Postfix in %d of these %d workloads. Its median latency is higher than Postfix's in %d.", ahead, len(workloads), c.countSlowerReplies()))
+}
+
+// countSlowerReplies returns the number of workloads in which the cluster's median latency is higher than Postfix's.
+func (c Comparison) countSlowerReplies() (count int) {
+	for _, workload := range c.workloads() {
+		if c.medians(workload, clusterSubject).Latency.P50 > c.medians(workload, postfixSubject).Latency.P50 {
+			count++
+		}
+	}
+	return count
 }
 
 func workloadName(workload throughput.Workload) string {

@@ -22,7 +22,6 @@ func TestREADMEConfigurationDrawsNoWarning(t *testing.T) {
 		t.Fatal("the README has no configuration")
 	}
 	example, _, _ = strings.Cut(example, "```")
-	example = replaceOnce(t, example, `":25"`, `":2525"`) // only root may use port 25
 	merged := map[string]any{}
 	for _, text := range []string{generated, example} {
 		var sections map[string]any
