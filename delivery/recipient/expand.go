@@ -83,7 +83,7 @@ type expansion struct {
 // children returns the new recipients, omitting duplicates and those that the message already has.
 func (e *expansion) children() []event.Child {
 	known := e.index.duplicateFilter(e.n)
-	if e.d.Router == route.SandboxStep {
+	if e.d.Router == event.SandboxStep {
 		known = e.index.hasReceiver
 	}
 	targets := make(map[recipientKey]bool, len(e.d.Children))

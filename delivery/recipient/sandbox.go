@@ -48,7 +48,7 @@ func sandboxHandling(m *state.Message) *mail.Handling {
 	for i := range m.Recipients {
 		r := &m.Recipients[i]
 		switch {
-		case r.Expansion == nil || r.Expansion.Router != route.SandboxStep || r.Copy: // not redirected
+		case r.Expansion == nil || r.Expansion.Router != event.SandboxStep || r.Copy: // not redirected
 		case list.Len() > maxSandboxFieldBytes:
 			unlisted++
 		default:

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"quorumta/queue/event"
 )
 
 // SameNextHops reports whether two tables have the same routers with the same configured hosts. It does not
@@ -25,7 +27,7 @@ func (t *Table) Digests() map[string]string {
 	sum := sha256.New()
 	if d := t.applications.Digest; d != "" {
 		sum.Write([]byte(d))
-		digests[SandboxStep] = d
+		digests[event.SandboxStep] = d
 	}
 	for i := range t.routers {
 		r := &t.routers[i]

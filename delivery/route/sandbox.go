@@ -8,9 +8,6 @@ import (
 	"quorumta/queue/event"
 )
 
-// SandboxStep takes the place of a router's name if a sandbox has replaced or dropped a recipient.
-const SandboxStep = "(sandbox)"
-
 // HasSandboxes reports whether the configuration has a sandbox.
 func (t *Table) HasSandboxes() bool { return t.applications.Sandbox != nil }
 
@@ -77,7 +74,7 @@ func (w *walk) applySandbox(d Decision) Decision {
 	if !hasNoRoute && (d.Kind != Deliver || w.discards(&d)) {
 		return d
 	}
-	d = Decision{Kind: Expand, Router: SandboxStep, Reply: mail.Reply{Text: "dropped by the sandbox of application " + w.sandbox.Application}}
+	d = Decision{Kind: Expand, Router: event.SandboxStep, Reply: mail.Reply{Text: "dropped by the sandbox of application " + w.sandbox.Application}}
 	if !w.sandbox.To.IsNull() && !w.isCopy() && !w.LeadsBackTo(w.sandbox) {
 		d.Children = []Child{{Address: w.sandbox.To}}
 		d.Reply.Text = "redirected by the sandbox of application " + w.sandbox.Application

@@ -9,6 +9,7 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/mail"
 	"quorumta/policy"
+	"quorumta/queue/event"
 )
 
 // maxAliasDepth limits how many nested aliases are followed. An address beyond it counts as valid.
@@ -48,7 +49,7 @@ func resolveRecipient(ctx context.Context, table *route.Table, input *policy.Inp
 	q := route.Request{Input: &current}
 	for range maxAliasDepth {
 		d := table.Route(ctx, q)
-		if usedContent || d.Router == route.SandboxStep {
+		if usedContent || d.Router == event.SandboxStep {
 			break
 		}
 		if d.Kind == route.Defer {

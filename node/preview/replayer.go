@@ -16,6 +16,7 @@ import (
 	"quorumta/node/compile"
 	"quorumta/policy"
 	"quorumta/policy/lookup"
+	"quorumta/queue/event"
 	"quorumta/security/login"
 	"quorumta/smtp"
 	"quorumta/smtp/rules"
@@ -343,7 +344,7 @@ func (s *configReplayer) route(ctx context.Context, p *smtp.ReplayResult, n uint
 		for _, a := range q.Ancestors {
 			outcome.expandedBy = appendName(outcome.expandedBy, a.Router)
 		}
-		if d.Router == route.SandboxStep {
+		if d.Router == event.SandboxStep {
 			outcome.confined = append(outcome.confined, apiRoute.Address)
 		}
 		if d.Kind == route.Expand || (d.Kind == route.Deliver && s.discards(d.Target.Transport)) {

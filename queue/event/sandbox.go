@@ -8,6 +8,9 @@ import (
 	"quorumta/queue/codec"
 )
 
+// SandboxStep takes the place of a router's name if a sandbox has replaced or dropped a recipient.
+const SandboxStep = "(sandbox)"
+
 // Sandbox restricts who may receive a message. It is stored with the message, so that it outlasts the application's
 // entry in the configuration. The zero value is no sandbox.
 type Sandbox struct {

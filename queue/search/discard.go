@@ -1,6 +1,9 @@
 package search
 
-import "quorumta/queue/search/syntax"
+import (
+	"quorumta/queue/event"
+	"quorumta/queue/search/syntax"
+)
 
 // discardReply is the reply of the transport that drops mail.
 const discardReply = "250 2.0.0 discarded"
@@ -26,4 +29,28 @@ func (m *message) explainDiscard(reply string, q syntax.Query, s status) string 
 		break
 	}
 	return reply
+}
+
+// recordSandbox notes that a sandbox has replaced or dropped a recipient.
+func (m *message) recordSandbox(e *event.Expanded) {
+	m.updateQueued([]uint32{e.Recipient}, func(p *recipient) { p.sandboxed = true })
+	if len(e.Children) > 0 {
+		m.sandboxMailbox = e.Children[0].Recipient.Address
+	}
+}
+
+// explainSandbox returns the reply of a search result, which starts with the action of a sandbox if that has kept the
+// mail from one of the recipients. The state and the reply are then not those of the address that the result shows.
+func (m *message) explainSandbox(reply string, s status) string {
+	if _, ok := m.filter(s.determinedBy, func(n int) bool { return m.recipients[n].sandboxed }); !ok {
+		return reply
+	}
+	action := "sandbox: outside recipients dropped"
+	if !m.sandboxMailbox.IsNull() {
+		action = "sandbox: outside recipients replaced by " + m.sandboxMailbox.String()
+	}
+	if reply == "" {
+		return action
+	}
+	return action + "; " + reply
 }

@@ -66,6 +66,8 @@ type message struct {
 	lastRecordAt time.Time
 	// resent and dismissed are set if the history has such a record.
 	resent, dismissed bool
+	// sandboxMailbox is the address that a sandbox has put in the place of recipients, if any.
+	sandboxMailbox mail.Address
 	// queued is the queued message, or nil once it has completed.
 	queued *state.Message
 }
@@ -188,7 +190,7 @@ func (m *message) result(q syntax.Query, selected recipientSet, now time.Time) R
 			result.Reply = last.Reply.String()
 		}
 	}
-	result.Reply = m.explainDiscard(result.Reply, q, s)
+	result.Reply = m.explainSandbox(m.explainDiscard(result.Reply, q, s), s)
 	// Two passes: first the recipients that q names or selects, then the others.
 	for _, firstPass := range []bool{true, false} {
 		for i := range m.recipients {

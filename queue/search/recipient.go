@@ -96,6 +96,8 @@ type recipient struct {
 	parent uint32
 	// droppedBy is the router that has put no other recipient in its place, if any.
 	droppedBy string
+	// sandboxed is set if a sandbox has replaced or dropped it, or one of its ancestors.
+	sandboxed bool
 	// tries counts its attempts, and last is 1 plus the index of the latest one in message.attempts.
 	tries, lastAttempt int
 	lastError          event.ErrorKind
@@ -182,7 +184,9 @@ func (m *message) apply(r state.Record) {
 			m.recipients[e.Recipient].lastAttempt = len(m.attempts)
 		}
 	case *event.Expanded:
-		if e.IntentionallyEmpty {
+		if e.Router == event.SandboxStep {
+			m.recordSandbox(e)
+		} else if e.IntentionallyEmpty {
 			m.updateQueued([]uint32{e.Recipient}, func(p *recipient) { p.droppedBy = e.Router })
 		}
 		if !e.More {
@@ -208,10 +212,12 @@ func (m *message) apply(r state.Record) {
 
 // addRecipient appends a recipient that results from an alias or an edit.
 func (m *message) addRecipient(r mail.Recipient, parent uint32) {
+	added := recipient{address: r.Address, isCopy: r.Copy, parent: parent}
 	if parent > 0 && int(parent) <= len(m.recipients) {
 		m.recipients[parent-1].replaced = true
+		added.sandboxed = m.recipients[parent-1].sandboxed
 	}
-	m.recipients = append(m.recipients, recipient{address: r.Address, isCopy: r.Copy, parent: parent})
+	m.recipients = append(m.recipients, added)
 }
 
 // addAttempt records an attempt and moves its queued recipients to phase. A delivery also counts for those that
