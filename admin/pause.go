@@ -17,8 +17,10 @@ func (s *Server) pauseOrResumeOwn(ctx context.Context, q *api.SuspendRequest) (*
 	application, _ := mail.ParseApplication(q.Name) // an invalid name is not in the scope
 	name := application.String()
 	switch {
-	case q.Subject != "application" || !s.callerScope(ctx).Has(name):
+	case q.Subject != "application":
 		return nil, permissionDeniedf("you can pause and resume only the applications of which you are an operator; use quorumta app pause or quorumta app resume")
+	case !s.callerScope(ctx).Has(name):
+		return nil, permissionDeniedf("you can pause and resume only the applications of which you are an operator; quorumta app list shows yours")
 	case s.sites.Key == nil:
 		return nil, invalidArgumentf("this node does not deliver mail; send the request to another node")
 	case !q.Resume && s.node.Map().FormatVersion < formatversion.Pauses:

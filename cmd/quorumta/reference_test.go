@@ -36,7 +36,7 @@ func TestReference(t *testing.T) {
 	b.WriteString("# Reference\n\nThis page lists all [configuration keys](#configuration-keys), [variables](#variables), [functions](#functions), [commands](#commands), " +
 		"[metrics](#metrics), [alerts](#alerts), [event columns](#event-columns), [provider profiles](#provider-profiles) and [delivery failures](#delivery-failures). " +
 		"It also has the exact rules and limits for [configuration syntax](#configuration-syntax), [configuration changes](#configuration-changes), " +
-		"[inbound mail](#inbound-mail-in-detail), [tables and routing](#tables-and-routing-in-detail) and the [process environment](#process-environment). " +
+		"[inbound mail](#inbound-mail-in-detail), [tables and routing](#tables-and-routing-in-detail), [monitoring](#monitoring-in-detail) and the [process environment](#process-environment). " +
 		"It is generated from the source code by `go test ./cmd/quorumta -run TestReference -update`.\n")
 	writeKeys(&b)
 	writeFragments(t, &b, "syntax.md", "changes.md")
@@ -77,6 +77,7 @@ func cell(text string) string { return strings.ReplaceAll(text, "|", `\|`) }
 var keySections = map[string]string{
 	"node": "Node and cluster", "admin.socket": "Admin API, web UI and HTTP API", "nets.NAME": "Networks and lists", "tls.cert": "Certificates",
 	"listeners[]": "Listeners", "logins[]": "Authentication backends", "limits.message": "Inbound limits", "filters[]": "Content filters",
+	"applications[]": "Applications", "examples[]": "Examples",
 	"policy.connect[]": "Policy rules", "rates[]": "Rate limits and priorities", "lookups[]": "Lookup tables", "pools[]": "Source address pools",
 	"transports[]": "Transports", "routers[]": "Routers", "sites[]": "Destination limits", "retry[]": "Retries and bounces",
 	"rewrites[]": "Address rewriting", "dkim[]": "DKIM, ARC, SRS and BATV", "keep.history": "Retention, DNS, logging and other settings",

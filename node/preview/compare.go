@@ -9,6 +9,7 @@ import (
 	"quorumta/admin/api"
 	"quorumta/mail"
 	"quorumta/policy"
+	"quorumta/queue/event"
 )
 
 // unknownVerdict is the kind of a change that cannot be predicted.
@@ -224,7 +225,11 @@ func changeByRules(kind, desc string, before, after *api.RecipientOutcome) chang
 func namesOnlyIn(noun string, list, other []string) string {
 	var names []string
 	for _, name := range list {
-		if !slices.Contains(other, name) {
+		switch {
+		case slices.Contains(other, name):
+		case name == event.SandboxStep:
+			names = append(names, "the sandbox")
+		default:
 			names = append(names, noun+" "+name)
 		}
 	}

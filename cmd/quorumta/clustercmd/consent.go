@@ -13,7 +13,7 @@ import (
 )
 
 // lossText says why a change needs consent.
-const lossText = "mail that was delivered would be accepted, and then be lost, misdirected or exposed"
+const lossText = "some of your recent mail would have been lost, misdirected or exposed"
 
 // errLosesMail refuses a change to which nobody has agreed.
 var errLosesMail = errors.New("nothing was changed, because " + lossText + "; to proceed anyway, use --force")

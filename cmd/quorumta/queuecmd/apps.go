@@ -12,6 +12,7 @@ import (
 
 	"quorumta/admin/api"
 	"quorumta/cmd/quorumta/cli"
+	"quorumta/internal/textutil"
 	"quorumta/mail"
 )
 
@@ -119,7 +120,7 @@ func printApplication(w io.Writer, a *api.ApplicationStatus) {
 	}
 	queue := ""
 	if q := a.Queue; q != nil {
-		queue = fmt.Sprintf("%d messages (%d deferred, %d held)", q.Total, q.Deferred, q.Held)
+		queue = fmt.Sprintf("%s (%d deferred, %d held)", textutil.FormatCount(q.Total, "message"), q.Deferred, q.Held)
 	}
 	v := formatAppVolume(a)
 	section("application:", true, a.Name)
