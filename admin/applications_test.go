@@ -111,7 +111,7 @@ func TestVolumeThatTheStatisticsHaveLostIsMarked(t *testing.T) {
 	h.addMail(t, "shop")
 	empty := stats.New(stats.Options{Dir: t.TempDir(), Shards: h.queue.HostedShards, View: h.queue.View, Peers: func() []string { return nil }, Now: time.Now, Log: slog.New(slog.DiscardHandler)})
 	h.records.Go(func() { _ = empty.Run(t.Context()) }) // it always returns nil
-	restarted := &Server{queue: h.server.queue, node: h.server.node, ui: h.server.ui, sites: h.server.sites, records: Records{Stats: empty}}
+	restarted := &Server{queue: h.server.queue, node: h.server.node, ui: uiHooks{applications: h.server.ui.applications}, sites: h.server.sites, records: Records{Stats: empty}}
 	for _, name := range []string{"shop", ""} {
 		facts := restarted.readApplicationFacts(t.Context(), name)
 		if a := h.server.applicationStatus("shop", facts, nil); a.Volume.Messages != 5 || !a.Partial {
