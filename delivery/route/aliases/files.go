@@ -69,6 +69,8 @@ type file struct {
 	replacedAt time.Time
 	// rejected is the stamp of a later version that was not admitted. Files.mu guards it.
 	rejected fileutil.Stamp
+	// complete is the stamp of a later version that need not settle. Files.mu guards it.
+	complete fileutil.Stamp
 }
 
 // Lookup returns the entry for the first of keys that the file contains. The keys must be normalized with
@@ -89,14 +91,20 @@ func (f *Files) Lookup(path string, keys ...string) (key string, e Entry, ok boo
 // Preload starts loading a file in the background. Any error is reported by later lookups.
 func (f *Files) Preload(path string) { _, _, _ = f.refresh(fileKey{path: path}) }
 
-// Revalidate makes the next use of an alias file reload it, if an edit has preserved its size and modification time.
+// Revalidate makes the next use of an alias file load its present version, even if the edit is less than settleTime old,
+// or has preserved its size and modification time.
 func (f *Files) Revalidate(path string) {
 	u := fileKey{path: path}
 	digest, err := f.Memo.FileDigest(path)
 	stamp, _ := fileutil.ReadStamp(path) // the zero stamp matches no file
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if x := f.cache[u]; x != nil && err == nil && x.stamp == stamp && x.digest != digest {
+	x := f.cache[u]
+	if x == nil || err != nil {
+		return
+	}
+	x.complete = stamp
+	if x.stamp == stamp && x.digest != digest {
 		x.stamp = fileutil.Stamp{}
 	}
 }
@@ -230,7 +238,8 @@ func (f *Files) refresh(u fileKey) (*file, *fileLoad, error) {
 	r := f.loads[u]
 	if x != nil {
 		x.lastUsed = f.Now()
-		if stamp := fileutil.StampOf(info); stamp == x.stamp || stamp.ModifiedWithin(settleTime, x.lastUsed) {
+		stamp := fileutil.StampOf(info)
+		if stamp == x.stamp || (stamp != x.complete && stamp.ModifiedWithin(settleTime, x.lastUsed)) {
 			return x, nil, nil
 		}
 	}

@@ -50,3 +50,28 @@ func TestRevalidateNoticesEditThatKeepsSizeAndTime(t *testing.T) {
 		}
 	}
 }
+
+// An edit takes effect with the reload that follows it. Without a reload, it has to settle first.
+func TestRevalidateLoadsAnEditThatHasNotSettled(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "aliases")
+	edited := time.Now()
+	files := &Files{Now: func() time.Time { return edited }, Memo: &memo.Store{}}
+	expect := func(want string) {
+		t.Helper()
+		if _, load, _ := files.refresh(fileKey{path: path}); load != nil {
+			<-load.done
+		}
+		if _, e, _, err := files.Lookup(path, "info"); err != nil || strings.TrimSpace(e.Items) != want {
+			t.Errorf("Lookup() = %q, %v; want %s", e.Items, err, want)
+		}
+	}
+	writeOld(t, path, "info: anna\n")
+	expect("anna")
+	writeOld(t, path, "info: bertram\n")
+	if err := os.Chtimes(path, edited, edited); err != nil {
+		t.Fatal(err)
+	}
+	expect("anna")
+	files.Revalidate(path)
+	expect("bertram")
+}
