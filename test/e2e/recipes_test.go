@@ -224,7 +224,12 @@ func (s *recipeSite) checkTogether(all []*recipe) {
 		if applied < 0 || r.title == "Deliver to Dovecot" || (r.steps[0].config == "" && r.title != "Sign with DKIM") {
 			continue
 		}
-		s.follow(operatorNode, &recipe{steps: r.steps[:applied+1]})
+		steps := slices.Clone(r.steps[:applied+1])
+		// These change the addresses or weaken the TLS of the earlier recipes' mail, which needs confirmation.
+		if slices.Contains([]string{"Receive internet mail for your own servers", "Use a fallback relay", "Add aliases and a catch-all address"}, r.title) {
+			steps[applied].command += " --force"
+		}
+		s.follow(operatorNode, &recipe{steps: steps})
 		s.expectOrdinaryMail()
 		for _, step := range r.steps[applied+1:] {
 			if strings.Contains(step.command, "quorumta test ") || strings.Contains(step.command, "--auth-user") {
