@@ -105,7 +105,7 @@ func (s *session) applyApplicationRate(ctx context.Context, t *transaction, d po
 	return err
 }
 
-// countCompleteMessage applies the limits that depend on the application to a message whose name can no longer change.
+// countCompleteMessage applies the limits that depend on the application to a message whose application is final.
 func (s *session) countCompleteMessage(t *transaction) error {
 	if !t.countsByApplication(t.application) {
 		return nil

@@ -349,6 +349,6 @@ filters: [{name: scan, clamd: "127.0.0.1:9", if: sender.local == "scanned"}]
 	}
 	out, _, status := command(t, "test", "delivery", "b@customer.example", "--client", "192.0.2.1", "--send", "--config", n.Config)
 	if status != 1 || !strings.Contains(out, "policy refuses the mail: 550") || len(provider.Messages()) > 0 {
-		t.Errorf("a stranger's test has the status %d and sends %d messages, want 1 and none:\n%s", status, len(provider.Messages()), out)
+		t.Errorf("an untrusted client's test has the status %d and sends %d messages, want 1 and none:\n%s", status, len(provider.Messages()), out)
 	}
 }
