@@ -24,8 +24,8 @@ var stagedByDefault = []string{
 	"TestChangeDoesNotParseUnchangedTable",
 	"TestIncidentsAreNotified/ExpiredPassword", "TestIncidentsAreNotified/LostQuorum", "TestRoutineEventsAreNotNotified",
 	"TestOfficeMistakesAreNotNotified/BusySmarthost", "TestOfficeMistakesAreNotNotified/BusyMX",
-	"TestOfficeOutagesAreNotified/BusySmarthost0", "TestOfficeOutagesAreNotified/BusyMX0", "TestMailDeferredForADayIsNotified",
-	"TestDeviceThatKeepsFailingIsNotified", "TestUnspecificDeferralIsNotified/BusyMX",
+	"TestOfficeOutagesAreNotified/BusySmarthost0", "TestOfficeOutagesAreNotified/BusySmarthost3", "TestOfficeOutagesAreNotified/BusyMX0",
+	"TestMailDeferredForADayIsNotified", "TestDeviceThatKeepsFailingIsNotified", "TestUnspecificDeferralIsNotified/BusyMX",
 	"TestAddressFaultsAreNotified/StoppedEverywhere", "TestBackupRecordsTheFloatingAddress",
 }
 

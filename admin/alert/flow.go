@@ -37,8 +37,7 @@ func (r *evaluation) flowProblems(node string, sites, before []api.Alert) (found
 		i := slices.IndexFunc(sites, func(a api.Alert) bool { return slices.Contains(failingSiteNames(a), incident.Failure.Destination) })
 		if i >= 0 && !incident.Last.Before(sites[i].Since.Add(-outageDelay)) { // an earlier incident says nothing about this one
 			siteAlert := sites[i]
-			mayBeNarrower := incident.Isolated || (incident.Undecided && !isSessionError(incident.Failure.Error) && siteAlert.Reply != api.NotResponding)
-			if !query.HasAlert(incident.Scope) && !mayBeNarrower {
+			if !query.HasAlert(incident.Scope) && !mayBeNarrower(&incident, siteAlert) {
 				replaced[siteAlert.ID] = false
 				continue
 			}
@@ -52,6 +51,16 @@ func (r *evaluation) flowProblems(node string, sites, before []api.Alert) (found
 		found = append(found, a)
 	}
 	return found, filterAlerts(sites, func(a api.Alert) bool { return !replaced[a.ID] || r.open.has(a.ID) })
+}
+
+// mayBeNarrower reports whether an incident may affect less mail than the problem of its next hop does.
+func mayBeNarrower(in *mailflow.Incident, hop api.Alert) bool {
+	if hop.Reply != api.NotResponding {
+		return in.Isolated || (in.Undecided && !isSessionError(in.Failure.Error))
+	}
+	// Each delivery ends a hang, and the next silent session begins another. If only some mail stalls, no hang lasts
+	// long enough for an alert, so it must not hide the older incident.
+	return in.Isolated || (hop.Notice && hop.Since.After(in.Since))
 }
 
 // failingSiteNames returns the values of mailflow.Failure.Destination that a problem covers, if it is that of a failing next hop.
