@@ -6,14 +6,14 @@ import (
 	"testing"
 )
 
-// newREADMELab returns the README's three nodes with the given smarthost.
-func newREADMELab(t *testing.T, smarthost string) lab {
+// newREADMELab returns the README's three nodes with the "new" or the "previous" packages, and the given smarthost.
+func newREADMELab(t *testing.T, packages, smarthost string) lab {
 	t.Helper()
 	l := newLab(t)
 	readme := readREADMECommands(t)
 	l.control("new", labMachines...)
 	for _, name := range labMachines {
-		l.runOn(name, "cd /packages/new; "+readme.install+" >/dev/null")
+		l.runOn(name, "cd /packages/"+packages+"; "+readme.install+" >/dev/null")
 	}
 	l.runOn("mx1", strings.Replace(readme.create, "smtp.isp.example:25", smarthost, 1))
 	l.runOn("mx2", l.joinCommand(readme))
@@ -30,9 +30,17 @@ func (l lab) startInstallation(directory string) {
 
 // TestSystemdDowngrade returns to the previous release as the manual says, after two failed attempts.
 func TestSystemdDowngrade(t *testing.T) {
-	l := newREADMELab(t, "smtp.isp.example:25")
-	const addKey, removeKey = "sed -i 's/{name: mx,/& no_wait: trusted,/' /etc/quorumta/quorumta.yaml", "sed -i 's/ no_wait: trusted,//' /etc/quorumta/quorumta.yaml"
-	l.runOn("mx2", addKey+"; grep no_wait /etc/quorumta/quorumta.yaml; quorumta apply")
+	// A cluster that this version creates has a format that the previous release may not support.
+	l := newREADMELab(t, "previous", "smtp.isp.example:25")
+	for _, name := range labMachines {
+		l.runOn(name, "cd /packages/new; "+codeBlocks(t, "upgrading.md", "Upgrading")[0])
+	}
+	const (
+		newKey    = "applications" // any key that the previous release does not know
+		addKey    = "echo '" + newKey + ": [{name: billing, clients: [10.0.0.77]}]' >>/etc/quorumta/quorumta.yaml"
+		removeKey = "sed -i '/^" + newKey + ":/d' /etc/quorumta/quorumta.yaml"
+	)
+	l.runOn("mx2", addKey+"; quorumta apply")
 	l.runOn("mx2", "quorumta site suspend held.example; echo 'Subject: queued' | sendmail bob@held.example")
 
 	// The package says why the node exits, and waits until it has caught up.
@@ -43,17 +51,17 @@ func TestSystemdDowngrade(t *testing.T) {
 	l.runOn("mx1", "rm -r "+override+"; systemctl daemon-reload")
 	l.awaitOutput("cat installed", `(?s)has caught up.*exit status 0`)
 
-	// The older package has no such report, so the one that it replaces names the key.
+	// The package that is being replaced names the key.
 	l.startInstallation("/packages/previous")
-	l.awaitOutput("cat installed", `(?s)rejects the configuration.*no_wait`)
+	l.awaitOutput("cat installed", `(?s)rejects the configuration.*`+newKey)
 	l.awaitOutput("pkill -xf 'quorumta cluster wait --local'; cat installed", "exit status 0")
 	l.runOn("mx1", "apt-get -qq install --allow-downgrades /packages/new/*.deb; quorumta cluster wait")
 
 	steps := codeBlocks(t, "upgrading.md", "Downgrade")
 	const prepare = "mkdir -p older; cp /packages/previous/*.deb older/; "
 	l.runOn("mx3", prepare)
-	if out, err := l.execute("on", "mx3", "bash", "-ec", "exec 2>&1; "+steps[0]); err == nil || !strings.Contains(out, "no_wait") {
-		t.Fatalf("the older version's check printed %q, want an error about no_wait", out)
+	if out, err := l.execute("on", "mx3", "bash", "-ec", "exec 2>&1; "+steps[0]); err == nil || !strings.Contains(out, newKey) {
+		t.Fatalf("the older version's check printed %q, want an error about %s", out, newKey)
 	}
 	l.runOn("mx3", removeKey+"; quorumta apply")
 	for _, name := range labMachines {
@@ -69,7 +77,7 @@ func TestSystemdDowngrade(t *testing.T) {
 
 // TestSystemdBackToPostfix hands deferred and held mail to a Postfix on a former node, as the manual says.
 func TestSystemdBackToPostfix(t *testing.T) {
-	l := newREADMELab(t, "mx.slow.example:25")
+	l := newREADMELab(t, "new", "mx.slow.example:25")
 	var subjects []string
 	for i := range 9 {
 		subject := fmt.Sprint("deferred ", i)
