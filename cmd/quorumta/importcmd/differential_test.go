@@ -34,7 +34,7 @@ type generated struct {
 	prepare func(t *testing.T, dir string)
 	// excuses lists the differences that the constructs in the configuration may cause.
 	excuses []excuse
-	// defect is the text with which check reports a defect that the old configuration may have, or "".
+	// defect is a regular expression for the defects that check may report because the old configuration has them, or "".
 	defect string
 }
 
@@ -149,7 +149,7 @@ func importGenerated(t *testing.T, program, path, node, defect string) migration
 	if err := json.Unmarshal([]byte(text.String()), &report); err != nil {
 		t.Fatal(err)
 	}
-	hasKnownDefect := defect != "" && reports(report, "(?s)^Check: failed.*"+regexp.QuoteMeta(defect))
+	hasKnownDefect := defect != "" && reports(report, "(?s)^Check: failed.*("+defect+")")
 	if reports(report, "^Check: failed") && !(hasKnownDefect && valid) {
 		t.Fatalf("the result fails the check: %s", report[2].Reason)
 	}

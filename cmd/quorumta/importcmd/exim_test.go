@@ -51,8 +51,10 @@ begin retry
 	looped := excuse{"^alias loops", func(p probeResult) bool {
 		return loops && strings.HasSuffix(p.Recipient, "@shop.example") && strings.HasPrefix(p.before.Reply, "5") && p.after.String() == "accepted (bounced)"
 	}}
-	// A list that ends with a negated item matches everything else.
-	return generated{excuses: []excuse{rewritten, looped}, defect: openRelayText, files: map[string]string{
+	// A list that ends with a negated item matches everything else. If relay_domains has no subdomain, the second
+	// route of router listed is unreachable.
+	const defects = openRelayPattern + "|router listed2 is never used"
+	return generated{excuses: []excuse{rewritten, looped}, defect: defects, files: map[string]string{
 		"exim.conf":   text,
 		"domains":     c.lines(2, "shop.example", "*.shop.example", "# none"),
 		"hosts":       c.lines(2, "192.168.7.1/24", "!192.168.7.255", "172.16.0.9 # printer"),

@@ -81,21 +81,28 @@ func generatePostfix(r *rand.Rand) generated {
 		excuse{"never change the null sender", func(p probeResult) bool { return p.Sender == "" && p.before.Sender != "" }},
 		excuse{"^REDIRECT", func(p probeResult) bool {
 			// Postfix bypasses the content filter, so the target may end up deferred, bounced or discarded.
-			redirected := strings.Contains(p.before.String(), "trap@") || p.decidedBy == "router access_filter"
+			redirected := strings.Contains(p.before.String(), "trap@") || goesToContentFilter(p)
 			return p.outcome == migrate.RouteDiffers && redirected && strings.Contains(p.after.String(), "trap@")
 		}},
 		excuse{"^DEFER_IF_PERMIT", func(p probeResult) bool {
 			return strings.HasPrefix(p.before.Reply, "450 4.7.1") && strings.HasPrefix(p.decidedBy, "rule unknown")
 		}},
 		excuse{"^content filter", func(p probeResult) bool {
-			return p.outcome == migrate.RouteDiffers && p.decidedBy == "router access_filter"
+			return p.outcome == migrate.RouteDiffers && goesToContentFilter(p)
 		}},
 		excuse{"entries without a next hop", func(p probeResult) bool { return p.decidedBy == "router by_sender" }})
+	g.defect = openRelayPattern // the restrictions are combined at random
 	g.files["master.cf"] = g.master
 	for _, name := range slices.Sorted(maps.Keys(g.main)) {
 		g.files["main.cf"] += name + " = " + g.main[name] + "\n"
 	}
 	return g.generated
+}
+
+// goesToContentFilter reports whether the imported configuration sends a probe to a content filter. A filter whose
+// transport has its own settings gets its own router.
+func goesToContentFilter(p probeResult) bool {
+	return p.decidedBy == "router access_filter" || p.decidedBy == "router access_filter_slow"
 }
 
 // addDomains sets the trusted networks and the address classes.

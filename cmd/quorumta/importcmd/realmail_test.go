@@ -116,7 +116,7 @@ func compareOneConfiguration(t *testing.T, old oldProgram, in *internet, r *rand
 	runScript(t, `"$QUORUMTA_BIN" init --dir trial --nodes 1; cp trial/n1/mx.pem trial/n1/mx.key .`)
 	m := importGenerated(t, old.name, filepath.Join(dir, old.main), filepath.Join(dir, "trial/n1/quorumta.yaml"), g.defect)
 	agreeing := g.agreeing(t, m, m.compare(t, sampleProbes(m.old, r)))
-	if reports(m.report, openRelayText) {
+	if reports(m.report, openRelayPattern) {
 		declareOpenRelay(t, m.config)
 	}
 	if reports(m.report, "never change the null sender") { // Postfix then bounces its own bounces, without end
@@ -153,8 +153,8 @@ func compareOneConfiguration(t *testing.T, old oldProgram, in *internet, r *rand
 	return len(probes), arrived
 }
 
-// openRelayText is how check reports an open relay.
-const openRelayText = "is an open relay"
+// openRelayPattern matches how check reports a listener through which anyone can relay, if only with a forged sender.
+const openRelayPattern = "is an open relay|may be an open relay: .* depend only on what the client claims"
 
 // declareOpenRelay sets open_relay on the TCP listeners of an imported configuration, so that a new node starts with it.
 func declareOpenRelay(t *testing.T, path string) {
