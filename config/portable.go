@@ -176,5 +176,6 @@ func appendCanonical(dst []byte, n *yaml.Node) []byte {
 		}
 		return append(dst, ']')
 	}
-	return strconv.AppendQuote(dst, n.Value)
+	// AppendQuote would grow dst by only what it needs, and so copy it again and again.
+	return append(dst, strconv.Quote(n.Value)...)
 }
