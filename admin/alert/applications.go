@@ -67,7 +67,7 @@ func quotaAlerts(application string, x *activityRecord) []api.Alert {
 		a.Summary += ", and its password may have been stolen"
 	}
 	a.Action = "Run quorumta rate list to see its usage. If the volume is unusual, the password or key may have been stolen: change it, and review the queued mail. " +
-		"Otherwise run quorumta rate reset to let it send again, or raise the limit under rates."
+		"Otherwise run quorumta rate reset to let it send again, or raise the limit under applications or rates."
 	login := newDerivedAlert(loginLimited, a.ID, x.Failure.Rate, x.Failure.Reply, x.Since)
 	login.Subject = application
 	return []api.Alert{a, login}

@@ -71,7 +71,7 @@ var SecondaryRules = []Rule{
 		Name: applicationOverQuota, Shared: true, Derived: true,
 		When:      alertListedCondition(applicationOverQuota, "subject"),
 		Summary:   "Application {subject} is over its quota",
-		Action:    "Run quorumta rate list to see its usage. If the volume is legitimate, raise the limit under rates and run quorumta apply. Otherwise stop the application and change its password or key.",
+		Action:    "Run quorumta rate list to see its usage. If the volume is legitimate, raise the limit under applications or rates, and run quorumta apply. Otherwise stop the application, and change any password or key that it has.",
 		DocAnchor: "an-application-is-over-its-quota",
 	},
 	{

@@ -465,7 +465,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "Application {{ $labels.subject }} is over its quota"
-          description: "Run quorumta rate list to see its usage. If the volume is legitimate, raise the limit under rates and run quorumta apply. Otherwise stop the application and change its password or key."
+          description: "Run quorumta rate list to see its usage. If the volume is legitimate, raise the limit under applications or rates, and run quorumta apply. Otherwise stop the application, and change any password or key that it has."
           see: "docs/troubleshooting.md#an-application-is-over-its-quota"
       - alert: QuorumtaApplicationCannotLogIn
         expr: max by (job, subject) (quorumta_problem_seconds{alert="QuorumtaApplicationCannotLogIn", severity!="notice"}) > 0
