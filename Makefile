@@ -44,11 +44,12 @@ export QUORUMTA_BIN=$$dir/quorumta
 go build -tags $(TAGS) $(1) -o "$$QUORUMTA_BIN" ./cmd/quorumta
 endef
 
-# released builds the packages of commit $(1) in $dir/$(2).
+# released builds the packages of commit $(1) in $dir/$(2), with the toolchain that the commit names.
 define released
 git clone -q --shared --no-checkout . "$$dir/$(2).source"
 git -C "$$dir/$(2).source" checkout -q $(1)
-PGO=off go -C "$$dir/$(2).source" run ./deploy/package --to "$$dir/$(2)"
+toolchain=$$(sed -n 's/^toolchain //p' "$$dir/$(2).source/go.mod")
+GOTOOLCHAIN=$$toolchain PGO=off go -C "$$dir/$(2).source" run ./deploy/package --to "$$dir/$(2)"
 endef
 
 build:

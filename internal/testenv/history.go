@@ -1,10 +1,13 @@
 package testenv
 
 import (
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"golang.org/x/mod/modfile"
 )
 
 // Release is a released commit, with the newest format version that it supports.
@@ -52,4 +55,26 @@ func Checkout(t testing.TB, commit string) string {
 		t.Fatalf("extract commit %s: %v: %s", commit, err, out)
 	}
 	return dir
+}
+
+// BuildCheckout builds the quorumta binary of a directory that Checkout returned. It uses the toolchain that the
+// commit names, because Go's JSON encoder, Unicode tables and TLS defaults are part of a release's behavior.
+func BuildCheckout(t testing.TB, dir, output string) {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(dir, "go.mod"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	module, err := modfile.Parse("go.mod", text, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	build := exec.CommandContext(t.Context(), "go", "build", TagsFlag(), "-trimpath", "-buildvcs=false", "-pgo=off", "-o", output, "./cmd/quorumta")
+	build.Dir = dir
+	if module.Toolchain != nil {
+		build.Env = append(build.Environ(), "GOTOOLCHAIN="+module.Toolchain.Name)
+	}
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("build %s: %v\n%s", output, err, out)
+	}
 }

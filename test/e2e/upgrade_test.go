@@ -4,7 +4,6 @@ import (
 	"context"
 	"flag"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -35,12 +34,7 @@ func buildRelease(t *testing.T, commit string) string {
 	if _, err := os.Stat(old); err == nil {
 		return old
 	}
-	dir := testenv.Checkout(t, commit)
-	build := exec.CommandContext(t.Context(), "go", "build", testenv.TagsFlag(), "-buildvcs=false", "-pgo=off", "-o", old, "./cmd/quorumta")
-	build.Dir = dir
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build commit %s: %v\n%s", commit, err, out)
-	}
+	testenv.BuildCheckout(t, testenv.Checkout(t, commit), old)
 	return old
 }
 

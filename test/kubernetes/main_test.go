@@ -80,7 +80,7 @@ func runInNamespaces(t *testing.T) {
 	oldBinary := os.Getenv("COMPAT_PROGRAM")
 	if oldBinary == "" {
 		oldBinary = filepath.Join(t.TempDir(), "quorumta")
-		mustRun(t, "go", "build", "-C", released, "-trimpath", testenv.TagsFlag(), "-o", oldBinary, "./cmd/quorumta")
+		testenv.BuildCheckout(t, released, oldBinary)
 	}
 	logs := *logDir
 	if logs == "" {
