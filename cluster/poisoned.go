@@ -13,8 +13,7 @@ func (n *Node) Poisoned() bool {
 		return true
 	}
 	for _, r := range localOf(n).replicas.All() {
-		var poison *group.EntryPanicError
-		if errors.As(r.Err(), &poison) {
+		if _, ok := errors.AsType[*group.EntryPanicError](r.Err()); ok {
 			return true
 		}
 	}

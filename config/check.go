@@ -205,8 +205,7 @@ func (c *checker) checkCondition(path, expr string, groups ...string) {
 
 // reportCompileError records the errors from compiling the expression at path. It does nothing if err is nil.
 func (c *checker) reportCompileError(path string, err error) {
-	var errs policy.CompileErrors
-	if errors.As(err, &errs) {
+	if errs, ok := errors.AsType[policy.CompileErrors](err); ok {
 		p := c.Positions[path]
 		for _, f := range errs {
 			// Columns are approximate if the value is folded over several lines.

@@ -30,8 +30,7 @@ func RateKey(env *policy.Env, r *value.Rate) (*policy.Template, error) {
 		return nil, nil
 	}
 	t, err := env.Template("${"+r.Per+"}", RateVariableGroups(r)...)
-	var errs policy.CompileErrors
-	if errors.As(err, &errs) {
+	if errs, ok := errors.AsType[policy.CompileErrors](err); ok {
 		for i := range errs {
 			if errs[i].Line == 1 {
 				errs[i].Column -= len("${")

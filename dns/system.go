@@ -141,7 +141,7 @@ func parseFileOrder(text []byte) fileOrder {
 	if found == nil {
 		return fileFirst
 	}
-	for _, source := range strings.Fields(string(found[1])) {
+	for source := range strings.FieldsSeq(string(found[1])) {
 		switch source {
 		case "files", "resolve": // systemd-resolved also reads /etc/hosts
 			return fileFirst

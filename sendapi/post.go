@@ -130,8 +130,7 @@ func (w *webhookSender) send(ctx context.Context, e *Event) (response string, er
 	}
 	reply, err := w.server.client.Do(r)
 	if err != nil {
-		var urlErr *url.Error // url.Error includes the URL, which may contain a secret
-		if errors.As(err, &urlErr) {
+		if urlErr, ok := errors.AsType[*url.Error](err); ok {
 			err = urlErr.Err
 		}
 		response = "no answer: " + err.Error()

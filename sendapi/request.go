@@ -8,8 +8,6 @@ import (
 	"reflect"
 	"strings"
 
-	fastjson "github.com/go-json-experiment/json/v1"
-
 	"quorumta/admin/api"
 	"quorumta/mail"
 )
@@ -33,21 +31,20 @@ type request[Q any] struct {
 
 var _ api.JSONReader = (*request[struct{}])(nil)
 
-// ReadJSON implements admin.JSONReader. Time and memory are proportional to the size of the text. Package
-// fastjson behaves like encoding/json, but reads long strings several times as fast.
+// ReadJSON implements admin.JSONReader. Time and memory are proportional to the size of the text.
 func (r *request[Q]) ReadJSON(text []byte) {
 	text = bytes.TrimPrefix(text, []byte("\ufeff"))
 	if err := api.CheckUTF8(text); err != nil {
 		r.err = InvalidArgument(err)
 		return
 	}
-	if !fastjson.Valid(text) {
+	if !json.Valid(text) {
 		r.err = syntaxError(text)
 		return
 	}
 	err := (&jsonChecker{text: text}).checkValue(reflect.TypeFor[Q]())
 	if err == nil {
-		err = fastjson.Unmarshal(text, &r.q)
+		err = json.Unmarshal(text, &r.q)
 		if err != nil { // a second pass finds the value that is at fault
 			if fieldErr := (&jsonChecker{text: text, decodeLeaves: true}).checkValue(reflect.TypeFor[Q]()); fieldErr != nil {
 				err = fieldErr

@@ -123,8 +123,7 @@ func (s *Server) submitSMTP(c Client, p *submission) (id mail.MessageID, err err
 		return "", err
 	}
 	text, err := d.transact(c.Name, p)
-	var rejected rejection
-	if errors.As(err, &rejected) {
+	if rejected, ok := errors.AsType[rejection](err); ok {
 		return "", connect.NewError(rejected.code(), rejected)
 	}
 	if err != nil {

@@ -290,8 +290,7 @@ var errIncomplete = errors.New("the message was not received completely")
 // wrapReadError returns the SMTP reply in an error from the content reader, or wraps the error in errIncomplete if
 // it has none.
 func wrapReadError(err error) error {
-	var reply *gosmtp.SMTPError
-	if errors.As(err, &reply) {
+	if reply, ok := errors.AsType[*gosmtp.SMTPError](err); ok {
 		return reply
 	}
 	return fmt.Errorf("%w: %w", errIncomplete, err)
@@ -301,9 +300,8 @@ func wrapReadError(err error) error {
 // not an SMTP reply is a queue or connection failure and becomes a 4xx reply.
 func (s *session) rejectMessage(t *transaction, err error) error {
 	var reply *gosmtp.SMTPError
-	var rejected *rejection
 	reason := "content"
-	if errors.As(err, &rejected) {
+	if rejected, ok := errors.AsType[*rejection](err); ok {
 		reason = rejected.reason
 	}
 	if !errors.As(err, &reply) {

@@ -124,7 +124,7 @@ func TestJournalReportsDoNotLoop(t *testing.T) {
 		{"admin@example.org", "archive bob", true}, {"", "admin bob", true}, {"a@example.net", "admin", true}, {"", "bob", true}, {"a@example.net", "unknown", true},
 	} {
 		c.command("MAIL FROM:<"+x.from+">", "250")
-		for _, to := range strings.Fields(x.to) {
+		for to := range strings.FieldsSeq(x.to) {
 			c.command("RCPT TO:<"+to+"@example.org>", "250")
 		}
 		c.command("DATA", "354")

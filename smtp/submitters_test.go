@@ -95,7 +95,7 @@ func TestClientsLogIn(t *testing.T) {
 
 // nodemailer comes from npm, because Debian has no package for it.
 func TestNodemailerLogsIn(t *testing.T) {
-	modules := testenv.InstallNPMPackage(t, "nodemailer@7")
+	modules := testenv.InstallNPMPackage(t, "nodemailer@11")
 	cert, key := smtptest.WriteKeyPair(t, "localhost")
 	checkClientLogin(t, cert, key, func(port, _ string) *exec.Cmd {
 		cmd := exec.CommandContext(t.Context(), "node", "-e", nodeClient, port, cert)

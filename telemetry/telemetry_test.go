@@ -145,7 +145,7 @@ func TestExportsFollowTheEnvironment(t *testing.T) {
 		{env: "OTEL_EXPORTER_OTLP_ENDPOINT=http://x:4318 OTEL_EXPORTER_OTLP_PROTOCOL=grpc", want: exports{exportGRPC, exportGRPC}},
 	} {
 		env := map[string]string{}
-		for _, kv := range strings.Fields(c.env) {
+		for kv := range strings.FieldsSeq(c.env) {
 			k, v, _ := strings.Cut(kv, "=")
 			env[k] = v
 		}

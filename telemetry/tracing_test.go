@@ -32,7 +32,7 @@ func sampledSpan() trace.SpanContext {
 // environment returns a function that looks up variables in a list such as "A=1 B=2".
 func environment(list string) func(string) string {
 	values := map[string]string{}
-	for _, kv := range strings.Fields(list) {
+	for kv := range strings.FieldsSeq(list) {
 		name, value, _ := strings.Cut(kv, "=")
 		values[name] = value
 	}
@@ -134,7 +134,7 @@ func TestPlaintextExportIsReported(t *testing.T) {
 		"ENDPOINT=c:4317 CERTIFICATE=/ca.pem":                             false,
 	} {
 		var list string
-		for _, kv := range strings.Fields(env) {
+		for kv := range strings.FieldsSeq(env) {
 			list += " OTEL_EXPORTER_OTLP_" + kv
 		}
 		if got := PlaintextWarnings(environment(list)); len(got) > 0 != want || strings.Contains(strings.Join(got, ""), "pw") {

@@ -30,7 +30,7 @@ func TestWitnessIsPlacedOnlyWhereNeeded(t *testing.T) {
 		{"a/x b/x c/x w/x", 3, "x x x"},
 	} {
 		var members, witnesses []control.Member
-		for _, word := range strings.Fields(c.members) {
+		for word := range strings.FieldsSeq(c.members) {
 			name, zone, _ := strings.Cut(word, "/")
 			x := control.Member{Name: name, Incarnation: "i", Address: name + ":1", MaxFormatVersion: formatversion.Certificates, Zone: zone, Witness: name >= "v"}
 			if x.Witness {

@@ -37,7 +37,7 @@ func TestNextChoosesOneSafeStep(t *testing.T) {
 		{"but not when that one is dead", "a b", "b", "b", "", "a", ConfigStep{}},
 	} {
 		var servers []ConfigServer
-		for _, word := range strings.Fields(c.servers) {
+		for word := range strings.FieldsSeq(c.servers) {
 			id := strings.Trim(word, "()")
 			servers = append(servers, ConfigServer{ID: id, Voter: id == word})
 		}

@@ -133,7 +133,7 @@ type instrument struct{ name, labels, description string }
 func writeMetrics(t *testing.T, b *strings.Builder) {
 	t.Helper()
 	var all []instrument
-	for _, root := range strings.Fields("admin cluster config delivery dns internal mail node policy queue security sendapi sendmail smtp telemetry") {
+	for root := range strings.FieldsSeq("admin cluster config delivery dns internal mail node policy queue security sendapi sendmail smtp telemetry") {
 		err := filepath.WalkDir(filepath.Join("../..", root), func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.Contains(path, "admin/alert") {
 				return err

@@ -269,8 +269,7 @@ func includeChain(f *includedFile) string {
 
 // errorWithoutPath returns an error's message without the file name.
 func errorWithoutPath(err error) string {
-	var path *os.PathError
-	if errors.As(err, &path) {
+	if path, ok := errors.AsType[*os.PathError](err); ok {
 		return path.Err.Error()
 	}
 	return err.Error()

@@ -97,7 +97,7 @@ func decodeField(field string) string {
 // wrap splits text at spaces into lines of at most width bytes. A longer word gets a line of its own.
 func wrap(text string, width int) []string {
 	var lines []string
-	for _, word := range strings.Fields(text) {
+	for word := range strings.FieldsSeq(text) {
 		last := len(lines) - 1
 		if last >= 0 && len(lines[last])+1+len(word) <= width {
 			lines[last] += " " + word

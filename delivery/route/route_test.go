@@ -41,7 +41,7 @@ func (z zones) LookupHost(_ context.Context, name string) ([]netip.Addr, dns.Ori
 	switch v := z[name].(type) {
 	case string:
 		var out []netip.Addr
-		for _, s := range strings.Fields(v) {
+		for s := range strings.FieldsSeq(v) {
 			out = append(out, netip.MustParseAddr(s))
 		}
 		return out, dns.Origin{}, nil

@@ -425,8 +425,7 @@ func (w *worker) send(ctx context.Context, a *Attempt) (res transport.Result, er
 // prepareFailureResult converts an error from prepareContent into a transaction result.
 func (w *worker) prepareFailureResult(ctx context.Context, a *Attempt, err error) (transport.Result, error) {
 	res := untriedResult(a)
-	var prepareErr *outgoing.PrepareError
-	if errors.As(err, &prepareErr) {
+	if prepareErr, ok := errors.AsType[*outgoing.PrepareError](err); ok {
 		w.o.Log.ErrorContext(ctx, "failed to prepare the message for delivery", "id", a.Message.Accepted.ID, "error", err)
 		res.Mail = prepareErr.Reply
 		a.unsent = true

@@ -7,7 +7,7 @@
 #
 # Keep the gateway and the container's own address out of MAIL_NETS: clients of a published port
 # can appear with either. See docs/containers.md.
-FROM docker.io/library/golang:1.26 AS build
+FROM docker.io/library/golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

@@ -374,7 +374,7 @@ func (b *stepBuilder) applyModifier(o configOption) (bool, error) {
 	case "delay":
 		b.setDelay(o)
 	case "add_header":
-		for _, field := range strings.Split(strings.ReplaceAll(headerPosition.ReplaceAllString(o.Value, ""), `\n`, "\n"), "\n") {
+		for field := range strings.SplitSeq(strings.ReplaceAll(headerPosition.ReplaceAllString(o.Value, ""), `\n`, "\n"), "\n") {
 			if e, err := b.scope().compileString(strings.TrimSpace(field)); err != nil {
 				b.report(o, migrate.Changed, err.Error()+"; the header is not added")
 			} else if fieldName.MatchString(e.Template()) {

@@ -92,8 +92,7 @@ func runEximListing(program, dir string, lines []string, kind string) (listing [
 	ctx, cancel := context.WithTimeout(context.Background(), listTimeout)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, program, "-C", path, "-bP", kind).Output()
-	var failed *exec.ExitError
-	if errors.As(err, &failed) {
+	if failed, ok := errors.AsType[*exec.ExitError](err); ok {
 		if m := configurationError.FindSubmatch(failed.Stderr); m != nil {
 			return nil, fmt.Errorf("the installed Exim reports an error %s", strings.Join(strings.Fields(string(m[1])), " "))
 		}

@@ -392,7 +392,7 @@ func (c *conversion) convertRoute(text string) ([]string, error) {
 	} else if !strings.Contains(list, "${") && !strings.HasPrefix(list, "<") {
 		list, after = cutHostList(list)
 	}
-	for _, option := range strings.Fields(after) {
+	for option := range strings.FieldsSeq(after) {
 		switch option {
 		case "byname", "bydns", "no_randomize": // these need no setting
 		case "randomize", "ipv4_only", "ipv4_prefer":

@@ -23,7 +23,7 @@ func (c *conversion) readClass(macro, name string, words ...string) class {
 	set := class{name: name, words: words}
 	for _, call := range c.callsOf(macro) {
 		c.report(call, migrate.Converted, "used in the conditions of rules, routers or rewrites")
-		for _, word := range strings.Fields(c.expandHost(strings.Join(call.Args, " "))) {
+		for word := range strings.FieldsSeq(c.expandHost(strings.Join(call.Args, " "))) {
 			switch {
 			case classWord.MatchString(word):
 				set.words = append(set.words, strings.ToLower(word))

@@ -155,7 +155,6 @@ func (o *OpenedTables) openAll(f *config.File) error {
 	var all strict.ConfigErrors
 	openOne := func(key, path string, l config.Lookup, single bool) *Table {
 		x, err := o.cache.openTable(f.Memo(), key, l, single)
-		var errs strict.ConfigErrors
 		switch {
 		case err == nil:
 			o.next[key] = x
@@ -164,7 +163,7 @@ func (o *OpenedTables) openAll(f *config.File) error {
 		default:
 			err = f.ErrorAt(path, fmt.Sprintf("lookup %s: %v", l.Name, err))
 		}
-		if errors.As(err, &errs) {
+		if errs, ok := errors.AsType[strict.ConfigErrors](err); ok {
 			all = append(all, errs...)
 		} else if err != nil {
 			all = append(all, strict.ConfigError{File: f.Path(), Line: 1, Column: 1, Message: err.Error()})

@@ -22,8 +22,7 @@ func Retry(f *config.File) (*retry.Rules, error) {
 	var rules []retry.Rule
 	var errs strict.ConfigErrors
 	report := func(path string, err error) {
-		var found strict.ConfigErrors
-		if errors.As(f.ErrorAt(path, err.Error()), &found) {
+		if found, ok := errors.AsType[strict.ConfigErrors](f.ErrorAt(path, err.Error())); ok {
 			errs = append(errs, found...)
 		}
 	}

@@ -109,8 +109,7 @@ func CheckTransportUsers(f *config.File, describe func(runas.User) string) stric
 		if err != nil || runAs.CheckPermitted() == nil {
 			continue
 		}
-		var errs strict.ConfigErrors
-		if errors.As(f.ErrorAt(path, describe(runAs)), &errs) {
+		if errs, ok := errors.AsType[strict.ConfigErrors](f.ErrorAt(path, describe(runAs))); ok {
 			all = append(all, errs...)
 		}
 	}

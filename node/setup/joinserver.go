@@ -96,8 +96,7 @@ func (reg *JoinServer) Handle(ctx context.Context, body []byte) ([]byte, error) 
 	if err == nil {
 		return json.Marshal(resp)
 	}
-	var known joinError
-	if errors.As(err, &known) {
+	if known, ok := errors.AsType[joinError](err); ok {
 		return nil, known
 	}
 	reg.Log.Error("failed to admit a node", "error", err)

@@ -79,8 +79,7 @@ var inactiveAccountPattern = regexp.MustCompile(`(?i)inactiv|lock|disabl|expired
 // classifyBindError returns nil if err means a wrong password or a disabled account, and otherwise an error
 // that names the server.
 func classifyBindError(ctx context.Context, server string, err error) error {
-	var ldapErr *ldap.Error
-	if errors.As(err, &ldapErr) {
+	if ldapErr, ok := errors.AsType[*ldap.Error](err); ok {
 		switch ldapErr.ResultCode {
 		case ldap.LDAPResultInvalidCredentials, ldap.LDAPResultInappropriateAuthentication, ldap.LDAPResultNoSuchObject:
 			return nil

@@ -214,8 +214,7 @@ func (f *File) stat() (fileutil.Stamp, error) {
 
 // readError converts an I/O error to a LineError for the file.
 func (f *File) readError(err error) error {
-	var path *os.PathError
-	if errors.As(err, &path) {
+	if path, ok := errors.AsType[*os.PathError](err); ok {
 		err = path.Err
 	}
 	return LineError{File: f.path, Message: "cannot read the file: " + err.Error()}

@@ -138,8 +138,7 @@ func (p *Policy) applyDANE(ctx context.Context, r *Rule, port uint16) error {
 
 // daneResult returns the TLSRPT result type for a DANE error.
 func daneResult(err error) tlsrpt.Result {
-	var e *daneError
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*daneError](err); ok {
 		return tlsrpt.Result(e.Result)
 	}
 	return tlsrpt.ValidationFailure

@@ -62,8 +62,7 @@ func verdict(p DANEPolicy, chain ...*testenv.Cert) string {
 		presented = append(presented, c.Leaf)
 	}
 	m, err := p.Verify(presented, day)
-	var e *daneError
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*daneError](err); ok {
 		return e.Result
 	}
 	return fmt.Sprint("depth ", m.Depth)

@@ -145,7 +145,7 @@ func submitAllKinds(t *testing.T, c *harness.Cluster) {
 	} {
 		d := dialSMTP(t, c.Nodes[i%3].SMTP)
 		d.command("MAIL FROM:<me@us.example> RET=HDRS ENVID=e-"+x.subject, 250)
-		for _, to := range strings.Fields(x.to) {
+		for to := range strings.FieldsSeq(x.to) {
 			d.command("RCPT TO:<"+to+"> NOTIFY=FAILURE ORCPT=rfc822;"+to, 250)
 		}
 		d.command("DATA", 354)

@@ -34,7 +34,7 @@ func describeSearch(query string) (kind statePhrase, subject Line) {
 		return kind, NewLine(" matching ", Untrusted(query))
 	}
 	var rest []string
-	for _, word := range strings.Fields(query) {
+	for word := range strings.FieldsSeq(query) {
 		key, value, _ := strings.Cut(word, ":")
 		preposition, hasWording := prepositions[key]
 		switch phrase, known := statePhrases[value]; {

@@ -154,7 +154,7 @@ func (f *SearchPage) AddPartial(c Clock, query string, s *api.Search) {
 // suspendButtons returns a button to suspend all mail, including future mail, of each login, application or
 // sender in the query.
 func suspendButtons(query string) (actions []Button) {
-	for _, word := range strings.Fields(query) {
+	for word := range strings.FieldsSeq(query) {
 		for key, subject := range map[string]string{"login:": "login", "api-key:": "application", "app:": "application", "application:": "application", "from:": "sender"} {
 			name, ok := strings.CutPrefix(word, key)
 			if ok && subject == "sender" {

@@ -58,7 +58,7 @@ func secureHops(t *testing.T) map[string]hopSecurity {
 	for i, kind := range hopKinds {
 		s := hopSecurity{needsLogin: kind.needsLogin}
 		var names []string
-		for _, zone := range strings.Fields(kind.zones) {
+		for zone := range strings.FieldsSeq(kind.zones) {
 			names = append(names, kind.name+"."+zone+".example")
 		}
 		ca := trusted
@@ -208,7 +208,7 @@ func compareNextHops(t *testing.T, old oldProgram, s hopScenario) {
 		m := importGenerated(t, old.name, filepath.Join(dir, old.main), filepath.Join(dir, "trial/n1/quorumta.yaml"), s.defect)
 		var probes []migrate.Probe
 		for _, policy := range s.policies {
-			for _, to := range strings.Fields(perHost("", "ann@ID."+policy+".example")) {
+			for to := range strings.FieldsSeq(perHost("", "ann@ID."+policy+".example")) {
 				probes = append(probes, migrate.Probe{Listener: ":25", Client: netip.MustParseAddr("127.0.0.1"), Name: "localhost", Helo: "pc.corp.example", Sender: "ben@corp.example", Recipient: to})
 			}
 		}

@@ -49,7 +49,7 @@ func passesCheck(ctx context.Context, path string, noSecrets, allowDefects bool,
 func runInit(t *testing.T, dir, flags string) (string, error) {
 	t.Helper()
 	args := []string{"--dir", dir}
-	for _, flag := range strings.Fields(flags) {
+	for flag := range strings.FieldsSeq(flags) {
 		args = append(args, strings.NewReplacer("DIR", dir, "~", " ").Replace(flag))
 	}
 	c := Command{Check: passesCheck}

@@ -58,7 +58,7 @@ func manualRecipes(t *testing.T) map[string]string {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, section := range strings.Split(string(text), "\n##") {
+		for section := range strings.SplitSeq(string(text), "\n##") {
 			title, _, _ := strings.Cut(section, "\n")
 			if m := block.FindStringSubmatch(section); m != nil && regexp.MustCompile(wanted).MatchString(m[1]) {
 				all[page+title] = m[1]
@@ -127,7 +127,7 @@ func writeRecipeFiles(t *testing.T) string {
 		t.Fatal(err)
 	}
 	zone := "@ 60 IN SOA ns hostmaster 1 60 60 60 60\n"
-	for _, name := range strings.Fields("smtp.isp smtp.shop mail.corp corp mx.slow mx.partner partner else smtp.office365 smtp.gmail email-smtp.eu-west-1.amazonaws") {
+	for name := range strings.FieldsSeq("smtp.isp smtp.shop mail.corp corp mx.slow mx.partner partner else smtp.office365 smtp.gmail email-smtp.eu-west-1.amazonaws") {
 		zone += name + " 60 IN A 192.0.2.1\n"
 	}
 	for name, text := range map[string]string{

@@ -186,8 +186,7 @@ func (in *inclusion) include(items []Item, depth int) ([]Item, error) {
 		if err == nil && in.items > maxItems {
 			err = errTooMany
 		}
-		var syntaxErr *SyntaxError
-		if errors.As(err, &syntaxErr) { // omit the item's text, because the error may appear in replies
+		if syntaxErr, ok := errors.AsType[*SyntaxError](err); ok { // omit the item's text, because the error may appear in replies
 			return nil, fmt.Errorf("%s:%d: %w", item.Text, syntaxErr.Line, syntaxErr.Err)
 		}
 		if err == nil {

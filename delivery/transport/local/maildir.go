@@ -185,8 +185,7 @@ func (c *maildirConn) writeTemp(ctx context.Context, m *transport.Message, i int
 	if mailboxErr != nil {
 		c.removeTemp(l)
 	}
-	var readErr *transport.Error
-	if errors.As(mailboxErr, &readErr) {
+	if readErr, ok := errors.AsType[*transport.Error](mailboxErr); ok {
 		return nil, readErr
 	}
 	return mailboxErr, nil

@@ -70,8 +70,7 @@ func (c *mboxConn) Send(ctx context.Context, m *transport.Message) (transport.Re
 	}
 	text, err := c.spoolMessage(m)
 	if err != nil {
-		var readErr *transport.Error
-		if errors.As(err, &readErr) {
+		if readErr, ok := errors.AsType[*transport.Error](err); ok {
 			return res, readErr
 		}
 		return res, &transport.Error{Phase: transport.PhaseContent, Err: err, Local: true}

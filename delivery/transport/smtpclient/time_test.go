@@ -65,7 +65,7 @@ func TestEachPhaseGetsItsFullTimeout(t *testing.T) {
 		client, server := net.Pipe()
 		go func() {
 			defer func() { _ = server.Close() }()
-			for _, line := range strings.Split(strings.TrimSpace(hello), "\n") {
+			for line := range strings.SplitSeq(strings.TrimSpace(hello), "\n") {
 				time.Sleep(30 * time.Second)
 				playLine(t, server, line)
 			}
