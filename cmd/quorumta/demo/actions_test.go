@@ -24,7 +24,7 @@ import (
 func (o *operator) fillIn(fields ...string) {
 	o.t.Helper()
 	for i := 0; i < len(fields); i += 2 {
-		o.do(chromedp.Evaluate(fmt.Sprintf(`document.getElementById(%q).value = %q`, fields[i], fields[i+1]), nil))
+		o.do(chromedp.Evaluate[chromedp.Void](fmt.Sprintf(`document.getElementById(%q).value = %q`, fields[i], fields[i+1])))
 	}
 }
 
@@ -83,12 +83,11 @@ func TestActionsHappenOnceToWhatWasConfirmed(t *testing.T) {
 	// The form of one node is submitted to another, as behind a load balancer.
 	o.awaitPage("/act/remove?q=from:"+sender, []string{"Remove 3 messages?"})
 	o.fillIn("why", "once-bulk")
-	var form string
-	o.do(chromedp.Evaluate(`document.getElementById("why").defaultValue = "once-bulk"; document.querySelector("form.panel").outerHTML`, &form))
+	form := o.read(chromedp.Evaluate[string](`document.getElementById("why").defaultValue = "once-bulk"; document.querySelector("form.panel").outerHTML`))
 	o.confirmRepeatedly("once-bulk", "Removed: 3 messages")
-	o.do(chromedp.Evaluate("history.back()", nil))
+	o.do(chromedp.Evaluate[chromedp.Void]("history.back()"))
 	o.await("the previous page", o.text, []string{"There is nothing to remove"})
-	o.do(chromedp.Navigate(s.URL(s.Cluster.Nodes[2])+"/messages"), chromedp.Evaluate(fmt.Sprintf(`document.getElementById("main").innerHTML = %q`, form), nil))
+	o.do(chromedp.Navigate(s.URL(s.Cluster.Nodes[2])+"/messages"), chromedp.Evaluate[chromedp.Void](fmt.Sprintf(`document.getElementById("main").innerHTML = %q`, form)))
 	o.click("form.panel button")
 	o.await("the result on another node", o.text, []string{"Removed: 3 messages"}, "Not changed")
 	o.expectRecord("removed once-bulk", 3)

@@ -6,15 +6,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 
 	"quorumta/admin/api"
 )
 
 // paste replaces the content of the text box.
-func paste(text string) chromedp.Action {
-	return chromedp.Evaluate(fmt.Sprintf(`document.getElementById("text").value = %q`, text), nil)
+func paste(text string) chromedp.Action[chromedp.Void] {
+	return chromedp.Evaluate[chromedp.Void](fmt.Sprintf(`document.getElementById("text").value = %q`, text))
 }
 
 // preview pastes a configuration into the open page, and waits for the result of its preview.
@@ -28,19 +27,18 @@ func (o *operator) preview(text string, want []string, unwanted ...string) {
 // expectDraft checks the content of the text box.
 func (o *operator) expectDraft(want string) {
 	o.t.Helper()
-	var text string
-	if o.do(chromedp.Evaluate(`document.getElementById("text").value`, &text)); text != want {
+	text := o.read(chromedp.Evaluate[string](`document.getElementById("text").value`))
+	if text != want {
 		o.t.Fatalf("the text box has %q, want %q", text, want)
 	}
 }
 
 // submitTwice sends a form twice at once, as a double click does, without leaving the page. It bypasses the browser's
 // validation, and returns the resulting pages.
-func (o *operator) submitTwice(form string) (pages []string) {
+func (o *operator) submitTwice(form string) []string {
 	o.t.Helper()
 	script := fmt.Sprintf(`(f => Promise.all([1, 2].map(() => fetch(f.action, {method: "POST", body: new URLSearchParams(new FormData(f))}).then(r => r.text()))))(document.querySelector(%q))`, form)
-	o.do(chromedp.Evaluate(script, &pages, func(p *runtime.EvaluateParams) *runtime.EvaluateParams { return p.WithAwaitPromise(true) }))
-	return pages
+	return o.read(chromedp.Evaluate[[]string](script, chromedp.EvalAwaitPromise))
 }
 
 // expectOnce submits a form twice, and checks both pages and the resulting number of stored configurations.
@@ -88,7 +86,7 @@ func TestConfigurationPage(t *testing.T) {
 	o.expectDraft(discards)
 	o.preview(discards, []string{"Push to all nodes"})
 	o.expectOnce(pushForm, "you have not agreed", 0)
-	o.do(chromedp.Evaluate(`document.querySelector("[name=accept_loss]").click()`, nil))
+	o.do(chromedp.Evaluate[chromedp.Void](`document.querySelector("[name=accept_loss]").click()`))
 	o.expectOnce(pushForm, "is awaiting confirmation", 2)
 	o.do(chromedp.Reload())
 	o.await("the pushed preview", o.text, []string{"was pushed as"}, "Push to all nodes")
@@ -99,7 +97,7 @@ func TestConfigurationPage(t *testing.T) {
 	o.await("the open page", o.text, []string{"is confirmed"}, "awaiting confirmation")
 	o.expectDraft("typed")
 
-	o.click(fmt.Sprintf(`a[href="/config/version/%d"]`, history[0].Number))
+	o.click(chromedp.CSS(fmt.Sprintf(`a[href="/config/version/%d"]`, history[0].Number)))
 	o.await("the first configuration", o.text, []string{"What a rollback undoes", "name: staging", "name: loopback"})
 	o.expectOnce(`form[action^="/config/version/"]`, "is the current one", 3)
 	o.awaitPage("/config/version/0", []string{"is the current one", "name: loopback"}, "staging", "Roll back all nodes")

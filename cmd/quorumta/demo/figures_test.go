@@ -20,8 +20,8 @@ func (b *browser) awaitRow(page, name string, want map[string]string) {
 		return Object.fromEntries([...row?.cells ?? []].map((c, i) => [rows[0].cells[i].textContent.trim(), c.firstChild.textContent.trim()]));
 	})()`, name)
 	testenv.Retry(b.t, browserTimeout, 200*time.Millisecond, func() error {
-		var got map[string]string
-		b.do(chromedp.Navigate(page), chromedp.Evaluate(script, &got))
+		b.do(chromedp.Navigate(page))
+		got := b.read(chromedp.Evaluate[map[string]string](script))
 		for column, value := range want {
 			if got[column] != value {
 				return fmt.Errorf("%s has %v for %s, want %v", page, got, name, want)
@@ -45,7 +45,7 @@ func TestFiguresCountAnOperatorsBounces(t *testing.T) {
 	}
 	b.do(chromedp.Navigate(base + "/act/bounce?q=from:" + sender))
 	b.awaitText("Bounce 3 messages?")
-	b.do(chromedp.SendKeys("#why", "the mailbox is closed", chromedp.ByQuery), follow("form.panel button"))
+	b.do(chromedp.SendKeys(chromedp.CSS("#why"), "the mailbox is closed"), follow("form.panel button"))
 	b.awaitText("Bounced: 3 messages")
 
 	b.awaitRow(base+"/senders?last=hour&order=failed", sender, map[string]string{"Recipients": "3", "Delivered": "0", "Failed": "3"})

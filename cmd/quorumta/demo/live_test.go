@@ -86,13 +86,16 @@ func (c *namedNodes) enter(origin, path string) {
 // awaitOtherNodes reloads the page until it links to two other nodes, which a node learns shortly after its start.
 func (b *browser) awaitOtherNodes() {
 	b.t.Helper()
-	b.do(chromedp.ActionFunc(func(ctx context.Context) error {
-		for links := 0; links < 2; {
-			if err := chromedp.Run(ctx, chromedp.Reload(), chromedp.Evaluate(`document.querySelectorAll("#gone a").length`, &links)); err != nil {
+	b.do(chromedp.Func(func(ctx context.Context, _ *chromedp.Target) error {
+		for {
+			if err := chromedp.Do(ctx, chromedp.Reload()); err != nil {
+				return err
+			}
+			links, err := chromedp.Run(ctx, chromedp.Evaluate[int](`document.querySelectorAll("#gone a").length`))
+			if err != nil || links >= 2 {
 				return err
 			}
 		}
-		return nil
 	}))
 }
 
@@ -100,8 +103,7 @@ func (b *browser) awaitOtherNodes() {
 func (b *browser) awaitScript(condition string) {
 	b.t.Helper()
 	testenv.Retry(b.t, browserTimeout, 50*time.Millisecond, func() error {
-		var met bool
-		if err := b.try(chromedp.Evaluate(condition, &met)); err != nil || met {
+		if met, err := b.try(chromedp.Evaluate[bool](condition)); err != nil || met {
 			return err
 		}
 		return fmt.Errorf("%s is false", condition)
@@ -111,16 +113,17 @@ func (b *browser) awaitScript(condition string) {
 // awaitUpdate waits until the page has received an update from its node.
 func (b *browser) awaitUpdate() {
 	b.t.Helper()
-	b.do(chromedp.Evaluate(`document.getElementById("asof").textContent = ""`, nil))
+	b.do(chromedp.Evaluate[chromedp.Void](`document.getElementById("asof").textContent = ""`))
 	b.awaitScript(`document.getElementById("asof").textContent !== ""`)
 }
 
 // checkPhoneLayout checks the height of the header on a phone, and that the page fits even if its text is enlarged.
 func (b *browser) checkPhoneLayout(page string) {
 	b.t.Helper()
-	var header, width float64
-	b.do(chromedp.EmulateViewport(380, 800), chromedp.Evaluate(`document.querySelector("header").offsetHeight`, &header),
-		chromedp.EmulateViewport(250, 530), chromedp.Evaluate("document.documentElement.scrollWidth", &width))
+	b.do(chromedp.EmulateViewport(380, 800))
+	header := b.read(chromedp.Evaluate[float64](`document.querySelector("header").offsetHeight`))
+	b.do(chromedp.EmulateViewport(250, 530))
+	width := b.read(chromedp.Evaluate[float64]("document.documentElement.scrollWidth"))
 	if header > 160 || width > 250 {
 		b.t.Errorf("%s: the header is %g of 800 pixels high, and with enlarged text the page is %g of 250 pixels wide", page, header, width)
 	}
@@ -181,7 +184,8 @@ func (c *namedNodes) checkUpdatesAfterClicks() string {
 	var page string
 	testenv.Retry(c.t, browserTimeout, 100*time.Millisecond, func() error { // delivery learns of a suspension with a delay
 		c.mail("shop@"+acceptingDomain, "lena@"+acceptingDomain)
-		c.do(chromedp.Navigate(origin+"/messages?q=is:open"), chromedp.Evaluate(`document.querySelector(".mail a")?.href ?? ""`, &page))
+		c.do(chromedp.Navigate(origin + "/messages?q=is:open"))
+		page = c.read(chromedp.Evaluate[string](`document.querySelector(".mail a")?.href ?? ""`))
 		if page != "" {
 			c.do(chromedp.Navigate(page))
 		}
@@ -190,8 +194,8 @@ func (c *namedNodes) checkUpdatesAfterClicks() string {
 		}
 		return nil
 	})
-	c.do(chromedp.Evaluate(`document.querySelector("details").open = true;
-		document.querySelector("[data-copy]").focus(); getSelection().selectAllChildren(document.querySelector("h2"))`, nil))
+	c.do(chromedp.Evaluate[chromedp.Void](`document.querySelector("details").open = true;
+		document.querySelector("[data-copy]").focus(); getSelection().selectAllChildren(document.querySelector("h2"))`))
 	c.run("site resume --domain " + acceptingDomain)
 	c.await("the message", c.text, []string{"Delivered to lena@", "TLS", "certificate not verified", "DKIM signature of " + acceptingDomain + ", selector s1"})
 	c.awaitScript(`document.querySelector("details").open && document.activeElement.matches("[data-copy]") && !document.getElementById("answer").value.includes("suspended")`)
@@ -219,7 +223,7 @@ func (c *namedNodes) checkFloatingAddress() {
 func (c *namedNodes) checkFailover(path string) {
 	c.enter(originOf("n1", c.n1.SMTP), path)
 	c.awaitOtherNodes()
-	c.do(chromedp.Evaluate(`{ const copy = document.querySelector("[data-copy]"); copy.focus(); copy.click() }`, nil)) // node IDs may be stale after a reload
+	c.do(chromedp.Evaluate[chromedp.Void](`{ const copy = document.querySelector("[data-copy]"); copy.focus(); copy.click() }`)) // node IDs may be stale after a reload
 	c.awaitUpdate()
 	c.must(c.n1.Signal(syscall.SIGSTOP))
 	c.awaitText("This page is not current. n1 is not responding")
@@ -229,7 +233,7 @@ func (c *namedNodes) checkFailover(path string) {
 
 	// Only n3 responds, and the browser does not trust its certificate.
 	c.awaitUpdate()
-	c.do(chromedp.Evaluate(`{ const original = fetch; window.failed = 0; window.fetch = (...a) => original(...a).catch((e) => { failed++; throw e; }) }`, nil))
+	c.do(chromedp.Evaluate[chromedp.Void](`{ const original = fetch; window.failed = 0; window.fetch = (...a) => original(...a).catch((e) => { failed++; throw e; }) }`))
 	c.must(c.n2.Signal(syscall.SIGSTOP))
 	c.awaitText("n2 is not responding")
 	c.awaitScript(`window.failed >= 2 && location.hostname === "n2.test"`)

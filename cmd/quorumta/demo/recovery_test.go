@@ -60,7 +60,7 @@ func TestNextHopIsUnknownUntilItRecovers(t *testing.T) {
 	o.mailThroughAllNodes(12)
 	o.awaitPage("/site/"+hop, []string{"12 messages wait", "View 12 messages", "421 4.3.2"})
 	o.do(follow(`a[href^="/act/reroute"]`))
-	o.do(chromedp.SendKeys("#hosts", backup.address, chromedp.ByQuery), chromedp.SendKeys("#why", "it refuses", chromedp.ByQuery), follow("form.panel button"))
+	o.do(chromedp.SendKeys(chromedp.CSS("#hosts"), backup.address), chromedp.SendKeys(chromedp.CSS("#why"), "it refuses"), follow("form.panel button"))
 	o.awaitText("Rerouted: 12 messages")
 	unknown := []string{"The last attempt at " + hop + " failed; the current state is unknown", "421 4.3.2"}
 	o.awaitPage("/sites", unknown)

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 	"golang.org/x/crypto/bcrypt"
 
@@ -66,11 +65,10 @@ func startTeamNode(t *testing.T) string {
 }
 
 // download returns the status, Content-Disposition and body of the URL that a JavaScript expression yields.
-func (b *browser) download(expression string) (text string) {
+func (b *browser) download(expression string) string {
 	b.t.Helper()
-	b.do(chromedp.Evaluate(`fetch(`+expression+`).then(async r => r.status + " " + r.headers.get("Content-Disposition") + " " + await r.text())`, &text,
-		func(p *runtime.EvaluateParams) *runtime.EvaluateParams { return p.WithAwaitPromise(true) }))
-	return text
+	return b.read(chromedp.Evaluate[string](`fetch(`+expression+`).then(async r => r.status + " " + r.headers.get("Content-Disposition") + " " + await r.text())`,
+		chromedp.EvalAwaitPromise))
 }
 
 // submittedBy returns a JavaScript expression for the URL to which a button submits its form.
@@ -92,12 +90,11 @@ func TestReportPage(t *testing.T) {
 		unlimited   bool
 	}{{"lena", "6 accepted, 6 delivered.", 1400, true}, {"max", "4 accepted, 4 delivered.", 380, false}} {
 		b.do(chromedp.EmulateViewport(user.width, 800), theme(user.width), chromedp.Navigate(base+"/login"),
-			chromedp.SendKeys("#name", user.name, chromedp.ByQuery), chromedp.SendKeys("#password", "secret", chromedp.ByQuery), follow("form.login button"))
+			chromedp.SendKeys(chromedp.CSS("#name"), user.name), chromedp.SendKeys(chromedp.CSS("#password"), "secret"), follow("form.login button"))
 		b.awaitText("Log out")
 		b.click(`nav a[href="/report"]`)
 		b.awaitText(user.chart)
-		var sideways bool
-		b.do(chromedp.Evaluate("document.documentElement.scrollWidth > innerWidth", &sideways))
+		sideways := b.scrollsSideways()
 		if found := b.violations(axe); len(found) > 0 || sideways {
 			t.Errorf("%s: the page has the violations %q, and scrolls sideways: %t", user.name, found, sideways)
 		}
@@ -118,8 +115,7 @@ func TestReportPage(t *testing.T) {
 		if got := b.download(submittedBy("CSV by day")); !strings.Contains(got, "-01,shop,") {
 			t.Errorf("%s: the daily CSV lacks the first day: %s", user.name, got)
 		}
-		var month string
-		b.do(chromedp.Evaluate(`{ const list = document.querySelector("select"); list.selectedIndex = 13; list.value }`, &month))
+		month := b.read(chromedp.Evaluate[string](`{ const list = document.querySelector("select"); list.selectedIndex = 13; list.value }`))
 		if got := b.download(submittedBy("Download CSV")); !strings.Contains(got, `filename="report-`+month+`-shop.csv"`) {
 			t.Errorf("%s: the download is not that of shop for %s: %s", user.name, month, got)
 		}

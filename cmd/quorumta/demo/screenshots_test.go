@@ -45,10 +45,7 @@ func TestScreenshots(t *testing.T) {
 		dir = "../../../docs/images"
 	}
 	b, s := browse(t), stage(t)
-	b.do(chromedp.EmulateViewport(screenshotWidth, 600), emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{
-		{Name: "prefers-color-scheme", Value: "light"},
-		{Name: "prefers-reduced-motion", Value: "reduce"}, // otherwise live updates are highlighted
-	}))
+	b.do(chromedp.EmulateViewport(screenshotWidth, 600), screenshotTheme())
 	b.logIn(s)
 	const sender = "accounts@" + acceptingDomain // the background traffic does not use this address
 	b.send(s, sampleMessage{From: sender, To: []string{"maria@" + fullMailboxDomain, "lena@" + acceptingDomain, "tom@" + acceptingDomain}, Subject: "Invoice 2218"})
@@ -73,9 +70,7 @@ func TestScreenshotsOfTheOverview(t *testing.T) {
 			routeTo("partner", startDeferringHop(t, "451 4.7.1 Greylisted, try again later"), ""))
 	}
 	o := operate(t, t.TempDir(), 3, withRouters("", routers...))
-	o.do(emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{
-		{Name: "prefers-color-scheme", Value: "light"}, {Name: "prefers-reduced-motion", Value: "reduce"},
-	}))
+	o.do(screenshotTheme())
 	send := func() {
 		for i := range 18 {
 			o.mail(sender, fmt.Sprint("user", i, "@customers.example"))
@@ -107,11 +102,18 @@ func TestScreenshotsOfTheOverview(t *testing.T) {
 	o.awaitCommand("cluster status", verdict, "Mail is flowing")
 	o.await("the overview", o.text, verdict, "Mail is flowing")
 	testenv.WaitFor(t, browserTimeout, "the live chart shows deferred mail", func() bool {
-		var bars string
-		o.do(chromedp.Evaluate(`document.querySelector("svg .waits").getAttribute("d")`, &bars))
+		bars := o.read(chromedp.Evaluate[string](`document.querySelector("svg .waits").getAttribute("d") ?? ""`))
 		return bars != ""
 	})
 	capture("web-outage.png")
+}
+
+// screenshotTheme selects the light color scheme and reduced motion, without which live updates are highlighted.
+func screenshotTheme() chromedp.Action[chromedp.Void] {
+	return emulateMedia(
+		&emulation.MediaFeature{Name: "prefers-color-scheme", Value: "light"},
+		&emulation.MediaFeature{Name: "prefers-reduced-motion", Value: "reduce"},
+	)
 }
 
 // overviewTopPixels is the height of the overview down to the end of its notices, which the README shows.
@@ -197,8 +199,8 @@ func (b *browser) reloadUntil(url string, texts ...string) {
 // screenshot writes the whole page to a PNG file.
 func (b *browser) screenshot(path string) {
 	b.t.Helper()
-	var captured []byte
-	b.do(chromedp.Evaluate("document.activeElement.blur()", nil), chromedp.FullScreenshot(&captured, 100))
+	b.do(chromedp.Evaluate[chromedp.Void]("document.activeElement.blur()"))
+	captured := b.read(chromedp.FullScreenshot(100))
 	page, err := png.Decode(bytes.NewReader(captured))
 	if err != nil {
 		b.t.Fatal(err)

@@ -67,7 +67,7 @@ func TestTranscripts(t *testing.T) {
 	o.awaitPage("/audit", []string{"Started the SMTP capture", "Stopped the SMTP capture", id, "client 127.0.5.1"})
 
 	o.do(chromedp.Navigate(o.stage.URL(o.node)+"/leave"), chromedp.Navigate(o.stage.URL(o.node)+"/login"),
-		chromedp.SendKeys("#name", "max", chromedp.ByQuery), chromedp.SendKeys("#password", "sesame", chromedp.ByQuery), follow("form.login button"))
+		chromedp.SendKeys(chromedp.CSS("#name"), "max"), chromedp.SendKeys(chromedp.CSS("#password"), "sesame"), follow("form.login button"))
 	o.awaitPage("/senders", []string{"List every client"}, "transcript")
 	for _, page := range []string{"/transcripts", "/transcript/" + id} {
 		o.awaitPage(page, []string{"requires the operator role for all applications"}, "127.0.5.1")
@@ -93,8 +93,7 @@ func (o *operator) watchPrinter(axe string) string {
 	o.checkLayout("transcript", axe)
 	o.click(".acts button")
 	o.await("the transcript", o.text, append(want, "The capture has ended."), "incomplete")
-	var location string
-	o.do(chromedp.Location(&location))
+	location := o.read(chromedp.Location())
 	o.awaitCommand("transcript --show "+path.Base(location), want)
 	return path.Base(location)
 }
@@ -102,8 +101,8 @@ func (o *operator) watchPrinter(axe string) string {
 // checkLayout checks that the open page is accessible and fits a phone and a desktop.
 func (o *operator) checkLayout(name, axe string) {
 	for _, width := range []int64{380, screenshotWidth} {
-		var sideways bool
-		o.do(chromedp.EmulateViewport(width, 600), theme(width), chromedp.Evaluate("document.documentElement.scrollWidth > innerWidth", &sideways))
+		o.do(chromedp.EmulateViewport(width, 600), theme(width))
+		sideways := o.scrollsSideways()
 		if violations := o.violations(axe); sideways || len(violations) > 0 {
 			o.t.Errorf("%s at %d pixels: scrolls sideways: %t; violations: %q", name, width, sideways, violations)
 		}

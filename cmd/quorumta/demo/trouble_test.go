@@ -101,8 +101,8 @@ func (o *operator) await(description string, read func() string, want []string, 
 }
 
 // text returns the text of the open page, which updates itself.
-func (o *operator) text() (text string) {
-	_ = o.try(chromedp.Evaluate(`document.getElementById("main").innerText`, &text)) // fails during navigation
+func (o *operator) text() string {
+	text, _ := o.try(chromedp.Evaluate[string](`document.getElementById("main").innerText`)) // fails during navigation
 	return text
 }
 
@@ -324,14 +324,12 @@ func (o *operator) watchFailover(fail func()) {
 		return o.text()
 	}
 	o.await("the overview", send, []string{"Recipients per second, last 2 minutes", "Peak"})
-	var count int
-	marks := chromedp.Evaluate(`document.querySelectorAll("svg .change")[1].getAttribute("d").split("M").length`, &count)
-	o.do(marks)
-	before := count
+	marks := chromedp.Evaluate[int](`document.querySelectorAll("svg .change")[1].getAttribute("d").split("M").length`)
+	before := o.read(marks)
 	fail()
 	o.await("the live chart", func() string {
 		send()
-		o.do(marks)
+		count := o.read(marks)
 		return fmt.Sprint("new leader: ", count > before)
 	}, []string{"new leader: true"})
 }

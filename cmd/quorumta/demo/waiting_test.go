@@ -61,7 +61,7 @@ func TestAllMailForANextHopIsCountedAndMoved(t *testing.T) {
 
 	o.do(follow(`a[href^="/act/reroute"]`))
 	o.awaitText("Reroute 30 messages?")
-	o.do(chromedp.SendKeys("#hosts", backup.address, chromedp.ByQuery), chromedp.SendKeys("#why", "it hangs", chromedp.ByQuery), follow("form.panel button"))
+	o.do(chromedp.SendKeys(chromedp.CSS("#hosts"), backup.address), chromedp.SendKeys(chromedp.CSS("#why"), "it hangs"), follow("form.panel button"))
 	o.awaitText("Rerouted: 30 messages")
 	o.awaitPage("/", []string{"Mail is flowing", "No mail is waiting."}) // long before the sessions would time out
 }

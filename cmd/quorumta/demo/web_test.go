@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/chromedp/cdproto"
+	"github.com/chromedp/cdproto/cdp"
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
@@ -68,7 +69,7 @@ const browserTimeout = time.Minute
 
 // disabledFeatures lists Chromium features that cost time without affecting pages: those that chromedp
 // disables, spare frames and processes, and the browser's own toolbars.
-const disabledFeatures = "site-per-process,Translate,BlinkGenPropertyTrees,RenderDocument,BackForwardCache,SpareRendererForSitePerProcess," +
+const disabledFeatures = "Translate,BlinkGenPropertyTrees,RenderDocument,BackForwardCache,SpareRendererForSitePerProcess," +
 	"InitialWebUI,WebUIReloadButton,WebUIOmniboxPopup,WebUIOmniboxAimPopup,WebUIOmniboxFullPopup,PreloadTopChromeWebUI"
 
 // browser is a real Chromium with one tab.
@@ -82,45 +83,68 @@ type browser struct {
 
 func browse(t *testing.T, more ...chromedp.ExecAllocatorOption) *browser {
 	t.Helper()
-	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(testenv.RequireProgram(t, "chromium", "chromium")), chromedp.NoSandbox, chromedp.WSURLReadTimeout(browserTimeout),
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(testenv.RequireProgram(t, "chromium", "chromium")), chromedp.NoSandbox, chromedp.StartTimeout(browserTimeout),
 		chromedp.DisableGPU, chromedp.Flag("disable-lcd-text", true), chromedp.Flag("disable-features", disabledFeatures))
 	allocated, cancel := chromedp.NewExecAllocator(t.Context(), append(options, more...)...)
 	t.Cleanup(cancel)
-	ctx, end := chromedp.NewContext(allocated)
+	b := &browser{t: t}
+	ctx, end := chromedp.NewContext(allocated, chromedp.WithListener(b.recordComplaint))
 	t.Cleanup(end)
-	b := &browser{t: t, ctx: ctx}
-	chromedp.ListenTarget(ctx, func(event any) {
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		switch e := event.(type) {
-		case *runtime.EventExceptionThrown:
-			b.complaints = append(b.complaints, e.ExceptionDetails.Error())
-		case *runtime.EventConsoleAPICalled:
-			b.complaints = append(b.complaints, fmt.Sprint(e.Type, " ", e.Args))
-		}
-	})
+	b.ctx = ctx
 	return b
 }
 
-// do runs the actions, and fails the test on an error or timeout.
-func (b *browser) do(actions ...chromedp.Action) {
-	b.t.Helper()
-	if err := b.try(actions...); err != nil {
-		var at, text string
-		_ = b.try(chromedp.Location(&at), chromedp.Text("body", &text, chromedp.ByQuery))
-		b.t.Fatalf("at %s: %v\n%s", at, err, text)
+// recordComplaint records an event of the tab if it is a console message or an exception.
+func (b *browser) recordComplaint(event any) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	switch e := event.(type) {
+	case *runtime.EventExceptionThrown:
+		exception := &chromedp.ExceptionError{ExceptionDetails: e.ExceptionDetails}
+		b.complaints = append(b.complaints, exception.Error())
+	case *runtime.EventConsoleAPICalled:
+		b.complaints = append(b.complaints, fmt.Sprint(e.Type, " ", e.Args))
 	}
 }
 
-func (b *browser) try(actions ...chromedp.Action) error {
+// do runs the actions in order, and fails the test on an error or timeout.
+func (b *browser) do(actions ...chromedp.Action[chromedp.Void]) {
+	b.t.Helper()
+	b.read(chromedp.Steps(actions...))
+}
+
+// read returns the result of an action, and fails the test on an error or timeout.
+func (b *browser) read[T any](action chromedp.Action[T]) T {
+	b.t.Helper()
+	result, err := b.try(action)
+	if err != nil {
+		b.failWithPage(err)
+	}
+	return result
+}
+
+// try runs an action with a timeout. It starts the browser if necessary.
+func (b *browser) try[T any](action chromedp.Action[T]) (T, error) {
 	if chromedp.FromContext(b.ctx).Target == nil {
-		if err := chromedp.Run(b.ctx); err != nil { // the first Run starts the browser, which lives as long as its context
-			return err
+		if err := chromedp.Do(b.ctx); err != nil { // the browser lives as long as the context that starts it
+			var zero T
+			return zero, err
 		}
 	}
 	ctx, cancel := context.WithTimeout(b.ctx, browserTimeout)
 	defer cancel()
-	return chromedp.Run(ctx, actions...)
+	return chromedp.Run(ctx, action)
+}
+
+// failWithPage fails the test with err and, if they are available, the URL and the text of the open page.
+func (b *browser) failWithPage(err error) {
+	b.t.Helper()
+	var text string
+	at, locationErr := b.try(chromedp.Location())
+	if locationErr == nil {
+		text, _ = b.try(chromedp.Text(chromedp.CSS("body")))
+	}
+	b.t.Fatalf("at %s: %v\n%s", at, err, text)
 }
 
 // logIn logs in to the web UI with a login link.
@@ -130,7 +154,7 @@ func (b *browser) logIn(s *webDemo) {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	b.do(chromedp.Navigate(link), chromedp.WaitVisible("dl.figures", chromedp.ByQuery))
+	b.do(chromedp.Navigate(link), chromedp.WaitVisible(chromedp.CSS("dl.figures")))
 }
 
 // awaitText waits until the page contains text.
@@ -141,8 +165,7 @@ func (b *browser) awaitText(text string) {
 		case b.hasText(text):
 			return
 		case time.Now().After(deadline):
-			b.t.Helper()
-			b.do(chromedp.ActionFunc(func(context.Context) error { return fmt.Errorf("the page does not say %q", text) }))
+			b.failWithPage(fmt.Errorf("the page does not say %q", text))
 		}
 		time.Sleep(50 * time.Millisecond)
 	}
@@ -150,37 +173,36 @@ func (b *browser) awaitText(text string) {
 
 // hasText reports whether the page contains text now. It returns false during navigation.
 func (b *browser) hasText(text string) bool {
-	var exists bool
-	err := b.try(chromedp.Evaluate(fmt.Sprintf("document.body.innerText.includes(%q)", text), &exists))
+	exists, err := b.try(chromedp.Evaluate[bool](fmt.Sprintf("document.body.innerText.includes(%q)", text)))
 	return err == nil && exists
 }
 
-func (b *browser) click(selector string) {
+func (b *browser) click(selector chromedp.CSS) {
 	b.t.Helper()
 	b.do(follow(selector))
 }
 
 // follow clicks a link or button and waits for the next page to load. An element found before that would have
 // a stale node ID.
-func follow(selector string) chromedp.ActionFunc {
-	return func(ctx context.Context) error {
+func follow(selector chromedp.CSS) chromedp.Action[chromedp.Void] {
+	return chromedp.Func(func(ctx context.Context, _ *chromedp.Target) error {
 		_, err := chromedp.RunResponse(ctx, clickLive(selector))
 		return err
-	}
+	})
 }
 
 // clickLive clicks an element. It looks for it again if a live update has replaced it before the click.
-func clickLive(selector string) chromedp.ActionFunc {
+func clickLive(selector chromedp.CSS) chromedp.Action[chromedp.Void] {
 	const maxTries = 10
-	return func(ctx context.Context) (err error) {
+	return chromedp.Func(func(ctx context.Context, tab *chromedp.Target) (err error) {
 		for range maxTries {
-			err = chromedp.Click(selector, chromedp.ByQuery).Do(ctx)
+			_, err = chromedp.Click(selector)(ctx, tab)
 			if _, isStale := errors.AsType[*cdproto.Error](err); !isStale {
 				break
 			}
 		}
 		return err
-	}
+	})
 }
 
 // send submits a message to a node, retrying while the node is too busy.
@@ -198,8 +220,8 @@ func (b *browser) deliver(s *webDemo, l sampleMessage) (page string) {
 	l.Subject += " " + marker
 	b.send(s, l)
 	for range 100 {
-		b.do(chromedp.Navigate(s.URL(s.firstRunningNode())+"/messages?q=subject:"+marker), chromedp.WaitVisible("h1", chromedp.ByQuery),
-			chromedp.Evaluate(`document.querySelector(".mail a")?.href ?? ""`, &page))
+		b.do(chromedp.Navigate(s.URL(s.firstRunningNode())+"/messages?q=subject:"+marker), chromedp.WaitVisible(chromedp.CSS("h1")))
+		page = b.read(chromedp.Evaluate[string](`document.querySelector(".mail a")?.href ?? ""`))
 		if page != "" {
 			return page
 		}
@@ -242,14 +264,12 @@ func TestPagesRenderAndAreAccessible(t *testing.T) {
 		{base + "/messages?q=mraia@" + fullMailboxDomain, "Did you mean maria@campus.example?"},
 	} {
 		for _, size := range [][2]int64{{1400, 900}, {380, 800}} {
-			var sideways bool
 			b.do(chromedp.EmulateViewport(size[0], size[1]), theme(size[0]), chromedp.Navigate(page.at))
 			for deadline := time.Now().Add(browserTimeout); strings.Contains(page.at, "/messages?") && !b.hasText(page.want) && time.Now().Before(deadline); {
 				b.do(chromedp.Reload()) // the page does not refresh itself, and a busy node offers no suggestions
 			}
 			b.awaitText(page.want)
-			b.do(chromedp.Evaluate("document.documentElement.scrollWidth > innerWidth", &sideways))
-			if sideways {
+			if b.scrollsSideways() {
 				t.Errorf("%s scrolls sideways at %d pixels", page.at, size[0])
 			}
 			for _, v := range b.violations(axe) {
@@ -265,21 +285,34 @@ func TestPagesRenderAndAreAccessible(t *testing.T) {
 	}
 }
 
+// scrollsSideways reports whether the page is wider than the window.
+func (b *browser) scrollsSideways() bool {
+	b.t.Helper()
+	return b.read(chromedp.Evaluate[bool]("document.documentElement.scrollWidth > innerWidth"))
+}
+
 // theme selects the light color scheme for wide pages and the dark one for narrow pages.
-func theme(width int64) chromedp.Action {
+func theme(width int64) chromedp.Action[chromedp.Void] {
 	scheme := "light"
 	if width < 760 {
 		scheme = "dark"
 	}
-	return emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}})
+	return emulateMedia(&emulation.MediaFeature{Name: "prefers-color-scheme", Value: scheme})
+}
+
+// emulateMedia sets the features that the page's CSS media queries see.
+func emulateMedia(features ...*emulation.MediaFeature) chromedp.Action[chromedp.Void] {
+	return chromedp.Func(func(ctx context.Context, tab *chromedp.Target) error {
+		_, err := cdp.Call(ctx, tab, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: features})
+		return err
+	})
 }
 
 // violations returns the page's serious and critical accessibility violations, as found by axe-core.
-func (b *browser) violations(axe string) (all []string) {
+func (b *browser) violations(axe string) []string {
 	b.t.Helper()
-	b.do(chromedp.Evaluate(axe+`; axe.run({resultTypes: ["violations"]}).then(r => r.violations.filter(v => v.impact === "serious" || v.impact === "critical")
-			.map(v => v.id + ": " + v.nodes.map(n => n.html).join(" ")))`, &all, func(p *runtime.EvaluateParams) *runtime.EvaluateParams { return p.WithAwaitPromise(true) }))
-	return all
+	return b.read(chromedp.Evaluate[[]string](axe+`; axe.run({resultTypes: ["violations"]}).then(r => r.violations.filter(v => v.impact === "serious" || v.impact === "critical")
+			.map(v => v.id + ": " + v.nodes.map(n => n.html).join(" ")))`, chromedp.EvalAwaitPromise))
 }
 
 // The accessibility check detects violations that are planted in a page.
@@ -292,7 +325,7 @@ func TestAccessibilityCheckFindsPlantedViolations(t *testing.T) {
 		"label":          `main.append(document.createElement("input"))`,
 		"color-contrast": `const x = document.createElement("p"); x.textContent = "pale"; x.className = "pale"; main.append(x); x.style.color = "rgb(200, 200, 200)"; x.style.background = "rgb(255, 255, 255)"`,
 	} {
-		b.do(chromedp.Navigate(s.URL(s.firstRunningNode())+"/messages"), chromedp.Evaluate(`{ const main = document.getElementById("main"); `+plant+` }`, nil))
+		b.do(chromedp.Navigate(s.URL(s.firstRunningNode())+"/messages"), chromedp.Evaluate[chromedp.Void](`{ const main = document.getElementById("main"); `+plant+` }`))
 		if found := b.violations(axe); len(found) != 1 || !strings.HasPrefix(found[0], defect+": ") {
 			t.Errorf("planted %s, but axe-core found %q", defect, found)
 		}
@@ -316,11 +349,10 @@ func TestMarkupStaysText(t *testing.T) {
 	const markup = `<img src=x onerror=document.title='broken'><b>bold</b>`
 	page := b.deliver(s, sampleMessage{From: `"<b>bold</b>"@` + acceptingDomain, To: []string{"maria@" + fullMailboxDomain}, Subject: markup})
 	for _, at := range []string{page, s.URL(s.firstRunningNode()) + "/messages?q=subject:onerror", s.URL(s.firstRunningNode()) + "/messages?q=%3Cb%3Ebold%3C/b%3E", s.URL(s.firstRunningNode()) + "/site/%3Cb%3Ebold%3C%2Fb%3E", s.URL(s.firstRunningNode()) + "/senders?last=hour"} {
-		var bold int
-		var title string
 		b.do(chromedp.Navigate(at))
 		b.awaitText("<b>bold</b>")
-		b.do(chromedp.Evaluate(`[...document.querySelectorAll("b, img")].filter(e => e.tagName === "IMG" || e.textContent === "bold").length`, &bold), chromedp.Title(&title))
+		bold := b.read(chromedp.Evaluate[int](`[...document.querySelectorAll("b, img")].filter(e => e.tagName === "IMG" || e.textContent === "bold").length`))
+		title := b.read(chromedp.Title())
 		if bold > 0 || title == "broken" {
 			t.Errorf("%s: untrusted markup was rendered (%d elements, title %q)", at, bold, title)
 		}
@@ -341,25 +373,26 @@ func (b *browser) checkMessageActions(s *webDemo) {
 	b.do(chromedp.Navigate(page))
 	b.click(`form[action="/act/retry"] button`)
 	b.awaitText("Retried")
-	action := func(name, reason string, more ...chromedp.Action) {
+	action := func(name, reason string, more ...chromedp.Action[chromedp.Void]) {
 		b.t.Helper()
-		var form string // a live update can replace the link between a query and a click
-		b.do(chromedp.Navigate(page), chromedp.Evaluate(`document.querySelector('a[href^="/act/`+name+`"]').href`, &form))
-		b.do(chromedp.Navigate(form), chromedp.WaitVisible("form.panel", chromedp.ByQuery))
+		b.do(chromedp.Navigate(page))
+		// A live update can replace the link between a query and a click.
+		form := b.read(chromedp.Evaluate[string](`document.querySelector('a[href^="/act/` + name + `"]').href`))
+		b.do(chromedp.Navigate(form), chromedp.WaitVisible(chromedp.CSS("form.panel")))
 		b.do(more...)
 		if reason != "" {
-			b.do(chromedp.SendKeys("#why", reason, chromedp.ByQuery))
+			b.do(chromedp.SendKeys(chromedp.CSS("#why"), reason))
 		}
-		b.do(follow("form.panel button"), chromedp.WaitNotPresent("form.panel", chromedp.ByQuery), chromedp.Navigate(page)) // a slow action shows a progress page first
+		b.do(follow("form.panel button"), chromedp.WaitNotPresent(chromedp.CSS("form.panel")), chromedp.Navigate(page)) // a slow action shows a progress page first
 	}
 	action("hold", "wrong price, ask sales")
 	b.awaitText("Held by root")
 	b.awaitText("wrong price, ask sales")
 	action("release", "")
 	b.awaitText("Released")
-	action("edit", "a new address", chromedp.SetValue("#recipients", "nobody@campus.example\nann@partner.example", chromedp.ByQuery))
+	action("edit", "a new address", chromedp.SetValue(chromedp.CSS("#recipients"), "nobody@campus.example\nann@partner.example"))
 	b.awaitText("substituted for")
-	action("reroute", "the other way", chromedp.SendKeys("#hosts", "127.0.0.1:1", chromedp.ByQuery))
+	action("reroute", "the other way", chromedp.SendKeys(chromedp.CSS("#hosts"), "127.0.0.1:1"))
 	b.awaitText("Rerouted")
 	action("bounce", "closed until January")
 	b.awaitText("Bounced by root")
@@ -378,7 +411,7 @@ func (b *browser) checkBulkRemoval(s *webDemo) {
 	b.awaitText("Remove 3 messages?")
 	// A message that arrives after the count is not affected.
 	b.send(s, sampleMessage{From: others, To: []string{"maria@" + fullMailboxDomain}, Subject: "Later"})
-	b.do(chromedp.SendKeys("#why", "a test", chromedp.ByQuery), follow("form.panel button"))
+	b.do(chromedp.SendKeys(chromedp.CSS("#why"), "a test"), follow("form.panel button"))
 	b.awaitText("Removed: 3 messages")
 	b.do(chromedp.Navigate(s.URL(s.firstRunningNode()) + "/messages?q=from:" + others + "+is:open"))
 	b.awaitText("Later")
@@ -405,7 +438,7 @@ func (b *browser) sendUntilSuspended(s *webDemo, l sampleMessage) string {
 // checkSuspensions suspends and resumes destinations and a sender.
 func (b *browser) checkSuspensions(s *webDemo) {
 	site := s.URL(s.firstRunningNode()) + "/site/" + unreachableDomain
-	b.do(chromedp.Navigate(site), follow(`a[href$="/suspend"]`), chromedp.SendKeys("#why", "they move", chromedp.ByQuery), follow("form.panel button"))
+	b.do(chromedp.Navigate(site), follow(`a[href$="/suspend"]`), chromedp.SendKeys(chromedp.CSS("#why"), "they move"), follow("form.panel button"))
 	b.awaitText("is suspended")
 	b.do(follow(`a[href$="/resume"]`), follow("form.panel button"))
 	b.awaitText("is not suspended or rerouted")
@@ -419,7 +452,7 @@ func (b *browser) checkSuspensions(s *webDemo) {
 		{"/of/sender/junk@" + acceptingDomain, "mail from junk@" + acceptingDomain, sampleMessage{From: "junk@" + acceptingDomain, To: []string{"lena@" + acceptingDomain}, Subject: "Wait"}},
 	} {
 		at := s.URL(s.firstRunningNode()) + x.at
-		b.do(chromedp.Navigate(at+"/suspend"), chromedp.SendKeys("#why", "junk", chromedp.ByQuery), follow("form.panel button"))
+		b.do(chromedp.Navigate(at+"/suspend"), chromedp.SendKeys(chromedp.CSS("#why"), "junk"), follow("form.panel button"))
 		shown := x.at
 		if strings.HasPrefix(x.at, "/of/sender/") { // the sender has sent no mail yet
 			b.awaitText("the suspension may have no effect")
@@ -435,7 +468,7 @@ func (b *browser) checkSuspensions(s *webDemo) {
 		b.do(chromedp.Navigate(at + "/resume"))
 		b.awaitText("Resume " + x.mail + "?")
 		b.click("form.panel button")
-		b.do(chromedp.WaitNotPresent("form.panel", chromedp.ByQuery), chromedp.Navigate(page))
+		b.do(chromedp.WaitNotPresent(chromedp.CSS("form.panel")), chromedp.Navigate(page))
 		b.awaitText("Delivered to ")
 	}
 }
@@ -446,26 +479,27 @@ func TestResendAndRerouteInWebUI(t *testing.T) {
 	page := b.deliver(s, sampleMessage{From: "again@" + acceptingDomain, To: []string{"lnea@" + rejectingDomain, "tom@" + acceptingDomain}, Subject: "Once more"})
 	b.do(chromedp.Navigate(page))
 	b.awaitText("It can be resent until")
-	var to, seen string
 	fill := func() {
-		b.do(chromedp.SetValue("#recipients", "lena@"+rejectingDomain, chromedp.ByQuery), chromedp.SendKeys("#why", "a typing error", chromedp.ByQuery), follow("form.panel button"))
+		b.do(chromedp.SetValue(chromedp.CSS("#recipients"), "lena@"+rejectingDomain), chromedp.SendKeys(chromedp.CSS("#why"), "a typing error"), follow("form.panel button"))
 	}
-	b.do(follow(`a[href$="/resend"]`), chromedp.Value("#recipients", &to, chromedp.ByQuery), chromedp.Value("[name=seen]", &seen, chromedp.ByQuery))
+	b.do(follow(`a[href$="/resend"]`))
+	to := b.read(chromedp.Value(chromedp.CSS("#recipients")))
+	seen := b.read(chromedp.Value(chromedp.CSS("[name=seen]")))
 	if to != "lnea@"+rejectingDomain {
 		t.Errorf("the resend form suggests %q, want the failed recipient", to)
 	}
 	fill()
 	b.awaitText("resent by root")
 	b.awaitText("Delivered to lena@")
-	b.do(chromedp.Navigate(page+"/resend"), chromedp.SetValue("[name=seen]", seen, chromedp.ByQuery)) // resubmit the earlier form
+	b.do(chromedp.Navigate(page+"/resend"), chromedp.SetValue(chromedp.CSS("[name=seen]"), seen)) // resubmit the earlier form
 	fill()
 	b.awaitText("has already been resent")
 
 	site := s.URL(s.firstRunningNode()) + "/site/new.example"
 	for _, x := range []struct{ hosts, want string }{{"mx.new.example", "Rerouted to mx.new.example by root"}, {"", "is not suspended or rerouted"}} {
-		b.do(chromedp.Navigate(site), follow(`a[href$="/reroute"]`), chromedp.WaitVisible("#hosts", chromedp.ByQuery),
-			chromedp.Evaluate(fmt.Sprintf("document.getElementById('hosts').value = %q", x.hosts), nil),
-			chromedp.SendKeys("#why", "they move", chromedp.ByQuery), follow("form.panel button"))
+		b.do(chromedp.Navigate(site), follow(`a[href$="/reroute"]`), chromedp.WaitVisible(chromedp.CSS("#hosts")),
+			chromedp.Evaluate[chromedp.Void](fmt.Sprintf("document.getElementById('hosts').value = %q", x.hosts)),
+			chromedp.SendKeys(chromedp.CSS("#why"), "they move"), follow("form.panel button"))
 		b.awaitText(x.want)
 	}
 	b.do(chromedp.Navigate(s.URL(s.firstRunningNode()) + "/audit?class=admin,mail"))
