@@ -25,7 +25,7 @@ import (
 
 // The tools to download: nfpm creates packages, and go-md2man creates man pages.
 const (
-	nfpm   = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2"
+	nfpm   = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.1"
 	md2man = "github.com/cpuguy83/go-md2man/v2@v2.0.7"
 )
 
