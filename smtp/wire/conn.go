@@ -319,7 +319,10 @@ func (c *Conn) replyError(err error) {
 	c.transcript.untrustedReply = false
 }
 
-// startTimeout starts the timeout for a command, or for content.
+// startTimeout starts the timeout for a command, or for content. It is not inlined for the same reason that
+// parseLine is separate from readCommand.
+//
+//go:noinline
 func (c *Conn) startTimeout(content bool) {
 	c.wait = readWait{isContent: content, startedAt: time.Now(), startOffset: c.in.totalBytes}
 }
