@@ -27,6 +27,14 @@ type visitor struct {
 
 func visiting(t *testing.T, role string, node http.HandlerFunc, sites map[string]*api.Sites) *visitor {
 	t.Helper()
+	v := loggingIn(t, role, node, sites)
+	v.cache.running.Wait() // the queries read options that tests change
+	return v
+}
+
+// loggingIn is like visiting, but does not wait for the background queries that the login starts.
+func loggingIn(t *testing.T, role string, node http.HandlerFunc, sites map[string]*api.Sites) *visitor {
+	t.Helper()
 	keys := auth.NewKeys(func(context.Context, []auth.Key) []auth.Key { return nil })
 	s, err := New(Options{
 		Node: "n1", Auth: auth.New(auth.Options{Keys: keys, Log: slog.New(slog.DiscardHandler)}), Keys: keys, Log: slog.New(slog.DiscardHandler),
@@ -60,7 +68,7 @@ func (v *visitor) open(path string) *httptest.ResponseRecorder {
 func TestOverviewIsServedFromCache(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var version atomic.Int64
-		v := visiting(t, auth.RoleViewer, func(w http.ResponseWriter, _ *http.Request) {
+		v := loggingIn(t, auth.RoleViewer, func(w http.ResponseWriter, _ *http.Request) {
 			time.Sleep(300 * time.Millisecond)
 			w.Header().Set("Content-Type", "application/json")
 			_, _ = w.Write([]byte(`{"nodes":[{"name":"n1","alive":true,"version":"v` + strconv.FormatInt(version.Add(1), 10) + `"}]}`))
