@@ -130,7 +130,7 @@ func (w *webhookSender) send(ctx context.Context, e *Event) (response string, er
 	}
 	reply, err := w.server.client.Do(r)
 	if err != nil {
-		if urlErr, ok := errors.AsType[*url.Error](err); ok {
+		if urlErr, ok := errors.AsType[*url.Error](err); ok { // url.Error includes the URL, which may contain a secret
 			err = urlErr.Err
 		}
 		response = "no answer: " + err.Error()
