@@ -12,6 +12,7 @@ import (
 
 	"quorumta/bench/harness"
 	"quorumta/bench/load"
+	"quorumta/bench/report"
 	"quorumta/bench/sink"
 	"quorumta/bench/throughput"
 )
@@ -47,6 +48,7 @@ const (
 
 // hopBehavior is one behavior of a next hop, with the mail that is sent to it.
 type hopBehavior struct {
+	name        string
 	description string
 	mode        sink.Mode
 	messages    int
@@ -54,19 +56,6 @@ type hopBehavior struct {
 	limit time.Duration
 	// tuning lists the Postfix settings that suit the hop.
 	tuning []string
-}
-
-// hopBehaviorResult is one run of one subject.
-type hopBehaviorResult struct {
-	Behavior string `json:"habit"`
-	Subject  string `json:"subject"`
-	Messages int64  `json:"messages"`
-	Arrived  int64  `json:"arrived"`
-	// Seconds is the time until all mail had arrived, or until the run was stopped.
-	Seconds      float64 `json:"seconds"`
-	LimitSeconds float64 `json:"limit_seconds,omitempty"`
-	Refusals     int64   `json:"refusals"`
-	Connections  int64   `json:"connections"`
 }
 
 // Validate is called by the flag parser.
@@ -82,17 +71,23 @@ func (c *hopBehaviorCmd) Run(ctx context.Context) error {
 	if !c.NoPostfix && os.Geteuid() != 0 {
 		return errors.New("installing Postfix in its sandbox requires root; --no-postfix skips it")
 	}
+	record, err := harness.NewProvenance(ctx, c.Binary)
+	if err != nil {
+		return err
+	}
 	dir, remove, err := makeWorkDir(c.Dir)
 	if err != nil {
 		return err
 	}
 	defer remove()
 	results, err := c.measureAll(ctx, dir)
-	return errors.Join(err, printBehaviorResults(os.Stdout, results), writeReport(c.Out, results))
+	record.Finish()
+	habits := report.Habits{Provenance: record, Results: results}
+	return errors.Join(err, printBehaviorResults(os.Stdout, results), writeReport(c.Out, habits))
 }
 
 // measureAll returns the results of all runs, or of those before the first error.
-func (c *hopBehaviorCmd) measureAll(ctx context.Context, dir string) (results []hopBehaviorResult, err error) {
+func (c *hopBehaviorCmd) measureAll(ctx context.Context, dir string) (results []report.HabitResult, err error) {
 	for _, name := range c.Behavior {
 		h := c.behaviorNamed(name)
 		kinds, err := c.subjects(ctx, h)
@@ -115,13 +110,14 @@ func (c *hopBehaviorCmd) measureAll(ctx context.Context, dir string) (results []
 // Postfix settings that suit the scenario and, if the next hop imposes one, the minimum time to deliver all messages.
 func (c *hopBehaviorCmd) behaviorNamed(name string) hopBehavior {
 	h := hopBehavior{
+		name:     name,
 		mode:     sink.Mode{RoundTrip: sink.Duration(hopRoundTrip), Delay: sink.Duration(limitedHopDelay)},
 		messages: cmp.Or(c.Messages, 600),
 		tuning:   []string{"minimal_backoff_time=10s", "queue_run_delay=5s"},
 	}
 	switch name {
 	case "scan":
-		h.description = fmt.Sprintf("scans for %s", c.Scan)
+		h.description = fmt.Sprintf("scans each message for %d ms", c.Scan.Milliseconds())
 		h.mode.Delay = sink.Duration(c.Scan)
 		h.messages = cmp.Or(c.Messages, 2000)
 		h.tuning = []string{"smtp_destination_concurrency_limit=60"}
@@ -132,12 +128,12 @@ func (c *hopBehaviorCmd) behaviorNamed(name string) hopBehavior {
 		h.limit = time.Duration(h.messages) * (2*hopRoundTrip + limitedHopDelay) / time.Duration(c.Connections)
 		h.tuning = append(h.tuning, fmt.Sprint("smtp_destination_concurrency_limit=", c.Connections))
 	case "rate":
-		h.description = fmt.Sprintf("allows %d in %s (%s)", c.Rate, c.Period, c.Window)
+		h.description = c.describeRate()
 		h.mode.Rate = sink.Rate{Messages: c.Rate, Per: sink.Duration(c.Period), Window: c.Window}
 		h.limit = h.mode.Rate.MinDuration(h.messages)
 		h.tuning = append(h.tuning, "smtp_destination_concurrency_limit=1")
 	case "greylist":
-		h.description = fmt.Sprintf("greylists for %s", c.Greylist)
+		h.description = fmt.Sprintf("greylists each recipient for %g s", c.Greylist.Seconds())
 		h.mode.Delay = 0
 		h.mode.Greylist = sink.Duration(c.Greylist)
 		h.messages = cmp.Or(c.Messages, 50)
@@ -145,6 +141,18 @@ func (c *hopBehaviorCmd) behaviorNamed(name string) hopBehavior {
 		h.tuning = []string{"minimal_backoff_time=30s", "queue_run_delay=10s"}
 	}
 	return h
+}
+
+// describeRate describes the next hop's rate limit. It names the window only if that is not the default.
+func (c *hopBehaviorCmd) describeRate() string {
+	text := fmt.Sprintf("allows %d messages per second", c.Rate)
+	if c.Period != time.Second {
+		text = fmt.Sprintf("allows %d messages in %g s", c.Rate, c.Period.Seconds())
+	}
+	if c.Window != sink.Sliding {
+		text += fmt.Sprintf(" (%s)", c.Window)
+	}
+	return text
 }
 
 // subjects returns the relays to compare for a behavior.
@@ -169,13 +177,13 @@ func (c *hopBehaviorCmd) subjects(ctx context.Context, h hopBehavior) ([]harness
 		return nil, err
 	}
 	tuned, err := throughput.InstallDefaultPostfix(ctx, installRoot, h.tuning...)
-	tuned.Name = "postfix-tuned"
+	tuned.Name = report.TunedPostfixSubject
 	return append(kinds, plain, tuned), err
 }
 
 // measure starts a server of kind k and a next hop with the behavior h, sends a burst of mail through the server, and
 // returns how long its delivery took.
-func (c *hopBehaviorCmd) measure(ctx context.Context, h hopBehavior, k harness.SubjectKind, dir string) (r hopBehaviorResult, err error) {
+func (c *hopBehaviorCmd) measure(ctx context.Context, h hopBehavior, k harness.SubjectKind, dir string) (r report.HabitResult, err error) {
 	hop, err := throughput.NewHop(h.mode)
 	if err != nil {
 		return r, err
@@ -209,14 +217,14 @@ func (c *hopBehaviorCmd) measure(ctx context.Context, h hopBehavior, k harness.S
 	}
 	_, arrived := hop.Wait(ctx, 0, o.Count, c.Timeout, c.Timeout-time.Since(startedAt))
 	stats := hop.Stats()
-	return hopBehaviorResult{
-		Behavior: h.description, Subject: k.Name, Messages: o.Count, Arrived: arrived, Seconds: time.Since(startedAt).Seconds(),
+	return report.HabitResult{
+		Habit: h.name, Description: h.description, Subject: k.Name, Messages: o.Count, Arrived: arrived, Seconds: time.Since(startedAt).Seconds(),
 		LimitSeconds: h.limit.Seconds(), Refusals: stats.Deferred, Connections: stats.Connections,
 	}, ctx.Err()
 }
 
 // printBehaviorResults writes the results as a table. A run that was stopped is not compared with the limit.
-func printBehaviorResults(w io.Writer, results []hopBehaviorResult) error {
+func printBehaviorResults(w io.Writer, results []report.HabitResult) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(t, "next hop\tsubject\tarrived\tseconds\tlimit\tover limit\trefusals\tconnections")
 	for _, r := range results {
@@ -231,7 +239,7 @@ func printBehaviorResults(w io.Writer, results []hopBehaviorResult) error {
 			seconds = "over " + seconds
 			over = "unknown"
 		}
-		fmt.Fprintf(t, "%s\t%s\t%d of %d\t%s\t%s\t%s\t%d\t%d\n", r.Behavior, r.Subject, r.Arrived, r.Messages, seconds, limit, over, r.Refusals, r.Connections)
+		fmt.Fprintf(t, "%s\t%s\t%d of %d\t%s\t%s\t%s\t%d\t%d\n", r.Description, r.Subject, r.Arrived, r.Messages, seconds, limit, over, r.Refusals, r.Connections)
 	}
 	return t.Flush()
 }

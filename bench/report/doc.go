@@ -5,6 +5,7 @@
 //
 //	all.json             bench peers --all --out
 //	disks.json           bench peers --disks --out
+//	habits.json          bench habits --out
 //	history.json         bench history-size --out
 //	availability-*.json  bench availability --out, equally often with and without --no-fallback
 //	faults-*.json        bench faults --json, which together cover every fault

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"quorumta/bench/availability"
+	"quorumta/bench/harness"
 )
 
 // failureRows assigns each availability event to one row of the README's table.
@@ -57,10 +58,27 @@ func (r *Reports) overviewRates() string {
 	c := r.throughput
 	workloads := c.workloads()
 	many := standardWorkload(referenceSessions, plainRelay)
-	return fmt.Sprintf("The `250` comes later than from Postfix in %d of %d workloads, and a single SMTP session reaches %.0f%% of Postfix's throughput. "+
-		"With %d sessions, however, the cluster relays %s messages of 10 KB per second, which is %.1f times as many as one Postfix.",
-		c.countSlowerReplies(), len(workloads), 100*median(c.ratios(standardWorkload(1, plainRelay), postfixSubject)),
-		referenceSessions, formatInteger(c.medians(many, clusterSubject).RelayRate), median(c.ratios(many, postfixSubject)))
+	return fmt.Sprintf("The `250` comes later than from Postfix in %d of %d workloads. "+
+		"The cluster's throughput is %.1f times that of one Postfix with a single SMTP session, and %.1f times with %d sessions (%s messages of 10 KB per second).",
+		c.countSlowerReplies(), len(workloads), median(c.ratios(standardWorkload(1, plainRelay), postfixSubject)),
+		median(c.ratios(many, postfixSubject)), referenceSessions, formatInteger(c.medians(many, clusterSubject).RelayRate))
+}
+
+// overviewSource names every build and CPU behind the README's figures.
+func (r *Reports) overviewSource() string {
+	runs := []harness.Provenance{*r.throughput.Provenance, r.habits.Provenance}
+	for _, run := range r.availability {
+		runs = append(runs, run.Provenance)
+	}
+	for _, run := range slices.Concat(r.faults, r.failover) {
+		runs = append(runs, run.Provenance)
+	}
+	var commits, machines []string
+	for _, run := range runs {
+		commits = append(commits, "commit `"+run.Commit+"`")
+		machines = append(machines, describeCPUs(run))
+	}
+	return fmt.Sprintf("The build was %s, and all servers shared %s.", joinDistinct(commits), joinDistinct(machines))
 }
 
 // worstFailover returns the longest time in any failover round until delivery resumed, in seconds.

@@ -24,7 +24,7 @@ func (r *Reports) Render(page string) (string, error) {
 	if len(generatedTextPattern.FindAllString(page, -1)) != strings.Count(page, openingMarker) {
 		return "", fmt.Errorf("a marker is malformed or lacks its %s", closingMarker)
 	}
-	if err := errors.Join(r.checkWorkloads(), r.availability.check()); err != nil {
+	if err := errors.Join(r.checkWorkloads(), r.availability.check(), r.habits.check()); err != nil {
 		return "", err
 	}
 	texts := r.texts()
@@ -49,6 +49,8 @@ func (r *Reports) texts() map[string]string {
 	return map[string]string{
 		"throughput-headline": r.throughputHeadline(),
 		"overview":            r.overview(),
+		"overview-habits":     r.habits.overview(),
+		"overview-source":     r.overviewSource(),
 		"overview-refusals":   r.availability.refusalTable(),
 		"overview-rates":      r.overviewRates(),
 		"availability":        r.availability.section(),
@@ -58,6 +60,7 @@ func (r *Reports) texts() map[string]string {
 		"capacity":            r.capacityTable(),
 		"throughput":          r.throughput.section(),
 		"disks":               r.disks.section(),
+		"habits":              r.habits.section(),
 		"faults":              r.faultsSection(),
 		"fault-times":         r.faultTable(),
 		"failover":            r.failoverSection(),

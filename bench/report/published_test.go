@@ -58,6 +58,49 @@ func exampleAvailability() Availability {
 	return a
 }
 
+// exampleHabits returns a run in which the default Postfix does not finish with the rate limit.
+func exampleHabits() Habits {
+	return Habits{Provenance: exampleRecord(0), Results: []HabitResult{
+		{Habit: "scan", Description: "is slow", Subject: clusterSubject, Messages: 2000, Arrived: 2000, Seconds: 9.9},
+		{Habit: "scan", Subject: postfixSubject, Messages: 2000, Arrived: 2000, Seconds: 31.2},
+		{Habit: "scan", Subject: TunedPostfixSubject, Messages: 2000, Arrived: 2000, Seconds: 17.3},
+		{Habit: rateHabit, Description: "has a limit", Subject: clusterSubject, Messages: 600, Arrived: 600, Seconds: 45.8, LimitSeconds: 42, Refusals: 25},
+		{Habit: rateHabit, Subject: postfixSubject, Messages: 600, Arrived: 70, Seconds: 100, Refusals: 530},
+		{Habit: rateHabit, Subject: TunedPostfixSubject, Messages: 600, Arrived: 600, Seconds: 75.9},
+	}}
+}
+
+func TestHabitsNeedEverySubject(t *testing.T) {
+	r := exampleReports(t)
+	complete := r.habits.Results
+	r.habits.Results = complete[1:]
+	_, err := r.Render("")
+	wantError(t, err, "no result of quorumta-3 for the habit scan")
+	r.habits.Results = complete[:3]
+	_, err = r.Render("")
+	wantError(t, err, "no result of quorumta-3 for the habit rate")
+}
+
+func TestOverviewNamesEveryBuildAndCPU(t *testing.T) {
+	for name, record := range map[string]func(*Reports) *harness.Provenance{
+		"throughput":   func(r *Reports) *harness.Provenance { return r.throughput.Provenance },
+		"habits":       func(r *Reports) *harness.Provenance { return &r.habits.Provenance },
+		"availability": func(r *Reports) *harness.Provenance { return &r.availability[1].Provenance },
+		"faults":       func(r *Reports) *harness.Provenance { return &r.faults[1].Provenance },
+		"failover":     func(r *Reports) *harness.Provenance { return &r.failover[1].Provenance },
+	} {
+		r := exampleReports(t)
+		record(r).Commit = "4567cdef"
+		record(r).Machine.Model = "Other"
+		text := r.overviewSource()
+		for _, want := range []string{"0123abcd", "4567cdef", "2 Example cores", "2 Other cores"} {
+			if !strings.Contains(text, want) {
+				t.Errorf("with a %s run from elsewhere, %q lacks %q", name, text, want)
+			}
+		}
+	}
+}
+
 func TestAvailabilityShowsUnfavorableRows(t *testing.T) {
 	r := exampleReports(t)
 	const page = "<!-- measured: availability -->\n<!-- end --><!-- measured: overview --><!-- end --><!-- measured: overview-refusals --><!-- end -->"
@@ -89,6 +132,7 @@ func exampleFiles(t *testing.T) fstest.MapFS {
 		"all.json": exampleComparison(standardWorkload(50, plainRelay), standardWorkload(50, withPolicy), standardWorkload(50, allChecks),
 			standardWorkload(1, plainRelay), standardWorkload(10, plainRelay), standardWorkload(200, plainRelay), standardWorkload(1000, plainRelay)),
 		"disks.json":   exampleComparison(standardWorkload(10, "500 writes/s")),
+		"habits.json":  exampleHabits(),
 		"history.json": HistorySize{Provenance: exampleRecord(0), Messages: 1000, HistoryBytes: 200_000, IndexBytes: 50_000},
 	}
 	for seed := 1; seed <= 3; seed++ {
@@ -139,7 +183,7 @@ func TestFiguresFollowFromReports(t *testing.T) {
 	rounds := 3 * len(faults.Names())
 	for _, c := range []struct{ name, want string }{
 		{"faults", fmt.Sprintf("In %d rounds, none of the %d,000 acknowledged", rounds, rounds)},
-		{"overview-rates", "2,000 messages of 10 KB per second, which is 4.0 times as many"},
+		{"overview-rates", "4.0 times that of one Postfix with a single SMTP session, and 4.0 times with 50 sessions (2,000 messages of 10 KB per second)"},
 		{"overview", fmt.Sprintf("In %d rounds of power cuts, hung disks, partitions and other faults, none of the %d,000 acknowledged", rounds, rounds)},
 		{"overview", "within 3.0 s"},
 		{"throughput-headline", "2 Example cores relay 2,000 messages per second (10 KB each, 50 sessions). That is 4.0 times"},
@@ -155,6 +199,10 @@ func TestFiguresFollowFromReports(t *testing.T) {
 		{"one-node", "server stops. | 2.00 / 3.00 | 0 |"},
 		{"history", "200 bytes of history and 50 bytes of search index"},
 		{"history-bytes", "250 bytes"},
+		{"habits", "| is slow | 2,000 | – | 9.9 (0) | 31.2 (0) | 17.3 (0) |\n| has a limit | 600 | 42 | 45.8 (25) | 70 had arrived after 100 (530) | 75.9 (0) |"},
+		{"overview-habits", "that has a limit, quorumta delivered all 600 messages in 46 s."},
+		{"overview-habits", "tuned for it delivered all 600 messages in 76 s, and one with default settings only 70 of 600 in the 100 s"},
+		{"overview-source", "was commit `0123abcd`, and all servers shared 2 Example cores."},
 	} {
 		if !strings.Contains(texts[c.name], c.want) {
 			t.Errorf("%s lacks %q:\n%s", c.name, c.want, texts[c.name])

@@ -40,6 +40,7 @@ type HistorySize struct {
 // Reports holds all stored reports.
 type Reports struct {
 	throughput, disks Comparison
+	habits            Habits
 	history           HistorySize
 	availability      availabilityRuns
 	faults, failover  []FaultRun
@@ -51,6 +52,7 @@ func Load(dir fs.FS) (*Reports, error) {
 	err := errors.Join(
 		readReport(dir, "all.json", &r.throughput),
 		readReport(dir, "disks.json", &r.disks),
+		readReport(dir, "habits.json", &r.habits),
 		readReport(dir, "history.json", &r.history),
 		readRuns(dir, "availability-*.json", &r.availability),
 		readRuns(dir, "faults-*.json", &r.faults),
