@@ -28,14 +28,15 @@ func (r *Reports) overview() string {
 		formatInteger(cluster.Lost), formatInteger(cluster.Sent), formatInteger(pair.Lost))
 	others := slices.DeleteFunc(availability.Events(), func(name string) bool { return name == "disk" })
 	cluster, pair = off.total(others...)
-	otherwise := fmt.Sprintf("In %d other events, they lost %s and %s of %s.",
-		len(others), formatInteger(cluster.Lost), formatInteger(pair.Lost), formatInteger(cluster.Sent))
+	otherwise := fmt.Sprintf("In %d events that left the disks intact, quorumta lost %s of %s and Postfix lost %s.",
+		len(others), formatInteger(cluster.Lost), formatInteger(cluster.Sent), formatInteger(pair.Lost))
 	cluster, pair = off.total("kill")
 	killed := fmt.Sprintf("With one server down for %g s, the slowest of %s messages took %.1f s, against %.1f s with Postfix, whose queue waits for the repair.",
 		r.availability[0].OutageSeconds, formatInteger(cluster.Sent), cluster.DelaySeconds, pair.DelaySeconds)
-	failover := fmt.Sprintf("In %s failovers, delivery resumed within %.1f s.", formatInteger(sumRounds(r.failover).Rounds), r.worstFailover())
+	failover := fmt.Sprintf("In a separate test, delivery resumed within %.1f s in all %s failovers.", r.worstFailover(), formatInteger(sumRounds(r.failover).Rounds))
 	sum := sumRounds(r.faults)
-	injected := fmt.Sprintf("In %s rounds of power cuts, hung disks, partitions and other faults, %s.", formatInteger(sum.Rounds), describeLoss(sum))
+	injected := fmt.Sprintf("In %s rounds of power cuts, hung disks, partitions and other faults, %s, and there were %s duplicates.",
+		formatInteger(sum.Rounds), describeLoss(sum), formatInteger(sum.Duplicates))
 	return "- " + strings.Join([]string{destroyed + " " + otherwise, killed + " " + failover, injected}, "\n- ")
 }
 
@@ -53,15 +54,17 @@ func (runs availabilityRuns) refusalTable() string {
 	return t.String()
 }
 
-// overviewRates compares the latency in all workloads, and the throughput with many sessions and with one.
+// overviewRates compares the latency in all workloads, and the throughput with one session and with many.
 func (r *Reports) overviewRates() string {
 	c := r.throughput
-	workloads := c.workloads()
+	worst := c.worstLatencyWorkload()
+	latency := fmt.Sprintf("The median `250` comes later than from Postfix in %d of %d workloads; at worst it takes %.0f ms instead of %.0f ms, with %s sessions.",
+		c.countSlowerReplies(), len(c.workloads()), c.medians(worst, clusterSubject).Latency.P50, c.medians(worst, postfixSubject).Latency.P50, formatInteger(worst.Sessions))
 	many := standardWorkload(referenceSessions, plainRelay)
-	return fmt.Sprintf("The `250` comes later than from Postfix in %d of %d workloads. "+
-		"The cluster's throughput is %.1f times that of one Postfix with a single SMTP session, and %.1f times with %d sessions (%s messages of 10 KB per second).",
-		c.countSlowerReplies(), len(workloads), median(c.ratios(standardWorkload(1, plainRelay), postfixSubject)),
-		median(c.ratios(many, postfixSubject)), referenceSessions, formatInteger(c.medians(many, clusterSubject).RelayRate))
+	rates := fmt.Sprintf("Throughput is %.1f times that of one tuned Postfix with a single SMTP session, and %.1f times with %d sessions (%s messages of 10 KB per second).",
+		median(c.ratios(standardWorkload(1, plainRelay), postfixSubject)), median(c.ratios(many, postfixSubject)),
+		referenceSessions, formatInteger(c.medians(many, clusterSubject).RelayRate))
+	return latency + " " + rates
 }
 
 // overviewSource names every build and CPU behind the README's figures.

@@ -110,7 +110,7 @@ func TestAvailabilityShowsUnfavorableRows(t *testing.T) {
 		"| partition | **15/3** | **33/12** | 0/3 | 0/0 | 2.0/3.0 |\n\n| With the fallback queue |",
 		"| restart | 0/3 | 0/12 |", "| power | **9/3** | **18/12** | 0/3 | 0/0 | 2.0/3.0 |",
 		"3 runs of 100 to 100 messages", "0.0 to 11.0",
-		"lost 0 of 300 messages and Postfix lost 3,", "they lost 0 and 33 of 3,300.", "one server fails | 1,500 | 12 | 12 | 15 |",
+		"lost 0 of 300 messages and Postfix lost 3,", "quorumta lost 0 of 3,300 and Postfix lost 33.", "one server fails | 1,500 | 12 | 12 | 15 |",
 		"down or cut off | 1,500 | 168 | 57 | 15 |", "disks pause | 600 | 21 | 21 | 6 |",
 	} {
 		if err != nil || !strings.Contains(text, want) {
@@ -183,7 +183,7 @@ func TestFiguresFollowFromReports(t *testing.T) {
 	rounds := 3 * len(faults.Names())
 	for _, c := range []struct{ name, want string }{
 		{"faults", fmt.Sprintf("In %d rounds, none of the %d,000 acknowledged", rounds, rounds)},
-		{"overview-rates", "4.0 times that of one Postfix with a single SMTP session, and 4.0 times with 50 sessions (2,000 messages of 10 KB per second)"},
+		{"overview-rates", "4.0 times that of one tuned Postfix with a single SMTP session, and 4.0 times with 50 sessions (2,000 messages of 10 KB per second)"},
 		{"overview", fmt.Sprintf("In %d rounds of power cuts, hung disks, partitions and other faults, none of the %d,000 acknowledged", rounds, rounds)},
 		{"overview", "within 3.0 s"},
 		{"throughput-headline", "2 Example cores relay 2,000 messages per second (10 KB each, 50 sessions). That is 4.0 times"},
@@ -215,6 +215,22 @@ func TestOverviewRoundsFailoverTimeUp(t *testing.T) {
 	r.failover[0].Results[0].FailoverSeconds = 3.01
 	if text := r.overview(); !strings.Contains(text, "within 3.1 s") {
 		t.Errorf("a failover of 3.01 s is not within the stated time:\n%s", text)
+	}
+}
+
+func TestOverviewQuotesTheWorstLatency(t *testing.T) {
+	r := exampleReports(t)
+	// The latencies by subject and number of sessions. The cluster's highest one is lower than Postfix's.
+	latencies := map[string]map[int]float64{
+		clusterSubject: {1: 5, 200: 80, 1000: 90},
+		postfixSubject: {1: 1, 200: 50, 1000: 95},
+	}
+	for i, result := range r.throughput.Results {
+		r.throughput.Results[i].Latency.P50 = latencies[result.Subject][result.Workload.Sessions]
+	}
+	const want = "in 2 of 7 workloads; at worst it takes 80 ms instead of 50 ms, with 200 sessions."
+	if text := r.overviewRates(); !strings.Contains(text, want) {
+		t.Errorf("%q lacks %q", text, want)
 	}
 }
 

@@ -123,11 +123,21 @@ func (c Comparison) section() string {
 // countSlowerReplies returns the number of workloads in which the cluster's median latency is higher than Postfix's.
 func (c Comparison) countSlowerReplies() (count int) {
 	for _, workload := range c.workloads() {
-		if c.medians(workload, clusterSubject).Latency.P50 > c.medians(workload, postfixSubject).Latency.P50 {
+		if c.extraLatency(workload) > 0 {
 			count++
 		}
 	}
 	return count
+}
+
+// worstLatencyWorkload returns the workload in which the cluster's median latency exceeds Postfix's the most.
+func (c Comparison) worstLatencyWorkload() throughput.Workload {
+	return slices.MaxFunc(c.workloads(), func(a, b throughput.Workload) int { return cmp.Compare(c.extraLatency(a), c.extraLatency(b)) })
+}
+
+// extraLatency returns the cluster's median latency minus Postfix's, in milliseconds.
+func (c Comparison) extraLatency(workload throughput.Workload) float64 {
+	return c.medians(workload, clusterSubject).Latency.P50 - c.medians(workload, postfixSubject).Latency.P50
 }
 
 func workloadName(workload throughput.Workload) string {
