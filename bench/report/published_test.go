@@ -218,6 +218,15 @@ func TestOverviewRoundsFailoverTimeUp(t *testing.T) {
 	}
 }
 
+func TestOverviewCountsDuplicates(t *testing.T) {
+	r := exampleReports(t)
+	r.faults[0].Results[0].Duplicates = 2
+	r.faults[2].Results[1].Duplicates = 3
+	if text := r.overview(); !strings.Contains(text, "there were 5 duplicates") {
+		t.Errorf("the overview does not count the duplicates of all runs:\n%s", text)
+	}
+}
+
 func TestOverviewQuotesTheWorstLatency(t *testing.T) {
 	r := exampleReports(t)
 	// The latencies by subject and number of sessions. The cluster's highest one is lower than Postfix's.
