@@ -28,7 +28,7 @@ KUBERNETES_BIN ?=
 BINARIES ?=
 # The commits whose packages "make systemd" upgrades with all nodes stopped, and to whose packages it downgrades.
 OLDER := 70ec1b09
-PREVIOUS := 721ca739
+PREVIOUS := 28b0bacb
 
 # scratch creates the temporary directory $dir. Some tests run the binary in it as another user.
 define scratch
@@ -48,6 +48,7 @@ endef
 define released
 git clone -q --shared --no-checkout . "$$dir/$(2).source"
 git -C "$$dir/$(2).source" checkout -q $(1)
+deploy/pin-raft "$$dir/$(2).source"
 toolchain=$$(sed -n 's/^toolchain //p' "$$dir/$(2).source/go.mod")
 GOTOOLCHAIN=$$toolchain PGO=off go -C "$$dir/$(2).source" run ./deploy/package --to "$$dir/$(2)"
 endef
@@ -116,7 +117,7 @@ complexity:
 
 upgrades:
 	$(call binary)
-	$(TEST) -v -run '^Test(RollingUpgradeUnderLoad|UpgradeWithAllNodesStopped)$$' ./test/e2e -all-releases $(TESTFLAGS)
+	$(TEST) -v -run '^Test(RollingUpgradeUnderLoad|UpgradeWithAllNodesStopped|OfferedStores|OfferedBackups)$$' ./test/e2e -all-releases $(TESTFLAGS)
 
 soak:
 	$(call binary)
@@ -216,6 +217,7 @@ ifeq ($(BINARIES),)
 		! ldd "$$dir/$$program" &>/dev/null || { echo "$$program is not static" >&2; exit 1; }
 		[[ $$("$$dir/$$program" version) = *' 0.0.0-test'* ]] || { echo "$$program reports another version" >&2; exit 1; }
 	done
+	(ulimit -v 262144; "$$dir/quorumta-client" newaliases) || { echo "quorumta-client cannot start in 256 MB" >&2; exit 1; }
 endif
 	$(TEST) -v -exec "$(CURDIR)/test/container/engine $(or $(abspath $(BINARIES)),$$dir)" ./test/container $(TESTFLAGS)
 

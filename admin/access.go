@@ -8,9 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 
 	"quorumta/admin/api"
+	"quorumta/admin/audit"
 	"quorumta/cluster/control"
 	"quorumta/cluster/group"
 	"quorumta/cluster/wire"
@@ -23,7 +24,7 @@ const (
 	maxAccessLifetime     = 5 * 365 * 24 * time.Hour
 )
 
-// Authority gives the server access to the cluster's CA. Set all of its fields or none.
+// Authority gives the server access to the cluster's CA. All fields are required.
 type Authority struct {
 	// Sign issues a certificate for a user's public key (PKIX, DER). It returns the certificate and the CA
 	// certificate in PEM.
@@ -34,13 +35,23 @@ type Authority struct {
 	Rotate func(ctx context.Context) (*api.RotateResponse, error)
 	// Renew issues a new certificate to a member, or to all members if node is "".
 	Renew func(ctx context.Context, node string) (*api.RenewResponse, error)
-	// Signers returns the responsive members that have the CA key. It may be nil.
+	// Signers returns the responsive members that have the CA key.
 	Signers func(ctx context.Context) []string
+}
+
+// AccessManager grants and revokes access to the admin port and the web UI, and renews certificates.
+type AccessManager struct {
+	*clusterView
+	authority     Authority
+	trail         *audit.Trail
+	lookupWebUser func(ctx context.Context, name string) WebUser
+	accounts      Accounts
+	credentials   *credentialManager
 }
 
 // grantAccess gives a user access to the admin port. It issues a certificate if the request has a public key, and a
 // token otherwise.
-func (s *Server) grantAccess(ctx context.Context, q *api.AccessRequest) (*api.Access, error) {
+func (s *AccessManager) grantAccess(ctx context.Context, q *api.AccessRequest) (*api.Access, error) {
 	lifetime := time.Duration(q.LifetimeSeconds) * time.Second
 	kind := "certificate"
 	if len(q.Key) == 0 {
@@ -78,18 +89,13 @@ func (s *Server) grantAccess(ctx context.Context, q *api.AccessRequest) (*api.Ac
 		grant.Hash = hash[:]
 		grant.Token = true
 		out.Token = text
-		if s.authority.CA != nil {
-			out.CA = s.authority.CA()
-		}
+		out.CA = s.authority.CA()
 	} else {
 		if _, err := x509.ParsePKIXPublicKey(q.Key); err != nil {
 			return nil, invalidArgumentf("cannot parse the public key: %v", err)
 		}
 		hash := sha256.Sum256(q.Key)
 		grant.Hash = hash[:]
-		if s.authority.Sign == nil {
-			return nil, connect.NewError(connect.CodeFailedPrecondition, errNoAuthority)
-		}
 		out.Certificate, out.CA, err = s.authority.Sign(ctx, q.Name, q.Key, out.Expires.Time)
 		if err != nil {
 			return nil, err
@@ -122,26 +128,11 @@ func parseApplications(requested []string) (names []string, err error) {
 	return slices.Compact(names), nil
 }
 
-// listAccess returns the certificates and tokens that have been granted access to the admin port, and the names
-// that are blocked from the web UI.
-func (s *Server) listAccess(context.Context, *struct{}) (*api.AccessList, error) {
-	m := s.node.Map()
-	out := &api.AccessList{Access: []api.Access{}, Blocked: s.blockedNames()}
-	since := trustedSince(m.Authorities)
-	if !since.IsZero() {
-		out.CASince = &api.Time{Time: since}
-	}
-	for _, a := range m.Access {
-		out.Access = append(out.Access, describeAccess(a, since))
-	}
-	if m.InitialAdminCutoff != 0 {
-		out.InitialSince = &api.Time{Time: time.Unix(m.InitialAdminCutoff, 0)}
-	}
-	return out, nil
-}
+// isMapStale reports whether this node may lack changes to the cluster map, because the control group has no leader.
+func (s *clusterView) isMapStale() bool { return s.node.ControlStatus().Leader == "" }
 
 // findAccess returns the grant for one certificate or token, according to the current cluster map.
-func (s *Server) findAccess(ctx context.Context, q *api.FindAccessRequest) (*api.FindAccessResponse, error) {
+func (s *AccessManager) findAccess(ctx context.Context, q *api.FindAccessRequest) (*api.FindAccessResponse, error) {
 	if err := s.syncMap(ctx); err != nil {
 		return nil, err
 	}
@@ -151,9 +142,7 @@ func (s *Server) findAccess(ctx context.Context, q *api.FindAccessRequest) (*api
 		return &api.FindAccessResponse{}, nil
 	}
 	out := describeAccess(a, trustedSince(m.Authorities))
-	if s.authority.CA != nil {
-		out.CA = s.authority.CA()
-	}
+	out.CA = s.authority.CA()
 	return &api.FindAccessResponse{Access: &out}, nil
 }
 
@@ -188,10 +177,7 @@ func trustedSince(authorities [][]byte) (since time.Time) {
 
 // rotateCA replaces the CA on all members. That invalidates the caller's certificate, so if the request has a
 // public key, the caller gets a new certificate with the admin role.
-func (s *Server) rotateCA(ctx context.Context, q *api.RotateRequest) (*api.RotateResponse, error) {
-	if s.authority.Rotate == nil {
-		return nil, connect.NewError(connect.CodeFailedPrecondition, errNoAuthority)
-	}
+func (s *AccessManager) rotateCA(ctx context.Context, q *api.RotateRequest) (*api.RotateResponse, error) {
 	if _, member := s.node.Map().Member(q.Name); len(q.Key) > 0 && (member || q.Name == "") {
 		return nil, invalidArgumentf("invalid administrator name %q: it must not be empty or the name of a node; choose another with --name", q.Name)
 	}
@@ -203,13 +189,11 @@ func (s *Server) rotateCA(ctx context.Context, q *api.RotateRequest) (*api.Rotat
 	return out, err
 }
 
-var errNoAuthority = errors.New("this node cannot sign certificates; send the request to another node")
-
 // asPreconditionError gives err the code FailedPrecondition, unless it is nil or means that the cluster could
 // not reach a decision.
 func asPreconditionError(err error) error {
 	if err == nil || errors.Is(err, group.ErrNotLeader) || errors.Is(err, wire.ErrUnreachable) || errors.Is(err, group.ErrUnknownOutcome) {
 		return err
 	}
-	return connect.NewError(connect.CodeFailedPrecondition, err)
+	return api.NewError(connect.CodeFailedPrecondition, err)
 }

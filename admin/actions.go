@@ -16,6 +16,7 @@ import (
 	"quorumta/queue/query"
 	"quorumta/queue/search"
 	"quorumta/queue/state"
+	"quorumta/queue/summary"
 )
 
 // commandTarget holds the mail that a queue command is about: the recipients that selection matches, in one message or, if id
@@ -25,16 +26,25 @@ type commandTarget struct {
 	selection query.Selection
 }
 
+// messageEditor changes messages: it holds, releases, bounces, reroutes, edits, resends and dismisses them.
+type messageEditor struct {
+	*messageReader
+	destinations *Destinations
+	bounce       Bouncer
+}
+
 // parseTarget validates the parts that the requests of all queue commands share. visit reads the kind of mail
 // that the command changes. It is nil if changing too much mail does no harm.
-func (s *Server) parseTarget(ctx context.Context, by string, id mail.MessageID, selection api.Selection, all bool, visit mailVisitor) (t commandTarget, err error) {
+func (s *messageEditor) parseTarget(
+	ctx context.Context, by string, id mail.MessageID, selection api.Selection, all bool, visit mailVisitor,
+) (t commandTarget, err error) {
 	switch {
 	case by == "":
 		return t, invalidArgumentf("the request must name a user in its \"by\" field, for the audit log")
 	case id == "" && selection.Empty() && !all:
 		return t, invalidArgumentf("no messages selected; give a message ID or a selection, or set \"all\" to select every message")
 	case id == "":
-		t.selection, err = s.scopedSelection(ctx, selection)
+		t.selection, err = scopedSelection(ctx, selection)
 		if err != nil || selection.Query == "" {
 			return t, err
 		}
@@ -50,10 +60,13 @@ func (s *Server) parseTarget(ctx context.Context, by string, id mail.MessageID, 
 }
 
 // restrictTarget limits a target to the caller's scope and, if it is one message, to the recipients that m is about.
-func (s *Server) restrictTarget(ctx context.Context, t commandTarget, m api.RecipientMatch) (_ commandTarget, err error) {
+func (s *messageEditor) restrictTarget(ctx context.Context, t commandTarget, m api.RecipientMatch) (_ commandTarget, err error) {
 	switch {
 	case t.id != "":
-		t.selection, err = s.scopedSelection(ctx, api.Selection{Query: m.MatchingQuery})
+		t.selection, err = scopedSelection(ctx, api.Selection{Query: m.MatchingQuery})
+		if err == nil && t.selection.Query != nil {
+			t.selection.Query.Partial = m.MatchPartly
+		}
 	case m.MatchingQuery != "":
 		err = invalidArgumentf("\"matching\" requires a message ID; use \"query\" to select messages")
 	}
@@ -74,8 +87,8 @@ type resultBuilder struct {
 }
 
 // newResultBuilder returns an empty tally for the caller.
-func (s *Server) newResultBuilder(ctx context.Context, dryRun bool) *resultBuilder {
-	return &resultBuilder{Result: &api.Result{DryRun: dryRun}, hideCopies: s.callerScope(ctx) != nil}
+func (s *messageEditor) newResultBuilder(ctx context.Context, dryRun bool) *resultBuilder {
+	return &resultBuilder{Result: &api.Result{DryRun: dryRun}, hideCopies: callerScope(ctx) != nil}
 }
 
 // add counts the effect on one message.
@@ -85,9 +98,6 @@ func (t *resultBuilder) add(e queue.Effect) {
 		t.AddUnknown(1)
 	case e.SkipReason != "":
 		t.AddSkipped(e.SkipReason, e.ID)
-		if e.SkipReason == queue.SkippedUntilUpgrade {
-			t.Add(api.Result{NeedUpgrade: []mail.MessageID{e.ID}})
-		}
 	default:
 		t.AddChanged(1)
 		if len(e.Recipients) > 0 {
@@ -128,12 +138,12 @@ func (t *resultBuilder) addToPreview(e queue.Effect) {
 }
 
 // resultWithWaitReasons returns the result of t, with the wait reasons of the messages that a dry run lists.
-func (s *Server) resultWithWaitReasons(ctx context.Context, t *resultBuilder) *api.Result {
+func (s *messageEditor) resultWithWaitReasons(ctx context.Context, t *resultBuilder) *api.Result {
 	if api.IsUnaudited(ctx) { // nobody sees the messages
 		return t.Result
 	}
 	s.fillWaitReasons(ctx, t.Messages)
-	if s.callerScope(ctx) != nil {
+	if callerScope(ctx) != nil {
 		for i := range t.Messages {
 			hideSharedReasons(&t.Messages[i])
 		}
@@ -142,11 +152,14 @@ func (s *Server) resultWithWaitReasons(ctx context.Context, t *resultBuilder) *a
 }
 
 // applyChange applies a change to the target.
-func (s *Server) applyChange(ctx context.Context, c queue.Change, to commandTarget) (*api.Result, error) {
+func (s *messageEditor) applyChange(ctx context.Context, c queue.Change, to commandTarget) (*api.Result, error) {
 	c.KeepQuarantine = func(m *state.Message) bool {
 		return s.requirePrivilege(ctx, api.PrivilegeReleaseQuarantine, &m.Accepted) != nil
 	}
 	t := s.newResultBuilder(ctx, c.DryRun)
+	if c.Action != queue.ActionRelease && c.Action != queue.ActionResume { // mail in a drop directory is not held
+		s.drops.addTo(ctx, t.Result, to)
+	}
 	count := func(e queue.Effect) {
 		t.add(e)
 		warnOfKeptQuarantine(t.Result, c, e)
@@ -171,19 +184,20 @@ func (s *Server) applyChange(ctx context.Context, c queue.Change, to commandTarg
 }
 
 // wasInFlight reports whether a removal has found a delivery in progress for a recipient that it removed.
-func (s *Server) wasInFlight(ctx context.Context, e queue.Effect) bool {
+func (s *messageEditor) wasInFlight(ctx context.Context, e queue.Effect) bool {
 	if e.Message == nil {
 		_, history, _ := s.queue.Show(ctx, e.ID) // the removal has succeeded in any case
-		return slices.ContainsFunc(search.Recipients(history, nil, time.Time{}), func(r search.Recipient) bool { return r.MayBeDelivered })
+		m := summary.New(history)
+		return m != nil && slices.ContainsFunc(m.Recipients, func(r summary.Recipient) bool { return r.MayBeDelivered() })
 	}
 	return slices.ContainsFunc(e.Message.QueuedAmong(e.Recipients), func(n uint32) bool {
 		r := &e.Message.Recipients[n]
-		return r.Phase == state.InFlight && (!r.Copy || s.callerScope(ctx) == nil)
+		return r.Phase == state.InFlight && (!r.Copy || callerScope(ctx) == nil)
 	})
 }
 
 // applyAction holds, releases, retries, removes or resumes one message or the selected messages.
-func (s *Server) applyAction(ctx context.Context, q *api.ActionRequest) (*api.Result, error) {
+func (s *messageEditor) applyAction(ctx context.Context, q *api.ActionRequest) (*api.Result, error) {
 	change := queue.Change{Action: queue.Action(q.Action), By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun, Retry: q.Retry}
 	if q.Retry && (change.Action != queue.ActionRelease || q.ID == "" || len(q.Recipients) > 0) {
 		return nil, invalidArgumentf("\"retry\" requires the release of a message by its ID, without recipients")
@@ -206,8 +220,8 @@ func (s *Server) applyAction(ctx context.Context, q *api.ActionRequest) (*api.Re
 		return nil, err
 	case len(q.Recipients) == 0:
 		// Also retry the hosts whose mail bounces without an attempt, since no queued mail may name them.
-		if change.Action == queue.ActionRetry && !change.DryRun && s.sites.RetryPastCutoff != nil {
-			s.sites.RetryPastCutoff()
+		if change.Action == queue.ActionRetry && !change.DryRun {
+			s.destinations.sites.RetryPastCutoff()
 		}
 		return s.applyChange(ctx, change, target)
 	case target.id == "":
@@ -217,8 +231,8 @@ func (s *Server) applyAction(ctx context.Context, q *api.ActionRequest) (*api.Re
 }
 
 // rerouteMessages overrides the next hops of one message or of the selected messages.
-func (s *Server) rerouteMessages(ctx context.Context, q *api.RerouteRequest) (*api.Result, error) {
-	if err := s.checkHosts(q.Hosts); err != nil {
+func (s *messageEditor) rerouteMessages(ctx context.Context, q *api.RerouteRequest) (*api.Result, error) {
+	if err := s.destinations.checkHosts(ctx, q.Hosts); err != nil {
 		return nil, err
 	}
 	c := queue.Change{Action: queue.ActionReroute, Hosts: q.Hosts, By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun, Retry: q.Retry}
@@ -232,14 +246,12 @@ func (s *Server) rerouteMessages(ctx context.Context, q *api.RerouteRequest) (*a
 	if err != nil {
 		return nil, err
 	}
-	done, err := s.applyChange(ctx, c, to)
-	s.warnOfOlderNodes(done, q.Hosts)
-	return done, err
+	return s.applyChange(ctx, c, to)
 }
 
 // resumeRestored releases all messages that are suspended because they were restored from a backup. Shards are
 // resumed as a whole, so the result comes from counting before and afterward.
-func (s *Server) resumeRestored(ctx context.Context, q *api.ResumeRequest) (*api.Result, error) {
+func (s *messageEditor) resumeRestored(ctx context.Context, q *api.ResumeRequest) (*api.Result, error) {
 	by := actorName(ctx, q.By)
 	if by == "" {
 		return nil, invalidArgumentf("the request must name a user in its \"by\" field, for the audit log")
@@ -258,7 +270,7 @@ func (s *Server) resumeRestored(ctx context.Context, q *api.ResumeRequest) (*api
 }
 
 // bounceMessages returns one message, or the selected recipients, to their senders.
-func (s *Server) bounceMessages(ctx context.Context, q *api.BounceRequest) (*api.Result, error) {
+func (s *messageEditor) bounceMessages(ctx context.Context, q *api.BounceRequest) (*api.Result, error) {
 	by := actorName(ctx, q.By)
 	to, err := s.parseTarget(ctx, by, q.ID, q.Selection, q.All, s.visitQueued)
 	if err == nil {
@@ -267,13 +279,12 @@ func (s *Server) bounceMessages(ctx context.Context, q *api.BounceRequest) (*api
 	switch {
 	case err != nil:
 		return nil, err
-	case s.bounce == nil:
-		return nil, invalidArgumentf("this node does not deliver mail; send the request to another node")
 	case to.id != "" && to.selection == (query.Selection{}) && !q.DryRun:
 		return singleChangeResult(s.bounce(ctx, to.id, nil, by, q.Reason))
 	}
 	var mu sync.Mutex // guards t
 	t := s.newResultBuilder(ctx, q.DryRun)
+	s.drops.addTo(ctx, t.Result, to)
 	bouncePage := func(_ uint16, page []query.Target) (bounceErr error) {
 		for _, target := range page {
 			e := queue.Effect{ID: target.Message.Accepted.ID, SkipReason: queue.SkippedFailed}
@@ -316,7 +327,7 @@ func targetRecipients(t query.Target) []uint32 {
 
 // bounceSelected bounces one of several messages. refusal is set if the queue refuses this message, and err if it
 // is pointless to go on with its shard.
-func (s *Server) bounceSelected(ctx context.Context, t query.Target, by string, q *api.BounceRequest) (e queue.Effect, refusal string, err error) {
+func (s *messageEditor) bounceSelected(ctx context.Context, t query.Target, by string, q *api.BounceRequest) (e queue.Effect, refusal string, err error) {
 	e = queue.Effect{ID: t.Message.Accepted.ID, Message: t.Message}
 	if t.Partial {
 		e.Recipients = t.Recipients
@@ -327,9 +338,7 @@ func (s *Server) bounceSelected(ctx context.Context, t query.Target, by string, 
 	case len(t.Recipients) == 0:
 		e.SkipReason = queue.SkippedUnmatched
 	case t.Message.Accepted.Envelope.From.IsNull():
-		e.SkipReason = "no sender to bounce to; use quorumta queue remove instead"
-	case !t.IsWhole() && !s.queue.AllowsRecipientActions():
-		e.SkipReason = queue.SkippedUntilUpgrade
+		e.SkipReason = api.SkippedNoSender
 	}
 	if e.SkipReason != "" || q.DryRun {
 		return e, "", nil

@@ -28,7 +28,7 @@ func summarize(d api.Result) string {
 // Each command runs twice: its dry run must predict the result and not count as an action.
 func TestResultsAndDryRuns(t *testing.T) {
 	h := open(t)
-	s := h.withAudit()
+	s := h.server
 	client, ctx := s.ClientFor("ann", api.Permissions{Role: string(control.RoleOperator)}), t.Context()
 	one, two := h.submit(t, "one.example"), h.submit(t, "two.example")
 	steps := []struct {
@@ -54,9 +54,9 @@ func TestResultsAndDryRuns(t *testing.T) {
 			var done api.Result
 			var err error
 			if x.action == "reroute" {
-				done, err = client.Reroute(ctx, api.RerouteRequest{Selection: x.selection, DryRun: dry})
+				done, err = client.Change(ctx, api.ProcQueueReroute, api.RerouteRequest{Selection: x.selection, DryRun: dry})
 			} else {
-				done, err = client.ApplyAction(ctx, api.ActionRequest{Action: x.action, ID: x.id, Selection: x.selection, DryRun: dry})
+				done, err = client.Change(ctx, api.ProcQueueAction, api.ActionRequest{Action: x.action, ID: x.id, Selection: x.selection, DryRun: dry})
 			}
 			if got := summarize(done); err != nil || got != x.want || dry && len(done.Messages) != done.Changed {
 				t.Errorf("%+v, dry run %v: %s, %v (%+v)", x, dry, got, err, done)
@@ -65,18 +65,19 @@ func TestResultsAndDryRuns(t *testing.T) {
 	}
 	edit := api.EditRequest{ID: one, Drop: []string{"r1@one.example"}, DryRun: true}
 	for range 2 { // a real edit could not be repeated
-		if done, err := client.Edit(ctx, edit); err != nil || !done.DryRun || done.Changed != 1 || len(done.Messages) != 1 {
+		if done, err := client.Change(ctx, api.ProcQueueEdit, edit); err != nil || !done.DryRun || done.Changed != 1 || len(done.Messages) != 1 {
 			t.Errorf("dry run of an edit = %+v, %v, want one message", done, err)
 		}
 	}
 	edit.Drop = []string{"absent@one.example"}
-	if _, err := client.Edit(ctx, edit); err == nil {
+	if _, err := client.Change(ctx, api.ProcQueueEdit, edit); err == nil {
 		t.Error("the dry run of an impossible edit succeeded")
 	}
-	if _, err := client.Resend(ctx, api.ResendRequest{ID: one, DryRun: true}); err == nil || !strings.Contains(err.Error(), "still in the queue") {
+	if _, err := client.Call(ctx, api.ProcQueueResend, api.ResendRequest{ID: one, DryRun: true}); err == nil ||
+		!strings.Contains(err.Error(), "still in the queue") {
 		t.Errorf("dry run of resending a queued message: %v, want a refusal", err)
 	}
-	records, err := client.Audit(ctx, api.AuditRequest{Classes: []string{"mail"}})
+	records, err := client.Call(ctx, api.ProcAuditList, api.AuditRequest{Classes: []string{"mail"}})
 	if err != nil || len(records.Records) != len(steps) {
 		t.Fatalf("Audit() = %+v, %v, want one record for each command", records, err)
 	}
@@ -87,8 +88,11 @@ func TestResultsAndDryRuns(t *testing.T) {
 	if slices.Sort(recorded); !slices.Equal(recorded, slices.Sorted(slices.Values(want))) {
 		t.Errorf("the audit log has %q, want %q", recorded, want)
 	}
-	for _, filter := range []string{`"sender":""`, `"Domain":null`, `"query":""`, `"query":" "`, `"query":"from:"`, `"app":" "`, `"domain":"."`, `"tenant":"x"`} {
-		r, w := httptest.NewRequest(http.MethodPost, "/v1/QueueAct", strings.NewReader(`{"act":"remove","by":"ann","state":"due",`+filter+`}`)), httptest.NewRecorder()
+	for _, filter := range []string{
+		`"sender":""`, `"Domain":null`, `"query":""`, `"query":" "`, `"query":"from:"`, `"app":" "`, `"domain":"."`, `"tenant":"x"`,
+	} {
+		r, w := httptest.NewRequest(http.MethodPost, "/v1/QueueAct", strings.NewReader(`{"act":"remove","by":"ann","state":"due",`+filter+`}`)),
+			httptest.NewRecorder()
 		r.Header.Set("Content-Type", "application/json")
 		if s.Handler().ServeHTTP(w, r); w.Code != http.StatusBadRequest {
 			t.Errorf("a removal with %s: %d %s, want 400", filter, w.Code, w.Body)
@@ -107,7 +111,7 @@ func TestFailedBounceReportsItsCounts(t *testing.T) {
 		}
 		return nil
 	}
-	done, err := h.client.Bounce(t.Context(), api.BounceRequest{All: true, By: "ann"})
+	done, err := h.client.Change(t.Context(), api.ProcQueueBounce, api.BounceRequest{All: true, By: "ann"})
 	if !errors.Is(err, api.ErrOutcomeUnknown) || !done.OutcomeUnknown || done.UnknownCount != 1 || done.Matched != 2 {
 		t.Errorf("Bounce() = %+v, %v, want 2 matches and 1 unknown outcome", done, err)
 	}
@@ -116,12 +120,6 @@ func TestFailedBounceReportsItsCounts(t *testing.T) {
 func TestSuspensionWithoutEffectIsReported(t *testing.T) {
 	h := open(t)
 	h.submit(t, "mail.one.example")
-	h.server.SetSites(Sites{
-		Key:   func(subject, name string) (string, bool) { return "suspend/" + subject + "/" + name, true },
-		Parse: func(key string) (string, string, bool) { return strings.Cut(strings.TrimPrefix(key, "suspend/"), "/") },
-		All:   func() []api.Site { return nil }, Retry: func(map[string]bool) {},
-		SuspensionPrefix: "suspend/", ThrottlePrefix: "learnt/", ReroutePrefix: "reroute/",
-	})
 	for _, x := range []struct {
 		resume              bool
 		subject, name, want string
@@ -134,7 +132,7 @@ func TestSuspensionWithoutEffectIsReported(t *testing.T) {
 		{false, "login", "shpo", "no queued or recent mail"},
 		{false, "site", "mx.example:25", "matches no destination"},
 		{false, "sender", "Shop <a@from.example>", "could match no mail"},
-		{false, "sender", "<>", "could match no mail"},
+		{false, "sender", "<>", "cannot suspend or resume"},
 		{false, "domain", "r1@one.example", "could match no mail"},
 		{false, "domain", "*.example", "could match no mail"},
 		{false, "login", "shop*", "could match no mail"},
@@ -145,12 +143,13 @@ func TestSuspensionWithoutEffectIsReported(t *testing.T) {
 		{true, "login", "other", "is not suspended"},
 		{true, "login", "shpo", ""},
 	} {
-		done, err := h.client.Suspend(t.Context(), api.SuspendRequest{Subject: x.subject, Name: x.name, Resume: x.resume, By: "ann"})
+		done, err := h.client.Change(t.Context(), api.ProcSiteSuspend, api.SuspendRequest{Subject: x.subject, Name: x.name, Resume: x.resume, By: "ann"})
 		if got := strings.Join(done.Notes(), "; ") + done.Error; !strings.Contains(got, x.want) || (got == "") != (x.want == "") {
 			t.Errorf("%+v: %q, %v", x, got, err)
 		}
 	}
-	if done, err := h.client.RerouteDomain(t.Context(), api.Reroute{Domain: "one.example", By: "ann"}); err != nil || done.Changed != 0 || len(done.Warnings) != 1 {
+	if done, err := h.client.Change(t.Context(), api.ProcSiteReroute, api.Reroute{Domain: "one.example", By: "ann"}); err != nil ||
+		done.Changed != 0 || len(done.Warnings) != 1 {
 		t.Errorf("clearing an override that does not exist = %+v, %v, want a warning", done, err)
 	}
 }
@@ -176,11 +175,11 @@ func TestHistoryHasTheReasonForARelease(t *testing.T) {
 			if byID {
 				q.ID = id
 			}
-			if _, err := h.client.ApplyAction(t.Context(), q); err != nil {
+			if _, err := h.client.Change(t.Context(), api.ProcQueueAction, q); err != nil {
 				t.Fatal(err)
 			}
 		}
-		show, err := h.client.Show(t.Context(), api.ShowRequest{ID: id})
+		show, err := h.client.Call(t.Context(), api.ProcQueueShow, api.ShowRequest{ID: id})
 		if err != nil {
 			t.Fatal(err)
 		}

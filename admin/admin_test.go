@@ -19,9 +19,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"quorumta/admin/api"
-	"quorumta/admin/audit"
-	"quorumta/admin/rejectlog"
-	"quorumta/admin/stats"
 	"quorumta/cluster"
 	"quorumta/internal/formatversion"
 	"quorumta/internal/testenv"
@@ -38,11 +35,12 @@ import (
 type testNode struct {
 	queue   *queue.Queue
 	node    *cluster.Node
+	deps    Dependencies
 	server  *Server
 	socket  string
 	client  *api.Client
 	drained chan struct{}
-	// bounce handles bounce requests, if a test sets it.
+	// bounce handles bounce requests. It refuses them unless a test replaces it.
 	bounce func(mail.MessageID) error
 	// records tracks the goroutines of the server's records.
 	records sync.WaitGroup
@@ -53,22 +51,17 @@ func open(t *testing.T) *testNode {
 	return openNode(t, false)
 }
 
-// openWithRecords is like open, and adds statistics, a rejection log and an audit log.
+// openWithRecords is like open, and runs the statistics and the logs of rejections and discards.
 func openWithRecords(t *testing.T) *testNode {
 	t.Helper()
 	return openNode(t, true)
 }
 
-// startRecords gives the server its records, which run until ctx is done.
-func (h *testNode) startRecords(ctx context.Context, t *testing.T, log *slog.Logger) {
+// startRecords runs the server's records until ctx is done.
+func (h *testNode) startRecords(ctx context.Context, t *testing.T) {
 	t.Helper()
-	r := Records{
-		Stats:      stats.New(stats.Options{Dir: t.TempDir(), Shards: h.queue.HostedShards, View: h.queue.View, Peers: func() []string { return nil }, Now: time.Now, Log: log}),
-		Rejections: rejectlog.New(rejectlog.Options{Dir: t.TempDir(), Node: "n1", Retention: func() (time.Duration, bool) { return time.Hour, true }, Peers: func() map[string]bool { return nil }, OnWritten: func() {}, Now: time.Now, Log: log}),
-		Audit:      audit.New(audit.Options{Node: "n1", Queue: h.queue, Log: log}),
-	}
-	h.server.SetRecords(r)
-	for _, run := range []func(context.Context) error{r.Stats.Run, r.Rejections.Run} {
+	r := h.deps.Records
+	for _, run := range []func(context.Context) error{r.Stats.Run, r.Rejections.Run, r.Discards.Run} {
 		h.records.Go(func() {
 			if err := run(ctx); err != nil {
 				t.Error(err)
@@ -95,23 +88,26 @@ func openNode(t *testing.T, withRecords bool) *testNode {
 	if withRecords {
 		keepContent = time.Hour
 		folded = func(shard uint16, index uint64, records []state.Record, changes []state.Change) {
-			h.server.records.Stats.OnApplied(shard, index, records, changes)
+			h.deps.Records.Stats.OnApplied(shard, index, records, changes)
 		}
 	}
 	h.queue = queue.New(node, queue.Options{Log: log, Retention: func() queue.Retention {
 		return queue.Retention{History: time.Hour, Content: keepContent, Undelivered: time.Hour}
 	}, IndexDir: t.TempDir(), OnApplied: folded})
-	s := NewServer(node, h.queue, func() { h.drained <- struct{}{} })
+	h.deps = newDependencies(t, node, h.queue)
+	h.deps.Drain = func() { h.drained <- struct{}{} }
+	h.bounce = func(mail.MessageID) error { return queue.ErrRefused }
+	h.deps.Bounce = func(_ context.Context, id mail.MessageID, _ []uint32, _, _ string) error { return h.bounce(id) }
+	s := NewServer(h.deps)
 	h.server = s
-	s.SetBouncer(func(_ context.Context, id mail.MessageID, _ []uint32, _, _ string) error { return h.bounce(id) })
 	ctx, cancel := context.WithCancel(context.Background())
 	if withRecords {
-		h.startRecords(ctx, t, log)
+		h.startRecords(ctx, t)
 	}
 	ended := make(chan error, 3)
 	go func() { ended <- node.Run(ctx) }()
 	go func() { ended <- h.queue.Run(ctx) }()
-	go func() { ended <- s.Serve(ctx, Options{Socket: h.socket, Log: log}) }()
+	go func() { ended <- s.Serve(ctx, Options{Socket: h.socket}) }()
 	h.client = api.DialSocket(h.socket)
 	t.Cleanup(func() {
 		h.client.Close()
@@ -135,7 +131,10 @@ func openNode(t *testing.T, withRecords bool) *testNode {
 		return true
 	})
 	// The socket file exists before the server listens on it and sets its mode, so wait for a response.
-	wait(t, func() bool { _, err := h.client.Status(t.Context()); return err == nil })
+	wait(t, func() bool {
+		_, err := h.client.Call(t.Context(), api.ProcClusterStatus, struct{}{})
+		return err == nil
+	})
 	h.client.Close()
 	return h
 }
@@ -172,7 +171,7 @@ func (h *testNode) submit(t *testing.T, domain string) mail.MessageID {
 func TestStatusAndDigest(t *testing.T) {
 	h := open(t)
 	h.submit(t, "to.example")
-	s, err := h.client.Status(t.Context())
+	s, err := h.client.Call(t.Context(), api.ProcClusterStatus, struct{}{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -182,7 +181,7 @@ func TestStatusAndDigest(t *testing.T) {
 	if s.Shards[0].Leader != "n1" || len(s.Shards[0].Replicas) != 1 || s.Shards[0].Queued+s.Shards[1].Queued != 1 {
 		t.Fatalf("Status().Shards = %+v, want leader n1, 1 replica and 1 queued message in total", s.Shards)
 	}
-	d, err := h.client.Digest(t.Context(), true)
+	d, err := h.client.Call(t.Context(), api.ProcClusterDigest, api.DigestRequest{Deep: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -197,22 +196,23 @@ func TestQueue(t *testing.T) {
 	one := h.submit(t, "one.example")
 	wait(t, func() bool { return time.Now().After(one.Time().Add(2 * time.Millisecond)) }) // ids sort by time
 	two := h.submit(t, "two.example")
-	totals, err := h.client.Count(ctx, api.CountRequest{})
+	totals, err := h.client.Call(ctx, api.ProcQueueCount, api.CountRequest{})
 	if err != nil || totals.Total != 2 {
 		t.Fatalf("Count() = %+v, %v, want a total of 2", totals, err)
 	}
-	chosen, err := h.client.Count(ctx, api.CountRequest{Selection: api.Selection{Domain: "two.example"}, GroupBy: "domain"})
+	chosen, err := h.client.Call(ctx, api.ProcQueueCount, api.CountRequest{Domain: "two.example", GroupBy: "domain"})
 	if err != nil || chosen.Total != 1 || chosen.Due != 1 || len(chosen.Ages.Groups) != 1 || chosen.Ages.Recipients[0] != 2 {
 		t.Fatalf("Count(two.example) = %+v, %v, want 1 due message with 2 recipients", chosen, err)
 	}
-	if all, err := h.client.Count(ctx, api.CountRequest{GroupBy: "domain", Limit: 1}); err != nil || len(all.Ages.Groups) != 1 || all.Ages.Omitted != 1 || all.Ages.Recipients[0] != 4 {
+	if all, err := h.client.Call(ctx, api.ProcQueueCount, api.CountRequest{GroupBy: "domain", Limit: 1}); err != nil ||
+		len(all.Ages.Groups) != 1 || all.Ages.Omitted != 1 || all.Ages.Recipients[0] != 4 {
 		t.Fatalf("Count(by domain, limit 1) = %+v, %v, want 1 group, 1 left out and 4 recipients", all, err)
 	}
-	page, err := h.client.List(ctx, api.ListRequest{Limit: 1})
+	page, err := h.client.Call(ctx, api.ProcQueueList, api.ListRequest{Limit: 1})
 	if err != nil || len(page.Messages) != 1 || page.Messages[0].ID != one || page.Cursor == "" {
 		t.Fatalf("List(limit 1) = %+v, %v, want the first message and a cursor", page, err)
 	}
-	page, err = h.client.List(ctx, api.ListRequest{Cursor: page.Cursor})
+	page, err = h.client.Call(ctx, api.ProcQueueList, api.ListRequest{Cursor: page.Cursor})
 	if err != nil || len(page.Messages) != 1 || page.Messages[0].ID != two || page.Cursor != "" {
 		t.Fatalf("List(cursor) = %+v, %v, want the second message and no cursor", page, err)
 	}
@@ -221,11 +221,11 @@ func TestQueue(t *testing.T) {
 		m.Recipients[1].Address != "r2@two.example" || m.Recipients[1].State != "pending" {
 		t.Fatalf("listed message = %+v, want it due, with the submitted sender, client and recipients", m)
 	}
-	n, err := h.client.ApplyAction(ctx, api.ActionRequest{Action: api.ActionHold, Selection: api.Selection{Domain: "two.example"}, By: "somebody", Reason: "a test"})
+	n, err := h.client.Change(ctx, api.ProcQueueAction, api.ActionRequest{Action: api.ActionHold, Domain: "two.example", By: "somebody", Reason: "a test"})
 	if err != nil || n.Changed != 1 {
 		t.Fatalf("ApplyAction(hold) = %+v, %v, want 1", n, err)
 	}
-	show, err := h.client.Show(ctx, api.ShowRequest{ID: two})
+	show, err := h.client.Call(ctx, api.ProcQueueShow, api.ShowRequest{ID: two})
 	if err != nil || show.Message == nil || show.Message.State != "held" || len(show.History) != 2 {
 		t.Fatalf("Show() = %+v, %v, want a held message with 2 events", show, err)
 	}
@@ -237,10 +237,11 @@ func TestQueue(t *testing.T) {
 	if held := show.History[1]; held.Event != "held" || held.Reason != "a test" || held.By != "somebody ("+me.Username+")" {
 		t.Fatalf("event = %+v, want a hold with the reason, the claimed name and the real user", held)
 	}
-	if n, err := h.client.ApplyAction(ctx, api.ActionRequest{Action: api.ActionRemove, ID: one, By: me.Username}); err != nil || n.Changed != 1 {
+	if n, err := h.client.Change(ctx, api.ProcQueueAction,
+		api.ActionRequest{Action: api.ActionRemove, ID: one, By: me.Username}); err != nil || n.Changed != 1 {
 		t.Fatalf("ApplyAction(remove) = %+v, %v, want 1", n, err)
 	}
-	show, err = h.client.Show(ctx, api.ShowRequest{ID: one})
+	show, err = h.client.Call(ctx, api.ProcQueueShow, api.ShowRequest{ID: one})
 	if err != nil || show.Message != nil || show.History[1].By != me.Username {
 		t.Fatalf("Show(removed message) = %+v, %v, want only its history, naming the current user", show, err)
 	}
@@ -256,9 +257,10 @@ func TestBulkBounceReportsSkippedMessages(t *testing.T) {
 		}
 		return nil
 	}
-	done, err := h.client.Bounce(t.Context(), api.BounceRequest{All: true, By: "somebody"})
-	if err != nil || done.Changed != 1 || len(done.Skipped) != 1 || len(done.BounceErrors) != 1 || !strings.Contains(done.BounceErrors[0], string(two)+" is being tried") {
-		t.Errorf("Bounce(all) = %+v, %v, want %s bounced and %s reported as skipped", done, err, one, two)
+	done, err := h.client.Change(t.Context(), api.ProcQueueBounce, api.BounceRequest{All: true, By: "somebody"})
+	if !errors.Is(err, api.ErrRefused) || done.Changed != 1 || len(done.Skipped) != 1 ||
+		len(done.BounceErrors) != 1 || !strings.Contains(done.BounceErrors[0], string(two)+" is being tried") {
+		t.Errorf("Bounce(all) = %+v, %v, want %s bounced and %s reported as refused", done, err, one, two)
 	}
 }
 
@@ -266,23 +268,23 @@ func TestInvalidRequestsAreRejected(t *testing.T) {
 	h := open(t)
 	ctx := t.Context()
 	unknown := mail.NewMessageID(time.Now(), 1, [5]byte{1})
-	_, err := h.client.Show(ctx, api.ShowRequest{ID: unknown})
+	_, err := h.client.Call(ctx, api.ProcQueueShow, api.ShowRequest{ID: unknown})
 	if err == nil || errors.Is(err, api.ErrNoQuorum) || !strings.Contains(err.Error(), "no such message") {
 		t.Errorf("Show(unknown ID) = %v, want a no such message error", err)
 	}
-	if _, err := h.client.Show(ctx, api.ShowRequest{ID: "x"}); err == nil {
+	if _, err := h.client.Call(ctx, api.ProcQueueShow, api.ShowRequest{ID: "x"}); err == nil {
 		t.Error("Show(malformed ID) succeeded, want an error")
 	}
-	if _, err := h.client.ApplyAction(ctx, api.ActionRequest{Action: api.ActionRemove, By: "me"}); err == nil {
+	if _, err := h.client.Change(ctx, api.ProcQueueAction, api.ActionRequest{Action: api.ActionRemove, By: "me"}); err == nil {
 		t.Error("ApplyAction(remove) without a selection succeeded, want an error")
 	}
-	if _, err := h.client.ApplyAction(ctx, api.ActionRequest{Action: "explode", ID: unknown, By: "me"}); err == nil {
+	if _, err := h.client.Change(ctx, api.ProcQueueAction, api.ActionRequest{Action: "explode", ID: unknown, By: "me"}); err == nil {
 		t.Error("ApplyAction(unknown action) succeeded, want an error")
 	}
-	if err := h.client.Drain(ctx, "n9", false); err == nil || errors.Is(err, api.ErrNoQuorum) {
+	if _, err := h.client.Change(ctx, api.ProcClusterDrain, api.DrainRequest{Node: "n9"}); err == nil || errors.Is(err, api.ErrNoQuorum) {
 		t.Errorf("Drain(unknown node) = %v, want an error other than ErrNoMajority", err)
 	}
-	if _, err := api.DialSocket(h.socket+"x").Count(ctx, api.CountRequest{}); err == nil || errors.Is(err, api.ErrNoQuorum) {
+	if _, err := api.DialSocket(h.socket+"x").Call(ctx, api.ProcQueueCount, api.CountRequest{}); err == nil || errors.Is(err, api.ErrNoQuorum) {
 		t.Errorf("Count() on a missing socket = %v, want an error other than ErrNoMajority", err)
 	}
 }
@@ -314,11 +316,11 @@ func TestUnknownKeysAreRefused(t *testing.T) {
 
 func TestDrainReachesTheNode(t *testing.T) {
 	h := open(t)
-	if err := h.client.Drain(t.Context(), "n1", false); err != nil {
+	if _, err := h.client.Change(t.Context(), api.ProcClusterDrain, api.DrainRequest{Node: "n1"}); err != nil {
 		t.Fatal(err)
 	}
 	<-h.drained
-	if done, err := h.client.StartDrain(t.Context(), "n1", false); err != nil || done.Matched != 1 || done.Changed != 0 {
+	if done, err := h.client.Change(t.Context(), api.ProcClusterDrain, api.DrainRequest{Node: "n1"}); err != nil || done.Matched != 1 || done.Changed != 0 {
 		t.Errorf("second StartDrain() = %+v, %v, want no change", done, err)
 	}
 }
@@ -397,7 +399,7 @@ func TestEvents(t *testing.T) {
 	err := h.client.Events(ctx, api.EventsRequest{Follow: true}, func(e *api.Event) error {
 		if e.Event == "deferred" && !acted {
 			acted = true
-			if _, err := h.client.ApplyAction(ctx, api.ActionRequest{Action: api.ActionHold, ID: first, By: "me"}); err != nil {
+			if _, err := h.client.Change(ctx, api.ProcQueueAction, api.ActionRequest{Action: api.ActionHold, ID: first, By: "me"}); err != nil {
 				return err
 			}
 		}

@@ -13,30 +13,31 @@ import (
 	"quorumta/admin/api"
 	"quorumta/admin/audit"
 	"quorumta/queue/query"
-	"quorumta/queue/search/syntax"
 )
 
 // listAudit returns the audit records that match the request, newest first.
-func (s *Server) listAudit(ctx context.Context, q *api.AuditRequest) (*api.AuditResponse, error) {
+func (s *Auditor) listAudit(ctx context.Context, q *api.AuditRequest) (*api.AuditResponse, error) {
 	return s.findAuditRecords(ctx, q, audit.Classes, func(*audit.Record) (bool, error) { return true, nil })
 }
 
 // findAuditRecords is like listAudit, but returns only the records of the permitted classes that visible accepts.
-func (s *Server) findAuditRecords(ctx context.Context, q *api.AuditRequest, permitted []audit.Class, visible func(*audit.Record) (bool, error)) (*api.AuditResponse, error) {
+func (s *Auditor) findAuditRecords(
+	ctx context.Context, q *api.AuditRequest, permitted []audit.Class, visible func(*audit.Record) (bool, error),
+) (*api.AuditResponse, error) {
 	if q.Limit < 0 || q.Limit > maxPageLimit {
 		return nil, invalidArgumentf("the limit must be between 1 and %d", maxPageLimit)
 	}
 	classes, err := selectClasses(q.Classes, permitted)
 	out := &api.AuditResponse{Records: []api.AuditRecord{}}
-	if err != nil || s.records.Audit == nil || len(classes) == 0 {
+	if err != nil || len(classes) == 0 {
 		return out, err
 	}
-	searchWords := strings.Fields(syntax.Normalize(q.Query))
+	terms := s.newAuditTerms(ctx, q.Query)
 	filter := audit.Filter{Since: timeOrZero(q.Since), Until: timeOrZero(q.Until), Classes: classes}
-	missing := s.records.Audit.Each(ctx, filter, func(a *audit.Record) bool {
+	missing := s.trail.Each(ctx, filter, func(a *audit.Record) bool {
 		record := toAPIRecord(a)
 		ok := false
-		if len(searchWords) > 0 && !containsWords(&record, searchWords) {
+		if !terms.match(&record) {
 			return true
 		}
 		ok, err = visible(a)
@@ -50,11 +51,9 @@ func (s *Server) findAuditRecords(ctx context.Context, q *api.AuditRequest, perm
 		out.Records = append(out.Records, record)
 		return true
 	})
-	if !s.queue.AuditLogEnabled() && !s.queue.EntriesLoaded() {
-		missing = "this node has not been in contact with every shard leader since it started"
-	}
+	out.Missing = terms.missing
 	if missing != "" {
-		out.Missing = []string{missing}
+		out.Missing = append(out.Missing, missing)
 	}
 	return out, err
 }
@@ -82,33 +81,20 @@ func toAPIRecord(a *audit.Record) api.AuditRecord {
 	return out
 }
 
-// containsWords reports whether a record has all the words, which are in plain form. A command is found under its
-// stored and its documented name, and by its wording in the web UI.
-func containsWords(a *api.AuditRecord, wanted []string) bool {
-	command := strings.Replace(a.Command(), "rollback", "rollback roll rolled back", 1)
-	if a.OutcomeUnknown {
-		command += " outcome unknown"
-	}
-	text := syntax.Normalize(strings.Join(append([]string{a.By, a.Action, command, a.PastTenseAction(), strings.Join(a.Notes(), " "), a.Arguments, a.Reason, a.Error}, a.Affected...), " "))
-	return !slices.ContainsFunc(wanted, func(w string) bool { return !syntax.ContainsWords(text, w) })
-}
-
 // followAudit returns the audit records after the request's cursor, in order. If there are none, it waits up to the
 // requested time.
-func (s *Server) followAudit(ctx context.Context, q *api.AuditFollowRequest) (*api.AuditFeed, error) {
+func (s *Auditor) followAudit(ctx context.Context, q *api.AuditFollowRequest) (*api.AuditFeed, error) {
 	cursor, err := audit.ParseCursor(q.Cursor)
 	switch {
 	case err != nil:
 		return nil, invalidArgumentf("%v", err)
-	case s.records.Audit == nil:
-		return nil, failedPreconditionf("this node has no audit log; query another node")
 	case s.node.Map().FormatVersion == 0: // a new cluster chooses its format version within seconds
 		return nil, query.ErrNoMap
 	}
 	deadline := time.Now().Add(time.Duration(min(q.WaitSeconds, int(maxEventWait/time.Second))) * time.Second)
 	for {
-		list, missing, err := s.records.Audit.RecordsAfter(ctx, cursor)
-		if errors.Is(err, audit.ErrUnnumbered) || errors.Is(err, audit.ErrForeignCursor) {
+		list, missing, err := s.trail.RecordsAfter(ctx, cursor)
+		if errors.Is(err, audit.ErrForeignCursor) {
 			return nil, failedPreconditionf("%v", err)
 		}
 		if err != nil {

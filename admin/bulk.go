@@ -9,20 +9,11 @@ import (
 	"quorumta/queue/search/syntax"
 )
 
-// bulkSelection returns the selection of a request, and whether the request is a bulk action: a queue command
-// without a message ID.
+// bulkSelection returns the selection of a request, and whether the request is a bulk action: one whose
+// api.Target has no message ID.
 func bulkSelection(request any) (api.Selection, bool) {
-	switch q := request.(type) {
-	case *api.ActionRequest:
-		return q.Selection, q.ID == ""
-	case *api.BounceRequest:
-		return q.Selection, q.ID == ""
-	case *api.ResendAllRequest:
-		return q.Selection, q.ID == ""
-	case *api.DismissRequest:
-		return q.Selection, q.ID == ""
-	case *api.RerouteRequest:
-		return q.Selection, q.ID == ""
+	if q, ok := request.(interface{ BulkSelection() (api.Selection, bool) }); ok {
+		return q.BulkSelection()
 	}
 	return api.Selection{}, false
 }
@@ -39,7 +30,7 @@ func applicationTerms(q api.Selection) []syntax.Term {
 // confiningApplications returns the applications to which its selection or the caller's scope confines a bulk action. It
 // returns nil if nothing does, and for other requests. A user needs all of them to see the audit record, so they
 // include the applications that the selection only excludes. Suspending an application counts as a bulk action.
-func (s *Server) confiningApplications(ctx context.Context, request any) []string {
+func (s *Auditor) confiningApplications(ctx context.Context, request any) []string {
 	selection, bulk := bulkSelection(request)
 	if q, ok := request.(*api.SuspendRequest); ok && q.Subject == "application" {
 		selection = api.Selection{App: q.Name}
@@ -54,7 +45,7 @@ func (s *Server) confiningApplications(ctx context.Context, request any) []strin
 		named = append(named, term.Text)
 		confined = confined || !term.Negated
 	}
-	switch scope := s.callerScope(ctx); {
+	switch scope := callerScope(ctx); {
 	case confined && scopeIncludesAll(scope, named):
 		return named
 	case scope != nil: // naming another team's application must not put a record into that team's log

@@ -40,14 +40,18 @@ func TestBulkActionsOfTeams(t *testing.T) {
 		{"typo", h.client, api.Selection{App: "shpo"}, typo, ""},
 		{"query-typo", h.client, api.Selection{Query: "application:shpo"}, typo, ""},
 	} {
-		held, err := x.client.ApplyAction(t.Context(), api.ActionRequest{Action: api.ActionHold, Selection: x.selection, All: true, By: "ann", Reason: x.reason})
-		bounced, bounceErr := x.client.Bounce(t.Context(), api.BounceRequest{Selection: x.selection, All: true, By: "ann", Reason: x.reason})
+		held, err := x.client.Change(t.Context(), api.ProcQueueAction, api.ActionRequest{
+			Action: api.ActionHold, Selection: x.selection, All: true, By: "ann", Reason: x.reason,
+		})
+		bounced, bounceErr := x.client.Change(t.Context(), api.ProcQueueBounce,
+			api.BounceRequest{Selection: x.selection, All: true, By: "ann", Reason: x.reason})
 		got := strings.Join(held.Warnings, "; ")
-		if err != nil || bounceErr != nil || !strings.HasPrefix(got, x.warning) || (got == "") != (x.warning == "") || !slices.Equal(held.Warnings, bounced.Warnings) {
+		if err != nil || bounceErr != nil || !strings.HasPrefix(got, x.warning) ||
+			(got == "") != (x.warning == "") || !slices.Equal(held.Warnings, bounced.Warnings) {
 			t.Errorf("%s: hold gave %q, %v and bounce %q, %v; want the warning %q", x.reason, got, err, bounced.Warnings, bounceErr, x.warning)
 		}
 		for name, reader := range map[string]*api.Client{"shop": shop, "rival": rival, "both": both} {
-			log, err := reader.Audit(t.Context(), api.AuditRequest{})
+			log, err := reader.Call(t.Context(), api.ProcAuditList, api.AuditRequest{})
 			if err != nil {
 				t.Fatal(err)
 			}

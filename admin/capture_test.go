@@ -23,7 +23,7 @@ func TestCaptureAcrossUnequalNodes(t *testing.T) {
 		registerCaptureRPCs(handlers, node, recorders[node])
 		return handlers[method](ctx, "n1", request)
 	}
-	part, err := c.Start(t.Context(), transcript.Capture{ID: "a", Selector: transcript.Selector{NextHop: "hop"}, Seconds: 600})
+	part, err := c.Start(t.Context(), transcript.Capture{ID: "a", NextHop: "hop", Seconds: 600})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,39 +10,45 @@ import (
 	"quorumta/admin/audit"
 	"quorumta/admin/rejectlog"
 	"quorumta/admin/stats"
+	"quorumta/cluster"
+	"quorumta/queue"
 )
 
-// Records holds the stores that a node keeps in addition to the message history. Any field may be nil.
+// Records holds the stores that a node keeps in addition to the message history. All fields are required.
 type Records struct {
 	Stats      *stats.Collector
 	Rejections *rejectlog.Log
 	Discards   *rejectlog.Log
 	Audit      *audit.Trail
+	Drops      DropSearch
 }
 
-// SetRecords sets the stores for statistics, rejections and audit records. Call it before Serve.
-func (s *Server) SetRecords(r Records) { s.records = r }
-
-// parseChartSpan parses the period of a chart request, "day" by default. It fails if the node collects no
-// statistics.
-func (s *Server) parseChartSpan(period string) (stats.Span, error) {
+// parseChartSpan parses the period of a chart request, "day" by default.
+func parseChartSpan(period string) (stats.Span, error) {
 	span, ok := stats.ParseSpan(cmp.Or(period, "day"))
-	switch {
-	case s.records.Stats == nil:
-		return span, failedPreconditionf("this node does not collect mail statistics; query another node")
-	case !ok:
+	if !ok {
 		return span, invalidArgumentf("unknown period %q; use hour, day or week", period)
 	}
 	return span, nil
 }
 
+// statistics serves the charts, rankings and reports about past mail.
+type statistics struct {
+	node              *cluster.Node
+	queue             *queue.Queue
+	stats             *stats.Collector
+	messages          *messageReader
+	resolveName       stats.NameResolver
+	newClientExaminer func() ClientExaminer
+}
+
 // chart returns mail counts over time, for all mail or for one domain, host, client, login, sender or
 // application.
-func (s *Server) chart(ctx context.Context, q *api.ChartRequest) (*api.Chart, error) {
-	if q.Period == api.PeriodLive && s.records.Stats != nil {
+func (s *statistics) chart(ctx context.Context, q *api.ChartRequest) (*api.Chart, error) {
+	if q.Period == api.PeriodLive {
 		return s.liveChart(ctx, q)
 	}
-	span, err := s.parseChartSpan(q.Period)
+	span, err := parseChartSpan(q.Period)
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +56,7 @@ func (s *Server) chart(ctx context.Context, q *api.ChartRequest) (*api.Chart, er
 	if !ok || (q.Kind == "") != (q.Name == "") {
 		return nil, invalidArgumentf("invalid chart filter; give both a type (domain, host, client, login, sender, application or app) and a name, or neither to chart all mail")
 	}
-	series, err := s.records.Stats.Series(ctx, stats.NameOf(kind, q.Name), span)
+	series, err := s.stats.Series(ctx, stats.NameOf(kind, q.Name), span)
 	if err != nil {
 		return nil, err
 	}
@@ -75,22 +81,22 @@ func toAPIChart(series stats.Series, span stats.Span) *api.Chart {
 }
 
 // liveChart returns the counts of all mail for each second of the last 15 minutes.
-func (s *Server) liveChart(ctx context.Context, q *api.ChartRequest) (*api.Chart, error) {
+func (s *statistics) liveChart(ctx context.Context, q *api.ChartRequest) (*api.Chart, error) {
 	if q.Kind != "" || q.Name != "" {
 		return nil, invalidArgumentf("the period %q cannot be combined with a filter; remove the filter, or use hour, day or week", api.PeriodLive)
 	}
-	seconds, now, err := s.records.Stats.Live(ctx)
+	seconds, now, err := s.stats.Live(ctx)
 	if err != nil {
 		return nil, err
 	}
 	out := &api.Chart{StepSeconds: 1, AsOf: api.Time{Time: now}, Points: make([]api.ChartPoint, len(seconds))}
-	if since := s.records.Stats.LiveSince(); now.Sub(since) < stats.LiveSpan {
+	if since := s.stats.LiveSince(); now.Sub(since) < stats.LiveSpan {
 		out.CountedSince = api.Time{Time: since}
 	}
 	for i, t := range seconds {
 		out.Points[i] = api.ChartPoint{
 			At: api.Time{Time: time.Unix(now.Unix()-int64(len(seconds)-1-i), 0)}, NewLeaders: t.NewLeaders,
-			Counts: api.Counts{Recipients: t.Accepted, Delivered: t.Delivered, Deferred: t.Deferred, Failed: t.Failed, Rejected: t.Rejected},
+			Recipients: t.Accepted, Delivered: t.Delivered, Deferred: t.Deferred, Failed: t.Failed, Rejected: t.Rejected,
 		}
 		out.Total.AddFlow(&out.Points[i].Counts)
 	}
@@ -126,13 +132,13 @@ var sortKeys = map[string]func(*api.Counts) uint64{
 }
 
 // rankAll ranks the logins, clients, senders, applications, domains or hosts by their mail counts.
-func (s *Server) rankAll(ctx context.Context, q *api.TopRequest) (*api.TopResponse, error) {
+func (s *statistics) rankAll(ctx context.Context, q *api.TopRequest) (*api.TopResponse, error) {
 	return s.rankVisible(ctx, q, func(string) bool { return true })
 }
 
 // rankVisible ranks the names of the requested kind by their counts in a period, omitting those that visible rejects.
-func (s *Server) rankVisible(ctx context.Context, q *api.TopRequest, visible func(name string) bool) (*api.TopResponse, error) {
-	span, err := s.parseChartSpan(q.Period)
+func (s *statistics) rankVisible(ctx context.Context, q *api.TopRequest, visible func(name string) bool) (*api.TopResponse, error) {
+	span, err := parseChartSpan(q.Period)
 	kind, ok := stats.ParseKind(q.GroupBy)
 	order := sortKeys[cmp.Or(q.Order, "recipients")]
 	switch {
@@ -145,7 +151,7 @@ func (s *Server) rankVisible(ctx context.Context, q *api.TopRequest, visible fun
 	case q.Limit < 0 || q.Limit > maxPageLimit:
 		return nil, invalidArgumentf("the limit must be between 1 and %d", maxPageLimit)
 	}
-	totals, err := s.records.Stats.Totals(ctx, kind, span)
+	totals, err := s.stats.Totals(ctx, kind, span)
 	if err != nil {
 		return nil, err
 	}
@@ -165,7 +171,8 @@ func (s *Server) rankVisible(ctx context.Context, q *api.TopRequest, visible fun
 		}
 	}
 	slices.SortFunc(out.Rows, func(a, b api.TopRow) int {
-		return cmp.Or(cmp.Compare(order(&b.Counts), order(&a.Counts)), cmp.Compare(b.Recipients, a.Recipients), cmp.Compare(b.Rejected, a.Rejected), cmp.Compare(a.Name, b.Name))
+		return cmp.Or(cmp.Compare(order(&b.Counts), order(&a.Counts)), cmp.Compare(b.Recipients, a.Recipients),
+			cmp.Compare(b.Rejected, a.Rejected), cmp.Compare(a.Name, b.Name))
 	})
 	out.NameCount = len(out.Rows)
 	out.Rows = out.Rows[:min(len(out.Rows), cmp.Or(q.Limit, 20))]

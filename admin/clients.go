@@ -22,9 +22,6 @@ const (
 	scanPause = 200 * time.Millisecond
 )
 
-// SetNameResolver sets the function that looks up the names of clients. Call it before Serve.
-func (s *Server) SetNameResolver(resolve stats.NameResolver) { s.resolveName = resolve }
-
 // ClientExaminer relates past mail to the running configuration, for one list of clients.
 type ClientExaminer interface {
 	// Hostnames returns api.ClientList.Hostnames, and Policy api.ClientList.Relay.
@@ -35,7 +32,7 @@ type ClientExaminer interface {
 }
 
 // listClients summarizes the history of the caller's scope by client.
-func (s *Server) listClients(ctx context.Context, q *api.ClientsRequest) (*api.ClientList, error) {
+func (s *statistics) listClients(ctx context.Context, q *api.ClientsRequest) (*api.ClientList, error) {
 	selected, err := stats.NewClientSelection(q.Listeners, q.Networks)
 	if err != nil {
 		return nil, invalidArgumentf("%v", err)
@@ -46,7 +43,7 @@ func (s *Server) listClients(ctx context.Context, q *api.ClientsRequest) (*api.C
 	now := time.Now()
 	historyBegins := s.queue.HistoryStart()
 	out := &api.ClientList{Until: api.Time{Time: now}, RetentionSeconds: int64(now.Sub(historyBegins).Round(time.Minute) / time.Second)}
-	if scope := s.callerScope(ctx); scope != nil {
+	if scope := callerScope(ctx); scope != nil {
 		out.Applications = scope.Apps
 	}
 	var span query.Span
@@ -54,8 +51,8 @@ func (s *Server) listClients(ctx context.Context, q *api.ClientsRequest) (*api.C
 		span.From = query.FirstID(q.Since.Time)
 	}
 	tally := stats.NewClientTally(cmp.Or(q.MaxSenders, defaultMaxSenders))
-	if s.local.NewClientExaminer != nil && s.callerScope(ctx) == nil { // a team sees nothing of the configuration
-		examiner := s.local.NewClientExaminer()
+	if callerScope(ctx) == nil { // a team sees nothing of the configuration
+		examiner := s.newClientExaminer()
 		out.Hostnames = examiner.Hostnames()
 		if q.Relay {
 			out.Relay = examiner.Policy()
@@ -78,15 +75,15 @@ func (s *Server) listClients(ctx context.Context, q *api.ClientsRequest) (*api.C
 	if completeSince := historyBegins.Truncate(24 * time.Hour); out.Since != nil && out.Since.Before(completeSince) {
 		out.Since.Time = completeSince
 	}
-	if s.resolveName != nil {
-		out.FailedLookups = stats.ResolveClientNames(ctx, out.Clients, s.resolveName)
-	}
+	out.FailedLookups = stats.ResolveClientNames(ctx, out.Clients, s.resolveName)
 	return out, nil
 }
 
 // tallyHistory adds the selected messages of a span to tally, and returns the reasons why some may be missing.
-func (s *Server) tallyHistory(ctx context.Context, span query.Span, selected *stats.ClientSelection, tally *stats.ClientTally) (missing []string, err error) {
-	scope := s.callerScope(ctx)
+func (s *statistics) tallyHistory(
+	ctx context.Context, span query.Span, selected *stats.ClientSelection, tally *stats.ClientTally,
+) (missing []string, err error) {
+	scope := callerScope(ctx)
 	scanned := 0
 	staleShards, err := s.queue.EachHistory(ctx, span, func(h *query.History) error {
 		scanned++
@@ -108,7 +105,7 @@ func (s *Server) tallyHistory(ctx context.Context, span query.Span, selected *st
 				at.UTC().Format(time.RFC3339)+"; select a listener, a network or a shorter period")
 			return query.ErrStopScan
 		}
-		if visible := s.messageView(ctx, h.Records[:1], nil).History; len(visible) > 0 {
+		if visible := s.messages.messageView(ctx, h.Records[:1], nil).History; len(visible) > 0 {
 			tally.Add(visible[0].Event.(*event.Accepted), at)
 		}
 		return nil

@@ -12,7 +12,7 @@ import (
 const maxContentBytes = 1 << 20
 
 // messageContent returns the content of a queued message, truncated to the requested size.
-func (s *Server) messageContent(ctx context.Context, q *api.ContentRequest) (*api.Content, error) {
+func (s *messageReader) messageContent(ctx context.Context, q *api.ContentRequest) (*api.Content, error) {
 	id, err := mail.ParseMessageID(string(q.ID))
 	if err != nil {
 		return nil, invalidArgumentf("%q: %v", q.ID, err)

@@ -12,18 +12,8 @@ import (
 	"quorumta/queue/event"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
+	"quorumta/queue/summary"
 )
-
-// phaseNames holds the API name of each state.Phase.
-var phaseNames = []string{"pending", "in_flight", "delivered", "failed", "expired", "removed", "bounced", "expanded", "held"}
-
-// enumName returns names[v], or v in decimal if it is out of range.
-func enumName[T ~uint8](names []string, v T) string {
-	if int(v) < len(names) {
-		return names[v]
-	}
-	return fmt.Sprint(v)
-}
 
 // ToAPIMessage converts a queued message to its API form, with its state as of now.
 func ToAPIMessage(m *state.Message, now time.Time) api.Message {
@@ -35,11 +25,16 @@ func ToAPIMessage(m *state.Message, now time.Time) api.Message {
 		Recipients: make([]api.Recipient, 0, len(m.Recipients)),
 	}
 	for i, r := range m.Recipients {
+		reply, remark := r.Quote()
 		recipient := api.Recipient{
-			Address: r.Address.String(), State: enumName(phaseNames, r.Phase), Due: optionalTime(r.Due),
-			Tries: r.Tries, Error: r.Error.String(), Host: r.Host, Reply: r.Reply.Describe(), InDoubtAttempts: r.InDoubtCount,
+			Address: r.Address.String(), State: r.Phase.String(), Due: optionalTime(r.Due),
+			Tries: r.Tries, Error: r.Error.String(), Host: r.Host, Reply: reply.Describe(), Remark: remark, InDoubtAttempts: r.InDoubtCount,
 			FirstFailed: optionalTime(r.FirstFailed), LastFailed: optionalTime(r.LastFailed), Warned: r.WarningCount,
 			ReroutedTo: m.HostsOf(uint32(i)),
+		}
+		if s := summary.StateOf(m, i, now); s.IsWithheld() {
+			recipient.State = string(s)
+			recipient.Reply = ""
 		}
 		if r.Hold != nil {
 			recipient.HeldBy = cmp.Or(r.Hold.By, "quorumta")
@@ -90,6 +85,7 @@ func ToAPIEvents(r state.Record, to []string) []api.Event {
 		base.Node = e.By.Node
 		base.Attempt = e.Number
 		base.Term = e.Term
+		base.Doubt = summary.DoubtOf(e)
 		base.Due = optionalTime(e.Due)
 		if e.Withdrawn {
 			base.Term = r.Term
@@ -97,12 +93,7 @@ func ToAPIEvents(r state.Record, to []string) []api.Event {
 		}
 		return eventPerRecipient(base, e.Recipients, to)
 	case *event.Delivered:
-		base = withAttempt(base, e.Attempt, event.ErrorNone)
-		base.DKIM = e.DKIM
-		if e.DKIM == event.Unsigned {
-			base.DKIM = api.Unsigned
-		}
-		return eventPerRecipient(base, e.Recipients, to)
+		return eventPerRecipient(deliveryEvent(base, e), e.Recipients, to)
 	case *event.Deferred:
 		base.Due = optionalTime(e.Due)
 		return eventPerRecipient(withAttempt(base, e.Attempt, e.Error), e.Recipients, to)
@@ -121,7 +112,9 @@ func ToAPIEvents(r state.Record, to []string) []api.Event {
 		return editEvents(base, e, to)
 	case *event.BounceReceived:
 		base.Recipient = recipientAddress(to, e.Recipient)
-		base.AttemptDetails = &api.AttemptDetails{Host: e.Source.Reporter, IP: e.Source.IP, Reply: e.Reply.Describe(), Status: e.Reply.Enhanced, FinalRecipient: e.FinalAddress}
+		base.AttemptDetails = &api.AttemptDetails{
+			Host: e.Source.Reporter, IP: e.Source.IP, Reply: e.Reply.Describe(), Status: e.Reply.Enhanced, FinalRecipient: e.FinalAddress,
+		}
 	case *event.ComplaintReceived:
 		base.AttemptDetails = &api.AttemptDetails{Host: e.Source.Reporter, IP: e.Source.IP, FeedbackType: e.Type}
 		if len(e.Recipients) > 0 {
@@ -177,22 +170,43 @@ func operatorEvent(base api.Event, e event.Event, to []string) api.Event {
 		base.Reason = e.Reason
 		base.Hosts = e.Hosts
 	case *event.Expanded:
-		base.Recipient = recipientAddress(to, e.Recipient)
-		base.AttemptDetails = &api.AttemptDetails{Router: e.Router}
-		for _, r := range e.Children {
-			base.Into = append(base.Into, childName(r))
-		}
+		return expansionEvent(base, e, to)
 	}
 	return base
 }
 
-// childName returns the address of a recipient that results from alias expansion, or the command or file that
-// the alias names.
-func childName(c event.Child) string {
-	if c.Item != "" {
-		return c.Item
+// deliveryEvent returns base with the details of a delivery. That of the transport that drops mail is a "dropped" event.
+func deliveryEvent(base api.Event, e *event.Delivered) api.Event {
+	base = withAttempt(base, e.Attempt, event.ErrorNone)
+	switch {
+	case e.Attempt.IsDiscard():
+		base.Event = string(summary.Dropped)
+		base.Reason = summary.DescribeDiscard(&e.Attempt)
+	case e.DKIM == event.Unsigned:
+		base.DKIM = api.Unsigned
+	default:
+		base.DKIM = e.DKIM
 	}
-	return c.Address.String()
+	return base
+}
+
+// expansionEvent returns base with the details of an expansion, which is a "sandboxed" or "dropped" event unless it is
+// that of an alias.
+func expansionEvent(base api.Event, e *event.Expanded, to []string) api.Event {
+	base.Recipient = recipientAddress(to, e.Recipient)
+	base.AttemptDetails = &api.AttemptDetails{Router: e.Router}
+	for i := range e.Children {
+		base.Into = append(base.Into, e.Children[i].Name())
+	}
+	switch {
+	case e.Router == event.SandboxStep:
+		base.Event = string(summary.Sandboxed)
+		base.Reason = "its application has a sandbox"
+	case summary.IsDrop(e):
+		base.Event = string(summary.Dropped)
+		base.Reason = summary.DescribeDrop(e, len(to) > 1)
+	}
+	return base
 }
 
 // eventPerRecipient returns a copy of base for each of the recipient indexes.
@@ -218,9 +232,10 @@ func recipientAddress(to []string, n uint32) string {
 func withAttempt(base api.Event, a event.Attempt, kind event.ErrorKind) api.Event {
 	base.Node = a.Node
 	base.Attempt = a.Number
+	reply, remark := summary.Outcome{Attempt: &a}.Quote()
 	base.AttemptDetails = &api.AttemptDetails{
 		Router: a.Router, Transport: a.Transport, Host: a.Host, IP: a.IP, TLS: a.TLS,
-		Reply: a.Reply.Describe(), DurationMS: a.Duration.Milliseconds(), Error: kind.String(),
+		Reply: reply.Describe(), Remark: remark, DurationMS: a.Duration.Milliseconds(), Error: kind.String(),
 	}
 	return base
 }
@@ -244,7 +259,7 @@ func acceptanceDetails(e *event.Accepted) *api.Acceptance {
 	details := &api.Acceptance{
 		From: e.Envelope.From.String(), To: envelopeRecipients(e.Envelope), Size: e.Size, Priority: int(e.Envelope.Priority),
 		Digest: formatDigest(e), HeaderID: e.HeaderID, Subject: header.DecodeWords(e.Subject),
-		Client: e.Client.IP, Helo: e.Client.Helo, Protocol: e.Client.Protocol, Login: e.Client.Login,
+		Client: e.Client.IP, Helo: e.Client.Helo, Protocol: e.Client.Protocol, Login: e.Client.Login, Credential: e.Client.Credential,
 		Rules: event.RuleNames(e.Rules), ResentOf: e.Resent.OriginalID, Cause: e.Cause, JournalReport: e.JournalReport, Journal: e.Journal,
 		DeliverBy: optionalTime(e.Envelope.DeliverBy.At), Return: e.Envelope.DeliverBy.Return,
 		Omitted: toAPIOmitted(e.Omitted), MoreOmitted: int(e.MoreOmitted), Sandbox: toAPISandbox(e.Sandbox),

@@ -35,7 +35,9 @@ func TestTreatmentsAreShown(t *testing.T) {
 
 // The history shows the header changes made when a message was accepted.
 func TestHistoryShowsHeaderChanges(t *testing.T) {
-	e := &event.Accepted{Rules: []string{"mark"}, Header: []mail.HeaderEdit{{Offset: 9, RemoveLength: 9, RemovePrefix: "X-Inside"}, {Offset: 50, Insert: "X-Spam: yes\r\n"}}}
+	e := &event.Accepted{
+		Rules: []string{"mark"}, Header: []mail.HeaderEdit{{Offset: 9, RemoveLength: 9, RemovePrefix: "X-Inside"}, {Offset: 50, Insert: "X-Spam: yes\r\n"}},
+	}
 	text, err := json.Marshal(ToAPIEvents(state.Record{Event: e}, nil)[0])
 	if err != nil || !strings.Contains(string(text), `"rules":["mark"],"header":["-X-Inside","+X-Spam: yes"]`) {
 		t.Errorf("accepted event = %s, %v, want the rule and both header changes", text, err)

@@ -14,20 +14,25 @@ import (
 
 // countMessages returns the number of queued messages by state, optionally restricted to a selection and
 // grouped by age.
-func (s *Server) countMessages(ctx context.Context, q *api.CountRequest) (*api.QueueTotals, error) {
+func (s *messageReader) countMessages(ctx context.Context, q *api.CountRequest) (*api.QueueTotals, error) {
 	if q.Limit < 0 || q.Limit > maxGroups {
 		return nil, invalidArgumentf("the limit must be between 1 and %d", maxGroups)
 	}
-	selected, err := s.scopedSelection(ctx, q.Selection)
+	selected, err := scopedSelection(ctx, q.Selection)
 	if err != nil {
 		return nil, err
 	}
+	var c query.SelectionCounts
 	if selected == (query.Selection{}) && q.GroupBy == "" {
-		t, err := s.queue.Count(ctx)
-		return toAPITotals(&t), err
+		c.Totals, err = s.queue.Count(ctx)
+	} else {
+		c, err = s.queue.CountSelected(ctx, selected, q.GroupBy)
 	}
-	c, err := s.queue.CountSelected(ctx, selected, q.GroupBy)
-	return ToAPITotals(&c, q.GroupBy, q.Limit), err
+	out := ToAPITotals(&c, q.GroupBy, q.Limit)
+	if q.WithDrops && err == nil {
+		out.Drops = s.drops.find(ctx, selected)
+	}
+	return out, err
 }
 
 // ToAPITotals converts queue counts to their API form. Unless by is "", it includes the age distribution of up to
@@ -49,7 +54,9 @@ func toAPITotals(t *query.Totals) *api.QueueTotals {
 		Total: t.Total, Due: t.Due, Deferred: t.Deferred, Held: t.Held, InFlight: t.InFlight, Restored: t.Restored, Stale: t.Stale,
 	}
 	for _, reason := range t.Suspended {
-		out.Suspended = append(out.Suspended, api.RestoreSuspension{Shard: reason.Shard, At: api.Time{Time: reason.At}, By: reason.By, Backup: api.Time{Time: reason.Backup}})
+		out.Suspended = append(out.Suspended, api.RestoreSuspension{
+			Shard: reason.Shard, At: api.Time{Time: reason.At}, By: reason.By, Backup: api.Time{Time: reason.Backup},
+		})
 	}
 	return out
 }
@@ -74,7 +81,7 @@ func toAPIAges(groups []query.AgeGroup, by string, limit int) *api.Ages {
 }
 
 // backlog returns the recipient domains that have queued mail.
-func (s *Server) backlog(ctx context.Context, q *api.BacklogRequest) (*api.Backlog, error) {
+func (s *Destinations) backlog(ctx context.Context, q *api.BacklogRequest) (*api.Backlog, error) {
 	if q.Limit < 0 || q.Limit > maxPageLimit {
 		return nil, invalidArgumentf("the limit must be between 1 and %d", maxPageLimit)
 	}
@@ -89,9 +96,7 @@ func (s *Server) backlog(ctx context.Context, q *api.BacklogRequest) (*api.Backl
 			Host: b.Host, Reply: b.Reply, RepliedAt: optionalTime(b.RepliedAt), Error: b.Error.String(), Deferred: b.Deferred,
 		})
 	}
-	if q.NextHops {
-		s.addNextHops(ctx, out)
-	}
+	s.completeBacklog(ctx, out, q.NextHops)
 	return out, nil
 }
 
@@ -99,7 +104,7 @@ func (s *Server) backlog(ctx context.Context, q *api.BacklogRequest) (*api.Backl
 const maxOutcomeSpan = 400 * 24 * time.Hour
 
 // outcomes returns counts of delivery outcomes per hour and, if the request has a limit, per domain.
-func (s *Server) outcomes(ctx context.Context, q *api.OutcomesRequest) (*api.OutcomeList, error) {
+func (s *statistics) outcomes(ctx context.Context, q *api.OutcomesRequest) (*api.OutcomeList, error) {
 	until := time.Now()
 	if q.Until != nil {
 		until = q.Until.Time

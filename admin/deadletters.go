@@ -16,6 +16,7 @@ import (
 	"quorumta/queue/leader"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
+	"quorumta/queue/summary"
 )
 
 // maxDeadLetterRecipients is the number of recipients that a list shows for each dead letter.
@@ -32,12 +33,12 @@ func toAPIRetained(m *query.Retained, limit int) api.Message {
 	for _, n := range m.Recipients[:min(len(m.Recipients), limit)] {
 		r := &states[n]
 		deferrals := r.Tries
-		if r.State == "delivered" || r.State == "failed" {
+		if r.State == summary.Delivered || r.State == summary.Failed {
 			deferrals--
 		}
-		out.State = cmp.Or(out.State, r.State)
+		out.State = cmp.Or(out.State, string(r.State))
 		out.Recipients = append(out.Recipients, api.Recipient{
-			Address: r.Address, State: r.State, Tries: uint32(deferrals), Error: r.Error, Host: r.Host, Reply: r.Reply,
+			Address: r.Address, State: string(r.State), Tries: uint32(deferrals), Error: r.Error, Host: r.Host, Reply: r.Reply, Remark: r.Remark,
 		})
 	}
 	return out
@@ -65,7 +66,7 @@ func (t *resultBuilder) listID(m *query.Retained) {
 
 // selectedAddresses returns the addresses of the selected recipients of a retained message.
 func selectedAddresses(m *query.Retained) (addresses []string) {
-	to := HistoryRecipients(m.History.Records)
+	to := summary.Names(m.History.Records)
 	for _, n := range m.Recipients {
 		addresses = append(addresses, recipientAddress(to, n))
 	}
@@ -81,12 +82,25 @@ func (t commandTarget) retainedQuery(only query.RecipientFilter) (query.Retained
 	return q, nil
 }
 
+// addPartialMatches extends the target to the partial matches of its query, if the request asks for them. Only mail that
+// the caller has seen in a dry run may be changed that way.
+func (t commandTarget) addPartialMatches(c api.Confirmation, dryRun bool) error {
+	switch {
+	case !c.MatchPartly || t.selection.Query == nil:
+	case !dryRun && len(c.ConfirmedIDs) == 0:
+		return invalidArgumentf("\"partial\" requires a dry run, or the IDs from one in \"among\"")
+	default:
+		t.selection.Query.Partial = true
+	}
+	return nil
+}
+
 // listDeadLetters returns the newest of the selected dead letters.
-func (s *Server) listDeadLetters(ctx context.Context, q *api.DeadLetterRequest) (*api.DeadLetters, error) {
+func (s *messageEditor) listDeadLetters(ctx context.Context, q *api.DeadLetterRequest) (*api.DeadLetters, error) {
 	if q.Limit < 0 || q.Limit > api.MaxDeadLetters {
 		return nil, invalidArgumentf("the limit must be between 1 and %d", api.MaxDeadLetters)
 	}
-	selection, err := s.scopedSelection(ctx, q.Selection)
+	selection, err := scopedSelection(ctx, q.Selection)
 	if err != nil {
 		return nil, err
 	}
@@ -111,9 +125,12 @@ func (s *Server) listDeadLetters(ctx context.Context, q *api.DeadLetterRequest) 
 }
 
 // dismissDeadLetters deletes one dead letter or the selected ones.
-func (s *Server) dismissDeadLetters(ctx context.Context, q *api.DismissRequest) (*api.Result, error) {
+func (s *messageEditor) dismissDeadLetters(ctx context.Context, q *api.DismissRequest) (*api.Result, error) {
 	by := actorName(ctx, q.By)
 	target, err := s.parseTarget(ctx, by, q.ID, q.Selection, q.All, s.retainedVisitor(query.DeadLetterRecipients))
+	if err == nil {
+		err = target.addPartialMatches(q.Confirmation, q.DryRun)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -150,8 +167,6 @@ func (s *Server) dismissDeadLetters(ctx context.Context, q *api.DismissRequest) 
 			case excludes(m.Undelivered.ID):
 			case m.Inseparable:
 				builder.add(queue.Effect{ID: m.Undelivered.ID, SkipReason: queue.SkippedInseparable})
-			case isPartial(m) && !s.queue.AllowsRecipientActions():
-				builder.add(queue.Effect{ID: m.Undelivered.ID, SkipReason: queue.SkippedUntilUpgrade})
 			case q.DryRun:
 				builder.addRetained(&m)
 			default:
@@ -168,10 +183,13 @@ func (s *Server) dismissDeadLetters(ctx context.Context, q *api.DismissRequest) 
 
 // resendAll resends one retained message or the selected ones. A limited caller needs no privilege for it, because
 // it sends only to recipients that have already had a delivery attempt.
-func (s *Server) resendAll(ctx context.Context, q *api.ResendAllRequest) (*api.Result, error) {
+func (s *messageEditor) resendAll(ctx context.Context, q *api.ResendAllRequest) (*api.Result, error) {
 	resend := queue.BulkResend{By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun, Excludes: q.ExclusionFunc()}
 	optOuts := func(history []state.Record) (func(mail.Recipient) bool, error) { return s.optOutMatcher(ctx, history) }
 	target, err := s.parseTarget(ctx, resend.By, q.ID, q.Selection, q.All, s.retainedVisitor(query.RecipientFilter(q.Only)))
+	if err == nil {
+		err = target.addPartialMatches(q.Confirmation, q.DryRun)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -181,16 +199,17 @@ func (s *Server) resendAll(ctx context.Context, q *api.ResendAllRequest) (*api.R
 	}
 	builder := s.newResultBuilder(ctx, q.DryRun)
 	builder.listIDs = q.ListIDs || !q.DryRun // for the audit record
-	var optedOut optOutList
+	var optedOut, inDoubt addressList
 	err = s.queue.ResendAll(ctx, resend, optOuts, func(e queue.ResendEffect) {
 		optedOut.add(e.OptedOut...)
+		inDoubt.add(e.InDoubt...)
 		if e.OutcomeUnknown || e.SkipReason != "" {
 			builder.add(e.Effect)
 		} else {
 			builder.addRetained(&e.Original)
 		}
 	})
-	optedOut.addWarningTo(builder.Result)
+	builder.Warnings = slices.Concat(builder.Warnings, optedOut.describe("skipped "+optedOutFormat), inDoubt.describe("this includes "+inDoubtFormat))
 	switch {
 	case err != nil || builder.Matched > 0:
 		return partialResult(builder.Result, err)

@@ -43,7 +43,7 @@ func TestSelectionOfDeadLetters(t *testing.T) {
 	h.addDeadLetter(t, "billing")
 	expect := func(sel api.Selection, want string) {
 		t.Helper()
-		found, err := h.client.DeadLetters(t.Context(), api.DeadLetterRequest{Selection: sel})
+		found, err := h.client.Call(t.Context(), api.ProcDeadLetterList, api.DeadLetterRequest{Selection: sel})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -58,28 +58,30 @@ func TestSelectionOfDeadLetters(t *testing.T) {
 	expect(api.Selection{}, "billing 2;shop 2;")
 	expect(api.Selection{Sender: "billing.example", Query: "to:two.example"}, "billing 1;")
 	expect(api.Selection{Domain: "three.example"}, "")
-	if content, err := h.server.messageContent(t.Context(), &api.ContentRequest{ID: shop}); err != nil || !content.Complete {
+	if content, err := h.server.messages.messageContent(t.Context(), &api.ContentRequest{ID: shop}); err != nil || !content.Complete {
 		t.Errorf("messageContent() = %+v, %v, want the dead letter", content, err)
 	}
 
 	one := api.Selection{App: "shop", Domain: "one.example"}
 	other := api.Selection{App: "billing", Domain: "one.example"}
-	if done, err := h.client.Dismiss(t.Context(), api.DismissRequest{Selection: other, By: "ann"}); err != nil || done.Changed != 1 || done.PartialCount != 1 {
+	if done, err := h.client.Change(t.Context(), api.ProcDeadLetterDismiss, api.DismissRequest{Selection: other, By: "ann"}); err != nil ||
+		done.Changed != 1 || done.PartialCount != 1 {
 		t.Errorf("Dismiss() of one of two recipients = %+v, %v, want only that one dismissed", done, err)
 	}
 	for _, want := range []int{1, 0} {
-		if done, err := h.client.ResendAll(t.Context(), api.ResendAllRequest{Selection: one, Only: api.OnlyFailed, By: "ann"}); err != nil || done.Changed != want {
+		if done, err := h.client.Change(t.Context(), api.ProcQueueResendAll,
+			api.ResendAllRequest{Selection: one, Only: api.OnlyFailed, By: "ann"}); err != nil || done.Changed != want {
 			t.Errorf("ResendAll() = %+v, %v, want %d changed", done, err, want)
 		}
 	}
 	expect(api.Selection{}, "billing 1;shop 1;")
-	for _, q := range []api.ResendAllRequest{{}, {All: true, Only: "some"}, {Selection: api.Selection{State: "held"}}} {
+	for _, q := range []api.ResendAllRequest{{}, {All: true, Only: "some"}, {State: "held"}} {
 		q.By = "ann"
-		if _, err := h.client.ResendAll(t.Context(), q); err == nil {
+		if _, err := h.client.Change(t.Context(), api.ProcQueueResendAll, q); err == nil {
 			t.Errorf("ResendAll(%+v) succeeded, want an error", q)
 		}
 	}
-	if _, err := h.client.Dismiss(t.Context(), api.DismissRequest{All: true, By: "ann"}); err != nil {
+	if _, err := h.client.Change(t.Context(), api.ProcDeadLetterDismiss, api.DismissRequest{All: true, By: "ann"}); err != nil {
 		t.Error(err)
 	}
 	expect(api.Selection{}, "")

@@ -12,18 +12,12 @@ type DeliveryTests struct {
 	Run      func(context.Context, api.DeliveryTestRequest) (*api.DeliveryTest, error)
 }
 
-// SetDeliveryTests enables "test delivery". Call it before Serve.
-func (s *Server) SetDeliveryTests(t DeliveryTests) { s.deliveryTests = t }
-
 // testDelivery tries the route of an address from every node.
 func (s *Server) testDelivery(ctx context.Context, q *api.DeliveryTestRequest) (*api.DeliveryTest, error) {
-	if s.deliveryTests.Run == nil {
-		return nil, failedPreconditionf("this node cannot test deliveries")
-	}
 	if err := s.deliveryTests.Validate(*q); err != nil {
 		return nil, invalidArgumentf("%v", err)
 	}
-	if err := s.checkTestRecipient(ctx, q); err != nil {
+	if err := s.editor.checkTestRecipient(ctx, q); err != nil {
 		return nil, err
 	}
 	return s.deliveryTests.Run(ctx, *q)

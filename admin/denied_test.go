@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -15,15 +16,16 @@ import (
 // Every kind of rollback is found by its name, and keeps its stored command.
 func TestRollbacksAreFoundInAuditLog(t *testing.T) {
 	h := open(t)
-	s := h.withAudit()
+	s := h.server
 	pushed := &api.PushResponse{Pushed: api.StoredConfiguration{Number: 5}}
-	s.auditRequest(t.Context(), procedureAt("ConfigurationPush"), api.PushRequest{Text: "a", ConfirmSeconds: 60}, pushed, nil)
-	s.auditRequest(t.Context(), procedureAt("ConfigurationConfirm"), api.ConfirmRequest{Number: 5}, &api.UnconfirmedPush{Number: 5}, nil)
-	s.auditRequest(t.Context(), procedureAt("ConfigurationPush"), api.PushRequest{Number: 3, Force: true}, pushed, nil)
-	s.auditRequest(t.Context(), procedureAt("ConfigurationConfirm"), api.ConfirmRequest{Rollback: true}, &api.UnconfirmedPush{Number: 5, RollbackReason: "requested"}, nil)
-	s.auditRequest(t.Context(), procedureAt("ConfigurationConfirm"), api.ConfirmRequest{Rollback: true}, nil, errNoConfigurations)
+	s.Auditor.auditRequest(t.Context(), procedureAt("ConfigurationPush"), api.PushRequest{Text: "a", ConfirmSeconds: 60}, pushed, nil)
+	s.Auditor.auditRequest(t.Context(), procedureAt("ConfigurationConfirm"), api.ConfirmRequest{Number: 5}, &api.UnconfirmedPush{Number: 5}, nil)
+	s.Auditor.auditRequest(t.Context(), procedureAt("ConfigurationPush"), api.PushRequest{Number: 3, Force: true}, pushed, nil)
+	s.Auditor.auditRequest(t.Context(), procedureAt("ConfigurationConfirm"),
+		api.ConfirmRequest{Rollback: true}, &api.UnconfirmedPush{Number: 5, RollbackReason: "requested"}, nil)
+	s.Auditor.auditRequest(t.Context(), procedureAt("ConfigurationConfirm"), api.ConfirmRequest{Rollback: true}, nil, errors.New("nothing awaits confirmation"))
 	for _, words := range []string{"rollback", "rolled back", "cluster config back"} {
-		found, err := s.listAudit(t.Context(), &api.AuditRequest{Query: words})
+		found, err := s.Auditor.listAudit(t.Context(), &api.AuditRequest{Query: words})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -39,11 +41,11 @@ func TestRollbacksAreFoundInAuditLog(t *testing.T) {
 
 func TestDeniedRequestsAreAudited(t *testing.T) {
 	h := open(t)
-	s := h.withAudit()
+	s := h.server
 	viewer, id := s.ClientFor("watcher", api.Permissions{Role: string(control.RoleViewer)}), h.submit(t, "to.example")
-	_, _ = viewer.ApplyAction(t.Context(), api.ActionRequest{Action: api.ActionRemove, ID: id, By: "lena", Reason: "tidy"})
-	_, _ = viewer.Grant(t.Context(), api.AccessRequest{Name: "secret", Role: "admin"})
-	_, _ = s.ClientFor("nobody", api.Permissions{Role: string("")}).ApplyAction(t.Context(), api.ActionRequest{Action: api.ActionHold, ID: id})
+	_, _ = viewer.Change(t.Context(), api.ProcQueueAction, api.ActionRequest{Action: api.ActionRemove, ID: id, By: "lena", Reason: "tidy"})
+	_, _ = viewer.Call(t.Context(), api.ProcAccessGrant, api.AccessRequest{Name: "secret", Role: "admin"})
+	_, _ = s.ClientFor("nobody", api.Permissions{Role: string("")}).Change(t.Context(), api.ProcQueueAction, api.ActionRequest{Action: api.ActionHold, ID: id})
 	found := map[string]api.AuditRecord{}
 	wait(t, func() bool {
 		for _, a := range auditRecords(t, s) {
@@ -51,7 +53,8 @@ func TestDeniedRequestsAreAudited(t *testing.T) {
 		}
 		return len(found) >= 2
 	})
-	if a := found["queue remove"]; a.By != "watcher" || a.Reason != "tidy" || len(a.Affected) != 1 || a.Count != 0 || !strings.Contains(a.Error, "operator role") {
+	if a := found["queue remove"]; a.By != "watcher" || a.Reason != "tidy" ||
+		len(a.Affected) != 1 || a.Count != 0 || !strings.Contains(a.Error, "operator role") {
 		t.Errorf("record of the removal = %+v, want a denial for watcher with the message and reason", a)
 	}
 	if a := found["grant access"]; len(found) != 2 || a.By != "watcher" || len(a.Affected) > 0 {
@@ -62,12 +65,14 @@ func TestDeniedRequestsAreAudited(t *testing.T) {
 // A denied request is recorded under the command that the user ran.
 func TestDeniedConfigurationCommandsAreNamed(t *testing.T) {
 	h := open(t)
-	s := h.withAudit()
-	_, _ = s.ClientFor("a", api.Permissions{Role: string(control.RoleViewer)}).Push(t.Context(), api.PushRequest{Text: "secret"})
-	_, _ = s.ClientFor("b", api.Permissions{Role: string(control.RoleViewer)}).Push(t.Context(), api.PushRequest{Number: 3})
-	_, _ = s.ClientFor("c", api.Permissions{Role: string(control.RoleViewer)}).Confirm(t.Context(), api.ConfirmRequest{Number: 3})
-	_, _ = s.ClientFor("d", api.Permissions{Role: string(control.RoleViewer)}).Confirm(t.Context(), api.ConfirmRequest{Rollback: true})
-	_ = s.ClientFor("e", api.Permissions{Role: string(control.RoleViewer)}).Preview(t.Context(), api.PreviewRequest{}, func(*api.PreviewPart) error { return nil })
+	s := h.server
+	_, _ = s.ClientFor("a", api.Permissions{Role: string(control.RoleViewer)}).Call(t.Context(), api.ProcConfigurationPush, api.PushRequest{Text: "secret"})
+	_, _ = s.ClientFor("b", api.Permissions{Role: string(control.RoleViewer)}).Call(t.Context(), api.ProcConfigurationPush, api.PushRequest{Number: 3})
+	_, _ = s.ClientFor("c", api.Permissions{Role: string(control.RoleViewer)}).Call(t.Context(), api.ProcConfigurationConfirm, api.ConfirmRequest{Number: 3})
+	_, _ = s.ClientFor("d", api.Permissions{Role: string(control.RoleViewer)}).
+		Call(t.Context(), api.ProcConfigurationConfirm, api.ConfirmRequest{Rollback: true})
+	_ = s.ClientFor("e", api.Permissions{Role: string(control.RoleViewer)}).
+		Stream(t.Context(), api.ProcConfigurationPreview, api.PreviewRequest{}, func(*api.PreviewPart) error { return nil })
 	want := map[string]string{"a": "push", "b": "back", "c": "confirm", "d": "back", "e": "diff --since"}
 	wait(t, func() bool { return len(auditRecords(t, s)) == len(want) })
 	for _, a := range auditRecords(t, s) {
@@ -85,7 +90,7 @@ func TestAuditUsesDocumentedRoleNames(t *testing.T) {
 
 // A client cannot multiply the records by varying its token, address or request.
 func TestRefusedTokensAreAuditedInGroups(t *testing.T) {
-	s := open(t).withAudit()
+	s := open(t).server
 	handler := s.authorize(s.Handler(), &connTracker{})
 	for i := range 50 {
 		r, w := httptest.NewRequest(http.MethodPost, fmt.Sprint("https://n1/v1/X", i), nil), httptest.NewRecorder()

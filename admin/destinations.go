@@ -6,6 +6,7 @@ import (
 
 	"quorumta/admin/api"
 	"quorumta/mail"
+	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
@@ -56,6 +57,10 @@ func allowedRecipientsOf(history []state.Record) *allowedRecipients {
 				if to.Replaces > 0 {
 					dropped[to.Replaces-1] = true
 				}
+			}
+		case *event.Held:
+			for _, n := range e.Recipients {
+				held[n] = held[n] || e.Reason == queue.AddedToQuarantine
 			}
 		case *event.Released:
 			for _, n := range e.Recipients {

@@ -7,9 +7,9 @@ import (
 	"sync"
 
 	"quorumta/admin/api"
+	"quorumta/cluster"
 	"quorumta/cluster/control"
 	"quorumta/internal/encryption"
-	"quorumta/internal/formatversion"
 	"quorumta/queue/state"
 )
 
@@ -31,8 +31,14 @@ func (k *processKey) get() *encryption.Key {
 // digestKey is the key for the digests in one response. The zero value leaves them unchanged.
 type digestKey struct{ key *encryption.Key }
 
+// digestKeys chooses the key for the digests in a response.
+type digestKeys struct {
+	node       *cluster.Node
+	processKey processKey
+}
+
 // newDigestKey returns the active encryption key, with which all nodes give the same results, or else processKey.
-func (s *Server) newDigestKey() digestKey {
+func (s *digestKeys) newDigestKey() digestKey {
 	if active, _ := s.node.Keys().Active(); active != nil {
 		return digestKey{active}
 	}
@@ -40,7 +46,7 @@ func (s *Server) newDigestKey() digestKey {
 }
 
 // digestKeyFor returns the digestKey for the caller of a request.
-func (s *Server) digestKeyFor(ctx context.Context) digestKey {
+func (s *digestKeys) digestKeyFor(ctx context.Context) digestKey {
 	if callerOf(ctx).HasRole(string(control.RoleAdmin)) {
 		return digestKey{}
 	}
@@ -63,22 +69,22 @@ func (k digestKey) applyToLocal(local *api.LocalStatus) {
 }
 
 // localStatusFor returns this node's status as the named member may see it.
-func (s *Server) localStatusFor(member string) api.LocalStatus {
+func (s *StatusReporter) localStatusFor(member string) api.LocalStatus {
 	local := s.localStatus()
-	if m := s.node.Map(); m.Restricted(member) && m.FormatVersion >= formatversion.KeyedDigests {
-		s.newDigestKey().applyToLocal(&local)
+	if s.node.Map().Restricted(member) {
+		s.digestKeys.newDigestKey().applyToLocal(&local)
 	}
 	return local
 }
 
 // keyedStatus is status with the digests that the caller may see.
-func (s *Server) keyedStatus(ctx context.Context, q *struct{}) (*api.Status, error) {
+func (s *StatusReporter) keyedStatus(ctx context.Context, q *struct{}) (*api.Status, error) {
 	status, err := s.status(ctx, q)
 	if err != nil {
 		return nil, err
 	}
 	fillUnreadableDigests(status)
-	key := s.digestKeyFor(ctx)
+	key := s.digestKeys.digestKeyFor(ctx)
 	for i := range status.Nodes {
 		key.applyToLocal(&status.Nodes[i].LocalStatus)
 	}
@@ -106,22 +112,22 @@ func fillUnreadableDigests(status *api.Status) {
 }
 
 // keyedConfiguration is showConfiguration with the digest that the caller may see.
-func (s *Server) keyedConfiguration(ctx context.Context, q *api.ShowConfigurationRequest) (*api.ShownConfiguration, error) {
+func (s *ConfigurationManager) keyedConfiguration(ctx context.Context, q *api.ShowConfigurationRequest) (*api.ShownConfiguration, error) {
 	shown, err := s.showConfiguration(ctx, q)
 	if err != nil {
 		return nil, err
 	}
-	s.digestKeyFor(ctx).apply(&shown.Pushed.Digest)
+	s.digestKeys.digestKeyFor(ctx).apply(&shown.Pushed.Digest)
 	return shown, nil
 }
 
 // keyedReplicaDigests is digest with the digests that the caller may see. They cover stored configurations and content.
-func (s *Server) keyedReplicaDigests(ctx context.Context, q *api.DigestRequest) (*api.Digest, error) {
+func (s *StatusReporter) keyedReplicaDigests(ctx context.Context, q *api.DigestRequest) (*api.Digest, error) {
 	all, err := s.replicaDigests(ctx, q)
 	if err != nil {
 		return nil, err
 	}
-	key := s.digestKeyFor(ctx)
+	key := s.digestKeys.digestKeyFor(ctx)
 	for _, shard := range all.Shards {
 		for i := range shard.Replicas {
 			key.apply(&shard.Replicas[i].Chain)

@@ -2,9 +2,7 @@ package admin
 
 import (
 	"fmt"
-	"log/slog"
 	"testing"
-	"time"
 
 	"quorumta/admin/api"
 	"quorumta/admin/rejectlog"
@@ -12,12 +10,7 @@ import (
 
 func TestRejectionsDoNotHideDiscards(t *testing.T) {
 	h := openWithRecords(t)
-	records := h.server.records
-	records.Discards = rejectlog.New(rejectlog.Options{
-		Dir: t.TempDir(), Node: "n1", Discards: true, Retention: func() (time.Duration, bool) { return time.Hour, true },
-		Peers: func() map[string]bool { return nil }, OnWritten: func() {}, Now: time.Now, Log: slog.New(slog.DiscardHandler),
-	})
-	h.server.SetRecords(records)
+	records := h.deps.Records
 	for n := range 3 {
 		records.Discards.Add(rejectlog.Rejection{From: "shop@a.example", To: []string{fmt.Sprint(n, "@b.example")}, Rule: "staging"})
 	}
@@ -26,7 +19,7 @@ func TestRejectionsDoNotHideDiscards(t *testing.T) {
 	}
 	search := func(query, cursor string) *api.Rejections {
 		t.Helper()
-		found, err := h.client.Rejections(t.Context(), api.SearchRequest{Query: query, Cursor: cursor, Limit: 2})
+		found, err := h.client.Call(t.Context(), api.ProcRejectionSearch, api.SearchRequest{Query: query, Cursor: cursor, Limit: 2})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -39,7 +32,8 @@ func TestRejectionsDoNotHideDiscards(t *testing.T) {
 		t.Errorf("is:refused finds the discards %+v", found.Discards)
 	}
 	first := search("is:discarded", "")
-	if last := search("is:discarded", first.Cursor); len(first.Rejections) > 0 || len(last.Discards) != 1 || last.Discards[0].To[0] != "0@b.example" || last.Cursor != "" {
+	if last := search("is:discarded", first.Cursor); len(first.Rejections) > 0 ||
+		len(last.Discards) != 1 || last.Discards[0].To[0] != "0@b.example" || last.Cursor != "" {
 		t.Errorf("is:discarded has the pages %+v and %+v, want the oldest discard alone on the second", first, last)
 	}
 	if again := search("is:discarded", first.Discards[1].Cursor); again.Discards[0].Cursor != first.Discards[1].Cursor {

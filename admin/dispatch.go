@@ -6,8 +6,6 @@ import (
 	"reflect"
 	"strings"
 
-	"connectrpc.com/connect"
-
 	"quorumta/admin/api"
 	"quorumta/admin/audit"
 	"quorumta/cluster/control"
@@ -17,21 +15,23 @@ import (
 type procedure struct {
 	name string
 	classification
-	request reflect.Type
+	request, response reflect.Type
 	// handler serves callers who have the role for the whole cluster, and limited those who have it for some
 	// applications. limited may be nil.
 	handler, limitedHandler func(*Server) http.Handler
+	// addOutcome adds a response to the audit record. It is nil unless recordedProcedure has declared the procedure.
+	addOutcome func(a *audit.Record, response any)
 }
 
-// unaryFunc and streamFunc are the methods of Server that implement procedures.
+// unaryFunc and streamFunc are the methods of a service S that implement procedures.
 type (
-	unaryFunc[Q, A any]  = func(*Server, context.Context, *Q) (*A, error)
-	streamFunc[Q, A any] = func(*Server, context.Context, *connect.Request[Q], *connect.ServerStream[A]) error
+	unaryFunc[S, Q, A any]  = func(S, context.Context, *Q) (*A, error)
+	streamFunc[S, Q, A any] = func(S, context.Context, *Q, func(*A) error) error
 )
 
 // unaryProcedure declares a procedure with one response.
-func unaryProcedure[Q, A any](name api.Procedure[Q, A], c classification, f, limited unaryFunc[Q, A]) *procedure {
-	p := &procedure{name: string(name), classification: c, request: reflect.TypeFor[Q]()}
+func unaryProcedure[S service[S], Q, A any](name api.Procedure[Q, A], c classification, f, limited unaryFunc[S, Q, A]) *procedure {
+	p := &procedure{name: string(name), classification: c, request: reflect.TypeFor[Q](), response: reflect.TypeFor[A]()}
 	p.handler = func(s *Server) http.Handler { return unaryHandler(s, p, f) }
 	if limited != nil {
 		p.limitedHandler = func(s *Server) http.Handler { return unaryHandler(s, p, limited) }
@@ -39,9 +39,17 @@ func unaryProcedure[Q, A any](name api.Procedure[Q, A], c classification, f, lim
 	return p
 }
 
+// recordedProcedure is like unaryProcedure, and adds the outcome in the response to the audit record. Every change is
+// declared with it.
+func recordedProcedure[S service[S], Q, A any](name api.Procedure[Q, A], c classification, add outcomeFunc[A], f, limited unaryFunc[S, Q, A]) *procedure {
+	p := unaryProcedure(name, c, f, limited)
+	p.addOutcome = func(a *audit.Record, response any) { add(a, response.(*A)) }
+	return p
+}
+
 // streamProcedure declares a procedure that streams its response.
-func streamProcedure[Q, A any](name api.Stream[Q, A], c classification, f, limited streamFunc[Q, A]) *procedure {
-	p := &procedure{name: string(name), classification: c, request: reflect.TypeFor[Q]()}
+func streamProcedure[S service[S], Q, A any](name api.Stream[Q, A], c classification, f, limited streamFunc[S, Q, A]) *procedure {
+	p := &procedure{name: string(name), classification: c, request: reflect.TypeFor[Q](), response: reflect.TypeFor[A]()}
 	p.handler = func(s *Server) http.Handler { return streamHandler(s, p, f) }
 	if limited != nil {
 		p.limitedHandler = func(s *Server) http.Handler { return streamHandler(s, p, limited) }
@@ -58,7 +66,7 @@ func procedureAt(path string) *procedure {
 			return p
 		}
 	}
-	return &procedure{name: "an admin request", classification: classification{role: control.RoleAdmin}}
+	return &procedure{name: "an admin request", role: control.RoleAdmin}
 }
 
 // path returns the request path of p.
@@ -86,40 +94,40 @@ func (s *Server) limitedHandler() http.Handler {
 }
 
 // serveWith registers f on mux in place of the handler of a declared procedure.
-func serveWith[Q, A any](s *Server, mux *http.ServeMux, name api.Procedure[Q, A], f unaryFunc[Q, A]) {
+func serveWith[S service[S], Q, A any](s *Server, mux *http.ServeMux, name api.Procedure[Q, A], f unaryFunc[S, Q, A]) {
 	p := procedureAt(string(name))
 	mux.Handle(p.path(), unaryHandler(s, p, f))
 }
 
 // unaryHandler serves p with f. Calls are audited before the response is sent, and errors get a Connect code.
-func unaryHandler[Q, A any](s *Server, p *procedure, f unaryFunc[Q, A]) http.Handler {
-	return connect.NewUnaryHandler(p.path(),
-		func(ctx context.Context, q *connect.Request[Q]) (*connect.Response[A], error) {
-			a, err := f(s, ctx, q.Msg)
-			if done, ok := any(a).(*api.Result); ok && err == nil {
-				s.warnOfUnknownNames(ctx, q.Msg, done)
-			}
-			s.auditRequest(ctx, p, q.Msg, a, err)
-			if err != nil {
-				return nil, errorResponse(err, p.changesState(q.Msg), a)
-			}
-			return connect.NewResponse(a), nil
-		}, api.ServerOptions()...)
+func unaryHandler[S service[S], Q, A any](s *Server, p *procedure, f unaryFunc[S, Q, A]) http.Handler {
+	receiver := serviceOf[S](s)
+	return api.UnaryHandler(p.path(), api.MaxRequestBytes, func(ctx context.Context, q *Q) (*A, error) {
+		a, err := f(receiver, ctx, q)
+		if done, ok := any(a).(*api.Result); ok && err == nil {
+			s.messages.warnOfUnknownNames(ctx, q, done)
+		}
+		s.Auditor.auditRequest(ctx, p, q, a, err)
+		if err != nil {
+			return nil, prepareErrorResponse(ctx, err, p.changesState(q), a)
+		}
+		return a, nil
+	})
 }
 
 // streamHandler serves p with f. Calls are audited before anything is sent. Except for
 // reads, they are audited again if they fail.
-func streamHandler[Q, A any](s *Server, p *procedure, f streamFunc[Q, A]) http.Handler {
+func streamHandler[S service[S], Q, A any](s *Server, p *procedure, f streamFunc[S, Q, A]) http.Handler {
+	receiver := serviceOf[S](s)
 	isRead := p.class == audit.Read
-	var h http.Handler = connect.NewServerStreamHandler(p.path(),
-		func(ctx context.Context, q *connect.Request[Q], out *connect.ServerStream[A]) error {
-			s.auditRequest(ctx, p, q.Msg, nil, nil)
-			err := f(s, ctx, q, out)
-			if err != nil && !isRead {
-				s.auditRequest(ctx, p, q.Msg, nil, err)
-			}
-			return err
-		}, api.ServerOptions()...)
+	h := api.StreamHandler(p.path(), api.MaxRequestBytes, func(ctx context.Context, q *Q, send func(*A) error) error {
+		s.Auditor.auditRequest(ctx, p, q, nil, nil)
+		err := f(receiver, ctx, q, send)
+		if err != nil && !isRead {
+			s.Auditor.auditRequest(ctx, p, q, nil, err)
+		}
+		return err
+	})
 	if isRead { // a history has many small messages
 		h = batchFlushes(h)
 	}

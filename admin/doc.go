@@ -5,5 +5,6 @@
 // procedure requires a role. A caller who is limited to some applications reaches only the procedures that
 // declare a limited handler. The command line's --json output is the API's response.
 //
-// Configure a Server completely before calling Serve. Requests are then handled concurrently.
+// A Server authorizes and audits each request, and passes it to the service for its subject, such as messageReader or
+// Destinations. A service holds only the state and the dependencies of its subject. Requests are handled concurrently.
 package admin

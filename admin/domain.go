@@ -13,14 +13,8 @@ type Domains struct {
 	Check func(ctx context.Context, domain string) (*api.DomainReport, error)
 }
 
-// SetDomains enables the check of DNS records. Call it before Serve.
-func (s *Server) SetDomains(d Domains) { s.domains = d }
-
 // checkDomain checks the DNS records of a domain.
 func (s *Server) checkDomain(ctx context.Context, q *api.DomainRequest) (*api.DomainReport, error) {
-	if s.domains.Check == nil {
-		return nil, failedPreconditionf("this node cannot check domains")
-	}
 	domain, err := s.domains.Parse(q.Domain)
 	if err != nil {
 		return nil, invalidArgumentf("%v", err)

@@ -1,18 +1,21 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"quorumta/admin/api"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/state"
 )
 
 // editRecipients drops, adds or replaces recipients of a queued message.
-func (s *Server) editRecipients(ctx context.Context, q *api.EditRequest) (*api.Result, error) {
+func (s *messageEditor) editRecipients(ctx context.Context, q *api.EditRequest) (*api.Result, error) {
 	by := actorName(ctx, q.By)
 	if by == "" {
 		return nil, invalidArgumentf("the request must name a user in its \"by\" field, for the audit log")
@@ -25,7 +28,7 @@ func (s *Server) editRecipients(ctx context.Context, q *api.EditRequest) (*api.R
 	if err != nil {
 		return nil, err
 	}
-	w.WithoutCopies = s.callerScope(ctx) != nil
+	w.WithoutCopies = callerScope(ctx) != nil
 	if err := s.checkNewRecipients(ctx, id, w); err != nil {
 		return nil, err
 	}
@@ -42,7 +45,7 @@ func (s *Server) editRecipients(ctx context.Context, q *api.EditRequest) (*api.R
 }
 
 // checkNewRecipients returns an error if an edit adds a recipient that has opted out.
-func (s *Server) checkNewRecipients(ctx context.Context, id mail.MessageID, w queue.RecipientEdit) error {
+func (s *messageEditor) checkNewRecipients(ctx context.Context, id mail.MessageID, w queue.RecipientEdit) error {
 	to := slices.Clone(w.Add)
 	for _, r := range w.Replace {
 		to = append(to, r.New)
@@ -50,9 +53,9 @@ func (s *Server) checkNewRecipients(ctx context.Context, id mail.MessageID, w qu
 	if len(to) == 0 {
 		return nil
 	}
-	_, skipped, err := s.splitOptOuts(ctx, id, to)
-	if skipped.count > 0 {
-		return fmt.Errorf("%w: it adds %s", queue.ErrRefused, skipped.describe())
+	optedOut, err := s.findOptOuts(ctx, id, to)
+	if optedOut.count > 0 {
+		return fmt.Errorf("%w: it adds %s", queue.ErrRefused, optedOut.describe(optedOutFormat)[0])
 	}
 	return err
 }
@@ -98,11 +101,8 @@ func editEvents(base api.Event, e *event.Edited, to []string) []api.Event {
 	return out
 }
 
-// maxResendRecipients is the maximum number of recipients in a resend request.
-const maxResendRecipients = 1000
-
 // resend queues a completed message again and returns the ID of the new message.
-func (s *Server) resend(ctx context.Context, q *api.ResendRequest) (*api.ResendResponse, error) {
+func (s *messageEditor) resend(ctx context.Context, q *api.ResendRequest) (*api.ResendResponse, error) {
 	by := actorName(ctx, q.By)
 	id, err := mail.ParseMessageID(string(q.ID))
 	switch {
@@ -110,33 +110,52 @@ func (s *Server) resend(ctx context.Context, q *api.ResendRequest) (*api.ResendR
 		return nil, invalidArgumentf("the request must name a user in its \"by\" field, for the audit log")
 	case err != nil:
 		return nil, invalidArgumentf("%q: %v", q.ID, err)
-	case len(q.To) > maxResendRecipients:
-		return nil, invalidArgumentf("too many recipients; the maximum is %d", maxResendRecipients)
+	case len(q.To) > api.MaxResendRecipients:
+		return nil, invalidArgumentf("too many recipients; the maximum is %d", api.MaxResendRecipients)
 	}
 	to, err := parseResendRecipients(q.To)
 	if err != nil {
 		return nil, err
 	}
-	to, skipped, err := s.splitOptOuts(ctx, id, to)
-	if err != nil {
+	optOuts := func(history []state.Record) (func(mail.Recipient) bool, error) { return s.optOutMatcher(ctx, history) }
+	done, err := s.queue.Resend(ctx, queue.ResendRequest{
+		ID: id, To: to, WithoutCopies: callerScope(ctx) != nil, OptOuts: optOuts, By: by, Reason: q.Reason, DryRun: q.DryRun,
+	})
+	if err != nil && len(done.Copies) > 0 {
+		return nil, fmt.Errorf("only some recipients were resent, as %v: %w", done.Copies, err)
+	} else if err != nil {
 		return nil, err
 	}
-	if len(to) == 0 {
-		return nil, fmt.Errorf("%w to %s", queue.ErrNotResent, skipped.describe())
+	var optedOut, withdrawn addressList
+	optedOut.add(done.OptedOut...)
+	withdrawn.add(done.Withdrawn...)
+	skipped := slices.Concat(optedOut.describe(optedOutFormat), withdrawn.describe(withdrawnFormat))
+	if len(done.To) == 0 {
+		return nil, fmt.Errorf("%w to %s", queue.ErrNotResent, cmp.Or(strings.Join(skipped, "; or to "), "any of its recipients"))
 	}
-	_, history, err := s.queue.Show(ctx, id)
-	if err != nil {
-		return nil, err
-	}
-	out := &api.ResendResponse{Result: *api.ChangedResult(1), Earlier: s.resendsOf(ctx, s.messageView(ctx, history, nil).History)}
+	out := &api.ResendResponse{Result: *api.ChangedResult(1)}
 	out.DryRun = q.DryRun
-	skipped.addWarningTo(&out.Result)
-	if q.DryRun {
-		out.To, err = s.previewResend(ctx, id, to)
-	} else {
-		out.ID, err = s.queue.Resend(ctx, id, to, by, q.Reason)
+	for _, text := range skipped {
+		out.Warn("skipped " + text)
 	}
-	return out, err
+	// The history is read afterward, so that at least one of two concurrent commands reports the other.
+	if _, history, err := s.queue.Show(ctx, done.Oldest); err == nil {
+		resends := s.resendsOf(ctx, s.messageView(ctx, history, nil).History)
+		out.Earlier = slices.DeleteFunc(resends, func(r api.Resend) bool { return r.ID == id || slices.Contains(done.Copies, r.ID) })
+	} else {
+		out.Warn("cannot tell whether the message was resent before: " + err.Error())
+	}
+	if q.DryRun {
+		for _, address := range done.To {
+			out.To = append(out.To, address.String())
+		}
+		return out, nil
+	}
+	out.ID = done.Copies[0]
+	if len(done.Copies) > 1 {
+		out.IDs = done.Copies
+	}
+	return out, nil
 }
 
 // parseResendRecipients parses the addresses in a resend request.
@@ -149,13 +168,4 @@ func parseResendRecipients(texts []string) (to []mail.Address, err error) {
 		to = append(to, a)
 	}
 	return to, nil
-}
-
-// previewResend returns the recipients for a dry run of resend.
-func (s *Server) previewResend(ctx context.Context, id mail.MessageID, to []mail.Address) (addresses []string, err error) {
-	recipients, err := s.queue.CheckResend(ctx, id, to)
-	for _, r := range recipients {
-		addresses = append(addresses, r.Address.String())
-	}
-	return addresses, err
 }

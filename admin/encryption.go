@@ -9,7 +9,7 @@ import (
 )
 
 // encryptionStatus returns the status of the encryption keys, or nil if no node has any and encryption is off.
-func (s *Server) encryptionStatus() *api.Encryption {
+func (s *clusterView) encryptionStatus() *api.Encryption {
 	e := s.node.Encryption()
 	if e.Active == 0 && e.Next == 0 {
 		return nil
@@ -41,7 +41,7 @@ func formatKeyID(id encryption.KeyID) string {
 }
 
 // abandonKey declares an encryption key lost.
-func (s *Server) abandonKey(ctx context.Context, q *api.AbandonKeyRequest) (*api.Result, error) {
+func (s *membershipManager) abandonKey(ctx context.Context, q *api.AbandonKeyRequest) (*api.Result, error) {
 	id, err := encryption.ParseKeyID(q.Key)
 	if err != nil {
 		return nil, invalidArgumentf("%w", err)
@@ -57,7 +57,7 @@ func (s *Server) abandonKey(ctx context.Context, q *api.AbandonKeyRequest) (*api
 }
 
 // reactivateKey makes a retired encryption key the active one.
-func (s *Server) reactivateKey(ctx context.Context, q *api.ReactivateKeyRequest) (*api.Result, error) {
+func (s *membershipManager) reactivateKey(ctx context.Context, q *api.ReactivateKeyRequest) (*api.Result, error) {
 	id, err := encryption.ParseKeyID(q.Key)
 	if err != nil {
 		return nil, invalidArgumentf("%w", err)

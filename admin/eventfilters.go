@@ -68,7 +68,7 @@ func (s *eventStream) selectsMessage(ctx context.Context, r state.Record) bool {
 	}
 	a, ok := r.Event.(*event.Accepted)
 	if !ok {
-		if _, history, _ := s.server.queue.Show(ctx, r.ID); len(history) > 0 {
+		if _, history, _ := s.messages.queue.Show(ctx, r.ID); len(history) > 0 {
 			a, ok = history[0].Event.(*event.Accepted)
 		}
 	}

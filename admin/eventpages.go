@@ -10,6 +10,7 @@ import (
 	"quorumta/admin/api"
 	"quorumta/mail"
 	"quorumta/queue/query"
+	"quorumta/queue/summary"
 )
 
 const (
@@ -38,7 +39,7 @@ func (c *eventCursor) String() string {
 
 // parseCursor decodes the request's cursor, or creates an initial one. It fails if the cursor is invalid or if
 // events after it may have expired.
-func (s *Server) parseCursor(q *api.EventPageRequest) (*eventCursor, error) {
+func (s *messageReader) parseCursor(q *api.EventPageRequest) (*eventCursor, error) {
 	c := &eventCursor{Positions: map[uint16]query.HistoryCursor{}}
 	if q.Cursor == "" {
 		c.CompleteFrom = s.queue.HistoryStart().UnixMilli()
@@ -67,7 +68,7 @@ func (s *Server) parseCursor(q *api.EventPageRequest) (*eventCursor, error) {
 
 // eventPage returns the events after the request's cursor. If there are none, it waits up to the requested
 // time.
-func (s *Server) eventPage(ctx context.Context, q *api.EventPageRequest) (*api.EventPage, error) {
+func (s *messageReader) eventPage(ctx context.Context, q *api.EventPageRequest) (*api.EventPage, error) {
 	cursor, err := s.parseCursor(q)
 	if err != nil {
 		return nil, err
@@ -103,12 +104,12 @@ func eventNumber(id mail.MessageID, record, index int) string {
 }
 
 // numberedEvents converts new records to API events, each with a unique number.
-func (s *Server) numberedEvents(ctx context.Context, list []query.HistoryUpdate) []api.NumberedEvent {
+func (s *messageReader) numberedEvents(ctx context.Context, list []query.HistoryUpdate) []api.NumberedEvent {
 	events := []api.NumberedEvent{}
 	for _, n := range list {
 		view := s.messageView(ctx, n.History.Records, nil)
 		records := view.History
-		to := HistoryRecipients(records)
+		to := summary.Names(records)
 		for stored := n.First; stored < n.End; stored++ {
 			i, visible := view.RecordIndex(stored)
 			if !visible {

@@ -9,12 +9,14 @@ import (
 	"time"
 
 	"quorumta/admin/api"
+	"quorumta/internal/errutil"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/query"
 	"quorumta/queue/search"
 	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
+	"quorumta/queue/summary"
 )
 
 const (
@@ -30,7 +32,7 @@ const (
 
 // eventStream is the state of one event stream in chronological order.
 type eventStream struct {
-	server     *Server
+	messages   *messageReader
 	request    *api.EventsRequest
 	recipients recipientCache
 	// selected caches the results of selectsMessage.
@@ -48,7 +50,7 @@ type eventStream struct {
 
 // streamChronologically sends the events that match a request's filters in
 // chronological order, together with rejections. It then follows new events if requested.
-func (s *Server) streamChronologically(ctx context.Context, id mail.MessageID, req *api.EventsRequest, send func(*api.NumberedEvent) error) error {
+func (s *messageReader) streamChronologically(ctx context.Context, id mail.MessageID, req *api.EventsRequest, send func(*api.NumberedEvent) error) error {
 	if req.Follow && req.Until != nil {
 		return invalidArgumentf("cannot follow events when an end time (\"until\") is set; omit one of the two")
 	}
@@ -56,8 +58,8 @@ func (s *Server) streamChronologically(ctx context.Context, id mail.MessageID, r
 		return err
 	}
 	stream := &eventStream{
-		server: s, request: req, send: send, sent: map[string]bool{}, selected: map[mail.MessageID]bool{}, startedAt: time.Now(),
-		recipients: recipientCache{server: s},
+		messages: s, request: req, send: send, sent: map[string]bool{}, selected: map[mail.MessageID]bool{}, startedAt: time.Now(),
+		recipients: recipientCache{messages: s},
 	}
 	stream.rejections = s.newRejectionEvents(ctx, req, send)
 	if req.Rejections {
@@ -68,7 +70,7 @@ func (s *Server) streamChronologically(ctx context.Context, id mail.MessageID, r
 	if req.Follow {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		follow.start(ctx, s)
+		follow.start(ctx, s.queue)
 		defer follow.wait()
 		defer cancel()
 	}
@@ -128,7 +130,7 @@ func (s *eventStream) sendHistory(ctx context.Context, id mail.MessageID) error 
 		return err
 	}
 	if len(missing) > 0 {
-		return fmt.Errorf("the event list is incomplete: %s", strings.Join(missing, "; "))
+		return errutil.Mark(fmt.Errorf("the event list is incomplete: %s", strings.Join(missing, "; ")), query.ErrIncomplete)
 	}
 	return nil
 }
@@ -138,11 +140,14 @@ func (s *eventStream) sendHistory(ctx context.Context, id mail.MessageID) error 
 func (s *eventStream) eachHistory(ctx context.Context, id mail.MessageID, f func([]state.Record) error) (missing []string, err error) {
 	switch {
 	case id != "":
-		_, history, err := s.server.queue.Show(ctx, id)
+		_, history, stale, err := s.messages.queue.Lookup(ctx, id)
 		if err != nil {
 			return nil, err
 		}
-		return nil, f(history)
+		if stale {
+			missing = []string{fmt.Sprintf("shard %d has no reachable leader, so the newest events are unknown", id.Shard())}
+		}
+		return missing, f(history)
 	case !selectsMessages(s.request) && s.request.Recipient == "":
 		return s.scanHistories(ctx, f)
 	}
@@ -151,7 +156,7 @@ func (s *eventStream) eachHistory(ctx context.Context, id mail.MessageID, f func
 		return nil, err
 	}
 	for batch := range slices.Chunk(ids, historyFetchSize) {
-		histories, err := s.server.queue.HistoriesOf(ctx, batch)
+		histories, err := s.messages.queue.HistoriesOf(ctx, batch)
 		if err != nil {
 			return nil, err
 		}
@@ -175,8 +180,8 @@ func (s *eventStream) scanHistories(ctx context.Context, f func([]state.Record) 
 	if until != nil {
 		span.Before = query.FirstID(until.Add(maxIDLead))
 	}
-	scope := s.server.callerScope(ctx)
-	return s.server.queue.EachAvailableHistory(ctx, span, func(h *query.History) error {
+	scope := callerScope(ctx)
+	return s.messages.queue.EachAvailableHistory(ctx, span, func(h *query.History) error {
 		accepted := h.Records[0].At
 		last := h.Records[len(h.Records)-1].At
 		if last.Before(span.Since) || (until != nil && !accepted.Before(until.Time)) || !search.InScope(scope, h.Accepted()) {
@@ -190,13 +195,13 @@ func (s *eventStream) scanHistories(ctx context.Context, f func([]state.Record) 
 // record carries its recipients: the recipient cache is smaller than a large backlog and would have to fetch
 // each message again.
 func (s *eventStream) push(ctx context.Context, history []state.Record) {
-	history = s.server.messageView(ctx, history, nil).History
+	history = s.messages.messageView(ctx, history, nil).History
 	if len(history) == 0 || !s.selectsMessage(ctx, history[0]) {
 		return
 	}
 	// Records use the original recipients until an expansion or an edit changes them.
-	to := HistoryRecipients(history[:1])
-	all := HistoryRecipients(history)
+	to := summary.Names(history[:1])
+	all := summary.Names(history)
 	for i, r := range history {
 		if k := r.Event.Kind(); k == event.KindExpanded || k == event.KindEdited {
 			to = all
@@ -210,7 +215,7 @@ func (s *eventStream) push(ctx context.Context, history []state.Record) {
 // why any may be missing.
 func (s *eventStream) findMessages(ctx context.Context) (ids []mail.MessageID, missing []string, err error) {
 	q := filterQuery(s.request)
-	q.Scope = s.server.callerScope(ctx)
+	q.Scope = callerScope(ctx)
 	if s.request.Since != nil {
 		q.ChangedSince = s.request.Since.Time
 	}
@@ -218,7 +223,7 @@ func (s *eventStream) findMessages(ctx context.Context) (ids []mail.MessageID, m
 		q.Terms = append(q.Terms, syntax.Term{Kind: syntax.Accepted, Until: s.request.Until.Time})
 	}
 	for cursor := ""; ; {
-		found, err := s.server.queue.Search(ctx, q, cursor, maxPageLimit)
+		found, err := s.messages.queue.Search(ctx, q, cursor, maxPageLimit)
 		if err != nil {
 			return nil, nil, err
 		}

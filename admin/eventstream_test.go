@@ -70,13 +70,14 @@ func TestEventsAreFollowedFromNow(t *testing.T) {
 		errStop := errors.New("enough")
 		ended := make(chan error, 1)
 		go func() {
-			ended <- h.client.Events(ctx, api.EventsRequest{Follow: true, Since: since, Recipient: "r1@one.example", Sender: "from.example"}, func(e *api.Event) error {
-				received <- string(e.ID)
-				if e.Event == "removed" {
-					return errStop
-				}
-				return nil
-			})
+			ended <- h.client.Events(ctx, api.EventsRequest{Follow: true, Since: since, Recipient: "r1@one.example", Sender: "from.example"},
+				func(e *api.Event) error {
+					received <- string(e.ID)
+					if e.Event == "removed" {
+						return errStop
+					}
+					return nil
+				})
 		}()
 		var later string
 		for queryTime := true; queryTime; { // until the stream is following
@@ -88,7 +89,7 @@ func TestEventsAreFollowedFromNow(t *testing.T) {
 			case <-time.After(50 * time.Millisecond):
 			}
 			if !queryTime {
-				if _, err := h.client.ApplyAction(ctx, api.ActionRequest{Action: api.ActionRemove, ID: id, By: "me"}); err != nil {
+				if _, err := h.client.Change(ctx, api.ProcQueueAction, api.ActionRequest{Action: api.ActionRemove, ID: id, By: "me"}); err != nil {
 					t.Fatal(err)
 				}
 			}

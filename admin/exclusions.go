@@ -15,6 +15,7 @@ import (
 	"quorumta/queue/query"
 	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
+	"quorumta/queue/summary"
 )
 
 // checkQueryForChange returns an error if the query of q could select more mail than was meant. selected is the parsed
@@ -128,7 +129,7 @@ func (visit mailVisitor) find(ctx context.Context, selected query.Selection, mat
 }
 
 // visitQueued is the mailVisitor for queued mail.
-func (s *Server) visitQueued(ctx context.Context, selected query.Selection, f func(*event.Accepted, []string)) error {
+func (s *messageEditor) visitQueued(ctx context.Context, selected query.Selection, f func(*event.Accepted, []string)) error {
 	return s.queue.EachSelected(ctx, selected, func(_ uint16, page []*state.Message) error {
 		for _, m := range page {
 			var recipients []string
@@ -146,7 +147,7 @@ func (s *Server) visitQueued(ctx context.Context, selected query.Selection, f fu
 }
 
 // retainedVisitor returns the mailVisitor for the retained messages with some kind of recipients.
-func (s *Server) retainedVisitor(only query.RecipientFilter) mailVisitor {
+func (s *messageEditor) retainedVisitor(only query.RecipientFilter) mailVisitor {
 	return func(ctx context.Context, selected query.Selection, f func(*event.Accepted, []string)) error {
 		filter, err := commandTarget{selection: selected}.retainedQuery(only)
 		if err != nil {
@@ -154,11 +155,7 @@ func (s *Server) retainedVisitor(only query.RecipientFilter) mailVisitor {
 		}
 		return s.queue.EachRetained(ctx, filter, func(page []query.Retained) error {
 			for _, m := range page {
-				var recipients []string
-				for _, r := range RecipientStates(s.messageView(ctx, m.History.Records, nil).History, nil, time.Time{}) {
-					recipients = append(recipients, r.Address)
-				}
-				f(m.History.Accepted(), recipients)
+				f(m.History.Accepted(), summary.Names(s.messageView(ctx, m.History.Records, nil).History))
 			}
 			return nil
 		})

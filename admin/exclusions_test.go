@@ -19,9 +19,10 @@ func TestChangesRefuseAnExclusionOfPartsOfNames(t *testing.T) {
 		"-to:r1": false, "-harbour to:printer1.example": false,
 	} {
 		selection := api.Selection{Query: query}
-		_, remove := h.client.ApplyAction(t.Context(), api.ActionRequest{Action: "remove", Selection: selection, By: "ann", DryRun: true})
-		_, dismiss := h.client.Dismiss(t.Context(), api.DismissRequest{Selection: selection, By: "ann", DryRun: true})
-		_, resend := h.client.ResendAll(t.Context(), api.ResendAllRequest{Selection: selection, Only: api.OnlyFailed, By: "ann", DryRun: true})
+		_, remove := h.client.Change(t.Context(), api.ProcQueueAction, api.ActionRequest{Action: "remove", Selection: selection, By: "ann", DryRun: true})
+		_, dismiss := h.client.Change(t.Context(), api.ProcDeadLetterDismiss, api.DismissRequest{Selection: selection, By: "ann", DryRun: true})
+		_, resend := h.client.Change(t.Context(), api.ProcQueueResendAll,
+			api.ResendAllRequest{Selection: selection, Only: api.OnlyFailed, By: "ann", DryRun: true})
 		for command, err := range map[string]error{"remove": remove, "dismiss": dismiss, "resend": resend} {
 			if (refused && !errors.Is(err, api.ErrInvalidRequest)) || (!refused && err != nil) {
 				t.Errorf("%s %s: %v, want a refusal: %t", command, query, err, refused)
@@ -36,7 +37,7 @@ func TestExactExclusionsWorkWhateverIsQueued(t *testing.T) {
 	h := open(t)
 	h.submit(t, "my-acme.example.org")
 	apply := func(action api.Action, query string) (api.Result, error) {
-		return h.client.ApplyAction(t.Context(), api.ActionRequest{Action: action, Selection: api.Selection{Query: query}, By: "ann", DryRun: true})
+		return h.client.Change(t.Context(), api.ProcQueueAction, api.ActionRequest{Action: action, Query: query, By: "ann", DryRun: true})
 	}
 	exact := map[string]string{}
 	for _, query := range []string{"-to:acme.example", `-to:"acme.example"`, "-acme.example", "-to:acme", "-@acme", "-acme"} {

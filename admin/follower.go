@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/queue"
 	"quorumta/queue/feed"
 	"quorumta/queue/state"
 )
@@ -23,10 +24,10 @@ type recordFollower struct {
 }
 
 // start begins to buffer new records in a goroutine, until ctx is done or the buffer is full.
-func (f *recordFollower) start(ctx context.Context, s *Server) {
+func (f *recordFollower) start(ctx context.Context, q *queue.Queue) {
 	f.wake = make(chan struct{}, 1)
 	f.running.Go(func() {
-		err := s.queue.Follow(ctx, func(r state.Record) bool {
+		err := q.Follow(ctx, func(r state.Record) bool {
 			f.mu.Lock()
 			defer f.mu.Unlock()
 			f.records = append(f.records, r)

@@ -6,17 +6,24 @@ import (
 	"errors"
 
 	"quorumta/admin/api"
+	"quorumta/cluster"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 )
 
+// importer adds the messages and outcomes of another queue to this one.
+type importer struct {
+	node  *cluster.Node
+	queue *queue.Queue
+}
+
 // checkImport returns those of the messages whose acceptance the cluster has not committed.
-func (s *Server) checkImport(ctx context.Context, q *api.ImportCheckRequest) (*api.ImportCheck, error) {
+func (s *importer) checkImport(ctx context.Context, q *api.ImportCheckRequest) (*api.ImportCheck, error) {
 	if len(q.IDs) > api.MaxImportIDs {
 		return nil, invalidArgumentf("too many message IDs; the maximum is %d", api.MaxImportIDs)
 	}
-	out := &api.ImportCheck{Missing: map[mail.MessageID]mail.MessageID{}, Keys: s.node.Keys().Ring().IDs()}
+	out := &api.ImportCheck{Missing: map[mail.MessageID]mail.MessageID{}, Keys: s.node.Keys().Ring().IDs(), HistoryStart: s.queue.HistoryStart()}
 	for _, text := range q.IDs {
 		id, err := mail.ParseMessageID(string(text))
 		if err != nil {
@@ -50,7 +57,7 @@ func decodeImport(q *api.ImportRequest) (mail.MessageID, []event.Event, error) {
 }
 
 // importPart stores a part of a large message. It is not audited, because parts alone do not make a message.
-func (s *Server) importPart(ctx context.Context, q *api.ImportRequest) (*api.Result, error) {
+func (s *importer) importPart(ctx context.Context, q *api.ImportRequest) (*api.Result, error) {
 	id, events, err := decodeImport(q)
 	if err != nil {
 		return nil, err
@@ -66,7 +73,7 @@ func (s *Server) importPart(ctx context.Context, q *api.ImportRequest) (*api.Res
 }
 
 // importMessage adds a message from a data directory to the queue, in the state "restored".
-func (s *Server) importMessage(ctx context.Context, q *api.ImportRequest) (*api.Result, error) {
+func (s *importer) importMessage(ctx context.Context, q *api.ImportRequest) (*api.Result, error) {
 	if actorName(ctx, q.By) == "" {
 		return nil, invalidArgumentf("the request must name a user in its \"by\" field, for the audit log")
 	}

@@ -6,14 +6,16 @@ import (
 	"fmt"
 	"slices"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 
 	"quorumta/admin/api"
 	"quorumta/admin/audit"
 	"quorumta/mail"
+	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/leader"
 	"quorumta/queue/search/syntax"
+	"quorumta/queue/state"
 )
 
 // scopeKey is the context key of a limited caller's *syntax.Scope.
@@ -26,32 +28,43 @@ func withScope(ctx context.Context, applications []string) context.Context {
 
 // permissionDeniedf formats an error with the code PermissionDenied.
 func permissionDeniedf(format string, args ...any) error {
-	return connect.NewError(connect.CodePermissionDenied, fmt.Errorf("permission denied: "+format, args...))
+	return api.NewError(connect.CodePermissionDenied, fmt.Errorf("permission denied: "+format, args...))
 }
 
 // ownsMessage reports whether a message exists and belongs to one of the caller's applications. A message that consists
-// only of copies does not count.
-func (s *Server) ownsMessage(ctx context.Context, id mail.MessageID) (bool, error) {
-	m, records, err := s.queue.Show(ctx, id)
+// only of copies does not count. Without a leader, another application's message gives the same error as a missing one.
+func (s *messageReader) ownsMessage(ctx context.Context, id mail.MessageID) (bool, error) {
+	m, records, stale, err := s.queue.Lookup(ctx, id)
 	switch {
 	case errors.Is(err, leader.ErrNotFound):
 		return false, nil
 	case err != nil:
 		return false, err
-	case m != nil:
-		return s.callerScope(ctx).Has(m.Accepted.Owner().String()) && !m.Accepted.IsOnlyCopies(), nil
+	}
+	a := acceptanceOf(id, m, records)
+	own := a != nil && callerScope(ctx).Has(a.Owner().String()) && !a.IsOnlyCopies()
+	if !own && stale {
+		return false, queue.NotFoundError(id, stale)
+	}
+	return own, nil
+}
+
+// acceptanceOf returns the event that accepted a message, or nil if its history lacks it. m is nil if it has completed.
+func acceptanceOf(id mail.MessageID, m *state.Message, records []state.Record) *event.Accepted {
+	if m != nil {
+		return &m.Accepted
 	}
 	for _, r := range records {
 		if a, ok := r.Event.(*event.Accepted); ok && a.ID == id {
-			return s.callerScope(ctx).Has(a.Owner().String()) && !a.IsOnlyCopies(), nil
+			return a
 		}
 	}
-	return false, nil
+	return nil
 }
 
 // checkOwnMessage returns an error unless the ID in a request is empty or names one of the caller's messages. The error
 // is the same for another application's message as for none.
-func (s *Server) checkOwnMessage(ctx context.Context, requestedID mail.MessageID) error {
+func (s *messageReader) checkOwnMessage(ctx context.Context, requestedID mail.MessageID) error {
 	if requestedID == "" {
 		return nil
 	}
@@ -61,17 +74,22 @@ func (s *Server) checkOwnMessage(ctx context.Context, requestedID mail.MessageID
 	}
 	switch own, err := s.ownsMessage(ctx, id); {
 	case err != nil: // nothing has been attempted, so this must not count as an unknown outcome
-		return connect.NewError(connect.CodeUnavailable, errors.New(err.Error()))
+		return connect.NewError(connect.CodeUnavailable, err.Error())
 	case !own:
 		return fmt.Errorf("%s: %w", id, leader.ErrNotFound)
 	}
 	return nil
 }
 
+// ownerChecker is a service that acts on single messages.
+type ownerChecker interface {
+	checkOwnMessage(context.Context, mail.MessageID) error
+}
+
 // requireOwnMessage wraps a procedure so that a request can name only one of the caller's messages. Without an ID, the
 // procedure must pass the scope to the queue.
-func requireOwnMessage[Q, A any](f unaryFunc[Q, A], id func(*Q) mail.MessageID) unaryFunc[Q, A] {
-	return func(s *Server, ctx context.Context, q *Q) (*A, error) {
+func requireOwnMessage[S ownerChecker, Q, A any](f unaryFunc[S, Q, A], id func(*Q) mail.MessageID) unaryFunc[S, Q, A] {
+	return func(s S, ctx context.Context, q *Q) (*A, error) {
 		if err := s.checkOwnMessage(ctx, id(q)); err != nil {
 			return nil, err
 		}
@@ -80,7 +98,7 @@ func requireOwnMessage[Q, A any](f unaryFunc[Q, A], id func(*Q) mail.MessageID) 
 }
 
 // searchOwn is searchMessages for a limited caller.
-func (s *Server) searchOwn(ctx context.Context, q *api.SearchRequest) (out *api.Search, err error) {
+func (s *messageReader) searchOwn(ctx context.Context, q *api.SearchRequest) (out *api.Search, err error) {
 	q.Cursor, err = s.cursors.unseal(q.Cursor)
 	if err != nil {
 		return nil, err
@@ -96,7 +114,7 @@ func (s *Server) searchOwn(ctx context.Context, q *api.SearchRequest) (out *api.
 }
 
 // listOwn is listMessages for a limited caller.
-func (s *Server) listOwn(ctx context.Context, q *api.ListRequest) (out *api.ListResponse, err error) {
+func (s *messageReader) listOwn(ctx context.Context, q *api.ListRequest) (out *api.ListResponse, err error) {
 	q.Cursor, err = s.cursors.unseal(q.Cursor)
 	if err != nil {
 		return nil, err
@@ -115,7 +133,7 @@ func (s *Server) listOwn(ctx context.Context, q *api.ListRequest) (out *api.List
 }
 
 // countOwn is countMessages for a limited caller.
-func (s *Server) countOwn(ctx context.Context, q *api.CountRequest) (*api.QueueTotals, error) {
+func (s *messageReader) countOwn(ctx context.Context, q *api.CountRequest) (*api.QueueTotals, error) {
 	out, err := s.countMessages(ctx, q)
 	if err != nil {
 		return nil, err
@@ -126,7 +144,7 @@ func (s *Server) countOwn(ctx context.Context, q *api.CountRequest) (*api.QueueT
 
 // showOwn is showMessage for a limited caller. It omits routes, which describe the configuration and the state of
 // shared destinations.
-func (s *Server) showOwn(ctx context.Context, q *api.ShowRequest) (*api.ShowResponse, error) {
+func (s *messageReader) showOwn(ctx context.Context, q *api.ShowRequest) (*api.ShowResponse, error) {
 	q.Routes = false
 	out, err := s.showMessage(ctx, q)
 	if err == nil && out.Message != nil {
@@ -153,11 +171,11 @@ func hideSharedReasons(m *api.Message) {
 // listOwnAudit is listAudit for a limited caller. It returns the records that cover nothing but the caller's mail:
 // those that name only the caller's messages, and bulk actions that were confined to the caller's applications.
 // Reads and logins are left out, and so are the numbers, which would reveal the activity of others.
-func (s *Server) listOwnAudit(ctx context.Context, q *api.AuditRequest) (*api.AuditResponse, error) {
-	owners := ownerCache{server: s}
+func (s *Auditor) listOwnAudit(ctx context.Context, q *api.AuditRequest) (*api.AuditResponse, error) {
+	owners := ownerCache{messages: s.messages}
 	out, err := s.findAuditRecords(ctx, q, []audit.Class{audit.Admin, audit.Mail, audit.Denied}, func(a *audit.Record) (bool, error) {
 		if len(a.Applications) > 0 {
-			return scopeIncludesAll(s.callerScope(ctx), a.Applications), nil
+			return scopeIncludesAll(callerScope(ctx), a.Applications), nil
 		}
 		if len(a.Affected) == 0 || a.Count > len(a.Affected) {
 			return false, nil
@@ -166,7 +184,7 @@ func (s *Server) listOwnAudit(ctx context.Context, q *api.AuditRequest) (*api.Au
 			if own, err := owners.owns(ctx, mail.MessageID(name)); !own {
 				return false, err
 			}
-			if secret, err := s.mentionsCopy(ctx, mail.MessageID(name), a.Arguments); secret || err != nil {
+			if secret, err := s.messages.mentionsCopy(ctx, mail.MessageID(name), a.Arguments); secret || err != nil {
 				return false, err
 			}
 		}

@@ -28,19 +28,23 @@ import (
 var (
 	readRequests = []string{
 		`{}`, `{"limit":1}`, `{"waits":true}`, `{"by":"domain"}`, `{"by":"sender"}`, `{"by":"login"}`, `{"by":"application"}`, `{"by":"application","limit":1}`,
-		`{"query":"rival.example"}`, `{"query":"-to:shop.example"}`, `{"query":"application:rival"}`, `{"query":"is:held"}`, `{"query":"is:ended"}`, `{"words":"hold"}`,
-		`{"app":"rival"}`, `{"domain":"rival.example"}`, `{"last":"hour"}`, `{"last":"15m"}`, `{"of":"application","name":"rival"}`, `{"of":"domain","name":"rival.example"}`,
+		`{"query":"rival.example"}`, `{"query":"-to:shop.example"}`, `{"query":"application:rival"}`,
+		`{"query":"is:held"}`, `{"query":"is:ended"}`, `{"words":"hold"}`,
+		`{"app":"rival"}`, `{"domain":"rival.example"}`, `{"last":"hour"}`, `{"last":"15m"}`,
+		`{"of":"application","name":"rival"}`, `{"of":"domain","name":"rival.example"}`,
 		`{"since":"2020-01-01T00:00:00Z"}`, `{"recipient":"rival.example"}`, `{"refused":true}`, `{"applications":["rival"]}`,
 		`{"name":"shop"}`, `{"name":"rival"}`, `{"addresses":["*@rival.example"]}`,
 	}
 	idRequests = []string{
 		`{"id":"@ID"}`, `{"id":"@ID","routes":true}`, `{"id":"@ID","at":"2020-01-01T00:00:00Z"}`, `{"query":"@ID"}`, `{"words":"@ID"}`,
-		`{"id":"@ID","act":"hold"}`, `{"id":"@ID","act":"release"}`, `{"id":"@ID","act":"release","recipients":["r1@rival.example"]}`, `{"id":"@ID","act":"retry"}`,
+		`{"id":"@ID","act":"hold"}`, `{"id":"@ID","act":"release"}`,
+		`{"id":"@ID","act":"release","recipients":["r1@rival.example"]}`, `{"id":"@ID","act":"retry"}`,
 		`{"id":"@ID","act":"remove","dry_run":true}`, `{"id":"@ID","add":["new@shop.example"]}`, `{"id":"@ID","to":["new@shop.example"]}`,
 		`{"id":"@ID","hosts":["mx.shop.example"]}`, `{"query":"@ID","act":"hold"}`, `{"id":"@ID","act":"remove"}`,
 	}
 	bulkRequests = []string{
-		`{"all":true,"act":"remove","dry_run":true}`, `{"all":true,"act":"release"}`, `{"all":true,"act":"retry"}`, `{"app":"rival","act":"hold"}`, `{"all":true,"act":"hold"}`,
+		`{"all":true,"act":"remove","dry_run":true}`, `{"all":true,"act":"release"}`,
+		`{"all":true,"act":"retry"}`, `{"app":"rival","act":"hold"}`, `{"all":true,"act":"hold"}`,
 		`{"all":true,"hosts":["mx.shop.example"]}`, `{"all":true}`, `{"domain":"rival.example","act":"remove"}`, `{"all":true,"act":"remove"}`,
 		`{"subject":"application","name":"shop"}`,
 	}
@@ -97,15 +101,16 @@ func (h *testNode) addMail(t *testing.T, application string) (ids []mail.Message
 		t.Fatal(err)
 	}
 	for i, action := range map[int]api.Action{1: api.ActionHold, 3: api.ActionRemove} {
-		if _, err := h.client.ApplyAction(t.Context(), api.ActionRequest{Action: action, ID: ids[i], Reason: application}); err != nil {
+		if _, err := h.client.Change(t.Context(), api.ProcQueueAction, api.ActionRequest{Action: action, ID: ids[i], Reason: application}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	h.server.records.Rejections.Add(rejectlog.Rejection{Stage: "rcpt", App: application, From: "a@" + domain, To: []string{"r1@" + domain}, Reply: "550 no"})
+	h.deps.Records.Rejections.Add(rejectlog.Rejection{Stage: "rcpt", App: application, From: "a@" + domain, To: []string{"r1@" + domain}, Reply: "550 no"})
 	wait(t, func() bool {
-		chart, err := h.client.Chart(t.Context(), api.ChartRequest{Kind: "application", Name: application})
-		records, auditErr := h.client.Audit(t.Context(), api.AuditRequest{Query: application, Classes: []string{"mail"}})
-		return err == nil && chart.Total.Messages == 5 && chart.Total.Failed == 2 && chart.Total.Delivered == 1 && auditErr == nil && len(records.Records) == 2 && len(records.Missing) == 0
+		chart, err := h.client.Call(t.Context(), api.ProcChartShow, api.ChartRequest{Kind: "application", Name: application})
+		records, auditErr := h.client.Call(t.Context(), api.ProcAuditList, api.AuditRequest{Query: application, Classes: []string{"mail"}})
+		return err == nil && chart.Total.Messages == 5 && chart.Total.Failed == 2 && chart.Total.Delivered == 1 &&
+			auditErr == nil && len(records.Records) == 2 && len(records.Missing) == 0
 	})
 	// A shard's newest events come on a page of their own, until the shard commits something later.
 	for _, shard := range h.node.Shards() {
@@ -123,7 +128,6 @@ func (h *testNode) addMail(t *testing.T, application string) (ids []mail.Message
 // the same for that application's IDs as for unused ones. No request changes that mail.
 func TestLimitedUsersAreIsolated(t *testing.T) {
 	h := openWithRecords(t)
-	h.enableApplications()
 	h.bounce = func(id mail.MessageID) error {
 		return h.queue.ApplyAction(t.Context(), queue.ActionRemove, id, "ann", "bounced")
 	}
@@ -179,7 +183,12 @@ func TestLimitedUsersAreIsolated(t *testing.T) {
 	if !slices.Equal(histories(own), ownUntouched) {
 		t.Error("a viewer has changed mail")
 	}
+	secret, err := h.client.Call(t.Context(), api.ProcCredentialAdd, api.CredentialAddRequest{Application: "shop"})
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, responses := range []map[string]string{
+		each(operator, []string{`{"application":"shop"}`, `{"application":"rival"}`, `{"id":"` + secret.ID + `"}`}, own[0]),
 		each(operator, idRequests, own[0]), each(operator, []string{`{"id":"@ID"}`}, own[1]),
 		// Dropping its last recipient completes the message, which can then be resent.
 		each(operator, []string{`{"id":"@ID","drop":["r2@shop.example"]}`, `{"id":"@ID","to":["more@shop.example"]}`}, own[2]),
@@ -189,7 +198,8 @@ func TestLimitedUsersAreIsolated(t *testing.T) {
 		for request, text := range responses {
 			// The audit log quotes the user's own request, unless its rate limit has dropped that record.
 			text = strings.ReplaceAll(text, `"by":"ann","what":"queue release","how":"recipients r1@rival.example"`, "")
-			if (strings.Contains(text, "rival") && !strings.Contains(request, "rival")) || slices.ContainsFunc(other, func(id mail.MessageID) bool { return strings.Contains(text, string(id)) }) {
+			if (strings.Contains(text, "rival") && !strings.Contains(request, "rival")) ||
+				slices.ContainsFunc(other, func(id mail.MessageID) bool { return strings.Contains(text, string(id)) }) {
 				t.Errorf("the response to %s names another application's mail: %s", request, text)
 			}
 			before[request+" as an operator"] = text
@@ -198,7 +208,7 @@ func TestLimitedUsersAreIsolated(t *testing.T) {
 	if got := histories(other); !slices.Equal(got, untouched) {
 		t.Errorf("another application's mail has changed from %s\nto %s", untouched, got)
 	}
-	if left, err := h.client.Count(t.Context(), api.CountRequest{}); err != nil || left.Total != 3 {
+	if left, err := h.client.Call(t.Context(), api.ProcQueueCount, api.CountRequest{}); err != nil || left.Total != 3 {
 		t.Errorf("Count() = %+v, %v, want only the 3 queued messages of the other application", left, err)
 	}
 	checkExercised(t, methods, before)
@@ -226,27 +236,33 @@ func TestLimitedToken(t *testing.T) {
 	address, ca := serveTLS(t, h, &lines{})
 	admin := api.DialTLS(address, &tls.Config{RootCAs: ca.Pool(), Certificates: []tls.Certificate{loopbackCert(t, ca, "admin")}})
 	defer admin.Close()
-	wait(t, func() bool { _, err := admin.Count(t.Context(), api.CountRequest{}); return err == nil })
-	for _, q := range []api.AccessRequest{{Role: "viewer", Applications: []string{}}, {Role: "viewer", Applications: []string{""}}, {Role: "admin", Applications: []string{"shop"}}} {
-		if q.Name = "ann"; errOf(admin.Grant(t.Context(), q)) == nil {
+	wait(t, func() bool {
+		_, err := admin.Call(t.Context(), api.ProcQueueCount, api.CountRequest{})
+		return err == nil
+	})
+	for _, q := range []api.AccessRequest{
+		{Role: "viewer", Applications: []string{}}, {Role: "viewer", Applications: []string{""}}, {Role: "admin", Applications: []string{"shop"}},
+	} {
+		if q.Name = "ann"; errOf(admin.Call(t.Context(), api.ProcAccessGrant, q)) == nil {
 			t.Errorf("Grant(%+v) succeeded, want an error", q)
 		}
 	}
-	a, err := admin.Grant(t.Context(), api.AccessRequest{Name: "ann", Role: "viewer", Applications: []string{"Shop", "client:192.0.2.1"}})
+	a, err := admin.Call(t.Context(), api.ProcAccessGrant, api.AccessRequest{Name: "ann", Role: "viewer", Applications: []string{"Shop", "client:192.0.2.1"}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	wait(t, h.node.HasTokens)
-	if list, err := admin.AccessList(t.Context()); err != nil || len(list.Access) != 1 || list.Access[0].Role != "look" || !slices.Equal(list.Access[0].Applications, []string{"client:192.0.2.1", "shop"}) {
+	if list, err := admin.Call(t.Context(), api.ProcAccessList, struct{}{}); err != nil || len(list.Access) != 1 ||
+		list.Access[0].Role != "look" || !slices.Equal(list.Access[0].Applications, []string{"client:192.0.2.1", "shop"}) {
 		t.Errorf("AccessList() = %+v, %v, want one viewer with both applications", list, err)
 	}
 	ann := api.DialTLS(address, &tls.Config{RootCAs: ca.Pool()})
 	ann.SetBearerToken(a.Token)
 	defer ann.Close()
-	if _, err := ann.Show(t.Context(), api.ShowRequest{ID: h.submit(t, "to.example")}); err != nil {
+	if _, err := ann.Call(t.Context(), api.ProcQueueShow, api.ShowRequest{ID: h.submit(t, "to.example")}); err != nil {
 		t.Errorf("Show(own message) = %v", err)
 	}
-	if _, err := ann.Status(t.Context()); err == nil || !strings.Contains(err.Error(), "for all applications") {
+	if _, err := ann.Call(t.Context(), api.ProcClusterStatus, struct{}{}); err == nil || !strings.Contains(err.Error(), "for all applications") {
 		t.Errorf("Status() = %v, want permission denied", err)
 	}
 }
@@ -256,7 +272,7 @@ func errOf[T any](_ T, err error) error { return err }
 
 func TestSealedCursors(t *testing.T) {
 	id := string(mail.NewMessageID(time.Now(), 1, [5]byte{1}))
-	s := &Server{}
+	s := &messageReader{}
 	sealed := s.cursors.seal(id)
 	if plain, err := s.cursors.unseal(sealed); plain != id || err != nil || strings.Contains(sealed, id) {
 		t.Errorf("%s is sealed as %s, which opens as %s, %v", id, sealed, plain, err)

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 
 	"quorumta/admin/api"
 	"quorumta/mail"
@@ -13,8 +13,8 @@ import (
 
 // ownerCache caches which messages belong to the applications of a limited caller.
 type ownerCache struct {
-	server *Server
-	own    map[mail.MessageID]bool
+	messages *messageReader
+	own      map[mail.MessageID]bool
 }
 
 // errOwnerUnknown replaces the error of a failed lookup, which names a message that may not be the caller's.
@@ -28,9 +28,9 @@ func (c *ownerCache) owns(ctx context.Context, id mail.MessageID) (bool, error) 
 	if _, err := mail.ParseMessageID(string(id)); err != nil {
 		return false, nil
 	}
-	own, err := c.server.ownsMessage(ctx, id)
+	own, err := c.messages.ownsMessage(ctx, id)
 	if err != nil {
-		return false, connect.NewError(connect.CodeUnavailable, errOwnerUnknown)
+		return false, api.NewError(connect.CodeUnavailable, errOwnerUnknown)
 	}
 	c.put(id, own)
 	return own, nil
@@ -47,24 +47,24 @@ func (c *ownerCache) put(id mail.MessageID, own bool) {
 // ownsEvent reports whether an event is about one of the caller's messages.
 func (c *ownerCache) ownsEvent(ctx context.Context, e *api.Event) (bool, error) {
 	if e.Acceptance != nil {
-		c.put(e.ID, c.server.callerScope(ctx).Has(e.Acceptance.Owner))
+		c.put(e.ID, callerScope(ctx).Has(e.Acceptance.Owner))
 	}
 	return c.owns(ctx, e.ID)
 }
 
 // streamOwnEvents is streamEvents for a limited caller.
-func (s *Server) streamOwnEvents(ctx context.Context, q *connect.Request[api.EventsRequest], out *connect.ServerStream[api.NumberedEvent]) error {
-	if err := s.checkOwnMessage(ctx, q.Msg.ID); err != nil {
+func (s *messageReader) streamOwnEvents(ctx context.Context, q *api.EventsRequest, send func(*api.NumberedEvent) error) error {
+	if err := s.checkOwnMessage(ctx, q.ID); err != nil {
 		return withConnectCode(err)
 	}
-	owners := ownerCache{server: s}
-	return s.sendEvents(ctx, q.Msg, func(e *api.NumberedEvent) error {
+	owners := ownerCache{messages: s}
+	return s.sendEvents(ctx, q, func(e *api.NumberedEvent) error {
 		if e.Rejection == nil { // rejections are searched within the scope
 			if own, err := owners.ownsEvent(ctx, &e.Event); !own {
 				return err
 			}
 		}
-		return out.Send(e)
+		return send(e)
 	})
 }
 
@@ -73,12 +73,12 @@ const maxSkipTime = 10 * time.Second
 
 // eventPageOwn is eventPage for a limited caller. It returns only the events of the caller's applications, skips pages
 // without any for up to maxSkipTime, and seals the cursor. It modifies q.
-func (s *Server) eventPageOwn(ctx context.Context, q *api.EventPageRequest) (page *api.EventPage, err error) {
+func (s *messageReader) eventPageOwn(ctx context.Context, q *api.EventPageRequest) (page *api.EventPage, err error) {
 	q.Cursor, err = s.cursors.unseal(q.Cursor)
 	if err != nil {
 		return nil, err
 	}
-	owners := ownerCache{server: s}
+	owners := ownerCache{messages: s}
 	start := time.Now()
 	deadline := start.Add(min(time.Duration(q.WaitSeconds)*time.Second, maxEventWait))
 	for {

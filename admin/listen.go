@@ -28,9 +28,6 @@ type Options struct {
 	TLS    *tls.Config
 	// Guard holds the limits shared with the node's other listeners. The zero value shares none.
 	Guard clientlimit.Guard
-	Log   *slog.Logger
-	// Authority issues certificates to administrators.
-	Authority Authority
 	// Listening, unless nil, is called once the socket and the port are open.
 	Listening func()
 }
@@ -53,25 +50,25 @@ func (s *Server) Serve(ctx context.Context, o Options) error {
 		if err != nil {
 			return fmt.Errorf("cannot listen on the admin port: %w", errors.Join(err, closeAll(listeners)))
 		}
-		listeners = append(listeners, tls.NewListener(clientlimit.Listen(l, clientlimit.Options{Name: "admin", MaxTotal: maxConnections, MaxPerClient: maxConnections / 4, Guard: o.Guard}), s.tlsConfig(o.TLS)))
+		listeners = append(listeners,
+			tls.NewListener(clientlimit.Listen(l, clientlimit.Options{
+				Name: "admin", MaxTotal: maxConnections, MaxPerClient: maxConnections / 4, Guard: o.Guard,
+			}), s.tlsConfig(o.TLS)))
 	}
-	if s.log == nil {
-		s.log = o.Log
-	}
-	s.authority = o.Authority
 	conns := &connTracker{open: map[net.Conn]map[string]func() bool{}}
 	var watchers sync.WaitGroup
 	watchers.Go(func() { s.watchAccess(ctx, conns) })
+	watchers.Go(func() { s.reservations.watchReservations(ctx) })
 	defer watchers.Wait()
 	h := &http.Server{
 		Handler: s.authorize(s.Handler(), conns), ConnContext: withPeer, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 5 * time.Minute,
 		ConnState: func(conn net.Conn, state http.ConnState) {
 			conns.onStateChange(conn, state)
 			if tlsConn, ok := conn.(*tls.Conn); ok && state == http.StateClosed {
-				s.recordFailedHandshake(tlsConn)
+				s.Auditor.recordFailedHandshake(tlsConn)
 			}
 		},
-		ErrorLog: slog.NewLogLogger(o.Log.Handler(), slog.LevelDebug),
+		ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
 		// Cancel requests along with the server, or an event stream would delay shutdown.
 		BaseContext: func(net.Listener) context.Context { return ctx },
 	}

@@ -2,13 +2,13 @@ package admin
 
 import (
 	"context"
+	"log/slog"
 	"time"
-
-	"connectrpc.com/connect"
 
 	"quorumta/admin/api"
 	"quorumta/internal/goroutine"
 	"quorumta/internal/rpc"
+	"quorumta/queue"
 )
 
 const (
@@ -18,30 +18,39 @@ const (
 	memberTimeout = 2 * time.Second
 )
 
-// SetLocalStatus sets the function that returns this node's local status, and registers the RPC through which other
-// members fetch it. Call it before the node runs.
-func (s *Server) SetLocalStatus(localStatus func() api.LocalStatus) {
-	s.localStatus = localStatus
+// StatusReporter assembles the status of the cluster from this node's view and the reports of the other members.
+type StatusReporter struct {
+	*clusterView
+	queue          *queue.Queue
+	destinations   *Destinations
+	reservations   *reservationKeeper
+	digestKeys     *digestKeys
+	configurations Configurations
+	localStatus    func() api.LocalStatus
+	drift          func(context.Context) *api.Drift
+	fillProblems   func(*api.Status)
+	log            *slog.Logger
+}
+
+// newStatusReporter returns a StatusReporter, and registers the RPC through which other members fetch this node's status.
+func newStatusReporter(d *Dependencies, view *clusterView, reservations *reservationKeeper, keys *digestKeys) *StatusReporter {
+	s := &StatusReporter{
+		clusterView: view, queue: d.Queue, destinations: d.Destinations, reservations: reservations, digestKeys: keys,
+		configurations: d.Configurations, localStatus: d.LocalStatus, drift: d.Drift, fillProblems: d.FillProblems, log: d.Log,
+	}
 	callLocalStatus.Handle(s.node, func(ctx context.Context, _ struct{}) (api.LocalStatus, error) {
 		return s.localStatusFor(rpc.Caller(ctx)), nil
 	})
+	return s
 }
-
-// SetDrift sets the function that compares the members' local files. Call it before Serve.
-func (s *Server) SetDrift(compare func(context.Context) *api.Drift) { s.drift = compare }
 
 // fillLocalStatus concurrently fetches the local status of each live member into status, and compares their
 // files. Members that do not respond are left unchanged.
-func (s *Server) fillLocalStatus(ctx context.Context, status *api.Status) {
-	if s.localStatus == nil {
-		return
-	}
+func (s *StatusReporter) fillLocalStatus(ctx context.Context, status *api.Status) {
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
 	var group goroutine.Group
-	if s.drift != nil {
-		group.Go(func() { status.Drift = s.drift(ctx) })
-	}
+	group.Go(func() { status.Drift = s.drift(ctx) })
 	responses := rpc.Responses(callLocalStatus.CallAll(ctx, s.node.Call, s.node.LivePeers(), memberTimeout, struct{}{}))
 	responses[s.node.Name()] = s.localStatus()
 	for i, x := range status.Nodes {
@@ -54,10 +63,7 @@ func (s *Server) fillLocalStatus(ctx context.Context, status *api.Status) {
 }
 
 // renewCertificates renews the certificate of one member, or of all members.
-func (s *Server) renewCertificates(ctx context.Context, q *api.RenewRequest) (*api.RenewResponse, error) {
-	if s.authority.Renew == nil {
-		return nil, connect.NewError(connect.CodeFailedPrecondition, errNoAuthority)
-	}
+func (s *AccessManager) renewCertificates(ctx context.Context, q *api.RenewRequest) (*api.RenewResponse, error) {
 	if q.Node != "" {
 		if err := s.checkMember(q.Node); err != nil {
 			return nil, err

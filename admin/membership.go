@@ -8,9 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"quorumta/admin/api"
+	"quorumta/cluster/control"
 )
 
 // The default validity period of all tokens, and the maximum for join tokens.
@@ -19,8 +18,15 @@ const (
 	maxTokenLifetime     = 30 * 24 * time.Hour
 )
 
+// membershipManager changes the cluster map: its members, shards, placement, format version and encryption keys.
+type membershipManager struct {
+	*clusterView
+	authority Authority
+	caHash    [sha256.Size]byte
+}
+
 // createJoinToken generates a token that lets one node join the cluster.
-func (s *Server) createJoinToken(ctx context.Context, q *api.TokenRequest) (*api.TokenResponse, error) {
+func (s *membershipManager) createJoinToken(ctx context.Context, q *api.TokenRequest) (*api.TokenResponse, error) {
 	lifetime := time.Duration(q.LifetimeSeconds) * time.Second
 	switch {
 	case q.LifetimeSeconds == 0:
@@ -32,9 +38,6 @@ func (s *Server) createJoinToken(ctx context.Context, q *api.TokenRequest) (*api
 	if all := s.node.Authorities(); len(all) > 0 {
 		ca = sha256.Sum256(all[0])
 	}
-	if ca == ([32]byte{}) {
-		return nil, connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("cannot create a token because this node does not have the cluster's CA certificate; send the request to another node"))
-	}
 	expires := s.node.Now().Add(lifetime)
 	secret, err := s.node.NewToken(ctx, lifetime)
 	if err != nil {
@@ -44,13 +47,13 @@ func (s *Server) createJoinToken(ctx context.Context, q *api.TokenRequest) (*api
 	if copy(t.Secret[:], secret) != len(t.Secret) {
 		return nil, fmt.Errorf("cannot create a token: internal error: the generated secret has an unexpected length (%d bytes)", len(secret))
 	}
-	noSigner := s.authority.Signers != nil && len(s.authority.Signers(ctx)) == 0
+	noSigner := len(s.authority.Signers(ctx)) == 0
 	return &api.TokenResponse{Token: t.String(), Expires: api.Time{Time: expires}, NoSigner: noSigner}, nil
 }
 
 // removeMember starts the removal of a member. A live node remains a member until it has finished its
 // sessions, so the removal causes no client to be rejected.
-func (s *Server) removeMember(ctx context.Context, q *api.RemoveRequest) (*api.Result, error) {
+func (s *membershipManager) removeMember(ctx context.Context, q *api.RemoveRequest) (*api.Result, error) {
 	if q.Ensure {
 		if err := s.syncMap(ctx); err != nil {
 			return nil, err
@@ -73,7 +76,7 @@ func (s *Server) removeMember(ctx context.Context, q *api.RemoveRequest) (*api.R
 }
 
 // setShards sets the number of shards that accept new mail.
-func (s *Server) setShards(ctx context.Context, q *api.ShardsRequest) (*api.Result, error) {
+func (s *membershipManager) setShards(ctx context.Context, q *api.ShardsRequest) (*api.Result, error) {
 	unchanged := s.hasCurrentMap(ctx) && s.node.Map().WantShards == q.Count
 	if err := s.node.SetShards(ctx, q.Count); err != nil {
 		return nil, fmt.Errorf("cannot set the number of shards: %w", err)
@@ -87,8 +90,12 @@ func (s *Server) setShards(ctx context.Context, q *api.ShardsRequest) (*api.Resu
 }
 
 // upgradeStatus returns the cluster's format version and the version that each member supports.
-func (s *Server) upgradeStatus(context.Context, *struct{}) (*api.Upgrade, error) {
-	m := s.node.Map()
+func (s *membershipManager) upgradeStatus(context.Context, *struct{}) (*api.Upgrade, error) {
+	return describeUpgrade(s.node.Map()), nil
+}
+
+// describeUpgrade returns the format versions of a cluster map and its members.
+func describeUpgrade(m control.Map) *api.Upgrade {
 	out := &api.Upgrade{FormatVersion: m.FormatVersion, Members: []api.MemberVersion{}}
 	for i, x := range m.Members {
 		out.Members = append(out.Members, api.MemberVersion{Node: x.Name, Version: x.Version, FormatVersion: x.MaxFormatVersion})
@@ -97,16 +104,16 @@ func (s *Server) upgradeStatus(context.Context, *struct{}) (*api.Upgrade, error)
 		}
 		out.NewestFormatVersion = max(out.NewestFormatVersion, x.MaxFormatVersion)
 	}
-	return out, nil
+	return out
 }
 
 // finishUpgrade enables the newest format version that all members support, and returns the resulting upgrade
 // status.
-func (s *Server) finishUpgrade(ctx context.Context, q *struct{}) (*api.FinishUpgradeResponse, error) {
+func (s *membershipManager) finishUpgrade(ctx context.Context, q *api.FinishUpgradeRequest) (*api.FinishUpgradeResponse, error) {
 	mapWasCurrent := s.hasCurrentMap(ctx)
-	before, err := s.upgradeStatus(ctx, q)
-	if err != nil {
-		return nil, err
+	before := describeUpgrade(s.node.Map())
+	if len(q.Without) > 0 { // a running node waits for no member
+		return &api.FinishUpgradeResponse{Upgrade: *before}, nil
 	}
 	if err := s.node.FinishUpgrade(ctx); err != nil {
 		return nil, fmt.Errorf("cannot finish the upgrade: %w", err)
@@ -122,10 +129,7 @@ func (s *Server) finishUpgrade(ctx context.Context, q *struct{}) (*api.FinishUpg
 		case <-waitCtx.Done():
 		}
 	}
-	after, err := s.upgradeStatus(ctx, q)
-	if err != nil {
-		return nil, err
-	}
+	after := describeUpgrade(s.node.Map())
 	out := &api.FinishUpgradeResponse{Upgrade: *after, Changed: 1}
 	// Report no change only if the map was known to be current and had no newer version to enable.
 	if mapWasCurrent && before.CommonFormatVersion <= before.FormatVersion && after.FormatVersion == before.FormatVersion {
@@ -138,7 +142,7 @@ func (s *Server) finishUpgrade(ctx context.Context, q *struct{}) (*api.FinishUpg
 const mapTimeout = 5 * time.Second
 
 // skipEntry makes all replicas of a shard skip one log entry instead of applying it.
-func (s *Server) skipEntry(ctx context.Context, q *api.SkipRequest) (*api.Result, error) {
+func (s *membershipManager) skipEntry(ctx context.Context, q *api.SkipRequest) (*api.Result, error) {
 	if !slices.Contains(s.node.Shards(), q.Shard) {
 		return nil, invalidArgumentf("shard %d does not exist; run quorumta cluster status to list the shards", q.Shard)
 	}
@@ -159,31 +163,22 @@ func (s *Server) skipEntry(ctx context.Context, q *api.SkipRequest) (*api.Result
 // It reports progress when it starts and finishes a shard, and stops if a write fails.
 type BackupFunc func(ctx context.Context, w io.Writer, q api.BackupRequest, progress func(api.BackupProgress)) (omitted []string, err error)
 
-// SetCAAndBackup sets the SHA-256 hash of the cluster's CA certificate and the backup function. Call it before Serve.
-func (s *Server) SetCAAndBackup(ca [32]byte, backup BackupFunc) {
-	s.caHash = ca
-	s.backup = backup
-}
-
 // streamBackup streams a backup of the queue to the client, with progress reports.
-func (s *Server) streamBackup(ctx context.Context, q *connect.Request[api.BackupRequest], out *connect.ServerStream[api.BackupPart]) error {
-	switch {
-	case s.backup == nil:
-		return connect.NewError(connect.CodeUnimplemented, fmt.Errorf("this node cannot create backups; send the request to another node"))
-	case q.Msg.BytesPerSecond < 0:
+func (s *Server) streamBackup(ctx context.Context, q *api.BackupRequest, send func(*api.BackupPart) error) error {
+	if q.BytesPerSecond < 0 {
 		return invalidArgumentf("the backup rate must not be negative")
 	}
-	w := backupWriter{out}
-	omitted, err := s.backup(ctx, w, *q.Msg, func(p api.BackupProgress) { _ = out.Send(&api.BackupPart{Progress: &p}) })
+	w := backupWriter{send}
+	omitted, err := s.backup(ctx, w, *q, func(p api.BackupProgress) { _ = send(&api.BackupPart{Progress: &p}) })
 	if err != nil {
 		return withConnectCode(fmt.Errorf("cannot back up the queue: %w", err))
 	}
-	return out.Send(&api.BackupPart{Omitted: new(append([]string{}, omitted...))})
+	return send(&api.BackupPart{Omitted: new(append([]string{}, omitted...))})
 }
 
 // backupWriter adapts a stream of backup parts to io.Writer.
 type backupWriter struct {
-	stream *connect.ServerStream[api.BackupPart]
+	send func(*api.BackupPart) error
 }
 
 // maxPartBytes is the maximum size of one backup part.
@@ -193,7 +188,7 @@ const maxPartBytes = 1 << 20
 func (w backupWriter) Write(b []byte) (int, error) {
 	n := 0
 	for part := range slices.Chunk(b, maxPartBytes) {
-		if err := w.stream.Send(&api.BackupPart{Data: part}); err != nil {
+		if err := w.send(&api.BackupPart{Data: part}); err != nil {
 			return n, err
 		}
 		n += len(part)

@@ -91,13 +91,14 @@ func TestTeamSeesNoCopies(t *testing.T) {
 			t.Fatalf("after the team's %s, the message is %+v, %v; want both copies due", act, m, err)
 		}
 	}
-	if got := send(team, "QueueShow "+byID); strings.Contains(got, `"message"`) || strings.Contains(got, `"recipient":`) || !strings.Contains(got, `"event":"removed"`) {
+	if got := send(team, "QueueShow "+byID); strings.Contains(got, `"message"`) ||
+		strings.Contains(got, `"recipient":`) || !strings.Contains(got, `"event":"removed"`) {
 		t.Errorf("QueueShow = %s, want a message that was removed as a whole", got)
 	}
 	if got := send(team, "QueueCount "); !strings.Contains(got, `"total":0`) {
 		t.Errorf("QueueCount = %s, want an empty queue", got)
 	}
-	report, err := h.server.monthlyReport(withScope(t.Context(), []string{"shop"}), &api.ReportRequest{})
+	report, err := h.server.statistics.monthlyReport(withScope(t.Context(), []string{"shop"}), &api.ReportRequest{})
 	if err != nil || report.Total.Accepted != 1 || report.Total.Removed != 1 {
 		t.Errorf("monthlyReport() = %+v, %v, want one recipient, who was removed", report, err)
 	}
@@ -108,12 +109,12 @@ func TestActionNamesItsRecipients(t *testing.T) {
 	id := h.submitToTwo(t, "shop", false)
 	matching := api.RecipientMatch{MatchingQuery: "to:b@x.example since:1h"}
 	for _, action := range []api.Action{api.ActionHold, api.ActionRelease, api.ActionRemove} {
-		done, err := h.client.ApplyAction(t.Context(), api.ActionRequest{Action: action, ID: id, RecipientMatch: matching, By: "ann"})
+		done, err := h.client.Change(t.Context(), api.ProcQueueAction, api.ActionRequest{Action: action, ID: id, RecipientMatch: matching, By: "ann"})
 		if err != nil || len(done.Partial) != 1 || done.Partial[0].String() != string(id)+": only b@x.example" {
 			t.Errorf("%s = %+v, %v, want only b@x.example changed", action, done, err)
 		}
 	}
-	show, err := h.client.Show(t.Context(), api.ShowRequest{ID: id})
+	show, err := h.client.Call(t.Context(), api.ProcQueueShow, api.ShowRequest{ID: id})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -123,18 +124,6 @@ func TestActionNamesItsRecipients(t *testing.T) {
 	}
 	if want := "held b@x.example;released b@x.example;removed b@x.example;"; got != want || show.Recipients[0].State != "due" {
 		t.Errorf("the history is %q with %+v, want %q", got, show.Recipients, want)
-	}
-}
-
-func TestSkippedUntilUpgradeIsAnError(t *testing.T) {
-	result := resultBuilder{Result: &api.Result{}}
-	var last mail.MessageID
-	for i := range 12 {
-		last = mail.NewMessageID(time.Now(), 1, [5]byte{byte(i)})
-		result.add(queue.Effect{ID: last, SkipReason: queue.SkippedUntilUpgrade})
-		if notes := strings.Join(result.Notes(), "\n"); result.Err() != api.ErrNeedsUpgrade || !strings.Contains(notes, string(last)) {
-			t.Fatalf("Err() = %v with the notes %q, want ErrNeedsUpgrade and every ID", result.Err(), notes)
-		}
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"quorumta/admin/api"
 	"quorumta/mail"
+	"quorumta/queue"
 	"quorumta/queue/search"
 	"quorumta/queue/search/syntax"
 )
@@ -22,14 +23,14 @@ const (
 // checkName searches the caller's queued and completed mail for term, and returns "" if a result satisfies matches.
 // Otherwise it returns a warning. subject is the kind of name in term, and consequence a clause to add if there is no
 // such mail.
-func (s *Server) checkName(ctx context.Context, subject string, term syntax.Term, matches func(search.Result) bool, consequence string) string {
+func checkName(ctx context.Context, q *queue.Queue, subject string, term syntax.Term, matches func(search.Result) bool, consequence string) string {
 	ctx, cancel := context.WithTimeout(ctx, nameCheckTimeout)
 	defer cancel()
 	searched := "mail"
-	if s.callerScope(ctx) != nil {
+	if callerScope(ctx) != nil {
 		searched = "mail of your applications"
 	}
-	found, err := s.queue.Search(ctx, syntax.Query{Terms: []syntax.Term{term}, Scope: s.callerScope(ctx)}, "", nameCheckLimit)
+	found, err := q.Search(ctx, syntax.Query{Terms: []syntax.Term{term}, Scope: callerScope(ctx)}, "", nameCheckLimit)
 	switch {
 	case slices.ContainsFunc(found.Messages, matches):
 		return ""
@@ -41,13 +42,13 @@ func (s *Server) checkName(ctx context.Context, subject string, term syntax.Term
 
 // warnOfUnknownNames adds a warning to the result of a bulk action that matched nothing, if its application or
 // login may be misspelled. It ignores other requests.
-func (s *Server) warnOfUnknownNames(ctx context.Context, request any, result *api.Result) {
+func (s *messageReader) warnOfUnknownNames(ctx context.Context, request any, result *api.Result) {
 	selection, bulk := bulkSelection(request)
 	if !bulk || result.Matched > 0 {
 		return
 	}
 	check := func(term syntax.Term) {
-		if warning := s.checkName(ctx, string(term.Kind), term, func(search.Result) bool { return true }, ""); warning != "" {
+		if warning := checkName(ctx, s.queue, string(term.Kind), term, func(search.Result) bool { return true }, ""); warning != "" {
 			result.Warn(warning)
 		}
 	}
@@ -55,7 +56,7 @@ func (s *Server) warnOfUnknownNames(ctx context.Context, request any, result *ap
 		if term.Negated {
 			continue
 		}
-		if s.callerScope(ctx).Has(term.Text) {
+		if callerScope(ctx).Has(term.Text) {
 			check(term)
 		} else { // the same whether or not the application exists
 			result.Warn(term.Text + " is not one of the applications whose mail you may change")

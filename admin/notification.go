@@ -14,7 +14,7 @@ import (
 
 // addNotification adds the state of a message's bounces to out, if the history has a failure. It also adds whether, and
 // until when, the failed message is retained.
-func (s *Server) addNotification(ctx context.Context, out *api.ShowResponse, history []state.Record) error {
+func (s *messageReader) addNotification(ctx context.Context, out *api.ShowResponse, history []state.Record) error {
 	if !slices.ContainsFunc(history, func(r state.Record) bool { _, failure := event.BounceLinkOf(r.Event); return failure }) {
 		return nil
 	}
@@ -43,7 +43,7 @@ func (s *Server) addNotification(ctx context.Context, out *api.ShowResponse, his
 
 // confirmRetention clears out.RetainedUntil if a failed message has been dismissed or evicted, which its history does
 // not record.
-func (s *Server) confirmRetention(ctx context.Context, out *api.ShowResponse, id mail.MessageID) {
+func (s *messageReader) confirmRetention(ctx context.Context, out *api.ShowResponse, id mail.MessageID) {
 	if out.RetainedUntil == nil {
 		return
 	}

@@ -8,9 +8,9 @@ import (
 )
 
 // CriticalVerdict returns the verdict of the status if a critical problem stops mail, and otherwise "".
-func (s *Server) CriticalVerdict(ctx context.Context) string {
+func (s *StatusReporter) CriticalVerdict(ctx context.Context) string {
 	status := s.Replication()
-	s.ui.alerts(status)
+	s.fillProblems(status)
 	s.fillLocalStatus(ctx, status)
 	status.Problems = slices.DeleteFunc(status.Problems, func(a api.Alert) bool { return a.Notice || !a.Critical })
 	status.ProblemsUnknown = false
@@ -20,14 +20,13 @@ func (s *Server) CriticalVerdict(ctx context.Context) string {
 	return ""
 }
 
-// OnRateReset registers a function that is called for each counter that has been reset. last is set if no other key
-// can be over that rate limit. Call it after SetRates and before Serve.
-func (s *Server) OnRateReset(report func(counter api.RateCount, last bool)) {
-	rates := s.rates
+// ReportingResets returns rates with a Reset that calls report for each counter that has been reset. last is set if no
+// other key can be over that rate limit.
+func (rates Rates) ReportingResets(report func(counter api.RateCount, last bool)) Rates {
 	mayBeOver := func(c api.RateCount) bool {
 		return c.Used > 0 && (c.Limit == nil || c.Unit == "bytes" || c.Used >= *c.Limit)
 	}
-	s.rates.Reset = func(ctx context.Context, rate, key string) (*api.Result, error) {
+	reset := func(ctx context.Context, rate, key string) (*api.Result, error) {
 		before, listErr := rates.List(ctx, api.RatesRequest{Rate: rate, Key: key, Limit: maxPageLimit})
 		done, err := rates.Reset(ctx, rate, key)
 		if err != nil || listErr != nil {
@@ -39,4 +38,5 @@ func (s *Server) OnRateReset(report func(counter api.RateCount, last bool)) {
 		}
 		return done, nil
 	}
+	return Rates{List: rates.List, Reset: reset}
 }

@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"quorumta/admin/api"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/leader"
 	"quorumta/queue/state"
+	"quorumta/queue/summary"
 )
 
 // ComplaintReason starts the reason of a suppression that a complaint has caused.
@@ -29,11 +29,11 @@ func IsOptOut(n state.Entry) bool {
 
 // optOutMatcher returns a test for the recipients to whom no operator may send the message with the given history: those
 // that have opted out of its application's mail, or have complained about the message itself.
-func (s *Server) optOutMatcher(ctx context.Context, history []state.Record) (func(mail.Recipient) bool, error) {
+func (s *messageEditor) optOutMatcher(ctx context.Context, history []state.Record) (func(mail.Recipient) bool, error) {
 	accepted := history[0].Event.(*event.Accepted)
 	var applications []string
 	if owner := accepted.Originator(); owner.Kind == mail.KindNamed { // only these have suppressions
-		if err := s.awaitSuppressions(ctx); err != nil {
+		if err := s.queue.AwaitEntries(ctx); err != nil {
 			return nil, err
 		}
 		applications = []string{owner.Name, accepted.Application.Name}
@@ -51,24 +51,10 @@ func (s *Server) optOutMatcher(ctx context.Context, history []state.Record) (fun
 	}, nil
 }
 
-// awaitSuppressions waits briefly for a node that has just started to load the suppressions.
-func (s *Server) awaitSuppressions(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
-	for !s.queue.EntriesLoaded() {
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-ctx.Done():
-			return errSuppressionsUnknown
-		}
-	}
-	return nil
-}
-
 // complainants returns the keys of the addresses that have complained about a message.
 func complainants(history []state.Record) map[string]bool {
 	keys := map[string]bool{}
-	to := HistoryRecipients(history)
+	to := summary.Names(history)
 	for _, r := range history {
 		complaint, ok := r.Event.(*event.ComplaintReceived)
 		if !ok {
@@ -83,52 +69,35 @@ func complainants(history []state.Record) map[string]bool {
 	return keys
 }
 
-// splitOptOuts divides addresses into those that may get a message and those that have opted out. Without addresses,
-// it divides the original envelope.
-func (s *Server) splitOptOuts(ctx context.Context, id mail.MessageID, to []mail.Address) (allowed []mail.Address, skipped optOutList, err error) {
+// findOptOuts returns those of the addresses that must not get a message.
+func (s *messageEditor) findOptOuts(ctx context.Context, id mail.MessageID, to []mail.Address) (found addressList, err error) {
 	_, history, err := s.queue.Show(ctx, id)
 	if err != nil {
-		return nil, skipped, err
+		return found, err
 	}
 	history = s.messageView(ctx, history, nil).History
 	if len(history) == 0 || history[0].Event.Kind() != event.KindAccepted {
-		return nil, skipped, fmt.Errorf("%w: %s", leader.ErrNotFound, id)
+		return found, fmt.Errorf("%w: %s", leader.ErrNotFound, id)
 	}
-	optedOut, err := s.optOutMatcher(ctx, history)
+	hasOptedOut, err := s.optOutMatcher(ctx, history)
 	if err != nil {
-		return nil, skipped, err
+		return found, err
 	}
-	for _, r := range asRecipients(history[0].Event.(*event.Accepted).Envelope.Recipients, to) {
-		if optedOut(r) {
-			skipped.add(r.Address)
-		} else {
-			allowed = append(allowed, r.Address)
+	envelope := map[mail.Address]mail.Recipient{} // for the address that the sender gave before a rewrite
+	for _, r := range history[0].Event.(*event.Accepted).Envelope.Recipients {
+		envelope[r.Address] = r
+	}
+	for _, address := range to {
+		if hasOptedOut(mail.Recipient{Address: address, Original: envelope[address].Original}) {
+			found.add(address)
 		}
 	}
-	return allowed, skipped, nil
-}
-
-// asRecipients returns addresses with the parameters that they have in an envelope or, without any, the envelope.
-func asRecipients(envelope []mail.Recipient, addresses []mail.Address) []mail.Recipient {
-	if len(addresses) == 0 {
-		return envelope
-	}
-	known := map[mail.Address]mail.Recipient{}
-	for _, r := range envelope {
-		known[r.Address] = r
-	}
-	var list []mail.Recipient
-	for _, a := range addresses {
-		r := known[a]
-		r.Address = a
-		list = append(list, r)
-	}
-	return list
+	return found, nil
 }
 
 // checkTestRecipient returns an error if a valid delivery test would send an application's message to a recipient that
 // has opted out.
-func (s *Server) checkTestRecipient(ctx context.Context, q *api.DeliveryTestRequest) error {
+func (s *messageEditor) checkTestRecipient(ctx context.Context, q *api.DeliveryTestRequest) error {
 	if !q.Send || q.Application == "" {
 		return nil
 	}
@@ -144,37 +113,40 @@ func (s *Server) checkTestRecipient(ctx context.Context, q *api.DeliveryTestRequ
 	return err
 }
 
-// maxListedOptOuts limits the addresses that a result names.
-const maxListedOptOuts = 20
+// The descriptions of an addressList.
+const (
+	optedOutFormat  = "recipients that have unsubscribed or complained: %s; see quorumta suppression list"
+	withdrawnFormat = "recipients that were removed, replaced or dropped: %s; name an address with --to to send to it"
+	inDoubtFormat   = "recipients that may have been delivered before they failed, and may get a duplicate: %s"
+)
 
-// optOutList counts the recipients that a command leaves out, and names the first ones.
-type optOutList struct {
+// maxListedAddresses limits the addresses that an addressList names.
+const maxListedAddresses = 20
+
+// addressList counts the recipients that a warning is about, and names the first ones.
+type addressList struct {
 	listed []string
 	count  int
 }
 
 // add counts recipients.
-func (l *optOutList) add(addresses ...mail.Address) {
+func (l *addressList) add(addresses ...mail.Address) {
 	for _, a := range addresses {
 		l.count++
-		if len(l.listed) < maxListedOptOuts {
+		if len(l.listed) < maxListedAddresses {
 			l.listed = append(l.listed, a.String())
 		}
 	}
 }
 
-// describe names the recipients, and says why they are left out.
-func (l *optOutList) describe() string {
+// describe returns one text that names the recipients in the given format, or none if the list is empty.
+func (l *addressList) describe(format string) []string {
+	if l.count == 0 {
+		return nil
+	}
 	list := strings.Join(l.listed, ", ")
 	if more := l.count - len(l.listed); more > 0 {
 		list += fmt.Sprintf(" and %d more", more)
 	}
-	return "recipients that have unsubscribed or complained: " + list + "; see quorumta suppression list"
-}
-
-// addWarningTo adds a warning to done, unless the list is empty.
-func (l *optOutList) addWarningTo(result *api.Result) {
-	if l.count > 0 {
-		result.Warn("skipped " + l.describe())
-	}
+	return []string{fmt.Sprintf(format, list)}
 }

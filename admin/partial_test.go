@@ -9,8 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"connectrpc.com/connect"
-
 	"quorumta/admin/api"
 	"quorumta/queue/intake"
 )
@@ -24,17 +22,17 @@ func TestPartialBulkActionReportsItsCount(t *testing.T) {
 			t.Fatal(err)
 		}
 		mux := http.NewServeMux()
-		mux.Handle("/v1/QueueAct", connect.NewUnaryHandler("/v1/QueueAct", func(context.Context, *connect.Request[api.ActionRequest]) (*connect.Response[api.Result], error) {
+		mux.Handle("/v1/QueueAct", api.UnaryHandler("/v1/QueueAct", api.MaxRequestBytes, func(context.Context, *api.ActionRequest) (*api.Result, error) {
 			done, err := partialResult(api.ChangedResult(n), intake.ErrUnavailable)
 			if err != nil {
 				return nil, withConnectCode(err)
 			}
-			return connect.NewResponse(done), nil
-		}, api.ServerOptions()...))
+			return done, nil
+		}))
 		s := &http.Server{Handler: mux}
 		go func() { _ = s.Serve(l) }()
 		client := api.DialSocket(socket)
-		got, err := client.ApplyAction(t.Context(), api.ActionRequest{Action: "remove", All: true})
+		got, err := client.Change(t.Context(), api.ProcQueueAction, api.ActionRequest{Action: "remove", All: true})
 		if got.Changed != n || !errors.Is(err, api.ErrNoQuorum) || !strings.Contains(err.Error(), intake.ErrUnavailable.Error()) {
 			t.Errorf("ApplyAction() = %+v, %v, want %d and ErrNoMajority with the cause", got, err, n)
 		}

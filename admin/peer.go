@@ -26,6 +26,9 @@ func actorName(ctx context.Context, claimed string) string {
 	return claimed + " (" + authenticated + ")"
 }
 
+// Caller returns the name of the authenticated caller of a request, or "".
+func Caller(ctx context.Context) string { return actorName(ctx, "") }
+
 // withPeer stores the connection in ctx and, for a Unix socket, the name of the peer's user.
 func withPeer(ctx context.Context, c net.Conn) context.Context {
 	ctx = context.WithValue(ctx, connKey{}, c)

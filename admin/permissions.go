@@ -11,12 +11,12 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connecthttp"
 
 	"quorumta/admin/api"
 	"quorumta/cluster"
 	"quorumta/cluster/control"
-	"quorumta/internal/formatversion"
 	"quorumta/internal/goroutine"
 )
 
@@ -90,10 +90,6 @@ func (s *Server) authorize(next http.Handler, conns *connTracker) http.Handler {
 				s.deny(w, r, principal, required)
 				return
 			}
-			if s.node.Map().FormatVersion < formatversion.LimitedAccess { // an older member would ignore the limit in an RPC
-				s.writeError(w, r, failedPreconditionf("access that is limited to applications needs format version %d; ask a cluster administrator to finish the upgrade", formatversion.LimitedAccess))
-				return
-			}
 			h = limited
 			ctx = withScope(ctx, applications)
 		}
@@ -101,8 +97,12 @@ func (s *Server) authorize(next http.Handler, conns *connTracker) http.Handler {
 			s.writeError(w, r, failedPreconditionf("%s: %w", s.node.Name(), cluster.ErrRestricted))
 			return
 		}
+		if reason := s.node.StandDownReason(); reason != nil && !p.allowedOnWitness {
+			s.writeError(w, r, failedPreconditionf("%w", reason))
+			return
+		}
 		if r.TLS != nil {
-			s.auditCredentials(r, principal)
+			s.Auditor.auditCredentials(r, principal)
 			conns.add(r, principal, func() bool {
 				current := s.authenticate(r)
 				return !current.IsZero() && (principal.Role == "" || current.HasRole(principal.Role))
@@ -115,27 +115,28 @@ func (s *Server) authorize(next http.Handler, conns *connTracker) http.Handler {
 // deny rejects, logs and audits a request for which the caller lacks the required role.
 func (s *Server) deny(w http.ResponseWriter, r *http.Request, principal caller, required control.Role) {
 	if principal.IsZero() && r.TLS != nil {
-		s.recordRefusedCredentials(principal.name, r.RemoteAddr, "", invalidCredentials, "method", r.URL.Path, "role", "", "needed", string(required))
+		s.Auditor.recordRefusedCredentials(principal.name, r.RemoteAddr, "", invalidCredentials, "method", r.URL.Path, "role", "", "needed", string(required))
 		w.Header().Set("Connection", "close")
-		s.writeError(w, r, connect.NewError(connect.CodePermissionDenied,
+		s.writeError(w, r, api.NewError(connect.CodePermissionDenied,
 			fmt.Errorf("permission denied for %s: %s; ask a cluster administrator for new ones", principal.name, invalidCredentials)))
 		return
 	}
-	s.log.WarnContext(r.Context(), "operator refused", "method", r.URL.Path, "by", principal.name, "role", principal.Role, "needed", string(required), "peer", r.RemoteAddr)
+	s.log.WarnContext(r.Context(), "operator refused", "method", r.URL.Path, "by", principal.name,
+		"role", principal.Role, "needed", string(required), "peer", r.RemoteAddr)
 	role := fmt.Sprintf("the %q role", api.RoleName(string(required)))
 	if len(principal.Applications(string(required))) > 0 {
 		role += " for all applications"
 	}
 	if !principal.IsZero() {
-		s.auditDenied(r, principal, required)
+		s.Auditor.auditDenied(r, principal, required)
 	}
-	s.writeError(w, r, connect.NewError(connect.CodePermissionDenied,
+	s.writeError(w, r, api.NewError(connect.CodePermissionDenied,
 		fmt.Errorf("permission denied for %s: this action requires %s, which a cluster administrator can grant", principal.name, role)))
 }
 
 // writeError responds to a request with a Connect error.
 func (s *Server) writeError(w http.ResponseWriter, r *http.Request, err error) {
-	if err := connect.NewErrorWriter().Write(w, r, err); err != nil {
+	if err := connecthttp.NewErrorWriter().Write(w, r, err); err != nil {
 		s.log.Debug("failed to send a permission error to an admin client", "err", err)
 	}
 }

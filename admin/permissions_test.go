@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
-	"log/slog"
 	"net/http"
 	"slices"
 	"strings"
@@ -50,11 +49,11 @@ func serveTLS(t *testing.T, h *testNode, log *lines) (address string, ca *testen
 	t.Helper()
 	ca = testenv.NewCA(t)
 	address = testenv.ReserveAddress(t).String()
-	s := &Server{node: h.node, queue: h.queue}
+	s := h.loggingTo(log)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() {
-		ended <- s.Serve(ctx, Options{Listen: address, Log: slog.New(slog.NewTextHandler(log, nil)), TLS: &tls.Config{
+		ended <- s.Serve(ctx, Options{Listen: address, TLS: &tls.Config{
 			Certificates: []tls.Certificate{loopbackCert(t, ca, "n1")}, ClientCAs: ca.Pool(), ClientAuth: tls.RequireAndVerifyClientCert,
 		}})
 	}()
@@ -95,18 +94,21 @@ func TestRoleNames(t *testing.T) {
 	address, ca := serveTLS(t, h, &lines{})
 	client := api.DialTLS(address, &tls.Config{RootCAs: ca.Pool(), Certificates: []tls.Certificate{loopbackCert(t, ca, "admin")}})
 	defer client.Close()
-	wait(t, func() bool { _, err := client.Count(t.Context(), api.CountRequest{}); return err == nil })
+	wait(t, func() bool {
+		_, err := client.Call(t.Context(), api.ProcQueueCount, api.CountRequest{})
+		return err == nil
+	})
 	for name, stored := range map[string]control.Role{"viewer": control.RoleViewer, "operator": control.RoleOperator, "admin": control.RoleAdmin} {
 		if got := api.RoleName(string(stored)); got != name {
 			t.Errorf("%s is shown as %s, want %s", stored, got, name)
 		}
 		for _, role := range []string{name, string(stored)} {
-			a, err := client.Grant(t.Context(), api.AccessRequest{Name: "bot-" + role, Role: role, By: "anna"})
+			a, err := client.Call(t.Context(), api.ProcAccessGrant, api.AccessRequest{Name: "bot-" + role, Role: role, By: "anna"})
 			if err != nil || a.Role != string(stored) {
 				t.Fatalf("Grant(%s) = %+v, %v, want the stored role value", role, a, err)
 			}
 			wait(t, func() bool {
-				list, err := client.AccessList(t.Context())
+				list, err := client.Call(t.Context(), api.ProcAccessList, struct{}{})
 				return err == nil && slices.ContainsFunc(list.Access, func(x api.Access) bool { return x.Name == a.Name && x.Role == a.Role })
 			})
 		}
@@ -119,10 +121,13 @@ func TestRolesAtTheAdminPort(t *testing.T) {
 	address, ca := serveTLS(t, h, log)
 	first := api.DialTLS(address, &tls.Config{RootCAs: ca.Pool(), Certificates: []tls.Certificate{loopbackCert(t, ca, "admin")}})
 	defer first.Close()
-	wait(t, func() bool { _, err := first.Count(t.Context(), api.CountRequest{}); return err == nil })
+	wait(t, func() bool {
+		_, err := first.Call(t.Context(), api.ProcQueueCount, api.CountRequest{})
+		return err == nil
+	})
 	with := func(role string) *api.Client {
 		t.Helper()
-		a, err := first.Grant(t.Context(), api.AccessRequest{Name: "bot-" + role, Role: role, By: "anna"})
+		a, err := first.Call(t.Context(), api.ProcAccessGrant, api.AccessRequest{Name: "bot-" + role, Role: role, By: "anna"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -134,21 +139,22 @@ func TestRolesAtTheAdminPort(t *testing.T) {
 	}
 	looker, operator := with("look"), with("operate")
 	id := h.submit(t, "to.example")
-	if _, err := looker.Show(t.Context(), api.ShowRequest{ID: id}); err != nil {
+	if _, err := looker.Call(t.Context(), api.ProcQueueShow, api.ShowRequest{ID: id}); err != nil {
 		t.Errorf("Show() as a viewer = %v, want success", err)
 	}
-	if _, err := looker.ApplyAction(t.Context(), api.ActionRequest{Action: api.ActionHold, ID: id}); err == nil || !strings.Contains(err.Error(), `"operator"`) {
+	if _, err := looker.Change(t.Context(), api.ProcQueueAction, api.ActionRequest{Action: api.ActionHold, ID: id}); err == nil ||
+		!strings.Contains(err.Error(), `"operator"`) {
 		t.Errorf("ApplyAction(hold) as a viewer = %v, want an error that names the operator role", err)
 	}
-	if _, err := operator.ApplyAction(t.Context(), api.ActionRequest{Action: api.ActionHold, ID: id}); err != nil {
+	if _, err := operator.Change(t.Context(), api.ProcQueueAction, api.ActionRequest{Action: api.ActionHold, ID: id}); err != nil {
 		t.Errorf("ApplyAction(hold) as an operator = %v, want success", err)
 	}
 	if _, err := operator.CreateJoinToken(t.Context(), time.Hour); err == nil || !strings.Contains(err.Error(), `"admin"`) {
 		t.Errorf("Token() as an operator = %v, want an error that names the admin role", err)
 	}
 	// These requests must be logged even though they fail.
-	_, _ = operator.Bounce(t.Context(), api.BounceRequest{ID: id, Reason: "too late"})
-	_, _ = operator.Suspend(t.Context(), api.SuspendRequest{Subject: "site", Name: "mx.example"})
+	_, _ = operator.Change(t.Context(), api.ProcQueueBounce, api.BounceRequest{ID: id, Reason: "too late"})
+	_, _ = operator.Change(t.Context(), api.ProcSiteSuspend, api.SuspendRequest{Subject: "site", Name: "mx.example"})
 	for _, words := range [][]string{
 		{"/v1/QueueBounce", "token bot-operate", "too late"}, {"/v1/SiteOrder", "token bot-operate", "mx.example"},
 		{"/v1/QueueAct", "token bot-operate"}, {"/v1/AccessGrant", "anna (certificate admin)"}, {"operator refused", "/v1/QueueAct", "bot-look"},
@@ -163,7 +169,7 @@ func TestRolesAtTheAdminPort(t *testing.T) {
 		ended <- looker.Events(t.Context(), api.EventsRequest{Follow: true}, func(*api.Event) error { return nil })
 	}()
 	wait(t, func() bool { return h.submit(t, "to.example") != "" })
-	if _, err := first.Revoke(t.Context(), api.RevokeRequest{Name: "bot-look", By: "anna"}); err != nil {
+	if _, err := first.Change(t.Context(), api.ProcAccessRevoke, api.RevokeRequest{Name: "bot-look", By: "anna"}); err != nil {
 		t.Fatal(err)
 	}
 	select {
@@ -174,7 +180,7 @@ func TestRolesAtTheAdminPort(t *testing.T) {
 	case <-time.After(time.Minute):
 		t.Error("the stream is still open a minute after access was revoked")
 	}
-	if _, err := looker.Count(t.Context(), api.CountRequest{}); err == nil {
+	if _, err := looker.Call(t.Context(), api.ProcQueueCount, api.CountRequest{}); err == nil {
 		t.Error("Count succeeded after access was revoked")
 	}
 	secret, _ := api.NewAccessToken()

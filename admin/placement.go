@@ -8,17 +8,17 @@ import (
 )
 
 // cordon keeps a member from leading and delivering.
-func (s *Server) cordon(ctx context.Context, q *api.CordonRequest) (*api.Result, error) {
+func (s *membershipManager) cordon(ctx context.Context, q *api.CordonRequest) (*api.Result, error) {
 	return s.setCordoned(ctx, q.Node, true, "already cordoned")
 }
 
 // uncordon lets a member lead and deliver again.
-func (s *Server) uncordon(ctx context.Context, q *api.CordonRequest) (*api.Result, error) {
+func (s *membershipManager) uncordon(ctx context.Context, q *api.CordonRequest) (*api.Result, error) {
 	return s.setCordoned(ctx, q.Node, false, "not cordoned")
 }
 
 // setCordoned cordons or uncordons a member. ifUnchanged is the reason to report if it was in that state already.
-func (s *Server) setCordoned(ctx context.Context, name string, cordoned bool, ifUnchanged string) (*api.Result, error) {
+func (s *membershipManager) setCordoned(ctx context.Context, name string, cordoned bool, ifUnchanged string) (*api.Result, error) {
 	unchanged := s.hasCurrentMap(ctx) && s.node.Map().Cordoned(name) == cordoned
 	if err := s.checkMember(name); err != nil {
 		return nil, err
@@ -34,7 +34,7 @@ func (s *Server) setCordoned(ctx context.Context, name string, cordoned bool, if
 }
 
 // raiseReplicas raises the number of replicas of each shard.
-func (s *Server) raiseReplicas(ctx context.Context, q *api.ReplicasRequest) (*api.Result, error) {
+func (s *membershipManager) raiseReplicas(ctx context.Context, q *api.ReplicasRequest) (*api.Result, error) {
 	unchanged := s.hasCurrentMap(ctx) && s.node.Map().Replication == q.Count
 	if err := s.node.RaiseReplicas(ctx, q.Count); err != nil {
 		return nil, fmt.Errorf("cannot set the number of replicas: %w", err)

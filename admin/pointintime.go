@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"quorumta/admin/api"
@@ -11,23 +10,25 @@ import (
 	"quorumta/queue/event"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
+	"quorumta/queue/summary"
 )
 
 // This file reconstructs past states of the queue from the history.
 
 // checkInHistory returns an error if at is in the future or before the start of the history.
-func (s *Server) checkInHistory(at time.Time) error {
+func (s *messageReader) checkInHistory(at time.Time) error {
 	if at.After(s.queue.Now().Add(maxClockSkew)) {
 		return invalidArgumentf("%s is in the future; specify a time in the past", at.UTC().Format(time.RFC3339))
 	}
 	if historyStart := s.queue.HistoryStart(); at.Before(historyStart) {
-		return failedPreconditionf("that time is before the start of the history (%s); keep.history sets how long the history is retained", historyStart.UTC().Format(time.RFC3339))
+		return failedPreconditionf("that time is before the start of the history (%s); keep.history sets how long the history is retained",
+			historyStart.UTC().Format(time.RFC3339))
 	}
 	return nil
 }
 
 // listAt returns one page of the messages that were queued at the requested time.
-func (s *Server) listAt(ctx context.Context, q *api.ListRequest) (*api.ListResponse, error) {
+func (s *messageReader) listAt(ctx context.Context, q *api.ListRequest) (*api.ListResponse, error) {
 	at := q.At.Time
 	if err := s.checkInHistory(at); err != nil {
 		return nil, err
@@ -38,7 +39,7 @@ func (s *Server) listAt(ctx context.Context, q *api.ListRequest) (*api.ListRespo
 	if _, err := mail.ParseMessageID(q.Cursor); q.Cursor != "" && err != nil {
 		return nil, invalidArgumentf("invalid cursor %q; use the cursor returned with the previous page", q.Cursor)
 	}
-	selected, err := s.scopedSelection(ctx, q.Selection)
+	selected, err := scopedSelection(ctx, q.Selection)
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +56,7 @@ func (s *Server) listAt(ctx context.Context, q *api.ListRequest) (*api.ListRespo
 }
 
 // showAt returns a message's state at a past time and its history up to then.
-func (s *Server) showAt(ctx context.Context, id mail.MessageID, records []state.Record, at time.Time) (*api.ShowResponse, error) {
+func (s *messageReader) showAt(ctx context.Context, id mail.MessageID, records []state.Record, at time.Time) (*api.ShowResponse, error) {
 	if len(records) == 0 {
 		return nil, failedPreconditionf("no history found for %s: the ID does not belong to this cluster, or the message is older than keep.history", id)
 	}
@@ -70,11 +71,11 @@ func (s *Server) showAt(ctx context.Context, id mail.MessageID, records []state.
 	view := s.messageView(ctx, records, m)
 	records = view.History
 	m = view.Message
-	out.Recipients = RecipientStates(slices.DeleteFunc(slices.Clone(records), func(r state.Record) bool { return r.At.After(at) }), m, at)
+	out.Recipients = RecipientStates(recordsUntil(records, at), m, at)
 	if m != nil {
 		out.Message = new(messageAt(query.PastState{Message: m, Records: records}, at))
 	}
-	to := HistoryRecipients(records)
+	to := summary.Names(records)
 	for _, r := range records {
 		if !r.At.After(at) {
 			out.History = append(out.History, visibleEvents(ctx, r, to)...)
@@ -83,10 +84,16 @@ func (s *Server) showAt(ctx context.Context, id mail.MessageID, records []state.
 	return out, nil
 }
 
+// recordsUntil returns the part of a history that existed at a time.
+func recordsUntil(records []state.Record, at time.Time) []state.Record {
+	return slices.DeleteFunc(slices.Clone(records), func(r state.Record) bool { return r.At.After(at) })
+}
+
 // messageAt converts a past state of a message to its API form, with the reason why each recipient was
 // waiting.
 func messageAt(previous query.PastState, at time.Time) api.Message {
 	out := ToAPIMessage(previous.Message, at)
+	past := summary.New(recordsUntil(previous.Records, at))
 	for i := range previous.Recipients {
 		r := &previous.Recipients[i]
 		// The kinds are "answer" (being delivered), "date" (scheduled by the sender), "time" (waiting for a retry) and
@@ -103,7 +110,7 @@ func messageAt(previous query.PastState, at time.Time) api.Message {
 		case r.Due.After(at):
 			w.Kind = "time"
 			w.Until = optionalTime(r.Due)
-			w.Reason = lastDeferralReason(previous.Records, uint32(i), at)
+			w.Reason = past.Recipients[i].PostponementReason()
 		default:
 			w.Kind = "sweep"
 			w.Reason = describeNextAttempt(previous.Records, uint32(i), at)
@@ -111,26 +118,6 @@ func messageAt(previous query.PastState, at time.Time) api.Message {
 		out.Recipients[i].WaitReason = w
 	}
 	return out
-}
-
-// lastDeferralReason returns why recipient n was last deferred at or before the given time.
-func lastDeferralReason(records []state.Record, n uint32, at time.Time) (reason string) {
-	for _, r := range records {
-		if r.At.After(at) {
-			break
-		}
-		switch e := r.Event.(type) {
-		case *event.Deferred:
-			if slices.Contains(e.Recipients, n) {
-				reason = strings.TrimPrefix(e.Attempt.Host+": "+e.Attempt.Reply.Describe(), ": ")
-			}
-		case *event.Returned:
-			if slices.Contains(e.Recipients, n) {
-				reason = e.Reason
-			}
-		}
-	}
-	return reason
 }
 
 // describeNextAttempt describes the first attempt for recipient n after the given time. The history does not

@@ -46,7 +46,7 @@ func toAPIPolicyActions(a *event.Accepted, to []string) []api.PolicyAction {
 }
 
 // releaseRecipients releases individual recipients that are on hold.
-func (s *Server) releaseRecipients(ctx context.Context, c queue.Change, id mail.MessageID, to []string) (*api.Result, error) {
+func (s *messageEditor) releaseRecipients(ctx context.Context, c queue.Change, id mail.MessageID, to []string) (*api.Result, error) {
 	if c.Action != queue.ActionRelease {
 		return nil, invalidArgumentf("recipients can be specified only for the action \"release\", not for %q", c.Action)
 	}
@@ -62,7 +62,7 @@ func (s *Server) releaseRecipients(ctx context.Context, c queue.Change, id mail.
 	if err != nil {
 		return nil, err
 	}
-	held, err := queue.HeldRecipients(m, list, s.callerScope(ctx) != nil)
+	held, err := queue.HeldRecipients(m, list, callerScope(ctx) != nil)
 	if err == nil && !c.DryRun {
 		_, err = s.queue.ReleaseRecipients(ctx, id, list, c.By, c.Reason)
 	}

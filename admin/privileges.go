@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 
 	"quorumta/admin/api"
 	"quorumta/mail"
@@ -21,6 +21,7 @@ import (
 var privilegedActions = map[string]string{
 	api.PrivilegeNewRecipients:     "sending a message to an address that is not among its recipients",
 	api.PrivilegeReleaseQuarantine: "delivering mail that a policy rule has put on hold",
+	api.PrivilegeCredentials:       "adding a credential",
 }
 
 // parsePrivileges validates the names of privileges, and returns them sorted.
@@ -39,15 +40,15 @@ func missingPrivilege(privilege string) error {
 }
 
 // requirePrivilege returns an error if the caller is limited to applications and lacks a privilege for a message.
-func (s *Server) requirePrivilege(ctx context.Context, privilege string, a *event.Accepted) error {
-	if s.callerScope(ctx) == nil || callerOf(ctx).HasPrivilege(privilege, a.Owner().String()) {
+func (s *messageEditor) requirePrivilege(ctx context.Context, privilege string, a *event.Accepted) error {
+	if callerScope(ctx) == nil || callerOf(ctx).HasPrivilege(privilege, a.Owner().String()) {
 		return nil
 	}
 	return missingPrivilege(privilege)
 }
 
 // checkAllowedRecipients returns an error unless the caller may send a message to the addresses.
-func (s *Server) checkAllowedRecipients(ctx context.Context, m *allowedRecipients, to []mail.Address) error {
+func (s *messageEditor) checkAllowedRecipients(ctx context.Context, m *allowedRecipients, to []mail.Address) error {
 	for _, address := range to {
 		for _, privilege := range m.privilegesFor(address) {
 			if err := s.requirePrivilege(ctx, privilege, m.accepted); err != nil {
@@ -59,14 +60,14 @@ func (s *Server) checkAllowedRecipients(ctx context.Context, m *allowedRecipient
 }
 
 // loadAllowedRecipients returns the destinations of the message that a request names.
-func (s *Server) loadAllowedRecipients(ctx context.Context, requestedID mail.MessageID) (*allowedRecipients, error) {
+func (s *messageEditor) loadAllowedRecipients(ctx context.Context, requestedID mail.MessageID) (*allowedRecipients, error) {
 	id, err := mail.ParseMessageID(string(requestedID))
 	if err != nil {
 		return nil, invalidArgumentf("%q: %v", requestedID, err)
 	}
 	_, history, err := s.queue.Show(ctx, id)
 	if err != nil && !errors.Is(err, leader.ErrNotFound) { // nothing has been attempted, so the outcome is not unknown
-		return nil, connect.NewError(connect.CodeUnavailable, errors.New(err.Error()))
+		return nil, connect.NewError(connect.CodeUnavailable, err.Error())
 	}
 	m := allowedRecipientsOf(s.messageView(ctx, history, nil).History)
 	if m.accepted == nil {
@@ -77,7 +78,7 @@ func (s *Server) loadAllowedRecipients(ctx context.Context, requestedID mail.Mes
 
 // applyOwnAction is applyAction for a limited caller. It checks the release of named recipients; any other release is
 // restricted by applyChange.
-func (s *Server) applyOwnAction(ctx context.Context, q *api.ActionRequest) (*api.Result, error) {
+func (s *messageEditor) applyOwnAction(ctx context.Context, q *api.ActionRequest) (*api.Result, error) {
 	if q.Action == api.ActionRelease && q.ID != "" && len(q.Recipients) > 0 {
 		allowed, err := s.loadAllowedRecipients(ctx, q.ID)
 		if err != nil {
@@ -103,7 +104,7 @@ func warnOfKeptQuarantine(result *api.Result, c queue.Change, e queue.Effect) {
 }
 
 // editOwn is editRecipients for a limited caller.
-func (s *Server) editOwn(ctx context.Context, q *api.EditRequest) (*api.Result, error) {
+func (s *messageEditor) editOwn(ctx context.Context, q *api.EditRequest) (*api.Result, error) {
 	edit, err := parseEdit(q)
 	if err != nil {
 		return nil, err
@@ -123,7 +124,7 @@ func (s *Server) editOwn(ctx context.Context, q *api.EditRequest) (*api.Result, 
 }
 
 // resendOwn is resend for a limited caller.
-func (s *Server) resendOwn(ctx context.Context, q *api.ResendRequest) (*api.ResendResponse, error) {
+func (s *messageEditor) resendOwn(ctx context.Context, q *api.ResendRequest) (*api.ResendResponse, error) {
 	m, err := s.loadAllowedRecipients(ctx, q.ID)
 	if err != nil {
 		return nil, err

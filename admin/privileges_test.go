@@ -44,9 +44,11 @@ func TestTeamsNeedPrivileges(t *testing.T) {
 	const (
 		dropB, dropBoth = `QueueEdit "drop":["b@x.example"]`, `QueueEdit "drop":["a@x.example","b@x.example"]`
 		hold, release   = `QueueAct "act":"hold"`, `QueueAct "act":"release"`
+		bounce          = `QueueBounce "why":"stuck"`
 	)
 	newRecipients, quarantine := []string{api.PrivilegeNewRecipients}, []string{api.PrivilegeReleaseQuarantine}
 	h := openWithRecords(t)
+	h.bounce = func(id mail.MessageID) error { return h.queue.Bounce(t.Context(), id, &event.Bounced{By: "ann"}, nil) }
 	handler := h.server.authorize(h.server.Handler(), nil)
 	send := func(p api.Permissions, id mail.MessageID, request string) string {
 		method, fields, _ := strings.Cut(request, " ")
@@ -72,11 +74,12 @@ func TestTeamsNeedPrivileges(t *testing.T) {
 		{true, nil, dropB + `,"add":["b@x.example"]`, quarantine},
 		{true, nil, `QueueEdit "replace":[{"old":"a@x.example","new":"b@x.example"}]`, quarantine},
 		{true, nil, `QueueEdit "add":["new@x.example"]`, api.Privileges},
+		{true, []string{`QueueEdit "add":["new@x.example"]`, bounce}, `QueueResend "to":["new@x.example"]`, quarantine},
 		{true, []string{dropB, hold, release}, `QueueEdit "add":["b@x.example"]`, quarantine},
-		{true, []string{dropBoth}, `QueueResend "why":"all"`, quarantine},
+		{true, []string{bounce}, `QueueResend "why":"all"`, quarantine},
 		{true, []string{dropBoth}, `QueueResend "to":["b@x.example"]`, quarantine},
 		{true, []string{dropBoth}, `QueueResend "to":["a@x.example"]`, nil},
-		{true, []string{release, dropBoth}, `QueueResend "why":"all"`, nil},
+		{true, []string{release, bounce}, `QueueResend "why":"all"`, nil},
 	} {
 		users := []api.Permissions{unlimited}
 		for _, granted := range [][]string{nil, newRecipients, quarantine, api.Privileges} {
@@ -102,7 +105,7 @@ func TestTeamsNeedPrivileges(t *testing.T) {
 		}
 	}
 	wait(t, func() bool {
-		denied, err := h.client.Audit(t.Context(), api.AuditRequest{Classes: []string{"denied"}})
+		denied, err := h.client.Call(t.Context(), api.ProcAuditList, api.AuditRequest{Classes: []string{"denied"}})
 		return err == nil && len(denied.Records) > 0
 	})
 }
@@ -116,7 +119,7 @@ func TestReleaseKeepsQuarantine(t *testing.T) {
 	shop, payroll := h.submitToTwo(t, "shop", true), h.submitToTwo(t, "payroll", true)
 	for _, q := range []api.ActionRequest{{All: true}, {ID: payroll}} {
 		for _, q.Action = range []api.Action{api.ActionHold, api.ActionRelease} {
-			done, err := team.ApplyAction(t.Context(), q)
+			done, err := team.Change(t.Context(), api.ProcQueueAction, q)
 			if err != nil || (len(done.Warnings) == 1) != (q.Action == api.ActionRelease) {
 				t.Fatalf("ApplyAction(%+v) = %+v, %v", q, done, err)
 			}
@@ -136,7 +139,7 @@ func TestBulkResendKeepsQuarantine(t *testing.T) {
 	for name, complete := range map[string]func(mail.MessageID) error{
 		"bounced": func(id mail.MessageID) error { return h.queue.Bounce(t.Context(), id, &event.Bounced{By: "ann"}, nil) },
 		"dropped": func(id mail.MessageID) error {
-			return errOf(h.client.Edit(t.Context(), api.EditRequest{ID: id, Drop: []string{"b@x.example"}, By: "ann"}))
+			return errOf(h.client.Change(t.Context(), api.ProcQueueEdit, api.EditRequest{ID: id, Drop: []string{"b@x.example"}, By: "ann"}))
 		},
 	} {
 		id := h.submitToTwo(t, "shop", true)
@@ -155,11 +158,11 @@ func TestBulkResendKeepsQuarantine(t *testing.T) {
 func TestTokenCarriesPrivileges(t *testing.T) {
 	h := open(t)
 	q := api.AccessRequest{Name: "ann", Role: "operator", Applications: []string{"shop"}, Allow: []string{"everything"}}
-	if errOf(h.client.Grant(t.Context(), q)) == nil {
+	if errOf(h.client.Call(t.Context(), api.ProcAccessGrant, q)) == nil {
 		t.Error("an unknown privilege was granted")
 	}
 	q.Allow = []string{api.PrivilegeNewRecipients}
-	a, err := h.client.Grant(t.Context(), q)
+	a, err := h.client.Call(t.Context(), api.ProcAccessGrant, q)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -168,7 +171,8 @@ func TestTokenCarriesPrivileges(t *testing.T) {
 		t.Fatal(err)
 	}
 	wait(t, h.node.HasTokens)
-	if p := PermissionsOf(h.node.AccessOfToken(secret)); !p.HasPrivilege(api.PrivilegeNewRecipients, "shop") || p.HasPrivilege(api.PrivilegeReleaseQuarantine, "shop") {
+	if p := PermissionsOf(h.node.AccessOfToken(secret)); !p.HasPrivilege(api.PrivilegeNewRecipients, "shop") ||
+		p.HasPrivilege(api.PrivilegeReleaseQuarantine, "shop") {
 		t.Errorf("the token has %+v, want only %s", p, api.PrivilegeNewRecipients)
 	}
 }

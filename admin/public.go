@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -11,7 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 
 	"quorumta/admin/api"
 	"quorumta/internal/goroutine"
@@ -22,38 +21,32 @@ import (
 // mail.
 func (s *Server) publicHandler() http.Handler {
 	mux := http.NewServeMux()
-	serveWith(s, mux, api.ProcQueueList, (*Server).listPublic)
-	serveWith(s, mux, api.ProcQueueCount, (*Server).countPublic)
+	serveWith(s, mux, api.Procedure[api.ListRequest, publicList](api.ProcQueueList), (*messageReader).listPublic)
+	serveWith(s, mux, api.ProcQueueCount, (*messageReader).countPublic)
 	return mux
 }
 
-// listPublic lists queued messages without their private details: Message-ID, subject, client address,
-// application and policy actions.
-func (s *Server) listPublic(ctx context.Context, q *api.ListRequest) (*api.ListResponse, error) {
+// listPublic lists queued messages with only the fields of publicList.
+func (s *messageReader) listPublic(ctx context.Context, q *api.ListRequest) (*publicList, error) {
 	q.Selection = api.Selection{} // a selection could be used to probe the omitted fields
+	q.WithDrops = false
 	list, err := s.listMessages(ctx, q)
 	*q = api.ListRequest{} // any user could fill the audit log by varying the request
 	if err != nil {
 		return nil, err
 	}
-	for i := range list.Messages {
-		m := &list.Messages[i]
-		m.HeaderID = ""
-		m.Subject = ""
-		m.Client = ""
-		m.Owner = ""
-		for j := range m.Recipients {
-			m.Recipients[j].PolicyActions = nil
-		}
-	}
-	return list, nil
+	return toPublicList(list)
 }
 
-// countPublic counts queued messages. It rejects the filters that could be used to probe private details.
-func (s *Server) countPublic(ctx context.Context, q *api.CountRequest) (*api.QueueTotals, error) {
+// countPublic counts queued messages. It rejects the filters and groupings that would reveal private details.
+func (s *messageReader) countPublic(ctx context.Context, q *api.CountRequest) (*api.QueueTotals, error) {
 	defer func() { *q = api.CountRequest{} }() // as in listPublic
-	if q.If != "" || q.Query != "" || q.App != "" || q.Login != "" {
-		return nil, connect.NewError(connect.CodePermissionDenied, errors.New("expressions, queries, applications and logins are not allowed on the public mailq socket; use the admin socket or the admin port"))
+	q.WithDrops = false
+	allowed := api.Selection{
+		Zone: q.Zone, State: q.State, Domain: q.Domain, Sender: q.Sender, OlderThan: q.OlderThan, Restored: q.Restored, EncryptionKey: q.EncryptionKey,
+	}
+	if q.Selection != allowed || q.GroupBy == "application" { // an application may be named after its client or login
+		return nil, connect.NewError(connect.CodePermissionDenied, "expressions, queries, applications and logins are not allowed on the public mailq socket; use the admin socket or the admin port")
 	}
 	return s.countMessages(ctx, q)
 }
@@ -79,7 +72,8 @@ func (s *Server) ServePublic(ctx context.Context, path string, guard clientlimit
 		return fmt.Errorf("cannot listen on the mailq socket: %w", err)
 	}
 	h := &http.Server{
-		Handler: goroutine.RecoverHandler(func() *slog.Logger { return log }, s.publicHandler()), ReadTimeout: 10 * time.Second, IdleTimeout: 10 * time.Second, WriteTimeout: time.Minute,
+		Handler:     goroutine.RecoverHandler(func() *slog.Logger { return log }, s.publicHandler()),
+		ReadTimeout: 10 * time.Second, IdleTimeout: 10 * time.Second, WriteTimeout: time.Minute,
 		ErrorLog:    slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 		ConnContext: withPeer,
 		BaseContext: func(net.Listener) context.Context { return ctx },
@@ -90,7 +84,9 @@ func (s *Server) ServePublic(ctx context.Context, path string, guard clientlimit
 		return fmt.Errorf("cannot make the mailq socket accessible to all users: %w", err)
 	}
 	listening()
-	if err := h.Serve(clientlimit.Listen(l, clientlimit.Options{Name: "queue", MaxTotal: maxPublicConnections, MaxPerClient: maxConnectionsPerUser, Guard: guard})); ctx.Err() == nil {
+	if err := h.Serve(clientlimit.Listen(l, clientlimit.Options{
+		Name: "queue", MaxTotal: maxPublicConnections, MaxPerClient: maxConnectionsPerUser, Guard: guard,
+	})); ctx.Err() == nil {
 		return fmt.Errorf("cannot serve the mailq socket: %w", err)
 	}
 	return nil

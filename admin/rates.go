@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"fmt"
 	"net/netip"
 
 	"quorumta/admin/api"
@@ -16,11 +17,14 @@ type Rates struct {
 	Reset func(ctx context.Context, rate, key string) (*api.Result, error)
 }
 
-// SetRates enables the rate limit procedures. Call it before Serve.
-func (s *Server) SetRates(r Rates) { s.rates = r }
+// rateManager lists and resets the inbound rate limit counters.
+type rateManager struct {
+	*clusterView
+	rates Rates
+}
 
 // listRates returns the rate limit counters that match the request.
-func (s *Server) listRates(ctx context.Context, q *api.RatesRequest) (*api.Rates, error) {
+func (s *rateManager) listRates(ctx context.Context, q *api.RatesRequest) (*api.Rates, error) {
 	if q.Limit < 0 || q.Limit > maxPageLimit {
 		return nil, invalidArgumentf("the limit must be between 1 and %d", maxPageLimit)
 	}
@@ -33,6 +37,9 @@ func (s *Server) listRates(ctx context.Context, q *api.RatesRequest) (*api.Rates
 	}
 	if err != nil {
 		return nil, err
+	}
+	if down := s.countDownMembers(); down > 1 && list.Unresponsive == "" { // a counter has two copies
+		list.Unresponsive = fmt.Sprintf("%d nodes are down, so their counters are unknown", down)
 	}
 	if q.Key == "" && !callerOf(ctx).HasRole(string(control.RoleAdmin)) {
 		hideTypedNames(list.Counts)
@@ -56,7 +63,7 @@ func hideTypedNames(counts []api.RateCount) {
 }
 
 // resetRate clears the rate limit counters of one key.
-func (s *Server) resetRate(ctx context.Context, q *api.RateResetRequest) (*api.Result, error) {
+func (s *rateManager) resetRate(ctx context.Context, q *api.RateResetRequest) (*api.Result, error) {
 	if actorName(ctx, q.By) == "" {
 		return nil, invalidArgumentf("the request must name a user in its \"by\" field, for the audit log")
 	}

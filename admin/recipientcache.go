@@ -6,13 +6,15 @@ import (
 	"reflect"
 	"slices"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 
+	"quorumta/admin/api"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/leader"
 	"quorumta/queue/search"
 	"quorumta/queue/state"
+	"quorumta/queue/summary"
 )
 
 // maxCachedMessages is the size at which a stream's recipient or sender cache is cleared.
@@ -21,8 +23,8 @@ const maxCachedMessages = 10_000
 // recipientCache caches the recipients of the messages in a stream, because events refer to recipients only by
 // index. Of the messages of which the caller sees only a part, it keeps the last.
 type recipientCache struct {
-	server  *Server
-	entries map[mail.MessageID][]string
+	messages *messageReader
+	entries  map[mail.MessageID][]string
 	// partial is the last message of which the caller sees only a part.
 	partial partialMessage
 }
@@ -70,23 +72,23 @@ func (c *recipientCache) lookup(ctx context.Context, r state.Record) (*visibleRe
 	history := []state.Record{r}
 	if r.Event.Kind() != event.KindAccepted {
 		var err error
-		_, history, err = c.server.queue.Show(ctx, r.ID)
+		_, history, err = c.messages.queue.Show(ctx, r.ID)
 		switch {
 		// An unlimited caller may see the record even if its history cannot be read.
-		case err != nil && c.server.callerScope(ctx) == nil:
+		case err != nil && callerScope(ctx) == nil:
 			return &visibleRecord{r, to}, nil
 		case errors.Is(err, leader.ErrNotFound):
 			return nil, nil
 		case err != nil:
-			return nil, connect.NewError(connect.CodeUnavailable, errOwnerUnknown)
+			return nil, api.NewError(connect.CodeUnavailable, errOwnerUnknown)
 		}
 	}
 	position := len(history)
-	if c.server.callerScope(ctx) != nil {
+	if callerScope(ctx) != nil {
 		history, position = locateRecord(history, r)
 	}
-	view := c.server.messageView(ctx, history, nil)
-	to = HistoryRecipients(view.History)
+	view := c.messages.messageView(ctx, history, nil)
+	to = summary.Names(view.History)
 	if !view.HidesHistory() {
 		c.entries[r.ID] = to
 		return &visibleRecord{r, to}, nil
@@ -102,12 +104,12 @@ func (c *recipientCache) extend(ctx context.Context, id mail.MessageID, e *event
 	to := c.entries[id]
 	mayHide := slices.ContainsFunc(e.Children, func(child event.Child) bool { return child.Copy || child.SkipHandling })
 	switch {
-	case e.ExpectedCount == 0, mayHide && c.server.callerScope(ctx) != nil:
+	case e.ExpectedCount == 0, mayHide && callerScope(ctx) != nil:
 		return false
 	// ExpectedCount is the number of recipients before the expansion.
 	case int(e.ExpectedCount) == len(to):
 		for _, child := range e.Children {
-			to = append(to, childName(child))
+			to = append(to, child.Name())
 		}
 		c.entries[id] = to
 	}

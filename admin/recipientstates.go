@@ -1,35 +1,38 @@
 package admin
 
 import (
-	"slices"
 	"time"
 
 	"quorumta/admin/api"
 	"quorumta/queue/event"
-	"quorumta/queue/search"
 	"quorumta/queue/state"
+	"quorumta/queue/summary"
 )
 
 // RecipientStates returns the state of each recipient of a message at now. queued is nil if it has completed.
 func RecipientStates(history []state.Record, queued *state.Message, now time.Time) (list []api.RecipientState) {
-	to := HistoryRecipients(history)
-	merged := slices.ContainsFunc(history, func(r state.Record) bool {
-		removed, ok := r.Event.(*event.Removed)
-		return ok && removed.MergedInto != ""
-	})
-	for n, r := range search.Recipients(history, queued, now) {
-		recipientState := api.RecipientState{
-			Address: recipientAddress(to, uint32(n)), State: r.State, AfterDelivery: r.AfterDelivery,
-			Tries: r.Tries, Host: r.Last.Host, Reply: r.Last.Reply.Describe(), Error: r.Error.String(),
-			MayBeDelivered: r.MayBeDelivered, Merged: merged, Copy: r.Copy,
+	m := summary.At(history, queued, now)
+	if m == nil {
+		return nil
+	}
+	for n := range uint32(len(m.Recipients)) {
+		r := &m.Recipients[n]
+		reply, remark := r.Last.Quote()
+		out := api.RecipientState{
+			Address: r.Name(), State: r.State, AfterDelivery: r.AfterDelivery, Reason: m.Reason(n),
+			Tries: r.Tries, Replied: optionalTime(r.Last.At), Host: r.Last.Host(), Reply: reply.Describe(), Remark: remark, Error: r.Last.Error.String(),
+			MayBeDelivered: r.MayBeDelivered(), MayBeDuplicate: r.MayBeDuplicate(), Doubt: r.DoubtCause(), Merged: m.Merged, Copy: r.Copy, Caught: r.Caught,
+		}
+		if r.Last.Attempt != nil {
+			out.Transport = r.Last.Attempt.Transport
 		}
 		if r.Parent > 0 {
-			recipientState.Replaces = recipientAddress(to, r.Parent-1)
+			out.Replaces = list[r.Parent-1].Address
 		}
-		if r.Parent > 0 && r.Edited {
-			list[r.Parent-1].ReplacedBy = recipientState.Address
+		if r.Replaced {
+			out.ReplacedBy = m.Recipients[r.Children[len(r.Children)-1]].Name()
 		}
-		list = append(list, recipientState)
+		list = append(list, out)
 	}
 	return list
 }

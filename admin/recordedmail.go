@@ -2,12 +2,10 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"quorumta/admin/api"
 	"quorumta/admin/stats"
-	"quorumta/queue/leader"
 	"quorumta/queue/totals"
 )
 
@@ -26,7 +24,7 @@ type recordedMail struct {
 
 // readRecordedMail returns the number of messages of each application in a span that includes the current day. If name
 // is set, it covers only that application, and adds the recipients of its messages of the current day.
-func (s *Server) readRecordedMail(ctx context.Context, name string, span stats.Span) recordedMail {
+func (s *applicationReporter) readRecordedMail(ctx context.Context, name string, span stats.Span) recordedMail {
 	ctx, cancel := context.WithTimeout(ctx, recordedMailTimeout)
 	defer cancel()
 	now := s.queue.Now().UTC()
@@ -37,7 +35,7 @@ func (s *Server) readRecordedMail(ctx context.Context, name string, span stats.S
 	}
 	for q.Month = totals.MonthOf(q.Since); !q.Month.After(now); q.Month = q.Month.AddDate(0, 1, 0) {
 		summary, err := s.queue.MonthlyTotals(ctx, q)
-		if (err != nil && !errors.Is(err, leader.ErrTooNew)) || len(summary.Stale)+len(summary.Unreachable) > 0 {
+		if err != nil || len(summary.Stale)+len(summary.Unreachable) > 0 {
 			recorded.isComplete = false
 		}
 		for application, n := range summary.Recent {

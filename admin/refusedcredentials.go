@@ -23,7 +23,7 @@ func (e *noAccessError) Error() string {
 
 // recordFailedHandshake records a closed connection whose TLS handshake this node has refused. It ignores clients that
 // gave up by themselves or do not speak TLS, such as health checks.
-func (s *Server) recordFailedHandshake(conn *tls.Conn) {
+func (s *Auditor) recordFailedHandshake(conn *tls.Conn) {
 	var (
 		noAccess   *noAccessError
 		unverified *tls.CertificateVerificationError
@@ -48,10 +48,10 @@ func (s *Server) recordFailedHandshake(conn *tls.Conn) {
 // recordRefusedCredentials audits credentials that the admin port has refused, and logs the first of a group. Anyone can cause
 // this, so the record is a failed login, which cannot evict those of authenticated users. by and reason select the
 // group, and must not contain text that the client can choose.
-func (s *Server) recordRefusedCredentials(by, peer, details, reason string, attributes ...any) {
+func (s *Auditor) recordRefusedCredentials(by, peer, details, reason string, attributes ...any) {
 	host, _, _ := net.SplitHostPort(peer) // the server has set it
 	a := audit.Record{Class: audit.FailedLogin, By: by, Action: audit.ActionConnect, Arguments: "admin port; from " + host + details, Error: reason}
-	if s.records.Audit == nil || s.records.Audit.SubmitFirst(a) {
+	if s.trail.SubmitFirst(a) {
 		s.log.Warn("operator refused", append(attributes, "by", by, "peer", peer, "error", reason+details)...)
 	}
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // searchRejections returns one page of the rejections and discards that match a search query, from all nodes, newest first.
-func (s *Server) searchRejections(ctx context.Context, q *api.SearchRequest) (*api.Rejections, error) {
+func (s *messageReader) searchRejections(ctx context.Context, q *api.SearchRequest) (*api.Rejections, error) {
 	query, err := parseSearch(q)
 	if err != nil {
 		return nil, err
@@ -31,18 +31,15 @@ func (s *Server) searchRejections(ctx context.Context, q *api.SearchRequest) (*a
 		before = time.UnixMicro(n)
 	}
 	out := &api.Rejections{Rejections: []api.Rejection{}}
-	if s.records.Rejections == nil {
-		return out, nil
-	}
-	query.Scope = s.callerScope(ctx)
+	query.Scope = callerScope(ctx)
 	limit := cmp.Or(q.Limit, 100)
 	// Each kind has its own limit, so that many rejections cannot hide a discard.
 	var discards rejectlog.SearchResult
 	var searches sync.WaitGroup
-	if s.records.Discards != nil && (before.IsZero() || query.OnlyDiscarded()) {
-		searches.Go(func() { discards = s.records.Discards.Find(ctx, query, before, limit) })
+	if before.IsZero() || query.OnlyDiscarded() {
+		searches.Go(func() { discards = s.discards.Find(ctx, query, before, limit) })
 	}
-	paged := s.records.Rejections.Find(ctx, query, before, limit)
+	paged := s.rejections.Find(ctx, query, before, limit)
 	searches.Wait()
 	for i := range paged.Rejections {
 		out.Rejections = append(out.Rejections, toAPIRejection(&paged.Rejections[i]))
@@ -51,6 +48,7 @@ func (s *Server) searchRejections(ctx context.Context, q *api.SearchRequest) (*a
 		out.Discards = append(out.Discards, toAPIRejection(&discards.Rejections[i]))
 	}
 	out.MoreDiscards = discards.More
+	out.Unlisted = paged.Unlisted
 	out.Missing = slices.Concat(paged.Missing, discards.Missing)
 	if query.OnlyDiscarded() {
 		paged = discards
@@ -67,9 +65,10 @@ func toAPIRejection(r *rejectlog.Rejection) api.Rejection {
 	// A search returns the records before its cursor, so adding 1 makes it start with this one.
 	return api.Rejection{
 		Cursor: strconv.FormatInt(r.At.UnixMicro()+1, 10),
-		At:     api.Time{Time: r.At}, Node: r.Node, Count: r.Count, Since: optionalTime(r.Since), Stage: r.Stage, From: r.From, To: r.To, Rule: r.Rule, Reply: r.Reply,
+		At:     api.Time{Time: r.At}, Node: r.Node, Count: r.Count, Since: optionalTime(r.Since),
+		Stage: r.Stage, From: r.From, To: r.To, Rule: r.Rule, Reply: r.Reply,
 		Discarded: r.Discarded, Rewritten: r.Rewritten, MessageID: r.HeaderID, QueueID: r.QueueID,
-		RejectedClient: api.RejectedClient{Client: r.Client, ClientName: r.ClientName, Helo: r.Helo, Login: r.Login, Application: r.App, Owner: r.Owner().String(), Listener: r.Listener},
+		Client: r.Client, ClientName: r.ClientName, Helo: r.Helo, Login: r.Login, Application: r.App, Owner: r.Owner().String(), Listener: r.Listener,
 	}
 }
 
@@ -85,19 +84,19 @@ type rejectionEvents struct {
 const rejectionPollInterval = time.Second
 
 // newRejectionEvents returns a source of the rejections that match an events request. It is empty if the request
-// names a message ID or is numbered, or if the node has no rejection log.
-func (s *Server) newRejectionEvents(ctx context.Context, req *api.EventsRequest, send func(*api.NumberedEvent) error) rejectionEvents {
-	if s.records.Rejections == nil || req.ID != "" || req.Numbered {
+// names a message ID or is numbered.
+func (s *messageReader) newRejectionEvents(ctx context.Context, req *api.EventsRequest, send func(*api.NumberedEvent) error) rejectionEvents {
+	if req.ID != "" || req.Numbered {
 		return rejectionEvents{}
 	}
 	q := filterQuery(req)
-	q.Scope = s.callerScope(ctx)
+	q.Scope = callerScope(ctx)
 	period := syntax.Term{Kind: syntax.Accepted, From: timeOrZero(req.Since), Until: timeOrZero(req.Until)}
 	if req.Follow && req.Since == nil {
 		period.From = time.Now()
 	}
 	q.Terms = append(q.Terms, period)
-	return rejectionEvents{reader: s.records.Rejections.NewReader(q), send: send, lastPoll: time.Now()}
+	return rejectionEvents{reader: s.rejections.NewReader(q), send: send, lastPoll: time.Now()}
 }
 
 // sendBefore sends the unsent rejections that are older than end. A zero end sends all of them.
@@ -151,19 +150,15 @@ func (r *rejectionEvents) streamRejections(ctx context.Context, follow bool) err
 
 // RecordFailedLogin adds a failed web UI login to the rejection log, where failed SMTP logins are too. name is
 // the unverified user name.
-func (s *Server) RecordFailedLogin(client, name, reason string) {
-	if s.records.Rejections != nil {
-		s.records.Rejections.Add(rejectlog.Rejection{
-			Stage: "auth", Client: client, Login: name, Listener: "web", Reply: "web UI: " + reason,
-		})
-	}
+func (s *Auditor) RecordFailedLogin(client, name, reason string) {
+	s.rejections.Add(rejectlog.Rejection{
+		Stage: "auth", Client: client, Login: name, Listener: "web", Reply: "web UI: " + reason,
+	})
 }
 
 // RecordRefusedKey adds an API request that failed authentication to the rejection log. application may be "".
-func (s *Server) RecordRefusedKey(client netip.Addr, application, reason string) {
-	if s.records.Rejections != nil {
-		s.records.Rejections.AddFailure(rejectlog.Rejection{
-			Stage: "auth", Client: client.String(), App: application, Listener: "api", Reply: "API key refused: " + reason,
-		})
-	}
+func (s *Auditor) RecordRefusedKey(client netip.Addr, application, reason string) {
+	s.rejections.AddFailure(rejectlog.Rejection{
+		Stage: "auth", Client: client.String(), App: application, Listener: "api", Reply: "API key refused: " + reason,
+	})
 }

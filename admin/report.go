@@ -3,7 +3,6 @@ package admin
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,12 +11,11 @@ import (
 	"quorumta/admin/api"
 	"quorumta/internal/textutil"
 	"quorumta/mail"
-	"quorumta/queue/leader"
 	"quorumta/queue/totals"
 )
 
 // monthlyReport returns a month's totals for the selected applications in the caller's scope.
-func (s *Server) monthlyReport(ctx context.Context, q *api.ReportRequest) (*api.MonthlyReport, error) {
+func (s *statistics) monthlyReport(ctx context.Context, q *api.ReportRequest) (*api.MonthlyReport, error) {
 	now := s.queue.Now()
 	month, err := api.ParseMonth(q.Month, now)
 	if err != nil {
@@ -29,19 +27,15 @@ func (s *Server) monthlyReport(ctx context.Context, q *api.ReportRequest) (*api.
 	}
 	query := totals.Query{Month: month, Applications: selected}
 	summary, err := s.queue.MonthlyTotals(ctx, query)
-	if err != nil && !errors.Is(err, leader.ErrTooNew) {
+	if err != nil {
 		return nil, err
 	}
-	report := toAPIReport(query, &summary, now)
-	if err != nil {
-		report.Missing = append(report.Missing, "mail is not counted until the cluster enables format version 12; start and upgrade every node, then run quorumta cluster upgrade finish")
-	}
-	return report, nil
+	return toAPIReport(query, &summary, now), nil
 }
 
 // reportedApplications returns the canonical names of the applications that a report covers, or nil for all.
-func (s *Server) reportedApplications(ctx context.Context, requested []string) ([]string, error) {
-	scope := s.callerScope(ctx)
+func (s *statistics) reportedApplications(ctx context.Context, requested []string) ([]string, error) {
+	scope := callerScope(ctx)
 	if len(requested) == 0 && scope != nil {
 		return append([]string{}, scope.Apps...), nil
 	}
@@ -98,7 +92,7 @@ func toAPIReport(q totals.Query, summary *totals.Summary, now time.Time) *api.Mo
 // toReportRow returns an unnamed row with the given counts and volume.
 func toReportRow(c totals.Counts, v totals.Volume) api.ReportRow {
 	row := api.ReportRow{
-		Counts: c, Queued: c.Accepted - c.Delivered - c.Failed - c.Removed,
+		Counts: c, Queued: c.Accepted - c.Delivered - c.Failed - c.Removed - c.Dropped - c.Sandboxed,
 		BusiestMinute: optionalTime(v.PeakAt), Unmeasured: max(c.Messages-v.Messages, 0),
 	}
 	if v.Messages > 0 || row.Unmeasured == 0 {
@@ -116,7 +110,8 @@ func describeMissingTotals(summary *totals.Summary) []string {
 		reasons = append(reasons, "it lacks the mail of these shards, of which no replica responds: "+strings.Trim(fmt.Sprint(summary.Unreachable), "[]"))
 	}
 	if len(summary.Stale) > 0 {
-		reasons = append(reasons, "it may lack the most recent mail of these shards, which have no reachable leader: "+strings.Trim(fmt.Sprint(summary.Stale), "[]"))
+		reasons = append(reasons,
+			"it may lack the most recent mail of these shards, which have no reachable leader: "+strings.Trim(fmt.Sprint(summary.Stale), "[]"))
 	}
 	for _, gap := range summary.Gaps {
 		until := gap.Until.UTC().Format(layout)

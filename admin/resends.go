@@ -8,8 +8,8 @@ import (
 	"quorumta/admin/api"
 	"quorumta/queue/event"
 	"quorumta/queue/search"
-	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
+	"quorumta/queue/summary"
 )
 
 // maxFollowedResends is the number of resent messages whose histories are read for one original. The outcomes of
@@ -18,7 +18,7 @@ const maxFollowedResends = 50
 
 // resendsOf returns the messages that resulted from resending the one with the given visible history, and from
 // resending those, oldest first.
-func (s *Server) resendsOf(ctx context.Context, history []state.Record) (list []api.Resend) {
+func (s *messageReader) resendsOf(ctx context.Context, history []state.Record) (list []api.Resend) {
 	for histories := [][]state.Record{history}; len(histories) > 0; histories = histories[1:] {
 		for _, record := range histories[0] {
 			e, ok := record.Event.(*event.Resent)
@@ -47,14 +47,13 @@ func (s *Server) resendsOf(ctx context.Context, history []state.Record) (list []
 // resentRecipients returns the outcome of each recipient of a resent message. An alias gets the worst outcome among its
 // members.
 func resentRecipients(v *search.View) []api.ResentRecipient {
-	to := HistoryRecipients(v.History)
-	recipients := search.Recipients(v.History, v.Message, time.Now())
+	recipients := summary.At(v.History, v.Message, time.Now()).Recipients
 	list := make([]api.ResentRecipient, len(recipients))
 	for n, r := range slices.Backward(recipients) { // members follow their alias
 		recipient := &list[n]
-		recipient.Address = to[n]
-		recipient.Indirect = r.Copy || (r.Parent > 0 && !r.Edited)
-		if recipient.Outcome == "" || r.State != search.Expanded {
+		recipient.Address = r.Name()
+		recipient.Indirect = r.Copy || r.Source == summary.FromAlias || r.Source == summary.FromSandbox
+		if recipient.Outcome == "" || r.IsFinal() {
 			recipient.Outcome = resentOutcome(&r)
 		}
 		// Parent is the parent's index plus 1, or 0.
@@ -63,7 +62,7 @@ func resentRecipients(v *search.View) []api.ResentRecipient {
 		}
 		parent := &list[r.Parent-1]
 		switch {
-		case r.Edited: // the replaced address has not got the message
+		case r.Source == summary.FromEdit: // the replaced address has not got the message
 			parent.Outcome = api.ResentFailed
 		case parent.Outcome == "" || parent.Outcome.Better(recipient.Outcome) == parent.Outcome:
 			parent.Outcome = recipient.Outcome
@@ -73,13 +72,13 @@ func resentRecipients(v *search.View) []api.ResentRecipient {
 }
 
 // resentOutcome classifies the state of a recipient that has no replacement.
-func resentOutcome(r *search.Recipient) api.ResentOutcome {
+func resentOutcome(r *summary.Recipient) api.ResentOutcome {
 	switch {
-	case r.State == syntax.Delivered, r.State == search.Expanded:
+	case r.State == summary.Delivered:
 		return api.ResentDelivered
-	case r.MayBeDelivered, r.State == "":
+	case r.MayBeDelivered(), r.State == summary.Expanded:
 		return api.ResentUnknown
-	case syntax.MatchesState(r.State, syntax.Queued):
+	case r.State.IsQueued():
 		return api.ResentQueued
 	}
 	return api.ResentFailed
@@ -87,7 +86,7 @@ func resentOutcome(r *search.Recipient) api.ResentOutcome {
 
 // unknownRecipients returns the recipients of an original to which it was resent, each with an unknown outcome.
 func unknownRecipients(original []state.Record, recipients []uint32) []api.ResentRecipient {
-	to := HistoryRecipients(original)
+	to := summary.Names(original)
 	list := []api.ResentRecipient{}
 	for _, n := range recipients {
 		list = append(list, api.ResentRecipient{Address: recipientAddress(to, n), Outcome: api.ResentUnknown})
@@ -96,7 +95,7 @@ func unknownRecipients(original []state.Record, recipients []uint32) []api.Resen
 }
 
 // addResends adds the resends of a message to out, and their outcomes to its recipients.
-func (s *Server) addResends(ctx context.Context, out *api.ShowResponse, history []state.Record) {
+func (s *messageReader) addResends(ctx context.Context, out *api.ShowResponse, history []state.Record) {
 	out.Resends = s.resendsOf(ctx, history)
 	best := map[string]api.ResentOutcome{}
 	for _, resend := range out.Resends {

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -8,17 +9,18 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/summary"
 )
 
 // noteOf returns the recipients, the state and the note with which a search lists a message.
 func (h *testNode) noteOf(t *testing.T, query string) string {
 	t.Helper()
-	found, err := h.client.Search(t.Context(), api.SearchRequest{Query: query})
+	found, err := h.client.Call(t.Context(), api.ProcMessageSearch, api.SearchRequest{Query: query})
 	if err != nil || len(found.Messages) != 1 {
 		t.Fatalf("Search(%q) = %+v, %v, want one message", query, found, err)
 	}
 	m := &found.Messages[0]
-	return m.To[0] + " " + m.State + ": " + m.Note()
+	return m.To[0] + " " + string(m.State) + ": " + m.Note()
 }
 
 // The copy fails too, and is resent in turn.
@@ -27,7 +29,7 @@ func TestShowFollowsResends(t *testing.T) {
 	id := h.addDeadLetter(t, "shop")
 	resend := func(of mail.MessageID) *api.ResendResponse {
 		t.Helper()
-		resent, err := h.client.Resend(t.Context(), api.ResendRequest{ID: of, To: []string{"r@one.example"}, By: "lena"})
+		resent, err := h.client.Call(t.Context(), api.ProcQueueResend, api.ResendRequest{ID: of, To: []string{"r@one.example"}, By: "lena"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -35,7 +37,7 @@ func TestShowFollowsResends(t *testing.T) {
 	}
 	expect := func(want api.ResentOutcome, resends int) {
 		t.Helper()
-		show, err := h.client.Show(t.Context(), api.ShowRequest{ID: id})
+		show, err := h.client.Call(t.Context(), api.ProcQueueShow, api.ShowRequest{ID: id})
 		if err != nil || len(show.Resends) != resends || show.Recipients[0].Resent != want || show.Recipients[1].Resent != "" {
 			t.Fatalf("Show() = %+v, %v, want %d resends and the outcome %q for the first recipient", show, err, resends, want)
 		}
@@ -52,10 +54,10 @@ func TestShowFollowsResends(t *testing.T) {
 		t.Errorf("the earlier resends are %+v at first and %+v in the end, want none and then both", first.Earlier, again.Earlier)
 	}
 
-	if _, err := h.client.Dismiss(t.Context(), api.DismissRequest{ID: id, By: "ann", Reason: "obsolete"}); err != nil {
+	if _, err := h.client.Change(t.Context(), api.ProcDeadLetterDismiss, api.DismissRequest{ID: id, By: "ann", Reason: "obsolete"}); err != nil {
 		t.Fatal(err)
 	}
-	show, err := h.client.Show(t.Context(), api.ShowRequest{ID: id})
+	show, err := h.client.Call(t.Context(), api.ProcQueueShow, api.ShowRequest{ID: id})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +72,9 @@ func TestShowFollowsResends(t *testing.T) {
 func TestSearchListsTheReplacement(t *testing.T) {
 	h := open(t)
 	id := h.submitToTwo(t, "shop", false)
-	if _, err := h.client.Edit(t.Context(), api.EditRequest{ID: id, Replace: []api.Replacement{{Old: "b@x.example", New: "c@y.example"}}, By: "ann"}); err != nil {
+	if _, err := h.client.Change(t.Context(), api.ProcQueueEdit, api.EditRequest{
+		ID: id, Replace: []api.Replacement{{Old: "b@x.example", New: "c@y.example"}}, By: "ann",
+	}); err != nil {
 		t.Fatal(err)
 	}
 	if got := h.noteOf(t, "to:b@x.example"); got != "c@y.example due: recipients edited" {
@@ -93,10 +97,11 @@ func TestRemovalWarnsAndRecordsALateDelivery(t *testing.T) {
 		if byID {
 			q.ID = id
 		}
-		if done, err := h.client.ApplyAction(t.Context(), q); err != nil || !strings.Contains(strings.Join(done.Notes(), ""), "may still succeed") {
+		if done, err := h.client.Change(t.Context(), api.ProcQueueAction, q); err != nil ||
+			!strings.Contains(strings.Join(done.Notes(), ""), "may still succeed") {
 			t.Errorf("the removal returned %+v, %v, want a warning", done, err)
 		}
-		if got := h.noteOf(t, string(id)); got != "a@x.example removed: may have been delivered" {
+		if got := h.noteOf(t, string(id)); got != "a@x.example removed: may have been delivered because "+summary.Stopped.Describe() {
 			t.Errorf("the search result is %q, want an unknown outcome", got)
 		}
 		resolve(&event.Delivered{Recipients: []uint32{0}, Attempt: event.Attempt{Number: 1}})
@@ -104,26 +109,73 @@ func TestRemovalWarnsAndRecordsALateDelivery(t *testing.T) {
 			t.Errorf("the search result is %q, want the delivery", got)
 		}
 	}
-	report, err := h.server.monthlyReport(t.Context(), &api.ReportRequest{})
+	report, err := h.server.statistics.monthlyReport(t.Context(), &api.ReportRequest{})
 	if err != nil || report.Total.Delivered != 2 || report.Total.Removed != 2 {
 		t.Errorf("monthlyReport() = %+v, %v, want 2 delivered and 2 removed", report, err)
 	}
 }
 
-func TestBulkResendSkipsMailResentToAnotherAddress(t *testing.T) {
-	for to, want := range map[string]int{"fixed@one.example": 0, "r@one.example fixed@two.example": 0, "r@one.example": 1} {
+func TestBulkResendReachesTheRecipientsThatWereNotCorrected(t *testing.T) {
+	for to, want := range map[string]string{
+		"r@onf.example":                       "r@two.example",
+		"r@one.example":                       "r@two.example",
+		"fixed@else.example":                  "r@one.example r@two.example",
+		"r@one.example fixed@two.example":     "",
+		"first@a.example second@else.example": "",
+	} {
 		h := openWithRecords(t)
 		id := h.addDeadLetter(t, "shop")
-		if _, err := h.client.Resend(t.Context(), api.ResendRequest{ID: id, To: strings.Fields(to), By: "lena"}); err != nil {
+		if _, err := h.client.Call(t.Context(), api.ProcQueueResend, api.ResendRequest{ID: id, To: strings.Fields(to), By: "lena"}); err != nil {
 			t.Fatal(err)
 		}
-		for _, q := range []api.ResendAllRequest{{ID: id, DryRun: true}, {All: true, DryRun: true}, {All: true}} {
-			q.Only, q.By = api.OnlyFailed, "ann"
-			done, err := h.client.ResendAll(t.Context(), q)
-			explained := strings.Contains(strings.Join(done.Notes(), " "), "already resent to another address")
-			if err != nil || done.Changed != want || explained != (want == 0) {
-				t.Errorf("after a resend to %s, ResendAll(%+v) = %+v, %v, want %d changed", to, q, done, err, want)
+		done, err := h.client.Change(t.Context(), api.ProcQueueResendAll, api.ResendAllRequest{All: true, DryRun: true, Only: api.OnlyDeadLetters, By: "ann"})
+		var got []string
+		for _, m := range done.Messages {
+			for _, r := range m.Recipients {
+				got = append(got, r.Address)
 			}
+		}
+		if err != nil || strings.Join(got, " ") != want {
+			t.Errorf("after a resend to %s, ResendAll() reaches %v, error %v; want %q", to, got, err, want)
+		}
+	}
+}
+
+func TestResendOfACopyNamesTheResendsOfItsOriginal(t *testing.T) {
+	h := openWithRecords(t)
+	resend := func(id mail.MessageID, to string) *api.ResendResponse {
+		t.Helper()
+		resent, err := h.client.Call(t.Context(), api.ProcQueueResend, api.ResendRequest{ID: id, To: []string{to}, By: "lena"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return resent
+	}
+	id := h.addDeadLetter(t, "shop")
+	failed := resend(id, "r@one.example").ID
+	if err := h.queue.CommitOutcome(t.Context(), queue.Outcome{ID: failed, Events: []event.Event{&event.Failed{Recipients: []uint32{0}}}}); err != nil {
+		t.Fatal(err)
+	}
+	corrected := resend(id, "r@onf.example").ID
+	if earlier := resend(failed, "r@onf.example").Earlier; !slices.ContainsFunc(earlier, func(r api.Resend) bool { return r.ID == corrected }) {
+		t.Errorf("the earlier resends are %+v, want %s among them", earlier, corrected)
+	}
+}
+
+func TestBulkResendWarnsOfPossibleDuplicates(t *testing.T) {
+	h := openWithRecords(t)
+	id := h.submitToTwo(t, "shop", false)
+	for _, e := range []event.Event{
+		&event.Claimed{Number: 1, Recipients: []uint32{0}}, &event.InDoubt{Number: 1, Recipients: []uint32{0}}, &event.Failed{Recipients: []uint32{0, 1}},
+	} {
+		if err := h.queue.CommitOutcome(t.Context(), queue.Outcome{ID: id, Events: []event.Event{e}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, dryRun := range []bool{true, false} {
+		done, err := h.client.Change(t.Context(), api.ProcQueueResendAll, api.ResendAllRequest{All: true, DryRun: dryRun, Only: api.OnlyFailed, By: "ann"})
+		if err != nil || done.Changed != 1 || len(done.Warnings) != 1 || !strings.HasSuffix(done.Warnings[0], "duplicate: a@x.example") {
+			t.Errorf("ResendAll() = %+v, %v, want a warning about only a@x.example", done, err)
 		}
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 
 	"quorumta/admin/api"
 	"quorumta/cluster/group"
@@ -18,31 +18,13 @@ import (
 
 // changesState reports whether a request can change the cluster.
 func (p *procedure) changesState(request any) bool {
-	push, ok := request.(*api.PushRequest)
-	return p.isChange && !(ok && push.CheckOnly) && !isDryRun(request)
+	return p.isChange && !isDryRun(request) && (p.isCheck == nil || !p.isCheck(request))
 }
 
-// isDryRun reports whether a request only asks what a queue command would change.
+// isDryRun reports whether a request embeds an api.Operation that only asks what would change.
 func isDryRun(request any) bool {
-	switch q := request.(type) {
-	case *api.ActionRequest:
-		return q.DryRun
-	case *api.BounceRequest:
-		return q.DryRun
-	case *api.EditRequest:
-		return q.DryRun
-	case *api.ResendRequest:
-		return q.DryRun
-	case *api.ResendAllRequest:
-		return q.DryRun
-	case *api.DismissRequest:
-		return q.DryRun
-	case *api.SuppressionRemoveRequest:
-		return q.DryRun
-	case *api.RerouteRequest:
-		return q.DryRun
-	}
-	return false
+	q, ok := request.(interface{ IsDryRun() bool })
+	return ok && q.IsDryRun()
 }
 
 // mayTakeEffect reports whether a change that returned err may have been made, or may still be. That includes
@@ -53,13 +35,6 @@ func mayTakeEffect(err error) bool {
 		(errors.Is(err, wire.ErrUnreachable) && !errors.Is(err, rpc.ErrNoMethod))
 }
 
-// outcomeUnknownError returns the error that tells a client that a change may take effect despite err.
-func outcomeUnknownError(err error) error {
-	coded := connect.NewError(connect.CodeUnavailable, fmt.Errorf("%w (%s)", api.ErrOutcomeUnknown, errorText(err)))
-	coded.Meta().Set(api.OutcomeHeader, api.OutcomeUnknown)
-	return coded
-}
-
 // errorText returns the text of an error without its Connect code.
 func errorText(err error) string {
 	if coded, ok := errors.AsType[*connect.Error](err); ok && !errors.Is(err, wire.ErrUnreachable) {
@@ -68,17 +43,17 @@ func errorText(err error) string {
 	return err.Error()
 }
 
-// errorResponse returns the error that a client gets for a procedure that returned response and err.
-func errorResponse(err error, changesState bool, response any) error {
+// prepareErrorResponse returns the error that a client gets for a procedure that returned response and err. It sets the
+// response headers that say whether the change may still take effect, and how far it got.
+func prepareErrorResponse(ctx context.Context, err error, changesState bool, response any) error {
 	if changesState && mayTakeEffect(err) {
-		err = outcomeUnknownError(err)
+		err = api.NewError(connect.CodeUnavailable, fmt.Errorf("%w (%s)", api.ErrOutcomeUnknown, errorText(err)))
+		api.SetResponseHeader(ctx, api.OutcomeHeader, api.OutcomeUnknown)
 	}
-	err = withConnectCode(err)
-	coded, ok := errors.AsType[*connect.Error](err)
-	if done, _ := response.(*api.Result); ok && done != nil {
-		done.AttachTo(coded)
+	if done, _ := response.(*api.Result); done != nil {
+		done.AttachToResponse(ctx)
 	}
-	return err
+	return withConnectCode(err)
 }
 
 // singleChangeResult returns the response to a command that changes one item unless it fails with err.
@@ -96,6 +71,7 @@ func partialResult(result *api.Result, err error) (*api.Result, error) {
 		return result, err
 	}
 	result.Error = errorText(err)
+	result.Refused = connect.CodeOf(withConnectCode(err)) == connect.CodeFailedPrecondition
 	result.OutcomeUnknown = result.OutcomeUnknown || mayTakeEffect(err)
 	return result, nil
 }

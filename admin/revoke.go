@@ -14,7 +14,6 @@ import (
 	"quorumta/cluster/control"
 	"quorumta/cluster/group"
 	"quorumta/internal/errutil"
-	"quorumta/internal/formatversion"
 	"quorumta/mail"
 )
 
@@ -43,7 +42,7 @@ type revocation struct {
 }
 
 // revocations returns the stored revocations, and the number of their item.
-func (s *Server) revocations() (list []revocation, number uint64) {
+func (s *AccessManager) revocations() (list []revocation, number uint64) {
 	x := s.node.Map().NewestItem(revocationsItem)
 	_ = json.Unmarshal([]byte(x.Label), &list) // the label is empty if there is no item
 	return list, x.Number
@@ -51,7 +50,7 @@ func (s *Server) revocations() (list []revocation, number uint64) {
 
 // WebRevocation returns the time until which a user's web UI sessions have been revoked, or the zero time. blocked
 // is true if the user must not log in either.
-func (s *Server) WebRevocation(name string) (at time.Time, blocked bool) {
+func (s *AccessManager) WebRevocation(name string) (at time.Time, blocked bool) {
 	list, _ := s.revocations()
 	name = mail.FoldLogin(name)
 	if i := slices.IndexFunc(list, func(r revocation) bool { return r.Name == name }); i >= 0 {
@@ -61,7 +60,7 @@ func (s *Server) WebRevocation(name string) (at time.Time, blocked bool) {
 }
 
 // storeRevocation stores r in place of any other revocation of the name, and returns when this node has it.
-func (s *Server) storeRevocation(ctx context.Context, r revocation, by string) error {
+func (s *AccessManager) storeRevocation(ctx context.Context, r revocation, by string) error {
 	for range maxUpdateAttempts {
 		list, before := s.revocations()
 		list = slices.DeleteFunc(list, func(old revocation) bool {
@@ -97,20 +96,17 @@ const (
 	KnownWebUser
 )
 
-// SetWebUsers sets the function that looks for a name in the web UI of every node. Call it before Serve.
-func (s *Server) SetWebUsers(find func(ctx context.Context, name string) WebUser) { s.ui.users = find }
-
 // findWebUser reports whether a name can log in to the web UI or may have a session. Even a blocked name can get one,
 // with a login link from the admin socket.
-func (s *Server) findWebUser(ctx context.Context, name string) (user WebUser) {
+func (s *AccessManager) findWebUser(ctx context.Context, name string) (user WebUser) {
 	revoked, blocked := s.WebRevocation(name)
-	if s.ui.users != nil && !blocked {
-		user = s.ui.users(ctx, name)
+	if !blocked {
+		user = s.lookupWebUser(ctx, name)
 	}
 	// A recent login in the audit log, after any revocation, means that a session may still exist.
-	if user != KnownWebUser && s.records.Audit != nil {
+	if user != KnownWebUser {
 		recent := audit.Filter{Since: s.node.Now().Add(-maxSessionOverrun), Classes: []audit.Class{audit.Login}}
-		s.records.Audit.Each(ctx, recent, func(r *audit.Record) bool {
+		s.trail.Each(ctx, recent, func(r *audit.Record) bool {
 			if r.Action == webLoginCommand && (r.At.After(revoked) || r.Until.After(revoked)) && mail.FoldLogin(r.By) == mail.FoldLogin(name) {
 				user = KnownWebUser
 			}
@@ -121,7 +117,7 @@ func (s *Server) findWebUser(ctx context.Context, name string) (user WebUser) {
 }
 
 // revokeAccess revokes the certificates, tokens, web UI logins and sessions of a name, and reports the access that remains.
-func (s *Server) revokeAccess(ctx context.Context, q *api.RevokeRequest) (*api.Result, error) {
+func (s *AccessManager) revokeAccess(ctx context.Context, q *api.RevokeRequest) (*api.Result, error) {
 	if mail.FoldLogin(q.Name) == "" || len(q.Name) > maxNameBytes {
 		return nil, invalidArgumentf("the name must have 1 to %d bytes", maxNameBytes)
 	}
@@ -132,14 +128,11 @@ func (s *Server) revokeAccess(ctx context.Context, q *api.RevokeRequest) (*api.R
 	by := actorName(ctx, q.By)
 	result := &api.Result{}
 	user := s.findWebUser(ctx, q.Name)
-	canBlock := user != NoWebUser && clusterMap.FormatVersion >= formatversion.Revocations
-	if user != NoWebUser && !canBlock {
-		result.RemainingAccess = []string{"web UI logins and sessions, until the upgrade is finished: remove the name from web.roles and web.teams, or run quorumta cluster upgrade finish and repeat this command"}
-	}
+	canBlock := user != NoWebUser
 	switch {
 	case clusterMap.HasAccess(q.Name) || (!canBlock && !q.Ensure): // without a certificate or token, this fails
 		if err := s.node.Revoke(ctx, q.Name, by); err != nil {
-			return nil, asPreconditionError(withRemaining(err, result.RemainingAccess))
+			return nil, asPreconditionError(err)
 		}
 		kept := slices.DeleteFunc(slices.Clone(clusterMap.Access), func(a control.Access) bool { return strings.EqualFold(a.Name, q.Name) })
 		result.AddChanged(max(1, len(clusterMap.Access)-len(kept)))
@@ -155,7 +148,8 @@ func (s *Server) revokeAccess(ctx context.Context, q *api.RevokeRequest) (*api.R
 		result.AddChanged(1)
 	}
 	for _, node := range s.confirmAccess(ctx) {
-		result.RemainingAccess = append(result.RemainingAccess, "access through "+node+", which has not confirmed the revocation and applies it when it catches up; to check again, repeat the command with --ensure")
+		result.RemainingAccess = append(result.RemainingAccess,
+			"access through "+node+", which has not confirmed the revocation and applies it when it catches up; to check again, repeat the command with --ensure")
 	}
 	if result.Changed > 0 {
 		result.RemainingAccess = append(result.RemainingAccess, s.remainingAccess(q.Name)...)
@@ -165,7 +159,7 @@ func (s *Server) revokeAccess(ctx context.Context, q *api.RevokeRequest) (*api.R
 
 // confirmAccess waits briefly until all nodes enforce the grants, revocations and blocked names that have been committed
 // so far. It returns the nodes that have not confirmed this.
-func (s *Server) confirmAccess(ctx context.Context) (unconfirmed []string) {
+func (s *AccessManager) confirmAccess(ctx context.Context) (unconfirmed []string) {
 	if s.syncMap(ctx) == nil {
 		return s.node.ConfirmMap(ctx)
 	}
@@ -175,16 +169,8 @@ func (s *Server) confirmAccess(ctx context.Context) (unconfirmed []string) {
 	return unconfirmed
 }
 
-// withRemaining adds the access that remains to an error.
-func withRemaining(err error, remaining []string) error {
-	if len(remaining) == 0 {
-		return err
-	}
-	return fmt.Errorf("%w; not revoked: %s", err, strings.Join(remaining, "; "))
-}
-
 // remainingAccess describes what revoking a name does not end.
-func (s *Server) remainingAccess(name string) (list []string) {
+func (s *AccessManager) remainingAccess(name string) (list []string) {
 	var granted []string
 	for _, a := range s.node.Map().Access {
 		if by := strings.ToLower(a.By); actsAs(by, strings.ToLower(name)) && !strings.EqualFold(a.Name, name) && !slices.Contains(granted, a.Name) {
@@ -200,11 +186,13 @@ func (s *Server) remainingAccess(name string) (list []string) {
 // actsAs reports whether a result of actorName has the name as its claimed or its authenticated part.
 func actsAs(actor, name string) bool {
 	claimed, authenticated, _ := strings.Cut(strings.TrimSuffix(actor, ")"), " (")
-	return slices.ContainsFunc([]string{name, "certificate " + name, "token " + name}, func(form string) bool { return form == claimed || form == authenticated })
+	return slices.ContainsFunc([]string{name, "certificate " + name, "token " + name}, func(form string) bool {
+		return form == claimed || form == authenticated
+	})
 }
 
 // allowWebLogin lets a revoked name log in to the web UI again. Its earlier sessions stay revoked.
-func (s *Server) allowWebLogin(ctx context.Context, q *api.AllowRequest) (*api.Result, error) {
+func (s *AccessManager) allowWebLogin(ctx context.Context, q *api.AllowRequest) (*api.Result, error) {
 	if err := s.syncMap(ctx); err != nil {
 		return nil, err
 	}
@@ -226,7 +214,7 @@ func (s *Server) allowWebLogin(ctx context.Context, q *api.AllowRequest) (*api.R
 }
 
 // blockedNames lists the names that cannot log in to the web UI.
-func (s *Server) blockedNames() (names []api.BlockedName) {
+func (s *AccessManager) blockedNames() (names []api.BlockedName) {
 	list, _ := s.revocations()
 	for _, r := range list {
 		if !r.Allowed {

@@ -41,7 +41,7 @@ func parseSearch(q *api.SearchRequest) (syntax.Query, error) {
 }
 
 // searchMessages returns one page of the queued and completed messages that match a search query.
-func (s *Server) searchMessages(ctx context.Context, q *api.SearchRequest) (*api.Search, error) {
+func (s *messageReader) searchMessages(ctx context.Context, q *api.SearchRequest) (*api.Search, error) {
 	query, err := parseSearch(q)
 	if err != nil {
 		return nil, err
@@ -60,7 +60,7 @@ func (s *Server) searchMessages(ctx context.Context, q *api.SearchRequest) (*api
 	if q.Limit == 0 {
 		q.Limit = 100
 	}
-	query.Scope = s.callerScope(ctx)
+	query.Scope = callerScope(ctx)
 	query.WithoutCopies = q.WithoutCopies
 	found, err := s.queue.Search(ctx, query, q.Cursor, q.Limit)
 	if err != nil {
@@ -76,6 +76,7 @@ func (s *Server) searchMessages(ctx context.Context, q *api.SearchRequest) (*api
 			ID: m.ID, At: api.Time{Time: m.At}, State: m.State, From: m.From, Subject: m.Subject, To: m.To, Recipients: m.Recipients,
 			Host: m.Host, Reply: m.Reply, Replied: optionalTime(m.RepliedAt), Next: optionalTime(m.NextAttempt), Tags: m.Tags, Queued: m.Queued, Owner: m.Owner,
 			Omitted: toAPIOmitted(m.Omitted), MoreOmitted: m.MoreOmitted,
+			Matching: m.Matching, Matched: m.Matched, States: m.States, Reason: m.Reason, Remark: m.Remark, MayBeDuplicate: m.MayBeDuplicate, Doubt: m.Doubt,
 			MayBeDelivered: m.MayBeDelivered, Edited: m.Edited, Resent: m.Resent, Dismissed: m.Dismissed,
 		})
 	}

@@ -21,12 +21,12 @@ func TestMessagesAreFound(t *testing.T) {
 	h.deliver(t, tried)
 	next(tried)
 	gone := h.submit(t, "two.example")
-	if _, err := h.client.ApplyAction(ctx, api.ActionRequest{Action: api.ActionRemove, ID: gone, By: "me"}); err != nil {
+	if _, err := h.client.Change(ctx, api.ProcQueueAction, api.ActionRequest{Action: api.ActionRemove, ID: gone, By: "me"}); err != nil {
 		t.Fatal(err)
 	}
 	next(gone)
 	held := h.submit(t, "one.example")
-	if _, err := h.client.ApplyAction(ctx, api.ActionRequest{Action: api.ActionHold, ID: held, By: "me"}); err != nil {
+	if _, err := h.client.Change(ctx, api.ProcQueueAction, api.ActionRequest{Action: api.ActionHold, ID: held, By: "me"}); err != nil {
 		t.Fatal(err)
 	}
 	for query, want := range map[string][]mail.MessageID{
@@ -46,7 +46,7 @@ func TestMessagesAreFound(t *testing.T) {
 		"subject:x since:1h":             {held, gone, tried},
 		"until:1h":                       nil,
 	} {
-		found, err := h.client.Search(ctx, api.SearchRequest{Query: query})
+		found, err := h.client.Call(ctx, api.ProcMessageSearch, api.SearchRequest{Query: query})
 		if err != nil || len(found.Missing) > 0 || found.Cursor != "" || found.Since == nil {
 			t.Fatalf("Search(%s) = %+v, %v, want a complete result", query, found, err)
 		}
@@ -58,11 +58,11 @@ func TestMessagesAreFound(t *testing.T) {
 			t.Errorf("Search(%s) = %v, want %v", query, ids, want)
 		}
 	}
-	found, err := h.client.Search(ctx, api.SearchRequest{Query: "r2@one.example", Limit: 1})
+	found, err := h.client.Call(ctx, api.ProcMessageSearch, api.SearchRequest{Query: "r2@one.example", Limit: 1})
 	if err != nil || len(found.Messages) != 1 || found.Messages[0].ID != held || found.Cursor == "" {
 		t.Fatalf("first page = %+v, %v, want the held message and a cursor", found, err)
 	}
-	found, err = h.client.Search(ctx, api.SearchRequest{Query: "r2@one.example", Cursor: found.Cursor, Limit: 5})
+	found, err = h.client.Call(ctx, api.ProcMessageSearch, api.SearchRequest{Query: "r2@one.example", Cursor: found.Cursor, Limit: 5})
 	if err != nil || len(found.Messages) != 1 || found.Cursor != "" {
 		t.Fatalf("second page = %+v, %v, want 1 message and no cursor", found, err)
 	}
@@ -80,11 +80,11 @@ func TestInvalidSearchesAreExplained(t *testing.T) {
 		"unknown time zone":   {Zone: "Mars/Olympus"},
 		"the limit must be":   {Limit: 5000},
 	} {
-		if _, err := h.client.Search(t.Context(), q); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := h.client.Call(t.Context(), api.ProcMessageSearch, q); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("Search(%+v) = %v, want an error containing %q", q, err, want)
 		}
 	}
-	found, err := h.client.Search(t.Context(), api.SearchRequest{Query: "2026-12-16T9:30", Zone: "+02:00"})
+	found, err := h.client.Call(t.Context(), api.ProcMessageSearch, api.SearchRequest{Query: "2026-12-16T9:30", Zone: "+02:00"})
 	if err != nil || len(found.Interpretation) != 1 || found.Interpretation[0] != "accepted from 2026-12-16 09:15 to 09:45" {
 		t.Errorf("Search(time with zone) = %+v, %v, want it understood as 09:15 to 09:45", found, err)
 	}
@@ -96,7 +96,7 @@ func TestBacklogAndOutcomesAreCounted(t *testing.T) {
 	ctx := t.Context()
 	h.deliver(t, h.submit(t, "one.example"))
 	h.submit(t, "two.example")
-	b, err := h.client.Backlog(ctx, api.BacklogRequest{Limit: 1})
+	b, err := h.client.Call(ctx, api.ProcQueueBacklog, api.BacklogRequest{Limit: 1})
 	if err != nil || b.Count != 2 || len(b.Domains) != 1 || len(b.Missing) > 0 {
 		t.Fatalf("Backlog(limit 1) = %+v, %v, want 1 of 2 domains", b, err)
 	}
@@ -105,7 +105,7 @@ func TestBacklogAndOutcomesAreCounted(t *testing.T) {
 	}
 	var o *api.OutcomeList
 	wait(t, func() bool { // until the index, which is updated in the background, has the attempt
-		o, err = h.client.Outcomes(ctx, api.OutcomesRequest{Limit: 10})
+		o, err = h.client.Call(ctx, api.ProcOutcomeList, api.OutcomesRequest{Limit: 10})
 		return err != nil || len(o.Missing) == 0 && len(o.Domains) > 0
 	})
 	if err != nil || len(o.Hours) != 24 || len(o.Domains) != 1 || o.Domains[0].Domain != "one.example" {

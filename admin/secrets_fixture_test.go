@@ -65,6 +65,7 @@ transports:
   - {name: socks, smtp: {socks: [{address: "@BROKEN", user: relay, password_file: password}]}}
   - {name: http, http: {url: "https://@BROKEN/@SECRET?key=@SECRET", headers: {Authorization: "Bearer @SECRET"}}}
   - {name: pipe, pipe: {command: [/bin/false], user: nobody, environment: {TOKEN: "@SECRET"}}}
+applications: [{name: shop}]
 routers:
   - {name: inline, if: rcpt.local == "inline", hosts: ["@BROKEN"], transport: inline}
   - {name: variable, if: rcpt.local == "variable", hosts: ["@BROKEN"], transport: variable}
@@ -81,7 +82,9 @@ routers:
 `
 
 // plantedFiles are the files that plantedConfiguration names.
-var plantedFiles = map[string]string{"url": "http://@BROKEN/@SECRET\n", "password": "@SECRET\n", "table": "key @SECRET\n", "dsn": "relay:@SECRET@tcp(@BROKEN)/mail\n"}
+var plantedFiles = map[string]string{
+	"url": "http://@BROKEN/@SECRET\n", "password": "@SECRET\n", "table": "key @SECRET\n", "dsn": "relay:@SECRET@tcp(@BROKEN)/mail\n",
+}
 
 // secretLab starts new clusters, one after the other, whose configurations differ only in their secrets.
 type secretLab struct{ binary, dir, smtp, dns, broken string }
@@ -207,15 +210,15 @@ func (n *plantedNode) useSecrets(t *testing.T) (queued, completed string) {
 		t.Fatal("the node accepted mail that its policy rejects")
 	}
 	wait(t, func() bool {
-		totals, err := n.admin.Count(t.Context(), api.CountRequest{})
+		totals, err := n.admin.Call(t.Context(), api.ProcQueueCount, api.CountRequest{})
 		return err == nil && totals.Deferred == totals.Total
 	})
-	list, err := n.admin.List(t.Context(), api.ListRequest{})
+	list, err := n.admin.Call(t.Context(), api.ProcQueueList, api.ListRequest{})
 	if err != nil || len(list.Messages) < 2 {
 		t.Fatalf("List() = %+v, %v", list, err)
 	}
 	last := list.Messages[1]
-	if _, err := n.admin.Edit(t.Context(), api.EditRequest{ID: last.ID, Drop: []string{last.Recipients[0].Address}}); err != nil {
+	if _, err := n.admin.Change(t.Context(), api.ProcQueueEdit, api.EditRequest{ID: last.ID, Drop: []string{last.Recipients[0].Address}}); err != nil {
 		t.Fatal(err)
 	}
 	return string(list.Messages[0].ID), string(last.ID)
@@ -227,7 +230,7 @@ type remoteUser func(p *procedure, request map[string]any) (int, string)
 // user returns a user with a new token.
 func (n *plantedNode) user(t *testing.T, role string, applications ...string) remoteUser {
 	t.Helper()
-	access, err := n.admin.Grant(t.Context(), api.AccessRequest{Name: "some-" + role, Role: role, Applications: applications})
+	access, err := n.admin.Call(t.Context(), api.ProcAccessGrant, api.AccessRequest{Name: "some-" + role, Role: role, Applications: applications})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -36,7 +36,8 @@ var validRequests = []string{
 	`{"all":true,"hosts":["@BROKEN"]}`, `{"by":"application","last":"hour"}`, `{"domain":"unused.example","hosts":["@BROKEN"]}`, `{"domain":"x.example"}`,
 	`{"address":"postgres@x.example"}`, `{"address":"http@x.example"}`, `{"address":"table@x.example"}`,
 	`{"subject":"domain","name":"unused.example"}`, `{"rate":"hourly","key":"127.0.0.1"}`, `{"shard":1,"node":"n1"}`,
-	`{"node":"n1"}`, `{"id":"@QUEUED","events":"@EVENTS"}`, `{"since":"2020-01-01T00:00:00Z"}`,
+	`{"node":"n1"}`, `{"id":"@QUEUED","events":"@EVENTS"}`, `{"since":"2020-01-01T00:00:00Z"}`, `{"end":true}`,
+	`{"application":"shop"}`, `{"id":"@CREDENTIAL"}`, `{"id":"@COMPLETED","to":["new@x.example"]}`,
 }
 
 // disruptive lists the procedures that get no valid request, because it would take the node out of service.
@@ -184,7 +185,12 @@ func generateProbes(t *testing.T, n *plantedNode) (probes []probe) {
 	captureID := n.startCapture(t)
 	queued, completed := n.useSecrets(t)
 	events := event.Encode(event.Entry{Groups: []event.Group{{ID: mail.MessageID(queued), Events: []event.Event{&event.Retried{}}}}})
-	fill := strings.NewReplacer("@EVENTS", base64.StdEncoding.EncodeToString(events), "@QUEUED", queued, "@COMPLETED", completed, "@BROKEN", n.lab.broken, "@CAPTURE", captureID)
+	added, err := n.admin.Call(t.Context(), api.ProcCredentialAdd, api.CredentialAddRequest{Application: "shop"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	fill := strings.NewReplacer("@EVENTS", base64.StdEncoding.EncodeToString(events), "@CREDENTIAL", added.ID,
+		"@QUEUED", queued, "@COMPLETED", completed, "@BROKEN", n.lab.broken, "@CAPTURE", captureID)
 	for _, role := range []control.Role{control.RoleViewer, control.RoleOperator} {
 		for _, limit := range [][]string{nil, {"shop"}} {
 			who := fmt.Sprint(api.RoleName(string(role)), limit)
@@ -333,7 +339,7 @@ func TestRejectionLogOmitsAttachmentNamesUnderEncryption(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			n := lab.start(t, firstSecret, encryption)
 			wait(t, func() bool {
-				s, err := n.admin.Status(t.Context())
+				s, err := n.admin.Call(t.Context(), api.ProcClusterStatus, struct{}{})
 				return encryption == "" || (err == nil && s.Encryption != nil && s.Encryption.Active != "")
 			})
 			if n.send("inline", "exe") == nil {
@@ -362,12 +368,15 @@ func TestAuditUnderstandsEveryRequest(t *testing.T) {
 		if field := request.Elem().FieldByName("DryRun"); field.IsValid() {
 			field.SetBool(true)
 			if p.changesState(request.Interface()) {
-				t.Errorf("isDryRun does not know the request of %s", p.name)
+				t.Errorf("the request of %s must embed api.Operation", p.name)
 			}
+		}
+		if p.isChange && p.addOutcome == nil {
+			t.Errorf("%s changes something, so it must be declared with recordedProcedure", p.name)
 		}
 		_, selects := request.Interface().(interface{ Expression() string })
 		if _, bulk := bulkSelection(request.Interface()); selects && p.isChange && !bulk {
-			t.Errorf("bulkSelection does not know the request of %s", p.name)
+			t.Errorf("the request of %s must embed api.Target", p.name)
 		}
 	}
 }

@@ -16,18 +16,18 @@ import (
 
 // callerScope returns the applications whose mail the caller may see and change, or nil for all. Every selection and
 // every search of messages is restricted to it.
-func (s *Server) callerScope(ctx context.Context) *syntax.Scope {
+func callerScope(ctx context.Context) *syntax.Scope {
 	scope, _ := ctx.Value(scopeKey{}).(*syntax.Scope)
 	return scope
 }
 
 // scopedSelection converts a request's selection to the queue's, restricted to the caller's scope.
-func (s *Server) scopedSelection(ctx context.Context, q api.Selection) (query.Selection, error) {
+func scopedSelection(ctx context.Context, q api.Selection) (query.Selection, error) {
 	selected, err := ParseSelection(q, time.Now())
 	if err != nil {
 		return selected, invalidArgumentf("%s", errorText(err))
 	}
-	selected.Scope = s.callerScope(ctx)
+	selected.Scope = callerScope(ctx)
 	return selected, checkExpression(ctx, q.If)
 }
 
@@ -68,7 +68,10 @@ func checkFilter(filter, value string, check func(string) error) error {
 
 // ParseSelection validates a selection and converts it to the queue's. Times in its query are relative to now.
 func ParseSelection(q api.Selection, now time.Time) (query.Selection, error) {
-	s := query.Selection{State: q.State, Domain: q.Domain, Sender: q.Sender, OlderThan: q.OlderThan, Restored: q.Restored, If: q.If, Login: q.Login, EncryptionKey: q.EncryptionKey}
+	s := query.Selection{
+		State: q.State, Domain: q.Domain, Sender: q.Sender, OlderThan: q.OlderThan,
+		Restored: q.Restored, If: q.If, Login: q.Login, EncryptionKey: q.EncryptionKey,
+	}
 	if err := cmp.Or(
 		checkFilter("domain", q.Domain, textutil.CheckLiteralDomain), checkFilter("sender", q.Sender, textutil.CheckLiteralName),
 		checkFilter("login", q.Login, textutil.CheckLiteralLogin), checkFilter("application", q.App, textutil.CheckLiteralApplication),

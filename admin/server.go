@@ -2,91 +2,166 @@ package admin
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"slices"
-	"strings"
-	"sync/atomic"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 
 	"quorumta/admin/api"
+	"quorumta/admin/rejectlog"
 	"quorumta/admin/stats"
 	"quorumta/cluster"
 	"quorumta/cluster/group"
 	"quorumta/cluster/health"
 	"quorumta/cluster/wire"
-	"quorumta/internal/rpc"
 	"quorumta/mail"
 	"quorumta/queue"
-	"quorumta/queue/event"
 	"quorumta/queue/intake"
 	"quorumta/queue/kv"
 	"quorumta/queue/leader"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
+	"quorumta/queue/summary"
+	"quorumta/security/credential"
 	"quorumta/telemetry/transcript"
 )
-
-// callDrain is the RPC that tells a node to start draining. The response is empty unless it has been told
-// before.
-const callDrain rpc.Method[rpc.Raw, rpc.Raw] = "admin.drain"
 
 // maxPageLimit is the largest page size of a list.
 const maxPageLimit = 1000
 
-// Server implements the admin API of one node.
-type Server struct {
-	node  *cluster.Node
-	queue *queue.Queue
-	drain func()
-	// drainRequested is set by the first callDrain.
-	drainRequested atomic.Bool
+// Dependencies connects a Server to the rest of its node. All fields except WebLink are required. The functions are
+// first called when the node runs.
+type Dependencies struct {
+	Node         *cluster.Node
+	Queue        *queue.Queue
+	Destinations *Destinations
+	Records      Records
+	// Transcripts is the recorder to which the node's SMTP server and client describe their sessions.
+	Transcripts *transcript.Recorder
+	Log         *slog.Logger
 
-	caHash [32]byte
-	backup BackupFunc
-	// explain may be nil.
-	explain Explainer
-	// bounce returns a message to its sender.
-	bounce  Bouncer
-	sites   Sites
-	rates   Rates
-	domains Domains
+	// These fields concern mail.
+	Explain       Explainer
+	Bounce        Bouncer
+	Applications  Applications
+	Credentials   *credential.Store
+	Rates         Rates
+	Domains       Domains
+	DeliveryTests DeliveryTests
+	ResolveName   stats.NameResolver
+	// NewClientExaminer returns the examiner for one list of clients.
+	NewClientExaminer func() ClientExaminer
 
-	deliveryTests DeliveryTests
+	// These fields concern the cluster and the node.
+	Configurations Configurations
+	Backup         BackupFunc
+	Survive        Survivor
+	TestAlert      AlertTester
+	// Drain must start draining this node and return immediately.
+	Drain func()
+	// Reload reloads the node's configuration.
+	Reload func(context.Context, api.ReloadRequest) (*api.ReloadResponse, error)
+	// SyncMap waits until the node's cluster map includes every change that was committed before the call.
+	SyncMap func(context.Context) error
+	// LocalStatus returns this node's part of the status, Drift compares the members' local files, and FillProblems adds
+	// the alerts.
+	LocalStatus  func() api.LocalStatus
+	Drift        func(context.Context) *api.Drift
+	FillProblems func(*api.Status)
 
-	authority   Authority
-	ui          uiHooks
-	log         *slog.Logger                     // set by SetLogger or by Serve
-	localStatus func() api.LocalStatus           // may be nil
-	drift       func(context.Context) *api.Drift // may be nil
-	resolveName stats.NameResolver               // may be nil
-	alertTester AlertTester                      // may be nil
-
-	local          LocalNode
-	configurations Configurations
-	records        Records
-	cursors        cursorCipher
-	transcripts    transcript.Recorder
-
-	processKey processKey
+	// These fields concern access.
+	Authority Authority
+	// CAHash is the SHA-256 hash of the configured CA certificate.
+	CAHash   [sha256.Size]byte
+	Accounts Accounts
+	// LookupWebUser reports whether a name can log in to the web UI of any node.
+	LookupWebUser func(ctx context.Context, name string) WebUser
+	// WebLink creates a web UI login link for a user and role. It is nil if the node has no web UI.
+	WebLink func(name, role string) string
 }
 
-// NewServer returns the admin server of a node. It registers an RPC handler, so call it before the node runs.
-// drain must start draining this node and return immediately.
-func NewServer(node *cluster.Node, q *queue.Queue, drain func()) *Server {
-	s := &Server{node: node, queue: q, drain: drain}
-	registerCaptureRPCs(node, node.Name(), &s.transcripts)
-	callDrain.Handle(node, func(context.Context, rpc.Raw) (rpc.Raw, error) {
-		if s.drainRequested.Swap(true) {
-			return []byte{1}, nil
-		}
-		s.drain()
-		return nil, nil
-	})
+// Server serves the admin API of one node. It authorizes each request, and passes it to the service for its subject.
+type Server struct {
+	*clusterView
+	queue *queue.Queue
+	log   *slog.Logger
+
+	// These fields are the services. Other components of the node use the exported ones too.
+	Access       *AccessManager
+	Auditor      *Auditor
+	Configs      *ConfigurationManager
+	Reporter     *StatusReporter
+	applications *applicationReporter
+	captures     *captureManager
+	credentials  *credentialManager
+	destinations *Destinations
+	drains       *drainer
+	editor       *messageEditor
+	imports      *importer
+	membership   *membershipManager
+	messages     *messageReader
+	rates        *rateManager
+	reservations *reservationKeeper
+	statistics   *statistics
+	suppressions *suppressionList
+
+	// These fields serve the procedures that only validate a request and pass it on.
+	alertTester   AlertTester
+	backup        BackupFunc
+	deliveryTests DeliveryTests
+	domains       Domains
+	reloadNode    func(context.Context, api.ReloadRequest) (*api.ReloadResponse, error)
+	survivor      Survivor
+	webLink       func(name, role string) string // nil without a web UI
+
+	// inProcess serves the clients returned by ClientFor. It is built once, because the web UI calls ClientFor for every page.
+	inProcess http.Handler
+}
+
+// NewServer returns the admin server of a node. It registers RPC handlers, so call it before the node runs.
+func NewServer(d Dependencies) *Server {
+	view := &clusterView{node: d.Node, syncMap: d.SyncMap}
+	s := &Server{
+		clusterView: view, queue: d.Queue, log: d.Log, destinations: d.Destinations,
+		alertTester: d.TestAlert, backup: d.Backup, deliveryTests: d.DeliveryTests, domains: d.Domains,
+		reloadNode: d.Reload, survivor: d.Survive, webLink: d.WebLink,
+	}
+	records := d.Records
+	s.messages = &messageReader{queue: d.Queue, rejections: records.Rejections, discards: records.Discards, drops: records.Drops, explain: d.Explain}
+	s.editor = &messageEditor{messageReader: s.messages, destinations: d.Destinations, bounce: d.Bounce}
+	s.imports = &importer{node: d.Node, queue: d.Queue}
+	s.credentials = &credentialManager{clusterView: view, queue: d.Queue, store: d.Credentials, applications: d.Applications}
+	s.suppressions = &suppressionList{queue: d.Queue}
+	s.rates = &rateManager{clusterView: view, rates: d.Rates}
+	s.captures = newCaptureManager(d.Node, d.Transcripts, d.Destinations)
+	s.statistics = &statistics{
+		node: d.Node, queue: d.Queue, stats: records.Stats, messages: s.messages, resolveName: d.ResolveName, newClientExaminer: d.NewClientExaminer,
+	}
+	s.applications = &applicationReporter{
+		clusterView: view, queue: d.Queue, stats: records.Stats, messages: s.messages, destinations: d.Destinations, applications: d.Applications,
+		credentials: s.credentials, fillProblems: d.FillProblems,
+	}
+
+	keys := &digestKeys{node: d.Node}
+	s.Configs = &ConfigurationManager{clusterView: view, configurations: d.Configurations, digestKeys: keys}
+	s.membership = &membershipManager{clusterView: view, authority: d.Authority, caHash: d.CAHash}
+	s.reservations = &reservationKeeper{clusterView: view, log: d.Log}
+	s.Reporter = newStatusReporter(&d, view, s.reservations, keys)
+	s.drains = newDrainer(view, s.reservations, s.Reporter, d.Drain)
+
+	s.Access = &AccessManager{
+		clusterView: view, authority: d.Authority, trail: records.Audit, lookupWebUser: d.LookupWebUser, accounts: d.Accounts, credentials: s.credentials,
+	}
+	s.Auditor = &Auditor{
+		node: d.Node, queue: d.Queue, trail: records.Audit, rejections: records.Rejections, messages: s.messages, wording: AuditWording(), log: d.Log,
+	}
+	s.inProcess = s.authorize(s.Handler(), nil)
 	return s
 }
 
@@ -100,15 +175,9 @@ type Explanation struct {
 	Route      json.RawMessage
 }
 
-// SetExplainer sets the function that explains why recipients are waiting. Call it before Serve.
-func (s *Server) SetExplainer(explainer Explainer) { s.explain = explainer }
-
 // Bouncer returns a message to its sender: for all queued recipients if only is empty. It may fail like queue.Operate,
 // or with queue.ErrRefused.
 type Bouncer func(ctx context.Context, id mail.MessageID, only []uint32, by, reason string) error
-
-// SetBouncer sets the function that returns a message to its sender. Call it before Serve.
-func (s *Server) SetBouncer(f Bouncer) { s.bounce = f }
 
 // withConnectCode wraps err with the matching Connect code, unless it already has one. The code of a failed RPC to
 // another node does not count, because the client would see only that RPC's error.
@@ -122,27 +191,28 @@ func withConnectCode(err error) error {
 		return err
 	case errors.Is(err, leader.ErrNotFound):
 		code = connect.CodeNotFound
-	case errors.Is(err, intake.ErrUnavailable), errors.Is(err, intake.ErrCommitUnknown), errors.Is(err, intake.ErrDiskFull), errors.Is(err, query.ErrNoMap), errors.Is(err, query.ErrNoReplica), errors.Is(err, kv.ErrLocalOnly),
+	case errors.Is(err, intake.ErrUnavailable), errors.Is(err, intake.ErrCommitUnknown), errors.Is(err, intake.ErrDiskFull),
+		errors.Is(err, query.ErrNoMap), errors.Is(err, query.ErrNoReplica), errors.Is(err, kv.ErrLocalOnly),
 		errors.Is(err, group.ErrNotLeader), errors.Is(err, group.ErrUnknownOutcome), errors.Is(err, context.DeadlineExceeded):
 		code = connect.CodeUnavailable
 	case errors.Is(err, leader.ErrStale), errors.Is(err, leader.ErrTooNew), errors.Is(err, queue.ErrRefused), errors.Is(err, queue.ErrNotResent):
 		code = connect.CodeFailedPrecondition
 	}
-	return connect.NewError(code, err)
+	return api.NewError(code, err)
 }
 
 // failedPreconditionf formats an error with the code FailedPrecondition.
 func failedPreconditionf(format string, args ...any) error {
-	return connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf(format, args...))
+	return api.NewError(connect.CodeFailedPrecondition, fmt.Errorf(format, args...))
 }
 
 // invalidArgumentf formats an error with the code InvalidArgument.
 func invalidArgumentf(format string, args ...any) error {
-	return connect.NewError(connect.CodeInvalidArgument, fmt.Errorf(format, args...))
+	return api.NewError(connect.CodeInvalidArgument, fmt.Errorf(format, args...))
 }
 
 // replicaDigests returns the state digest of every replica of every shard.
-func (s *Server) replicaDigests(ctx context.Context, q *api.DigestRequest) (*api.Digest, error) {
+func (s *StatusReporter) replicaDigests(ctx context.Context, q *api.DigestRequest) (*api.Digest, error) {
 	digests, err := s.node.Digest(ctx, q.Deep)
 	if err != nil {
 		return nil, err
@@ -160,64 +230,8 @@ func (s *Server) replicaDigests(ctx context.Context, q *api.DigestRequest) (*api
 	return out, nil
 }
 
-// drainNode tells a member to start draining. Unless forced, it refuses if that would delay mail.
-func (s *Server) drainNode(ctx context.Context, q *api.DrainRequest) (*api.Result, error) {
-	if err := s.checkMember(q.Node); err != nil {
-		return nil, err
-	}
-	if !q.Force {
-		if err := s.checkSafeToStop(ctx, q.Node); err != nil {
-			return nil, err
-		}
-	}
-	before := api.Status{Encryption: s.encryptionStatus()}
-	repeated, err := callDrain.Call(ctx, s.node.Call, q.Node, nil)
-	if err != nil {
-		return nil, fmt.Errorf("cannot drain %s: %w", q.Node, err)
-	}
-	if len(repeated) > 0 {
-		return api.UnchangedResult("already draining"), nil
-	}
-	done := api.ChangedResult(1)
-	done.Warnings = before.RestartWarnings(q.Node)
-	return done, nil
-}
-
-// checkSafeToStop returns an error if stopping the named node would delay mail. The only node of a cluster may
-// stop unless that would lose an encryption key, or it would not start again.
-func (s *Server) checkSafeToStop(ctx context.Context, name string) error {
-	status, err := s.statusAfterStartCheck(ctx, name)
-	if err != nil {
-		return err
-	}
-	if reason := status.KeyLoss(name); reason != "" {
-		return failedPreconditionf("cannot stop %s, because %s; %s", name, reason, api.KeyAdvice)
-	}
-	if reason, _ := status.RestartObstacle(name); reason != "" {
-		return failedPreconditionf("cannot stop %s, because %s; to stop it anyway, use --force", name, reason)
-	}
-	if len(status.Nodes) == 1 {
-		return nil
-	}
-	reason := status.StopImpact(name)
-	if reason == "" {
-		return nil
-	}
-	var down []string
-	for _, n := range status.Nodes {
-		if n.Name != name && (!n.Alive || n.Draining) {
-			down = append(down, n.Name)
-		}
-	}
-	first := "wait until the other nodes are ready and have caught up (see quorumta cluster status)"
-	if len(down) > 0 {
-		first = "start " + strings.Join(down, " and ") + " first"
-	}
-	return failedPreconditionf("cannot stop %s without delaying mail, because %s; %s, or use --force", name, reason, first)
-}
-
 // checkMember returns an error if name is not a member of the cluster.
-func (s *Server) checkMember(name string) error {
+func (s *clusterView) checkMember(name string) error {
 	if !slices.ContainsFunc(s.node.Nodes(), func(n health.NodeStatus) bool { return n.Name == name }) {
 		return invalidArgumentf("%q is not a member of the cluster; run quorumta cluster status to list the nodes", name)
 	}
@@ -225,7 +239,7 @@ func (s *Server) checkMember(name string) error {
 }
 
 // transferLeadership moves the leadership of a shard to the requested node.
-func (s *Server) transferLeadership(ctx context.Context, q *api.TransferRequest) (*api.Result, error) {
+func (s *membershipManager) transferLeadership(ctx context.Context, q *api.TransferRequest) (*api.Result, error) {
 	// Shard 0 is the control group. A node that has just joined does not know the shards yet.
 	if shards := s.node.Shards(); q.Shard != 0 && len(shards) > 0 && !slices.Contains(shards, q.Shard) {
 		return nil, invalidArgumentf("shard %d does not exist; run quorumta cluster status to list the shards", q.Shard)
@@ -243,8 +257,24 @@ func (s *Server) transferLeadership(ctx context.Context, q *api.TransferRequest)
 	return api.ChangedResult(1), nil
 }
 
+// IsStale reports whether this node may lack the latest state of a shard. It does not block.
+func (s *Server) IsStale() bool {
+	stale, err := s.queue.StaleEntryShards()
+	return err != nil || len(stale) > 0
+}
+
+// messageReader lists, searches and shows messages, their events and rejections.
+type messageReader struct {
+	queue                *queue.Queue
+	rejections, discards *rejectlog.Log
+	drops                DropSearch
+	explain              Explainer
+	// cursors seals the cursors that limited callers get.
+	cursors cursorCipher
+}
+
 // listMessages returns one page of the selected messages in the queue, now or at a past time.
-func (s *Server) listMessages(ctx context.Context, q *api.ListRequest) (*api.ListResponse, error) {
+func (s *messageReader) listMessages(ctx context.Context, q *api.ListRequest) (*api.ListResponse, error) {
 	if q.Limit < 0 || q.Limit > maxPageLimit {
 		return nil, invalidArgumentf("the limit must be between 1 and %d", maxPageLimit)
 	}
@@ -254,7 +284,7 @@ func (s *Server) listMessages(ctx context.Context, q *api.ListRequest) (*api.Lis
 	if q.At != nil {
 		return s.listAt(ctx, q)
 	}
-	selected, err := s.scopedSelection(ctx, q.Selection)
+	selected, err := scopedSelection(ctx, q.Selection)
 	if err != nil {
 		return nil, err
 	}
@@ -264,6 +294,9 @@ func (s *Server) listMessages(ctx context.Context, q *api.ListRequest) (*api.Lis
 	}
 	now := time.Now()
 	out := &api.ListResponse{Messages: []api.Message{}, Cursor: page.Cursor, Stale: page.Stale}
+	if q.WithDrops {
+		out.Drops = s.drops.find(ctx, selected)
+	}
 	for _, m := range page.Messages {
 		if view := s.messageView(ctx, nil, m); view.Message != nil {
 			out.Messages = append(out.Messages, presentMessage(&view, m, now))
@@ -276,28 +309,39 @@ func (s *Server) listMessages(ctx context.Context, q *api.ListRequest) (*api.Lis
 }
 
 // showMessage returns a message's state and history, now or at a past time.
-func (s *Server) showMessage(ctx context.Context, q *api.ShowRequest) (*api.ShowResponse, error) {
+func (s *messageReader) showMessage(ctx context.Context, q *api.ShowRequest) (*api.ShowResponse, error) {
 	id, err := mail.ParseMessageID(string(q.ID))
 	if err != nil {
 		return nil, invalidArgumentf("%q: %v", q.ID, err)
 	}
-	m, records, err := s.queue.Show(ctx, id)
+	m, records, stale, err := s.queue.Lookup(ctx, id)
 	if err != nil {
 		return nil, err
 	}
+	var out *api.ShowResponse
 	if q.At != nil {
-		return s.showAt(ctx, id, records, q.At.Time)
+		out, err = s.showAt(ctx, id, records, q.At.Time)
+	} else {
+		out, err = s.showNow(ctx, m, records, q.Routes)
 	}
+	if err == nil && stale {
+		out.Stale = []uint16{id.Shard()}
+	}
+	return out, err
+}
+
+// showNow returns the current state and the history of a message. m is nil if it has completed.
+func (s *messageReader) showNow(ctx context.Context, m *state.Message, records []state.Record, withRoutes bool) (*api.ShowResponse, error) {
 	view := s.messageView(ctx, records, m)
 	records = view.History
 	out := &api.ShowResponse{History: []api.Event{}, Recipients: RecipientStates(records, view.Message, time.Now())}
 	if view.Message != nil {
 		out.Message = new(presentMessage(&view, m, time.Now()))
-		s.explainRecipients(ctx, out.Message, q.Routes)
+		s.explainRecipients(ctx, out.Message, withRoutes)
 	} else {
 		out.RetainedUntil = optionalTime(s.queue.RetainedUntil(records))
 	}
-	to := HistoryRecipients(records)
+	to := summary.Names(records)
 	for _, r := range records {
 		out.History = append(out.History, visibleEvents(ctx, r, to)...)
 	}
@@ -305,36 +349,13 @@ func (s *Server) showMessage(ctx context.Context, q *api.ShowRequest) (*api.Show
 	return out, s.addNotification(ctx, out, records)
 }
 
-// HistoryRecipients returns a message's recipients by index, including those added by alias expansion and
-// edits.
-func HistoryRecipients(records []state.Record) []string {
-	var to []string
-	for _, r := range records {
-		switch e := r.Event.(type) {
-		case *event.Accepted:
-			if e.ID == r.ID {
-				to = envelopeRecipients(e.Envelope)
-			}
-		case *event.Expanded:
-			for _, into := range e.Children {
-				to = append(to, childName(into))
-			}
-		case *event.Edited:
-			for i := range e.Add {
-				to = append(to, e.Add[i].Address.String())
-			}
-		}
-	}
-	return to
-}
-
 // streamEvents streams the events of one message or of all messages, and follows new ones if requested.
-func (s *Server) streamEvents(ctx context.Context, q *connect.Request[api.EventsRequest], out *connect.ServerStream[api.NumberedEvent]) error {
-	return s.sendEvents(ctx, q.Msg, out.Send)
+func (s *messageReader) streamEvents(ctx context.Context, q *api.EventsRequest, send func(*api.NumberedEvent) error) error {
+	return s.sendEvents(ctx, q, send)
 }
 
 // sendEvents calls send for each event that matches a request.
-func (s *Server) sendEvents(ctx context.Context, q *api.EventsRequest, send func(*api.NumberedEvent) error) error {
+func (s *messageReader) sendEvents(ctx context.Context, q *api.EventsRequest, send func(*api.NumberedEvent) error) error {
 	id := q.ID
 	if id != "" {
 		parsed, err := mail.ParseMessageID(string(id))
@@ -346,7 +367,7 @@ func (s *Server) sendEvents(ctx context.Context, q *api.EventsRequest, send func
 	if q.Rejections || q.Numbered || q.Since != nil || q.Until != nil || q.Recipient != "" || selectsMessages(q) {
 		return s.streamChronologically(ctx, id, q, send)
 	}
-	cache := recipientCache{server: s}
+	cache := recipientCache{messages: s}
 	var streamErr error
 	err := s.queue.EachRecord(ctx, id, q.Follow, func(r state.Record) bool {
 		var visible *visibleRecord

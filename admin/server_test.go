@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 
 	"quorumta/cluster/wire"
 	"quorumta/queue/query"
@@ -13,7 +13,7 @@ import (
 
 // An error that a retry may cure reaches the client whole, with the code that leads to exit status 75.
 func TestTemporaryErrorsAreUnavailable(t *testing.T) {
-	rpc := connect.NewError(connect.CodeDeadlineExceeded, errors.New("the TLS handshake failed"))
+	rpc := connect.NewError(connect.CodeDeadlineExceeded, "the TLS handshake failed")
 	for _, err := range []error{
 		fmt.Errorf("cannot read shard 1: %w: %w", wire.ErrUnreachable, rpc),
 		fmt.Errorf("history of shard 1: %w", query.ErrIncomplete),

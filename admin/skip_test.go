@@ -14,7 +14,7 @@ func TestSkipRecoversFromUndecodableEntry(t *testing.T) {
 	id := h.submit(t, "to.example")
 	shard := id.Shard()
 	stopped := func() *api.Shard {
-		s, err := h.client.Status(t.Context())
+		s, err := h.client.Call(t.Context(), api.ProcClusterStatus, struct{}{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -44,15 +44,16 @@ func TestSkipRecoversFromUndecodableEntry(t *testing.T) {
 		{shard, index + 1, "--force"},
 		{shard, index - 1, "--force"},
 	} {
-		if _, err := h.client.SkipEntry(t.Context(), c.shard, c.index, false); err == nil || !strings.Contains(err.Error(), c.words) {
+		if _, err := h.client.Change(t.Context(), api.ProcClusterSkip, api.SkipRequest{Shard: c.shard, Index: c.index}); err == nil ||
+			!strings.Contains(err.Error(), c.words) {
 			t.Errorf("Skip(index %d, shard %d) = %v, want an error containing %q", c.index, c.shard, err, c.words)
 		}
 	}
-	if _, err := h.client.SkipEntry(t.Context(), shard, index, false); err != nil {
+	if _, err := h.client.Change(t.Context(), api.ProcClusterSkip, api.SkipRequest{Shard: shard, Index: index}); err != nil {
 		t.Fatal(err)
 	}
 	wait(t, func() bool {
-		show, err := h.client.Show(t.Context(), api.ShowRequest{ID: id})
+		show, err := h.client.Call(t.Context(), api.ProcQueueShow, api.ShowRequest{ID: id})
 		return err == nil && show.Message != nil && show.Message.Held
 	})
 	if s := stopped(); s != nil {

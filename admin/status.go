@@ -13,7 +13,7 @@ import (
 
 // Replication returns the members and replicas as this node observes them, and the placement that the cluster map
 // prescribes. It makes no calls to other nodes, and omits everything else in a status.
-func (s *Server) Replication() *api.Status {
+func (s *clusterView) Replication() *api.Status {
 	m := s.node.Map()
 	out := &api.Status{MapVersion: m.Version, ReplicaCount: m.Replication, Nodes: []api.Node{}, Shards: []api.Shard{}, Alerts: []api.Alert{}}
 	for _, n := range s.node.Nodes() {
@@ -43,19 +43,16 @@ func (s *Server) Replication() *api.Status {
 }
 
 // status returns the cluster's status.
-func (s *Server) status(ctx context.Context, _ *struct{}) (*api.Status, error) {
+func (s *StatusReporter) status(ctx context.Context, _ *struct{}) (*api.Status, error) {
 	out := s.Replication()
-	if s.ui.alerts != nil {
-		s.ui.alerts(out)
-	}
+	s.fillProblems(out)
 	s.fillLocalStatus(ctx, out)
-	s.addInterventions(ctx, out)
+	s.destinations.addInterventions(ctx, out)
+	s.reservations.addReservation(out)
 	out.Encryption = s.encryptionStatus()
-	if s.configurations.List != nil {
-		out.Configurations = s.configurations.List()
-		out.Unconfirmed = s.configurations.Unconfirmed()
-		out.Outdated = s.configurations.Outdated()
-	}
+	out.Configurations = s.configurations.List()
+	out.Unconfirmed = s.configurations.Unconfirmed()
+	out.Outdated = s.configurations.Outdated()
 	explainRollbacks(out)
 	var remote []int // indexes of shards without a local replica
 	for i, sh := range out.Shards {
@@ -108,7 +105,7 @@ func explainRollbacks(status *api.Status) {
 
 // queuedPerShard queries the cluster for the number of queued messages in each shard. Shards that do not
 // respond are omitted.
-func (s *Server) queuedPerShard(ctx context.Context) map[uint16]uint64 {
+func (s *StatusReporter) queuedPerShard(ctx context.Context) map[uint16]uint64 {
 	if s.node.Restricted() {
 		return nil
 	}
@@ -122,7 +119,7 @@ func (s *Server) queuedPerShard(ctx context.Context) map[uint16]uint64 {
 }
 
 // toAPIShard converts this node's view of a shard to its API form.
-func (s *Server) toAPIShard(sh health.ShardStatus) api.Shard {
+func (s *clusterView) toAPIShard(sh health.ShardStatus) api.Shard {
 	shard := api.Shard{
 		ID: sh.ID, Leader: sh.Leader, Term: sh.Term, Commit: sh.Commit, Applied: sh.Applied,
 		StopReason: sh.Stopped, OneZone: sh.OneZone, Replicas: []api.Replica{}, AssignedNodes: []string{},

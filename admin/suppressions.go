@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 	"unicode"
@@ -12,7 +11,7 @@ import (
 	"quorumta/admin/api"
 	"quorumta/internal/textutil"
 	"quorumta/mail"
-	"quorumta/queue/intake"
+	"quorumta/queue"
 	"quorumta/queue/state"
 )
 
@@ -26,9 +25,6 @@ type SuppressionValue struct {
 	EventID string `json:"event_id,omitempty"`
 }
 
-// errSuppressionsUnknown means that this node cannot tell whether an address is suppressed.
-var errSuppressionsUnknown = fmt.Errorf("%w: this node has not loaded the suppressions of all shards yet", intake.ErrUnavailable)
-
 // TrimInvisible removes spaces and invisible characters from both ends of an address, such as the byte-order mark
 // in the first row of a CSV file.
 func TrimInvisible(address string) string {
@@ -41,19 +37,24 @@ func splitSuppressionKey(key string) (application, address string) {
 	return application, address
 }
 
+// suppressionList lists and removes suppressions.
+type suppressionList struct {
+	queue *queue.Queue
+}
+
 // findSuppressions returns the entries of the selected suppressions that the caller may see, sorted by key.
-func (s *Server) findSuppressions(ctx context.Context, f *api.SuppressionFilter) ([]state.Entry, error) {
+func (s *suppressionList) findSuppressions(ctx context.Context, f *api.SuppressionFilter) ([]state.Entry, error) {
 	addresses, err := parseResendRecipients(f.Addresses)
 	err = cmp.Or(err, checkFilter("domain", f.Domain, textutil.CheckLiteralDomain), checkFilter("application", f.App, textutil.CheckLiteralApplication))
 	if err != nil {
 		return nil, err
 	}
 	if !s.queue.EntriesLoaded() {
-		return nil, errSuppressionsUnknown
+		return nil, queue.ErrEntriesUnknown
 	}
 	visible := slices.DeleteFunc(slices.Clone(s.queue.ListEntries(SuppressionKeyPrefix)), func(entry state.Entry) bool {
 		application, _ := splitSuppressionKey(entry.Key)
-		return !s.callerScope(ctx).Has(application)
+		return !callerScope(ctx).Has(application)
 	})
 	named := map[string]bool{}
 	for _, a := range addresses {
@@ -76,13 +77,13 @@ func (s *Server) findSuppressions(ctx context.Context, f *api.SuppressionFilter)
 }
 
 // listSuppressions returns a page of the selected suppressions.
-func (s *Server) listSuppressions(ctx context.Context, q *api.SuppressionListRequest) (*api.Suppressions, error) {
+func (s *suppressionList) listSuppressions(ctx context.Context, q *api.SuppressionListRequest) (*api.Suppressions, error) {
 	entries, err := s.findSuppressions(ctx, &q.SuppressionFilter)
 	if err != nil {
 		return nil, err
 	}
 	entries = slices.DeleteFunc(entries, func(n state.Entry) bool { return n.Key <= q.Cursor })
-	out := &api.Suppressions{Suppressions: []api.AppSuppression{}}
+	out := &api.Suppressions{Suppressions: []api.AppSuppression{}, Stale: s.queue.LeaderlessShards()}
 	if len(entries) > maxPageLimit {
 		entries = entries[:maxPageLimit]
 		out.Cursor = entries[maxPageLimit-1].Key
@@ -91,15 +92,14 @@ func (s *Server) listSuppressions(ctx context.Context, q *api.SuppressionListReq
 		application, address := splitSuppressionKey(n.Key)
 		value := SuppressionValue{Address: address}
 		_ = json.Unmarshal([]byte(n.Value), &value) // it only restores the original spelling
-		out.Suppressions = append(out.Suppressions, api.AppSuppression{App: application, Suppression: api.Suppression{
-			Address: value.Address, Reason: n.Reason, Since: api.Time{Time: n.At}, Until: optionalTime(n.Until),
-		}})
+		out.Suppressions = append(out.Suppressions, api.AppSuppression{App: application,
+			Address: value.Address, Reason: n.Reason, Since: api.Time{Time: n.At}, Until: optionalTime(n.Until)})
 	}
 	return out, nil
 }
 
 // removeSuppressions removes the selected suppressions.
-func (s *Server) removeSuppressions(ctx context.Context, q *api.SuppressionRemoveRequest) (*api.Result, error) {
+func (s *suppressionList) removeSuppressions(ctx context.Context, q *api.SuppressionRemoveRequest) (*api.Result, error) {
 	by := actorName(ctx, q.By)
 	switch {
 	case by == "":
@@ -112,6 +112,9 @@ func (s *Server) removeSuppressions(ctx context.Context, q *api.SuppressionRemov
 		return nil, err
 	}
 	done := &api.Result{DryRun: q.DryRun}
+	if len(entries) == 0 && len(s.queue.LeaderlessShards()) > 0 {
+		return nil, queue.ErrEntriesUnknown
+	}
 	if len(entries) == 0 {
 		done.Warn("no suppression matches")
 	}

@@ -15,7 +15,7 @@ func TestListAndRemoveSuppressions(t *testing.T) {
 		}
 	}
 	wait(t, h.queue.EntriesLoaded)
-	if _, err := h.client.RemoveSuppressions(t.Context(), api.SuppressionRemoveRequest{By: "ann"}); err == nil {
+	if _, err := h.client.Change(t.Context(), api.ProcSuppressionRemove, api.SuppressionRemoveRequest{By: "ann"}); err == nil {
 		t.Error("a request without a selection succeeded")
 	}
 	for _, c := range []struct {
@@ -29,8 +29,9 @@ func TestListAndRemoveSuppressions(t *testing.T) {
 		{api.SuppressionFilter{Domain: "two.example"}, true, 1, "shop b/c@two.example;shop2 a@one.example;"},
 		{api.SuppressionFilter{Domain: "two.example"}, false, 1, "shop2 a@one.example;"},
 	} {
-		done, err := h.client.RemoveSuppressions(t.Context(), api.SuppressionRemoveRequest{SuppressionFilter: c.filter, DryRun: c.dryRun, By: "ann"})
-		list, listErr := h.client.Suppressions(t.Context(), api.SuppressionListRequest{})
+		done, err := h.client.Change(t.Context(), api.ProcSuppressionRemove,
+			api.SuppressionRemoveRequest{SuppressionFilter: c.filter, DryRun: c.dryRun, By: "ann"})
+		list, listErr := h.client.Call(t.Context(), api.ProcSuppressionList, api.SuppressionListRequest{})
 		if err != nil || listErr != nil {
 			t.Fatal(err, listErr)
 		}

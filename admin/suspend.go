@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"quorumta/admin/api"
-	"quorumta/internal/formatversion"
+	"quorumta/delivery/suspension"
 	"quorumta/internal/netutil"
 	"quorumta/internal/textutil"
 	"quorumta/mail"
@@ -18,22 +18,22 @@ import (
 )
 
 // suspendOrResume suspends or resumes delivery for a destination, sender, domain, login or application.
-func (s *Server) suspendOrResume(ctx context.Context, q *api.SuspendRequest) (*api.Result, error) {
+func (s *Destinations) suspendOrResume(ctx context.Context, q *api.SuspendRequest) (*api.Result, error) {
 	by := actorName(ctx, q.By)
 	if by == "" {
 		return nil, invalidArgumentf("the request must name a user in its \"by\" field, for the audit log")
 	}
-	if s.sites.Key == nil {
-		return nil, invalidArgumentf("this node does not deliver mail; send the request to another node")
+	if q.Subject == "application" {
+		return s.stopOrResumeApplication(ctx, q, false)
 	}
-	if err := s.checkApplicationSubject(q); err != nil {
-		return nil, err
+	if q.Owner != "" {
+		return nil, invalidArgumentf("only the suspensions of an application have owners")
 	}
-	key, ok := s.sites.Key(q.Subject, q.Name)
+	key, ok := s.suspensionKey(q.Subject, q.Name)
 	if !ok || q.Name == "" {
 		return nil, invalidArgumentf("cannot suspend or resume %q; give both a type (site, application, sender, domain or login) and a name", q.Subject)
 	}
-	_, name, _ := s.sites.Parse(key)
+	_, name, _ := parseSuspensionKey(key)
 	if q.Resume {
 		return s.resumeDelivery(ctx, key, q.Subject, name, by, q.Reason)
 	}
@@ -50,24 +50,27 @@ func (s *Server) suspendOrResume(ctx context.Context, q *api.SuspendRequest) (*a
 	if warning := s.checkSuspension(ctx, q.Subject, name); warning != "" {
 		done.Warn(warning)
 	}
-	if _, paused := s.queue.GetEntry(s.sites.PausePrefix + name); paused && q.Subject == "application" && q.Until != nil {
-		done.Warn("the team of " + name + " has also paused it, and that pause may outlast this suspension")
-	}
 	return done, nil
 }
 
-// checkApplicationSubject validates a request to suspend or resume an application. Other requests pass.
-func (s *Server) checkApplicationSubject(q *api.SuspendRequest) error {
-	if q.Subject != "application" {
-		return nil
+// suspensionKey returns the key of the shared entry for a suspension, or false if the subject is unknown.
+func (s *Destinations) suspensionKey(subject, name string) (key string, ok bool) {
+	key = suspension.Key(suspension.Subject(subject), name)
+	// An existing entry may use another spelling.
+	for _, entry := range s.queue.ListEntries(suspension.SuspensionPrefix) {
+		entrySubject, entryName, valid := suspension.ParseKey(entry.Key)
+		if valid && suspension.Key(entrySubject, entryName) == key {
+			return entry.Key, true
+		}
 	}
-	if _, err := mail.ParseApplication(q.Name); err != nil {
-		return invalidArgumentf("%v", err)
-	}
-	if !q.Resume && s.node.Map().FormatVersion < formatversion.Applications { // older nodes would keep delivering
-		return invalidArgumentf("applications cannot be suspended until 'quorumta cluster upgrade finish' has been run; suspend the login, which also matches an API key's name, or the sender instead")
-	}
-	return nil
+	_, _, ok = suspension.ParseKey(key)
+	return key, ok
+}
+
+// parseSuspensionKey is suspension.ParseKey, with the subject as the API names it.
+func parseSuspensionKey(key string) (subject, name string, ok bool) {
+	parsed, name, ok := suspension.ParseKey(key)
+	return string(parsed), name, ok
 }
 
 // unmatchableReason returns why no mail can have the name, or "" if some may.
@@ -105,11 +108,9 @@ func unmatchableReason(subject, name string) string {
 }
 
 // isKnownSite reports whether a suspension of the site name matches a configured next hop, or a destination in use.
-func (s *Server) isKnownSite(ctx context.Context, name string) bool {
-	if s.sites.Lookup != nil {
-		if isHop, _, _ := s.sites.Lookup(name); isHop {
-			return true
-		}
+func (s *Destinations) isKnownSite(ctx context.Context, name string) bool {
+	if isHop, _, _ := s.sites.Lookup(name); isHop {
+		return true
 	}
 	// Provider names select destinations in a list, but not in a suspension.
 	all := s.clusterSites(ctx, name)
@@ -117,8 +118,8 @@ func (s *Server) isKnownSite(ctx context.Context, name string) bool {
 }
 
 // checkSiteName returns an error if the site to suspend is the name of a setting, and not of a destination.
-func (s *Server) checkSiteName(ctx context.Context, subject, name string) error {
-	if subject != "site" || s.sites.Lookup == nil {
+func (s *Destinations) checkSiteName(ctx context.Context, subject, name string) error {
+	if subject != "site" {
 		return nil
 	}
 	_, setting, hosts := s.sites.Lookup(name)
@@ -134,7 +135,7 @@ func (s *Server) checkSiteName(ctx context.Context, subject, name string) error 
 
 // checkSuspension returns a warning unless a suspension is known to match a destination, or mail in the queue or
 // the history. name is in canonical form.
-func (s *Server) checkSuspension(ctx context.Context, subject, name string) string {
+func (s *Destinations) checkSuspension(ctx context.Context, subject, name string) string {
 	if subject == "site" {
 		if s.isKnownSite(ctx, name) {
 			return ""
@@ -142,7 +143,7 @@ func (s *Server) checkSuspension(ctx context.Context, subject, name string) stri
 		return name + " matches no destination that this node is using, so the suspension may have no effect; " +
 			"quorumta site list shows their names, and --domain selects a recipient domain"
 	}
-	// A search also finds subdomains and local-parts, which a suspension does not match.
+	// A search also finds local-parts, and the subdomains of a recipient domain, which a suspension does not match.
 	hasName := func(address string) bool {
 		return mail.Fold(address) == name || strings.HasSuffix(mail.Fold(address), "@"+name)
 	}
@@ -151,38 +152,42 @@ func (s *Server) checkSuspension(ctx context.Context, subject, name string) stri
 	switch subject {
 	case "sender":
 		term.Kind = syntax.From
-		matches = func(m search.Result) bool { return hasName(m.From) }
+		matches = func(m search.Result) bool { return coversSender(name, m.From) }
 	case "domain":
 		term.Kind = syntax.To
 		matches = func(m search.Result) bool { return slices.ContainsFunc(m.To, hasName) }
 	}
-	return s.checkName(ctx, subject, term, matches, ", so the suspension may have no effect")
+	return checkName(ctx, s.queue, subject, term, matches, ", so the suspension may have no effect")
 }
 
-// resumeDelivery ends a suspension. For a destination, it also clears its adaptive throttling and retries its hosts, and
-// for an application it ends the team's pause. It warns about the suspensions that the operator may have meant.
-func (s *Server) resumeDelivery(ctx context.Context, key, subject, name, by, reason string) (*api.Result, error) {
+// coversSender reports whether the suspension of the sender name applies to an address or a domain.
+func coversSender(name, sender string) bool {
+	sender = mail.Fold(sender)
+	return sender == name || syntax.IsInDomain(sender[strings.LastIndexByte(sender, '@')+1:], name)
+}
+
+// resumeDelivery ends a suspension. For a destination, it also clears its adaptive throttling and retries its hosts.
+// It warns about the suspensions that the operator may have meant.
+func (s *Destinations) resumeDelivery(ctx context.Context, key, subject, name, by, reason string) (*api.Result, error) {
 	result, err := s.removeEntry(ctx, key, by, reason)
 	if err != nil {
 		return nil, err
 	}
-	switch subject {
-	case "site":
-		err = s.resetDestination(ctx, name, by, reason, result)
-	case "application":
-		err = s.endPause(ctx, name, by, reason, result)
-	}
-	if err != nil {
-		return result, err
+	if subject == "site" {
+		if err := s.resetDestination(ctx, name, by, reason, result); err != nil {
+			return result, err
+		}
 	}
 	if result.Changed == 0 {
 		result.Warn(fmt.Sprintf("the %s %s is not suspended; quorumta site list shows the suspensions", subject, name))
 	}
-	for _, entry := range s.queue.ListEntries(s.sites.SuspensionPrefix) {
-		otherSubject, other, ok := s.sites.Parse(entry.Key)
-		related := other == name || netutil.NextHopHasHost(other, name) || netutil.NextHopHasHost(name, other) || strings.HasSuffix(name, "@"+other)
-		if ok && related && entry.Key != key {
-			result.Warn(fmt.Sprintf("the %s %s is still suspended; to end that, run quorumta site resume %s%q", otherSubject, other, subjectFlag(otherSubject), other))
+	for _, entry := range s.queue.ListEntries(suspension.SuspensionPrefix) {
+		otherSubject, other, ok := parseSuspensionKey(entry.Key)
+		related := other == name || netutil.NextHopHasHost(other, name) || netutil.NextHopHasHost(name, other) || strings.HasSuffix(name, "@"+other) ||
+			(subject == "sender" && otherSubject == "sender" && (coversSender(other, name) || coversSender(name, other)))
+		if ok && related && entry.Key != key && otherSubject != "application" {
+			result.Warn(fmt.Sprintf("the %s %s is still suspended; to end that, run quorumta site resume %s%q",
+				otherSubject, other, subjectFlag(otherSubject), other))
 		}
 	}
 	return result, nil
@@ -198,15 +203,16 @@ func subjectFlag(subject string) string {
 
 // resetDestination clears the adaptive throttling and the backoff of the destinations with a name, and counts both
 // in result.
-func (s *Server) resetDestination(ctx context.Context, name, by, reason string, result *api.Result) error {
+func (s *Destinations) resetDestination(ctx context.Context, name, by, reason string, result *api.Result) error {
 	list := s.LocalSites(name)
 	hosts := map[string]bool{name: true}
 	if host, _, err := net.SplitHostPort(name); err == nil && !strings.Contains(name, " ") {
 		hosts[host] = true // failures are tracked by host name
 	}
-	for _, n := range s.queue.ListEntries(s.sites.ThrottlePrefix) {
+	for _, n := range s.queue.ListEntries(suspension.ThrottlePrefix) {
 		site := throttledSiteKey(n)
-		if strings.EqualFold(site, name) || netutil.NextHopHasHost(site, name) || slices.ContainsFunc(list.Sites, func(x api.Site) bool { return x.Key == site || x.BaseKey == site }) {
+		if strings.EqualFold(site, name) || netutil.NextHopHasHost(site, name) ||
+			slices.ContainsFunc(list.Sites, func(x api.Site) bool { return x.Key == site || x.BaseKey == site }) {
 			if err := s.queue.DeleteEntry(ctx, n.Key, by, reason); err != nil {
 				return err
 			}
@@ -227,7 +233,7 @@ func (s *Server) resetDestination(ctx context.Context, name, by, reason string, 
 
 // setEntry stores a suspension or routing override. It does so even if this node knows an equal one, which
 // another node may just have removed.
-func (s *Server) setEntry(ctx context.Context, n state.Entry) (*api.Result, error) {
+func (s *Destinations) setEntry(ctx context.Context, n state.Entry) (*api.Result, error) {
 	if !n.Until.IsZero() && !n.Until.After(s.queue.Now()) {
 		return nil, invalidArgumentf("the end time has already passed; give a longer duration")
 	}
@@ -241,7 +247,7 @@ func (s *Server) setEntry(ctx context.Context, n state.Entry) (*api.Result, erro
 
 // removeEntry removes a suspension or routing override, even one that has not reached this node yet. It counts
 // as changed if this node knew of it.
-func (s *Server) removeEntry(ctx context.Context, key, by, reason string) (*api.Result, error) {
+func (s *Destinations) removeEntry(ctx context.Context, key, by, reason string) (*api.Result, error) {
 	_, known := s.queue.GetEntry(key)
 	err := s.queue.DeleteEntry(ctx, key, by, reason)
 	if err == nil && !known {

@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"crypto/tls"
-	"log/slog"
 	"testing"
 
 	"quorumta/admin/api"
@@ -21,11 +20,11 @@ func TestMutualTLS(t *testing.T) {
 	h := open(t)
 	ours, theirs := testenv.NewCA(t), testenv.NewCA(t)
 	address := testenv.ReserveAddress(t).String()
-	s := &Server{node: h.node, queue: h.queue}
+	s := h.server
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() {
-		ended <- s.Serve(ctx, Options{Listen: address, Log: slog.New(slog.DiscardHandler), TLS: &tls.Config{
+		ended <- s.Serve(ctx, Options{Listen: address, TLS: &tls.Config{
 			Certificates: []tls.Certificate{loopbackCert(t, ours, "n1")}, ClientCAs: ours.Pool(),
 			ClientAuth: tls.RequireAndVerifyClientCert,
 		}})
@@ -42,17 +41,20 @@ func TestMutualTLS(t *testing.T) {
 		return c
 	}
 	admitted := dial(loopbackCert(t, ours, "admin"))
-	wait(t, func() bool { _, err := admitted.Count(t.Context(), api.CountRequest{}); return err == nil })
+	wait(t, func() bool {
+		_, err := admitted.Call(t.Context(), api.ProcQueueCount, api.CountRequest{})
+		return err == nil
+	})
 	for name, c := range map[string]*api.Client{"no certificate": dial(), "another CA's": dial(loopbackCert(t, theirs, "operator"))} {
-		if _, err := c.Count(t.Context(), api.CountRequest{}); err == nil {
+		if _, err := c.Call(t.Context(), api.ProcQueueCount, api.CountRequest{}); err == nil {
 			t.Errorf("Count succeeded for the client %s, want it rejected", name)
 		}
 	}
 	id := h.submit(t, "to.example")
-	if _, err := admitted.ApplyAction(t.Context(), api.ActionRequest{Action: api.ActionHold, ID: id, By: "anna"}); err != nil {
+	if _, err := admitted.Change(t.Context(), api.ProcQueueAction, api.ActionRequest{Action: api.ActionHold, ID: id, By: "anna"}); err != nil {
 		t.Fatal(err)
 	}
-	show, err := admitted.Show(t.Context(), api.ShowRequest{ID: id})
+	show, err := admitted.Call(t.Context(), api.ProcQueueShow, api.ShowRequest{ID: id})
 	if err != nil || show.Message.HeldBy != "anna (certificate admin)" {
 		t.Fatalf("Show() = %+v, %v, want a message held by anna (certificate admin)", show, err)
 	}

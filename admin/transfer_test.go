@@ -3,6 +3,8 @@ package admin
 import (
 	"strings"
 	"testing"
+
+	"quorumta/admin/api"
 )
 
 // An unknown shard or node is reported as such, and not as a loss of quorum.
@@ -12,11 +14,12 @@ func TestTransferRejectsUnknownShardOrNode(t *testing.T) {
 		shard uint16
 		node  string
 	}{"shard 99 does not exist": {99, "n1"}, `"n9" is not a member`: {1, "n9"}} {
-		if _, err := h.client.TransferLeadership(t.Context(), x.shard, x.node); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := h.client.Change(t.Context(), api.ProcClusterTransfer, api.TransferRequest{Shard: x.shard, Node: x.node}); err == nil ||
+			!strings.Contains(err.Error(), want) {
 			t.Errorf("Transfer() = %v, want an error containing %s", err, want)
 		}
 	}
-	if _, err := h.client.TransferLeadership(t.Context(), h.node.Shards()[0], "n1"); err != nil {
+	if _, err := h.client.Change(t.Context(), api.ProcClusterTransfer, api.TransferRequest{Shard: h.node.Shards()[0], Node: "n1"}); err != nil {
 		t.Errorf("Transfer(current leader) = %v, want success", err)
 	}
 }

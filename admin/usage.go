@@ -8,9 +8,9 @@ import (
 )
 
 // usage returns how much of its budget each class of shared state, and each application within it, uses.
-func (s *Server) usage(ctx context.Context, _ *struct{}) (*api.Usage, error) {
+func (s *statistics) usage(ctx context.Context, _ *struct{}) (*api.Usage, error) {
 	keys, complete := s.queue.KeyUsage(ctx)
-	out := &api.Usage{Enforced: s.queue.EntryBudgetsApply(), Complete: complete && s.queue.EntriesLoaded()}
+	out := &api.Usage{Enforced: true, Complete: complete && s.queue.EntriesLoaded()}
 	for _, u := range s.queue.EntryUsage() {
 		out.Budgets = append(out.Budgets, api.Budget{
 			Class: u.Class.Budget().Name, Application: u.Application, Entries: u.Entries, Bytes: u.Bytes,

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"context"
 	"testing"
 	"time"
 
@@ -20,21 +19,23 @@ func TestStatusDropsANextHopThatHasTakenAllMail(t *testing.T) {
 		waiting api.WaitingMail
 		flowing bool
 	}{
-		"delivered":                  {api.Site{Recent: &api.SiteOutcomes{DeliveredAt: at(30), Replies: deferred}}, api.WaitingMail{}, true},
-		"a node has not tried since": {api.Site{FailingSince: at(10), Recent: &api.SiteOutcomes{DeliveredAt: at(30), Replies: deferred}}, api.WaitingMail{}, true},
-		"mail still waits":           {api.Site{Recent: &api.SiteOutcomes{DeliveredAt: at(30)}}, api.WaitingMail{Hops: hop(1)}, false},
-		"a shard is missing":         {api.Site{Recent: &api.SiteOutcomes{DeliveredAt: at(30)}}, api.WaitingMail{Missing: []string{"shard 1"}}, false},
-		"the mail went elsewhere":    {api.Site{Recent: &api.SiteOutcomes{DeliveredAt: at(5)}}, api.WaitingMail{}, false},
-		"failed again":               {api.Site{Recent: &api.SiteOutcomes{DeliveredAt: at(15), Replies: deferred}}, api.WaitingMail{}, false},
-		"refuses to relay":           {api.Site{FailingSince: at(10), Recent: &api.SiteOutcomes{DeliveredAt: at(30), Replies: rejected}}, api.WaitingMail{}, false},
+		"delivered": {api.Site{Recent: &api.SiteOutcomes{DeliveredAt: at(30), Replies: deferred}}, api.WaitingMail{}, true},
+		"a node has not tried since": {
+			api.Site{FailingSince: at(10), Recent: &api.SiteOutcomes{DeliveredAt: at(30), Replies: deferred}}, api.WaitingMail{}, true,
+		},
+		"mail still waits":        {api.Site{Recent: &api.SiteOutcomes{DeliveredAt: at(30)}}, api.WaitingMail{Hops: hop(1)}, false},
+		"a shard is missing":      {api.Site{Recent: &api.SiteOutcomes{DeliveredAt: at(30)}}, api.WaitingMail{Missing: []string{"shard 1"}}, false},
+		"the mail went elsewhere": {api.Site{Recent: &api.SiteOutcomes{DeliveredAt: at(5)}}, api.WaitingMail{}, false},
+		"failed again":            {api.Site{Recent: &api.SiteOutcomes{DeliveredAt: at(15), Replies: deferred}}, api.WaitingMail{}, false},
+		"refuses to relay": {
+			api.Site{FailingSince: at(10), Recent: &api.SiteOutcomes{DeliveredAt: at(30), Replies: rejected}}, api.WaitingMail{}, false,
+		},
 	} {
 		x.site.Key = key
-		h.server.SetSiteCollector(func(context.Context, string) map[string]*api.Sites {
-			return map[string]*api.Sites{"n1": {Sites: []api.Site{x.site}}}
-		})
+		h.server.destinations.sites = &fakeSites{all: []api.Site{x.site}}
 		a := api.Alert{ID: api.SiteProblemID(key), Subject: key, Critical: true, Since: *at(10), Impact: api.VerdictNotDeliveredTo + "hop.example"}
 		status := &api.Status{Shards: []api.Shard{{Leader: "n1"}}, Alerts: []api.Alert{a}, Problems: []api.Alert{a}}
-		h.server.dropRecovered(t.Context(), status, &x.waiting)
+		h.server.destinations.dropRecovered(t.Context(), status, &x.waiting)
 		if got := status.Verdict(); (got == api.VerdictFlowing) != x.flowing {
 			t.Errorf("%s: verdict = %q", name, got)
 		}

@@ -15,7 +15,7 @@ const (
 )
 
 // fillWaitReasons sets the reason why each recipient of the messages is waiting, where it is known.
-func (s *Server) fillWaitReasons(ctx context.Context, messages []api.Message) {
+func (s *messageReader) fillWaitReasons(ctx context.Context, messages []api.Message) {
 	slots := make(chan struct{}, explainConcurrency)
 	var wg goroutine.Group
 	for i := range messages {
@@ -29,10 +29,7 @@ func (s *Server) fillWaitReasons(ctx context.Context, messages []api.Message) {
 }
 
 // explainRecipients sets the wait reason of each recipient of m and, if routes is set, its route.
-func (s *Server) explainRecipients(ctx context.Context, m *api.Message, routes bool) {
-	if s.explain == nil {
-		return
-	}
+func (s *messageReader) explainRecipients(ctx context.Context, m *api.Message, routes bool) {
 	explanations := s.explain(ctx, m.ID, routes)
 	for i := range m.Recipients {
 		r := &m.Recipients[i]

@@ -121,7 +121,8 @@ func (c *peersCmd) allPlans(ctx context.Context, installRoot string, setup *thro
 	}
 	plain := append(c.builds(nil), throughput.BaselineKind(false))
 	selectKinds := func(names ...string) []harness.SubjectKind {
-		return append(slices.Clone(plain), slices.DeleteFunc(slices.Clone(others), func(k harness.SubjectKind) bool { return !slices.Contains(names, k.Name) })...)
+		return append(slices.Clone(plain),
+			slices.DeleteFunc(slices.Clone(others), func(k harness.SubjectKind) bool { return !slices.Contains(names, k.Name) })...)
 	}
 	full := c.shortPlan(selectKinds(throughput.PeerNames()...), "")
 	full.Kinds = append(full.Kinds, harness.QuorumtaKind("quorumta-1", c.options(1)))

@@ -18,7 +18,7 @@ import (
 type availabilityCmd struct {
 	Binary     string        `help:"The quorumta binary." required:"" type:"existingfile"`
 	Keepalived string        `help:"Directory with the keepalived files that were shipped with that binary." default:"deploy/keepalived" type:"path"`
-	Event      []string      `help:"Events to run: restart, kill, freeze, disk, first-site, second-site, power, pause, two-paused, all-paused, reboots, partition. The default is all."`
+	Event      []string      `help:"Events to run: restart, kill, freeze, disk, first-site, second-site, power, pause, two-paused, all-paused, reboots, partition, survive. The default is all."`
 	Fallback   bool          `help:"Enable the cluster's fallback queue." default:"true" negatable:""`
 	Outage     time.Duration `help:"Time from a failure to its repair." default:"20s"`
 	SettleTime time.Duration `help:"Time after the last submission at which missing mail counts as lost." default:"90s" name:"settle"`

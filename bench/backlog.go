@@ -132,7 +132,8 @@ func (c *backlogCmd) printUsage(t *harness.Trial, dir, phase string) error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(w, "%s\t%s\tmemory %d MB\tpeak %d MB\tdisk %d MB\n", phase, n.Name, now/megabyte, peak/megabyte, harness.DiskUsage(filepath.Join(dir, n.Name))/megabyte)
+		fmt.Fprintf(w, "%s\t%s\tmemory %d MB\tpeak %d MB\tdisk %d MB\n",
+			phase, n.Name, now/megabyte, peak/megabyte, harness.DiskUsage(filepath.Join(dir, n.Name))/megabyte)
 	}
 	return w.Flush()
 }

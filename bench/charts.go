@@ -40,7 +40,8 @@ func drawComparison(out string, r throughput.Report) error {
 			return r.RelayRate
 		})),
 		writeChart(out, "accept", barChart(r.Medians, "Messages accepted per second", "messages/s", func(r throughput.Result) float64 { return r.AcceptRate })),
-		writeChart(out, "p99", barChart(r.Medians, "Latency of the reply to the final dot, p99", "ms", func(r throughput.Result) float64 { return r.Latency.P99 })),
+		writeChart(out, "p99",
+			barChart(r.Medians, "Latency of the reply to the final dot, p99", "ms", func(r throughput.Result) float64 { return r.Latency.P99 })),
 		writeChart(out, "cpu", barChart(r.Medians, "CPU time per message, all nodes", "ms", throughput.Result.CPU)),
 		drawLatencies(out, r.Results),
 	)
@@ -76,8 +77,10 @@ func drawLatencies(out string, rs []throughput.Result) error {
 	}
 	counts := map[string]map[float64]int64{}
 	for _, r := range rs {
-		if r.Workload.Size != rs[0].Workload.Size || r.Workload.Sessions != rs[0].Workload.Sessions || r.Workload.PerConnection != rs[0].Workload.PerConnection ||
-			r.Workload.Share != rs[0].Workload.Share || r.Workload.Variant != rs[0].Workload.Variant || r.Workload.DeferredPercent != rs[0].Workload.DeferredPercent {
+		if r.Workload.Size != rs[0].Workload.Size || r.Workload.Sessions != rs[0].Workload.Sessions ||
+			r.Workload.PerConnection != rs[0].Workload.PerConnection ||
+			r.Workload.Share != rs[0].Workload.Share || r.Workload.Variant != rs[0].Workload.Variant ||
+			r.Workload.DeferredPercent != rs[0].Workload.DeferredPercent {
 			continue
 		}
 		if counts[r.Subject] == nil {

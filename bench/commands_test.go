@@ -24,7 +24,9 @@ func TestMain(m *testing.M) {
 
 // smallest returns flags for one small, short workload.
 func smallest(out string) gridFlags {
-	return gridFlags{Sizes: []int{1000}, Sessions: []int{3}, PerConnection: []int{10}, Duration: time.Second, DrainTimeout: 20 * time.Second, Rounds: 1, Out: out}
+	return gridFlags{
+		Sizes: []int{1000}, Sessions: []int{3}, PerConnection: []int{10}, Duration: time.Second, DrainTimeout: 20 * time.Second, Rounds: 1, Out: out,
+	}
 }
 
 // readReport reads a comparison's JSON report and checks that its plots exist.

@@ -57,7 +57,7 @@ func (f *gridFlags) recordProvenance(ctx context.Context, binary string) error {
 // plan returns a plan with one workload for each combination of the flags.
 func (f gridFlags) plan() throughput.Plan {
 	p := throughput.Plan{
-		Dir: f.Dir, Rounds: f.Rounds, Options: throughput.Options{Duration: f.Duration, WarmUp: f.WarmUp, Drain: f.DrainTimeout},
+		Dir: f.Dir, Rounds: f.Rounds, Duration: f.Duration, WarmUp: f.WarmUp, Drain: f.DrainTimeout,
 		Logf: func(line string) { fmt.Fprintln(os.Stderr, line) },
 	}
 	for _, size := range f.Sizes {

@@ -99,7 +99,8 @@ func (c *costCmd) measure(ctx context.Context) (costReport, error) {
 					return report, err
 				}
 				r.Result.Round = round + 1
-				p.Logf(fmt.Sprintf("round %d, %d nodes, %s: %.2f ms, written %.2f, syncs %.2f", round+1, nodes, workload, r.Sum.CPU, r.Sum.Written, r.Sum.Syncs))
+				p.Logf(fmt.Sprintf("round %d, %d nodes, %s: %.2f ms, written %.2f, syncs %.2f",
+					round+1, nodes, workload, r.Sum.CPU, r.Sum.Written, r.Sum.Syncs))
 				report.Reports = append(report.Reports, r)
 			}
 		}

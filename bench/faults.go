@@ -71,7 +71,8 @@ func (c *faultsCmd) Run(ctx context.Context) error {
 	}
 	run.Report, err = faults.Run(ctx, faults.Options{
 		Binary: c.Binary, OldBinary: c.OldBinary, Mixed: c.Mixed, Dir: c.Dir, Nodes: c.Nodes, Faults: c.Fault, Repeat: c.Repeat, Seed: c.Seed,
-		Duration: c.Duration, Rate: c.Rate, LoopbackOnly: c.LoopbackOnly, LedShards: c.LedShards, Login: c.Login, Month: c.Month, SmarthostOutage: c.SmarthostOutage,
+		Duration: c.Duration, Rate: c.Rate, LoopbackOnly: c.LoopbackOnly, LedShards: c.LedShards,
+		Login: c.Login, Month: c.Month, SmarthostOutage: c.SmarthostOutage,
 	}, func(line string) { fmt.Fprintln(os.Stderr, line) })
 	run.Provenance.Finish()
 	if len(run.Results) > 0 {

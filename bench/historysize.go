@@ -64,7 +64,9 @@ func (c *historySizeCmd) buildDataDir(ctx context.Context, dir string) (string, 
 	if err := backup.Run(ctx); err != nil {
 		return "", err
 	}
-	t, err := harness.StartTrial(ctx, harness.TrialOptions{Binary: c.Binary, Dir: filepath.Join(dir, "cluster"), Nodes: 1, Trust: harness.LoopbackNetwork, Backup: backup.File})
+	t, err := harness.StartTrial(ctx, harness.TrialOptions{
+		Binary: c.Binary, Dir: filepath.Join(dir, "cluster"), Nodes: 1, Trust: harness.LoopbackNetwork, Backup: backup.File,
+	})
 	if err != nil {
 		return "", err
 	}

@@ -239,7 +239,8 @@ func printBehaviorResults(w io.Writer, results []report.HabitResult) error {
 			seconds = "over " + seconds
 			over = "unknown"
 		}
-		fmt.Fprintf(t, "%s\t%s\t%d of %d\t%s\t%s\t%s\t%d\t%d\n", r.Description, r.Subject, r.Arrived, r.Messages, seconds, limit, over, r.Refusals, r.Connections)
+		fmt.Fprintf(t, "%s\t%s\t%d of %d\t%s\t%s\t%s\t%d\t%d\n",
+			r.Description, r.Subject, r.Arrived, r.Messages, seconds, limit, over, r.Refusals, r.Connections)
 	}
 	return t.Flush()
 }

@@ -14,8 +14,8 @@ func TestRunFailsOnlyWhenMailIsLost(t *testing.T) {
 	for drop, want := range map[int64]error{0: nil, 60: errVerdict} {
 		address := testenv.ReserveAddress(t).String()
 		c := runCmd{
-			loadFlags:  loadFlags{Targets: []string{address}, Sessions: 4, Count: 100, JSON: true},
-			sinkFlags:  sinkFlags{Listen: address, Control: testenv.ReserveAddress(t).String(), DropEvery: drop},
+			Targets: []string{address}, Sessions: 4, Count: 100, JSON: true,
+			Listen: address, Control: testenv.ReserveAddress(t).String(), DropEvery: drop,
 			SettleTime: 100 * time.Millisecond,
 		}
 		if err := c.Run(t.Context()); !errors.Is(err, want) {
@@ -33,7 +33,7 @@ func TestVerdictReadsFiles(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l := loadCmd{loadFlags: loadFlags{Targets: []string{s.Address()}, Count: 100}, Out: records}
+		l := loadCmd{Targets: []string{s.Address()}, Count: 100, Out: records}
 		if err := errors.Join(l.Run(t.Context()), stop(), writeSink(seen, s)); err != nil {
 			t.Fatal(err)
 		}

@@ -65,7 +65,8 @@ func (c *memoryCmd) Run(ctx context.Context) error {
 	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(w, "node\tpeak after warm-up\tpeak after the large message\tincrease\t")
 	for i, n := range t.Cluster.Nodes {
-		fmt.Fprintf(w, "%s\t%d MB\t%d MB\t%d MB\t\n", n.Name, peaksAfterWarmUp[i]/megabyte, peaksAfterLarge[i]/megabyte, (peaksAfterLarge[i]-peaksAfterWarmUp[i])/megabyte)
+		fmt.Fprintf(w, "%s\t%d MB\t%d MB\t%d MB\t\n",
+			n.Name, peaksAfterWarmUp[i]/megabyte, peaksAfterLarge[i]/megabyte, (peaksAfterLarge[i]-peaksAfterWarmUp[i])/megabyte)
 	}
 	fmt.Fprintf(w, "\n%d idle connections\t%d MB\t\t\t\n", c.IdleConnections, idle/megabyte)
 	fmt.Fprintf(w, "the node that holds them\t%d MB\t\t\t\n", totalMemory/megabyte)

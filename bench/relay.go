@@ -123,7 +123,8 @@ func printEncryptionCost(medians []throughput.Result) error {
 		}
 		encrypted := medians[i]
 		_, err = fmt.Printf("%s, %s: encryption changes throughput by %+.1f%% and CPU time by %+.1f%%; nodes send each other %.2f bytes per byte of mail, and %.2f without it\n",
-			plaintext.Workload, plaintext.Subject, 100*(encrypted.RelayRate/plaintext.RelayRate-1), 100*(encrypted.CPU()/plaintext.CPU()-1), encrypted.Sent, plaintext.Sent)
+			plaintext.Workload, plaintext.Subject, 100*(encrypted.RelayRate/plaintext.RelayRate-1),
+			100*(encrypted.CPU()/plaintext.CPU()-1), encrypted.Sent, plaintext.Sent)
 	}
 	return err
 }

@@ -33,9 +33,11 @@ func (c *webUICmd) Run(ctx context.Context) error {
 		return err
 	}
 	defer remove()
-	t, err := harness.StartTrial(ctx, harness.TrialOptions{Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Trust: harness.LoopbackNetwork, Edit: func(_ string, config []byte) []byte {
-		return harness.EnableWebUI(config)
-	}})
+	t, err := harness.StartTrial(ctx, harness.TrialOptions{
+		Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Trust: harness.LoopbackNetwork, Edit: func(_ string, config []byte) []byte {
+			return harness.EnableWebUI(config)
+		},
+	})
 	if err != nil {
 		return err
 	}
@@ -100,7 +102,8 @@ func (c *webUICmd) measurePages(ctx context.Context, nodes []*harness.Node) erro
 		}
 		slices.Sort(latencies)
 		ms := func(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
-		fmt.Fprintf(w, "%s\t%d\t%d\t%.0f\t%.0f\t%.0f\t\n", page, size, incomplete, ms(latencies[len(latencies)/2]), ms(latencies[len(latencies)*95/100]), ms(latencies[len(latencies)-1]))
+		fmt.Fprintf(w, "%s\t%d\t%d\t%.0f\t%.0f\t%.0f\t\n",
+			page, size, incomplete, ms(latencies[len(latencies)/2]), ms(latencies[len(latencies)*95/100]), ms(latencies[len(latencies)-1]))
 	}
 	return w.Flush()
 }

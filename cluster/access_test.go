@@ -52,3 +52,32 @@ func TestAccessChangesApplyOnEveryRunningNodeAtOnce(t *testing.T) {
 		grantAndRevoke("n1", []byte("issued while n3 hangs"))
 	})
 }
+
+// A node that has a revocation only in memory would lose it in a crash, so it does not confirm it.
+func TestRevocationIsConfirmedOnceItIsSaved(t *testing.T) {
+	inWorld(t, 3, 1, func(w *world) {
+		via := w.node(w.leader(0))
+		hash := sha256.Sum256([]byte("secret"))
+		access := control.Access{Name: "ann", Role: control.RoleViewer, Hash: hash[:], Token: true, Expires: time.Now().Add(time.Hour).Unix()}
+		if err := via.Grant(w.t.Context(), access); err != nil {
+			w.t.Fatal(err)
+		}
+		slow := slices.DeleteFunc(w.running(), func(name string) bool { return name == via.Name() })[0]
+		w.nodes[slow].fs.Hang()
+		if err := via.Revoke(w.t.Context(), "ann", "root"); err != nil {
+			w.t.Error(err)
+		}
+		if got := via.ConfirmMap(w.t.Context()); !slices.Equal(got, []string{slow}) {
+			w.t.Errorf("while the disk of %s hangs, ConfirmMap() = %q", slow, got)
+		}
+		w.nodes[slow].fs.Resume()
+		w.within(10*time.Second, "all nodes confirm", func() bool { return len(via.ConfirmMap(w.t.Context())) == 0 })
+		for _, name := range w.running() {
+			w.kill(name)
+		}
+		w.start(slow)
+		if role := w.node(slow).AccessOfToken([]byte("secret")).Role; role != "" {
+			w.t.Errorf("after a power failure, the revoked token has the role %q", role)
+		}
+	})
+}

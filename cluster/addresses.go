@@ -8,16 +8,10 @@ import (
 	"time"
 
 	"quorumta/cluster/control"
-	"quorumta/internal/formatversion"
 )
 
-const (
-	// departureGrace is how long a removed member may still connect, so that it can learn of its removal. It
-	// applies only while the cluster may contain older versions.
-	departureGrace = 30 * time.Second
-	// redialInterval is how long an unresponsive member is dialed at one address before the next is tried.
-	redialInterval = 5 * time.Second
-)
+// redialInterval is how long an unresponsive member is dialed at one address before the next is tried.
+const redialInterval = 5 * time.Second
 
 // addressBook chooses the address at which each member is dialed (PROTOCOL 64). It is safe for concurrent use.
 //
@@ -36,7 +30,6 @@ type addressBook struct {
 
 	mu       sync.Mutex              // guards the rest
 	routes   map[string]*memberRoute // by Raft ID
-	departed map[string]departedMember
 	previous map[string]string
 }
 
@@ -55,17 +48,11 @@ type memberRoute struct {
 	relayed map[string]string
 }
 
-// departedMember is a removed member that may still connect until a deadline.
-type departedMember struct {
-	address string
-	until   time.Time
-}
-
 // newAddressBook returns the address book of this node.
 func (n *Node) newAddressBook() *addressBook {
 	return &addressBook{
 		self: n.identity.RaftID(), seeds: n.o.Members, storedAddresses: n.identity.Addresses, isAlive: n.isResponsive,
-		redirected: make(chan struct{}, 1), routes: map[string]*memberRoute{}, departed: map[string]departedMember{},
+		redirected: make(chan struct{}, 1), routes: map[string]*memberRoute{},
 	}
 }
 
@@ -155,22 +142,6 @@ func (b *addressBook) redirectLocked(r *memberRoute, address string, now time.Ti
 	}
 }
 
-// RecordDepartures records which members were removed between two cluster maps, and lets them connect for
-// departureGrace. From formatversion.Certificates on this is unnecessary: a removed member learns of its removal when
-// its connection is rejected.
-func (b *addressBook) RecordDepartures(old, next control.Map, now time.Time) {
-	if next.FormatVersion >= formatversion.Certificates {
-		return
-	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for _, x := range old.Members {
-		if _, remains := next.Member(x.Name); !remains {
-			b.departed[x.Name] = departedMember{x.Address, now.Add(departureGrace)}
-		}
-	}
-}
-
 // Addresses returns the address of every node that may send or receive RPCs, by name, and whether the result
 // differs from that of the previous call.
 func (b *addressBook) Addresses(m control.Map, now time.Time) (all map[string]string, changed bool) {
@@ -179,13 +150,6 @@ func (b *addressBook) Addresses(m control.Map, now time.Time) (all map[string]st
 	all = map[string]string{}
 	if m.Version == 0 || !m.IsCurrentIncarnation(b.self) {
 		maps.Copy(all, b.seeds)
-	}
-	for name, p := range b.departed {
-		if now.After(p.until) {
-			delete(b.departed, name)
-		} else {
-			all[name] = p.address
-		}
 	}
 	maps.DeleteFunc(b.routes, func(id string, _ *memberRoute) bool { return !m.IsCurrentIncarnation(id) })
 	for _, x := range m.Members {

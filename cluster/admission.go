@@ -37,7 +37,7 @@ func (n *Node) rejectionDetail(name string) string {
 // handleRejection is called with the rejectionDetail of a node that has rejected this one. It shuts this node
 // down if a newer cluster map shows that it has been removed or replaced. The text can be trusted because the
 // peer has authenticated as a member.
-func (n *Node) handleRejection(reason string) {
+func (n *Node) handleRejection(_, reason string) {
 	// reason is the peer's map version and the incarnation that its map has for this node.
 	number, incarnation, _ := strings.Cut(reason, " ")
 	version, err := strconv.ParseUint(number, 10, 64)

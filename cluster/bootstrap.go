@@ -213,5 +213,5 @@ func explainPollFailures(failures map[string]error) error {
 // bootstrapRejectedError returns the error for a member that does not accept this node's RPCs.
 func bootstrapRejectedError(member string) error {
 	return fmt.Errorf("%s rejects this node: either the two nodes belong to different clusters, or this node was removed or replaced. "+
-		"If that persists, stop this node, move its data directory aside and add it with a join token (quorumta cluster token)", member)
+		"If that persists, run quorumta cluster rejoin with a join token (quorumta cluster token)", member)
 }

@@ -31,7 +31,6 @@ func (n *Node) registerHandlers() {
 	methodStoredContent.Handle(n, func(_ context.Context, number uint64) (storedItem, error) { return n.readItem(number) })
 	methodItemMetadata.Handle(n, n.serveItemMetadata)
 	methodReleased.Handle(n, n.serveReleased)
-	methodAssessLeader.Handle(n, n.serveAssessment)
 	methodPromises.Handle(n, n.servePromises)
 	controller.TransferRPC.Handle(n, n.leadershipBalancer.HandleTransfer)
 	controller.TransferNoticeRPC.Handle(n, n.leadershipBalancer.HandleNotice)

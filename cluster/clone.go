@@ -30,7 +30,7 @@ type pingRequest struct {
 	IsJoining bool `json:"new,omitempty"`
 	// Address is the caller's cluster address (PROTOCOL 64).
 	Address string `json:"address,omitempty"`
-	// MaxFormatVersion is the newest format version that the caller supports. Older versions omit it.
+	// MaxFormatVersion is the newest format version that the caller supports. It is 0 in a check for clones.
 	MaxFormatVersion int `json:"level,omitempty"`
 }
 
@@ -41,11 +41,15 @@ type pingResponse struct {
 	IsClone bool `json:"clone,omitempty"`
 	// MovedAddresses maps Raft IDs to the addresses that members have reported, and that the cluster map may lack.
 	MovedAddresses map[string]string `json:"moved,omitempty"`
+	// MapUnsaved is set while the member would lose the map of its report in a crash.
+	MapUnsaved bool `json:"map_unsaved,omitempty"`
 }
 
 // ping requests another member's report. It stops this node if that member considers it a clone.
 func (n *Node) ping(ctx context.Context, name string) (health.Report, error) {
-	r, err := methodPing.Call(ctx, n.Call, name, pingRequest{Boot: n.boot, IsJoining: n.isNew(), Address: n.o.Members[n.o.Name], MaxFormatVersion: n.o.MaxFormatVersion})
+	r, err := methodPing.Call(ctx, n.Call, name, pingRequest{
+		Boot: n.boot, IsJoining: n.isNew(), Address: n.o.Members[n.o.Name], MaxFormatVersion: n.o.MaxFormatVersion,
+	})
 	if errors.Is(err, wire.ErrNotMember) {
 		n.pushMap(ctx, name)
 	}
@@ -97,7 +101,10 @@ func (n *Node) servePing(ctx context.Context, r pingRequest) (pingResponse, erro
 	} else if err := n.learnAddress(caller, r); err != nil {
 		return pingResponse{}, err
 	}
-	return pingResponse{Report: n.ownReport(), IsClone: clone, MovedAddresses: n.identity.Addresses()}, nil
+	report := n.ownReport()
+	return pingResponse{
+		Report: report, IsClone: clone, MovedAddresses: n.identity.Addresses(), MapUnsaved: n.clusterMap.savedVersion.Load() < report.MapVersion,
+	}, nil
 }
 
 // isClone reports whether a process other than the caller responds at the caller's member address

@@ -41,10 +41,10 @@ func (c *controlMachine) Apply(view group.View, batch group.Batch, entry group.E
 // Publish implements Machine. A map is published only after it is stored, so that the content of the
 // items it lists can be read.
 func (c *controlMachine) Publish() {
-	if c.applied != nil {
+	if c.applied != nil && admitMap(c.node, *c.applied) {
 		c.node.clusterMap.SetIfNewer(*c.applied)
-		c.applied = nil
 	}
+	c.applied = nil
 }
 
 // LeadershipAcquired implements Machine.
@@ -117,7 +117,8 @@ func (n *Node) newController() *controller.Controller {
 			return err
 		},
 		IsRetryable: func(err error) bool {
-			return errors.Is(err, group.ErrNotLeader) || errors.Is(err, group.ErrUnknownOutcome) || errors.Is(err, wire.ErrUnreachable) || errors.Is(err, ErrNoSuchShard)
+			return errors.Is(err, group.ErrNotLeader) || errors.Is(err, group.ErrUnknownOutcome) ||
+				errors.Is(err, wire.ErrUnreachable) || errors.Is(err, ErrNoSuchShard)
 		},
 		ErrNotLeader: group.ErrNotLeader,
 		Now:          n.Now,

@@ -137,14 +137,3 @@ func TestGrownClusterToleratesTwoFailuresWithFiveReplicas(t *testing.T) {
 		})
 	}
 }
-
-func TestPlacementControlsWaitForTheUpgrade(t *testing.T) {
-	inTunedWorld(t, 1, 1, func(_ string, o *cluster.Options) { o.MaxFormatVersion = 11 }, func(w *world) {
-		n := w.node("n1")
-		for _, err := range []error{n.SetCordoned(w.t.Context(), "n1", true), n.RaiseReplicas(w.t.Context(), 5)} {
-			if err == nil || !strings.Contains(err.Error(), "format version 12") {
-				w.t.Errorf("error = %v, want one that names the format version", err)
-			}
-		}
-	})
-}

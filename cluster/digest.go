@@ -12,7 +12,6 @@ import (
 
 	"quorumta/cluster/group"
 	"quorumta/cluster/health"
-	"quorumta/internal/rpc"
 )
 
 // Digest compares the replicas of every shard; if deep is set, it compares their complete states. It only
@@ -98,7 +97,7 @@ func (n *Node) newComparer() (*health.Comparer, error) {
 		LedShards:     n.activeLeaderships,
 		Voters:        n.comparableVoters,
 		Replicas:      comparedReplicas{n},
-		Call:          rpc.Untyped(n.Call),
+		Call:          n.Call,
 		ScrubInterval: n.o.ScrubInterval,
 		Log:           n.o.Log,
 		Meter:         n.o.Meter,

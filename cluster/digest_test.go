@@ -34,11 +34,11 @@ func TestDivergedReplicaStops(t *testing.T) {
 				w.put(1, "a=1")
 				w.diverge(wrong, func(r *register) { r.result = 100 })
 				w.put(1, "b=1")
-				w.within(3*time.Minute, wrong+" stops", func() bool { return strings.Contains(w.stopped(wrong), "quorumta cluster join") })
+				w.within(3*time.Minute, wrong+" stops", func() bool { return strings.Contains(w.stopped(wrong), "quorumta cluster rejoin") })
 				w.put(1, "c=1")
 				w.kill(wrong)
 				w.start(wrong)
-				w.within(10*time.Second, wrong+" is still stopped", func() bool { return strings.Contains(w.stopped(wrong), "quorumta cluster join") })
+				w.within(10*time.Second, wrong+" is still stopped", func() bool { return strings.Contains(w.stopped(wrong), "quorumta cluster rejoin") })
 				for _, name := range w.names {
 					if name != wrong && w.stopped(name) != "" {
 						w.t.Errorf("%s has stopped: %s", name, w.stopped(name))

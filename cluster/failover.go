@@ -13,10 +13,7 @@ import (
 	"quorumta/internal/rpc"
 )
 
-const (
-	methodAssessLeader rpc.Method[assessmentRequest, group.LeaderAssessment] = "cluster.standing"
-	methodPromises     rpc.Method[promisesRequest, group.Promises]           = "cluster.promises"
-)
+const methodPromises rpc.Method[promisesRequest, group.Promises] = "cluster.promises"
 
 // groupPeers implements group.Peers, the queries that a group sends to other nodes outside Raft.
 type groupPeers struct{ node *Node }
@@ -27,26 +24,6 @@ var _ group.Peers = groupPeers{}
 func (p groupPeers) RefusesConnections(ctx context.Context, id raft.ServerID) bool {
 	err := p.node.port.Probe(ctx, nodeNameOf(id))
 	return errors.Is(err, syscall.ECONNREFUSED)
-}
-
-// assessmentRequest is the RPC request for a group.LeaderAssessment.
-type assessmentRequest struct {
-	Shard ShardID       `json:"shard"`
-	Dead  raft.ServerID `json:"dead"`
-}
-
-// AssessLeader implements group.Peers.
-func (p groupPeers) AssessLeader(ctx context.Context, id raft.ServerID, shard uint16, dead raft.ServerID) (group.LeaderAssessment, error) {
-	return methodAssessLeader.Call(ctx, p.node.Call, nodeNameOf(id), assessmentRequest{shard, dead})
-}
-
-// serveAssessment returns the local replica's assessment of a leader that the caller suspects to be dead.
-func (n *Node) serveAssessment(ctx context.Context, r assessmentRequest) (group.LeaderAssessment, error) {
-	h, err := localOf(n).group(r.Shard)
-	if err != nil {
-		return group.LeaderAssessment{}, err
-	}
-	return h.AssessLeader(ctx, r.Dead), nil
 }
 
 // promisesRequest is the RPC request for a voter's group.Promises.

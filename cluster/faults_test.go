@@ -322,8 +322,8 @@ func TestWipedDiskIsRefused(t *testing.T) {
 		o := w.options(m)
 		o.ClusterID, o.Incarnations = "", nil // the first start consumed init's file
 		_, err := cluster.Open(o)
-		if err == nil || !strings.Contains(err.Error(), "cluster join") {
-			w.t.Errorf("Open() of an empty directory = %v, want advice to run cluster join", err)
+		if err == nil || !strings.Contains(err.Error(), "cluster rejoin") {
+			w.t.Errorf("Open() of an empty directory = %v, want advice to run cluster rejoin", err)
 		}
 	})
 }
@@ -348,7 +348,7 @@ func TestForeignDirectoryIsRefused(t *testing.T) {
 		if err := m.fs.Remove("data/id"); err != nil {
 			w.t.Fatal(err)
 		}
-		if _, err := cluster.Open(w.options(m)); err == nil || !strings.Contains(err.Error(), "move the data directory aside, run quorumta cluster join") {
+		if _, err := cluster.Open(w.options(m)); err == nil || !strings.Contains(err.Error(), "run quorumta cluster rejoin") {
 			w.t.Errorf("Open() without the id file = %v, want advice to rejoin", err)
 		}
 	})

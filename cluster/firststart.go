@@ -42,6 +42,7 @@ type firstStart struct {
 	agreement            *bootstrapAgreement
 	waitReason           atomic.Pointer[error]            // nil once the node may accept mail
 	lastUnrecognizedCall atomic.Pointer[unrecognizedCall] // the last call that recordUnrecognizedCall recorded
+	addressesSet         chan struct{}                    // closed once the port has the addresses from the cluster map
 	isJoining            bool                             // the node was not a member when it was opened
 	neverRan             bool                             // the data directory has not been a member's before this run
 }
@@ -66,7 +67,7 @@ func (n *Node) confirmRestore(ctx context.Context) error {
 	}
 	if id, _ := n.identity.RestoreState(); !agreed.Includes(id) {
 		err = fmt.Errorf("the restored data in %s is out of date: the cluster has already started without it. "+
-			"Move that directory away, then run quorumta cluster join to copy the data from the other members", n.o.Dir)
+			"Run quorumta cluster rejoin to copy the data from the other members", n.o.Dir)
 		n.shutDown(err)
 		return err
 	}
@@ -110,8 +111,11 @@ func (n *Node) initialMembers() []string {
 }
 
 // StartupWaitReason returns what a starting node is waiting for, or nil once it is a member and has no reason to doubt
-// that. The node accepts no mail until then.
+// that. The node accepts no mail until then. Once the node has stood down, it returns StandDownReason.
 func (n *Node) StartupWaitReason() error {
+	if err := n.StandDownReason(); err != nil {
+		return err
+	}
 	if reason := n.firstStart.waitReason.Load(); reason != nil {
 		return *reason
 	}
@@ -136,7 +140,8 @@ func (n *Node) becomeMember(ctx context.Context) {
 		if m.IsCurrentIncarnation(n.identity.RaftID()) {
 			n.firstStart.waitReason.Store(nil)
 			if !slices.Contains(m.Control.InitialReplicas, n.identity.RaftID()) {
-				n.o.Log.Info("joined the cluster with an empty data directory; replicas are copied from the other members", "incarnation", n.identity.Incarnation())
+				n.o.Log.Info("joined the cluster with an empty data directory; replicas are copied from the other members",
+					"incarnation", n.identity.Incarnation())
 			}
 			return
 		}
@@ -198,7 +203,7 @@ func (n *Node) requestMap(ctx context.Context) error {
 // incarnation. The replaced one is a placeholder from a join, or has lost its data.
 func (n *Node) replaceIncarnation(ctx context.Context, m control.Map) error {
 	if old, listed := m.Member(n.o.Name); !listed || old.Leaving {
-		return fmt.Errorf("%s has been removed from the cluster: add it again with a join token (quorumta cluster token)", n.o.Name)
+		return fmt.Errorf("%s has been removed from the cluster: to add it again, run quorumta cluster rejoin with a join token (quorumta cluster token)", n.o.Name)
 	}
 	if n.Leader(0) == "" {
 		return errors.New("this node has an empty data directory and is waiting for the existing cluster to admit it; a majority of the members must be running")

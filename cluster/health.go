@@ -15,6 +15,8 @@ import (
 type failureState struct {
 	storageErr     atomic.Pointer[error] // why the node has stopped acknowledging writes
 	shutdownErr    atomic.Pointer[error] // why the node shut itself down; returned by Run
+	stoodDownErr   atomic.Pointer[error] // why the node has stood down
+	stoodDown      chan struct{}         // closed after stoodDownErr is set
 	closePort      atomic.Pointer[context.CancelFunc]
 	rejectedClones metric.Int64Counter // rejected clones of other members
 }
@@ -54,7 +56,7 @@ func (n *Node) shutDown(err error) {
 	n.failures.close()
 }
 
-// failure returns an error wrapping ErrStopped once fatal or shutDown has been called, and nil before.
+// failure returns an error wrapping ErrStopped once fatal, shutDown or standDown has been called, and nil before.
 func (n *Node) failure() error {
 	if err := n.failures.storageErr.Load(); err != nil {
 		return errutil.Mark(fmt.Errorf("this node has stopped: %w", *err), group.ErrStopped)

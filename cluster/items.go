@@ -29,7 +29,9 @@ var ErrNoContent = errors.New("no reachable member has a copy of the requested c
 // retainCount. The cluster map lists them, so every member learns of the change through MapChanged. With encryption on,
 // the content is stored encrypted. If item.Key is set, content is already encrypted with that key, and item has its Hash.
 func (n *Node) StoreItem(ctx context.Context, item control.Item, content []byte, currentNumber uint64, retainCount int) error {
-	return n.controller.Submit(ctx, controller.Command{Action: controller.ActionStoreItem, Item: &item, Content: content, Index: currentNumber, Count: retainCount})
+	return n.controller.Submit(ctx, controller.Command{
+		Action: controller.ActionStoreItem, Item: &item, Content: content, Index: currentNumber, Count: retainCount,
+	})
 }
 
 // Content returns an item's decrypted content from this node or another one, after verifying its hash. Every error

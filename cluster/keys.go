@@ -11,7 +11,6 @@ import (
 	"quorumta/cluster/health"
 	"quorumta/internal/encryption"
 	"quorumta/internal/errutil"
-	"quorumta/internal/formatversion"
 )
 
 // KeySource supplies a full node's encryption keys. Its methods must not block, and are called concurrently.
@@ -26,7 +25,8 @@ type KeySource interface {
 }
 
 // errAwaitingKey keeps a new cluster from storing its first mail unencrypted.
-var errAwaitingKey = errutil.Mark(errors.New("waiting until every full node has the same encryption key; quorumta cluster status shows the keys"), encryption.ErrNoKey)
+var errAwaitingKey = errutil.Mark(errors.New("waiting until every full node has the same encryption key; quorumta cluster status shows the keys"),
+	encryption.ErrNoKey)
 
 // activeKeys implements encryption.Keys with a node's ring and its cluster map.
 type activeKeys struct{ node *Node }
@@ -77,7 +77,7 @@ func (n *Node) wantsKeys() bool { return n.o.Keys != nil && !n.o.Witness && n.o.
 
 // awaitsKey reports whether this node belongs to a new cluster that is meant to encrypt from the start.
 func (n *Node) awaitsKey(c *mapSnapshot) bool {
-	return (c.AwaitsKey || (c.Version == 0 && c.FormatVersion >= formatversion.Encryption)) && n.wantsKeys()
+	return (c.AwaitsKey || (c.Version == 0 && c.FormatVersion > 0)) && n.wantsKeys()
 }
 
 // MissingKey returns an error that wraps encryption.ErrNoKey if this is a full node that lacks a needed key.
@@ -115,7 +115,7 @@ func (n *Node) lacksKeysToLead() bool {
 // bootstrapMap returns the map that this node commits if the control group has none yet.
 func (n *Node) bootstrapMap() control.Map {
 	m := n.Map()
-	m.AwaitsKey = n.wantsKeys() && !m.Encrypted() && m.FormatVersion >= formatversion.Encryption
+	m.AwaitsKey = n.wantsKeys() && !m.Encrypted() && m.FormatVersion > 0
 	return m
 }
 

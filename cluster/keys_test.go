@@ -50,7 +50,7 @@ func newKeyFiles() keyFiles { return keyFiles{"n1": {}, "n2": {}, "n3": {}, "w":
 
 // tune gives a node its keys, and a format version that has encryption.
 func (f keyFiles) tune(name string, o *cluster.Options) {
-	o.Keys, o.MaxFormatVersion = f[name], formatversion.Encryption
+	o.Keys, o.MaxFormatVersion = f[name], formatversion.Released
 }
 
 // awaitActive waits until every running node has the key as the active one.
@@ -128,7 +128,8 @@ func TestKeysAreActivatedRotatedAndRetired(t *testing.T) {
 		w.awaitActive(next)
 		w.kill("n3")
 		time.Sleep(time.Minute)
-		if e := w.node("n1").Encryption(); len(e.Keys) != 2 || e.Keys[0].State != control.KeyLogged || !slices.Contains(e.Keys[0].Logs, "n3") || len(e.Unused) > 0 {
+		if e := w.node("n1").Encryption(); len(e.Keys) != 2 || e.Keys[0].State != control.KeyLogged ||
+			!slices.Contains(e.Keys[0].Logs, "n3") || len(e.Unused) > 0 {
 			w.t.Errorf("while n3 is down, the status is %+v; want the old key to be needed for its log", e)
 		}
 		w.start("n3")
@@ -168,6 +169,10 @@ func TestNodeWithoutKeyLeadsNothingButStaysAdministrable(t *testing.T) {
 			}
 		}
 		x := w.keepItem(name, "token", "secret")
+		w.within(time.Minute, "another node has decrypted the item's digest", func() bool {
+			x = node.Map().NewestItem("token")
+			return !x.IsMetadataEncrypted()
+		})
 		if got, err := node.Content(w.t.Context(), x); err != nil || string(got) != "secret" || x.Key != id {
 			w.t.Errorf("Content() = %q, %v under key %s, want the secret under %s", got, err, x.Key, id)
 		}
@@ -231,7 +236,7 @@ func withRestrictedWitness(t *testing.T, f func(w *world, log *syncedText)) {
 		}
 	}, func(w *world) {
 		w.names, w.nodes["w"] = append(w.names, "w"), &machine{name: "w", incarnation: "iw", joins: true, witness: true, fs: newMemDisk()}
-		x := control.Member{Name: "w", Incarnation: "iw", Address: "w:7900", MaxFormatVersion: formatversion.Encryption, Witness: true}
+		x := control.Member{Name: "w", Incarnation: "iw", Address: "w:7900", MaxFormatVersion: formatversion.Released, Witness: true}
 		w.within(time.Minute, "the witness has joined", func() bool { return w.node("n1").Join(w.t.Context(), x) == nil })
 		w.start("w")
 		w.awaitPlacement(2, 3)
@@ -265,16 +270,19 @@ func TestRestrictedWitnessIsRefused(t *testing.T) {
 		ctx, cancel := context.WithCancel(w.t.Context())
 		defer cancel()
 		running.Go(func() { _ = port.Run(ctx) })
-		call, leader := rpc.Untyped(port.Call), w.leader(0)
+		leader := w.leader(0)
 		for _, method := range []string{"cluster.content", "cluster.stored_content", "cluster.transfer", "cluster.digest_verdict"} {
-			if err := call(ctx, leader, method, x.Number, new(any)); !errors.Is(err, cluster.ErrRestricted) {
+			if _, err := rpc.Method[any, any](method).Call(ctx, port.Call, leader, x.Number); !errors.Is(err, cluster.ErrRestricted) {
 				w.t.Errorf("%s = %v, want ErrRestricted", method, err)
 			}
 		}
 		self, _ := w.node("n1").Map().Member("w")
 		other, _ := w.node("n1").Map().Member("n1")
-		for _, o := range []controller.Command{{Action: controller.ActionCreateToken}, {Action: controller.ActionRemove, Name: "n1"}, {Action: controller.ActionAnnounce, Member: other}, {Action: controller.ActionAnnounce, Member: self}} {
-			err := call(ctx, leader, "cluster.order", o, &struct{}{})
+		for _, o := range []controller.Command{
+			{Action: controller.ActionCreateToken}, {Action: controller.ActionRemove, Name: "n1"},
+			{Action: controller.ActionAnnounce, Member: other}, {Action: controller.ActionAnnounce, Member: self},
+		} {
+			_, err := rpc.Method[controller.Command, struct{}]("cluster.order").Call(ctx, port.Call, leader, o)
 			if own := o.Member == self; own && err != nil || !own && !errors.Is(err, cluster.ErrRestricted) {
 				w.t.Errorf("the command %s for %q = %v, want success only for the witness's own entry", o.Action, o.Member.Name, err)
 			}

@@ -9,7 +9,6 @@ import (
 	"quorumta/cluster/controller"
 	"quorumta/cluster/group"
 	"quorumta/internal/errutil"
-	"quorumta/internal/rpc"
 )
 
 // leadershipGroups adapts this node's replicas to controller.LeadershipGroups.
@@ -54,7 +53,7 @@ func (n *Node) newLeadershipBalancer() *controller.Balancer {
 		},
 		Cordoned:         func(name string) bool { return n.clusterMap.Current().Cordoned(name) },
 		IneligibleToLead: n.ineligibleToLead,
-		Call:             rpc.Untyped(n.Call),
+		Call:             n.Call,
 		Log:              n.o.Log,
 	})
 }

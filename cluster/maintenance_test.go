@@ -32,7 +32,8 @@ func TestPoisonEntryCanBeSkipped(t *testing.T) {
 			w.t.Errorf("Stopped = %s, want it to mention the panic", w.stopped(leader))
 		}
 		time.Sleep(time.Second) // until all nodes have the report
-		if err := w.node("n2").Skip(w.t.Context(), 1, index-1, false); err == nil || !strings.Contains(err.Error(), fmt.Sprintf("%s at entry %d", leader, index)) {
+		if err := w.node("n2").Skip(w.t.Context(), 1, index-1, false); err == nil ||
+			!strings.Contains(err.Error(), fmt.Sprintf("%s at entry %d", leader, index)) {
 			w.t.Errorf("Skip() of another entry = %v, want an error naming the entry at which the leader stopped", err)
 		}
 		if err := w.node("n2").Skip(w.t.Context(), 1, index, false); err != nil {

@@ -13,6 +13,7 @@ import (
 
 	"quorumta/cluster/control"
 	"quorumta/cluster/controller"
+	"quorumta/cluster/group"
 	"quorumta/cluster/health"
 	"quorumta/cluster/identity"
 	"quorumta/cluster/wire"
@@ -100,6 +101,8 @@ type mapCache struct {
 	updated chan struct{}           // holds a value after the map has changed
 	// membershipChanged is set once the cache has held a map whose members are not the initial ones.
 	membershipChanged atomic.Bool
+	// savedVersion is the version of the last map that this process has written to disk.
+	savedVersion atomic.Uint64
 
 	mu      sync.Mutex    // held while the map is replaced; guards changed
 	changed chan struct{} // closed by the next change
@@ -166,7 +169,8 @@ func (mc *mapCache) set(m control.Map) {
 	for _, s := range m.Shards {
 		c.IDs = append(c.IDs, s.ID)
 	}
-	if len(m.Members) != len(m.Control.InitialReplicas) || slices.ContainsFunc(m.Control.InitialReplicas, func(id string) bool { return !m.IsCurrentIncarnation(id) }) {
+	if len(m.Members) != len(m.Control.InitialReplicas) ||
+		slices.ContainsFunc(m.Control.InitialReplicas, func(id string) bool { return !m.IsCurrentIncarnation(id) }) {
 		mc.membershipChanged.Store(true)
 	}
 	mc.current.Store(c)
@@ -203,7 +207,9 @@ func (n *Node) followMapLoop(ctx context.Context) {
 	}
 	defer k.announcer.Wait()
 	defer k.leaveHook.running.Wait()
-	n.clusterMap.SetIfNewer(n.controlMap())
+	if m := n.controlMap(); admitMap(n, m) {
+		n.clusterMap.SetIfNewer(m)
+	}
 	tick := timeutil.NewAlignedTicker(followInterval)
 	defer tick.Stop()
 	for {
@@ -212,10 +218,13 @@ func (n *Node) followMapLoop(ctx context.Context) {
 			return
 		}
 		k.updateAddresses(c)
-		k.createMapForLegacyCluster(c)
-		k.replicas.Reconcile(ctx, k.current.Map)
-		k.announcer.AnnounceChanges(ctx, k.current.Map)
-		k.leaveHook.startIfLeaving(ctx, k)
+		if n.o.isUpgrading {
+			k.replicas.OpenControl(k.current.Map)
+		} else {
+			k.replicas.Reconcile(ctx, k.current.Map)
+			k.announcer.AnnounceChanges(ctx, k.current.Map)
+			k.leaveHook.startIfLeaving(ctx, k)
+		}
 		select {
 		case <-tick.C:
 		case <-n.clusterMap.Updates():
@@ -228,7 +237,6 @@ func (n *Node) followMapLoop(ctx context.Context) {
 
 // applyMap stores a new cluster map on disk and acts on it. It returns false if the node must stop.
 func (f *mapFollower) applyMap(c *mapSnapshot) bool {
-	old := f.current
 	f.current = c
 	var err error
 	isMember := c.IsCurrentIncarnation(f.identity.RaftID())
@@ -243,6 +251,7 @@ func (f *mapFollower) applyMap(c *mapSnapshot) bool {
 		f.fatal(err)
 		return false
 	}
+	f.clusterMap.savedVersion.Store(f.stored.Version)
 	if !isMember && c.Version > 0 && f.identity.Admitted() {
 		x, _ := c.Member(f.o.Name)
 		f.shutDownAsRemoved(x.Incarnation)
@@ -255,7 +264,6 @@ func (f *mapFollower) applyMap(c *mapSnapshot) bool {
 	if err := localOf(f.Node).store.UpgradeFormat(c.FormatVersion); err != nil {
 		return false // the store has reported the error
 	}
-	f.addresses.RecordDepartures(old.Map, c.Map, time.Now())
 	return true
 }
 
@@ -265,8 +273,11 @@ func (f *mapFollower) updateAddresses(c *mapSnapshot) {
 	if !changed && f.published == c {
 		return
 	}
-	f.published = c
 	f.port.SetMembers(all)
+	if f.published == nil {
+		close(f.firstStart.addressesSet)
+	}
+	f.published = c
 	f.peers.SetMembers(slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(name string) bool { return name == f.o.Name }))
 }
 
@@ -278,32 +289,27 @@ func (n *Node) isResponsive(name string) bool {
 
 // createMapForLegacyCluster creates the first cluster map for a cluster created by a version that had none. In those
 // versions every member replicated every shard, so all members derive the same map from their own replicas.
-func (f *mapFollower) createMapForLegacyCluster(c *mapSnapshot) {
-	held := slices.DeleteFunc(f.identity.Replicas(), func(shard ShardID) bool { return shard == 0 })
-	if len(c.Members) > 0 || len(held) == 0 || !f.identity.PredatesMap() {
-		return
+func (n *local) createMapForLegacyCluster() error {
+	if len(n.Map().Members) > 0 || len(n.pendingReplicas) == 0 || !n.identity.PredatesMap() {
+		return nil
 	}
-	r, open := localOf(f.Node).replicas.Get(held[0])
-	if !open {
-		return
+	servers, err := group.FixedConfiguration(n.pendingReplicas[0])
+	if err != nil {
+		return err
 	}
 	var members []control.Member
-	servers, _, _ := r.Configuration()
 	for _, s := range servers {
 		name, incarnation, _ := strings.Cut(string(s.ID), "/")
-		members = append(members, control.Member{Name: name, Incarnation: incarnation, Address: f.o.Members[name]})
+		members = append(members, control.Member{Name: name, Incarnation: incarnation, Address: n.o.Members[name]})
 	}
-	if len(members) == 0 {
-		return
+	m := control.Bootstrap(members, n.o.Replication, len(n.identity.Replicas()))
+	m.WantShards = n.o.Shards
+	m.FormatVersion = min(1, n.o.MaxFormatVersion) // the format that those versions wrote
+	if err := n.identity.SaveMap(m.Encode()); err != nil {
+		return err
 	}
-	m := control.Bootstrap(members, f.o.Replication, len(held))
-	m.WantShards = f.o.Shards
-	m.FormatVersion = min(1, f.o.MaxFormatVersion) // the format that those versions wrote
-	if err := f.identity.SaveMap(m.Encode()); err != nil {
-		f.fatal(err)
-		return
-	}
-	f.clusterMap.SetInitial(m)
+	n.clusterMap.SetInitial(m)
+	return nil
 }
 
 // selfMember returns this node's entry for the cluster map.
@@ -349,8 +355,8 @@ func (n *Node) syncMap(ctx context.Context, name string, r health.Report) {
 	}
 }
 
-// ConfirmMap waits briefly until every member's cluster map is at least as new as this node's. It returns the sorted
-// names of the members that are down or have not confirmed in time. They get the map when they catch up.
+// ConfirmMap waits briefly until every member has saved a cluster map at least as new as this node's. It returns the
+// sorted names of the members that are down or have not confirmed in time. They get the map when they catch up.
 func (n *Node) ConfirmMap(ctx context.Context) (unconfirmed []string) {
 	ctx, cancel := context.WithTimeout(ctx, propagationTimeout)
 	defer cancel()
@@ -370,11 +376,12 @@ func (n *Node) ConfirmMap(ctx context.Context) (unconfirmed []string) {
 	return unconfirmed
 }
 
-// awaitMapVersion polls a member until its map has at least the given version. It returns false if ctx is done first.
+// awaitMapVersion polls a member until it has saved a map of at least the given version. It returns false if ctx is done
+// first.
 func (n *Node) awaitMapVersion(ctx context.Context, name string, minimum uint64) bool {
 	for {
 		r, err := methodPing.Call(ctx, n.Call, name, pingRequest{})
-		if err == nil && r.MapVersion >= minimum {
+		if err == nil && r.MapVersion >= minimum && !r.MapUnsaved {
 			return true
 		}
 		select {
@@ -442,11 +449,11 @@ func (n *Node) trustsMapOf(name string) bool {
 	return !controlReplica.Stopped || controlReplica.Lost || controlReplica.PoisonIndex != 0
 }
 
-// adoptMap makes another node's map this node's, unless it is older or belongs to a cluster that was
-// bootstrapped separately from the same files.
+// adoptMap replaces this node's cluster map with that of another node. It ignores a map that is older, or that belongs to
+// a cluster that was bootstrapped separately from the same files, and every map during an unconfirmed restore.
 func (n *Node) adoptMap(m control.Map) {
 	own := n.Map()
-	if n.isUnconfirmedRestore() {
+	if n.isUnconfirmedRestore() || !admitMap(n, m) {
 		return
 	}
 	switch {

@@ -34,7 +34,9 @@ func (w *world) joinAs(name string, witness bool) {
 	m := &machine{name: name, incarnation: fmt.Sprintf("j%d", w.joined), joins: true, witness: witness, fs: newMemDisk()}
 	w.nodes[name] = m
 	if err := w.callMember(func(ctx context.Context, node *cluster.Node) error {
-		return node.Join(ctx, control.Member{Name: name, Incarnation: m.incarnation, Address: name + ":7900", Version: "test", MaxFormatVersion: newest, Witness: witness})
+		return node.Join(ctx, control.Member{
+			Name: name, Incarnation: m.incarnation, Address: name + ":7900", Version: "test", MaxFormatVersion: newest, Witness: witness,
+		})
 	}, name); err != nil {
 		w.t.Fatalf("join %s: %v", name, err)
 	}

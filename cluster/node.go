@@ -22,7 +22,6 @@ import (
 	"quorumta/cluster/wire"
 	"quorumta/internal/encryption"
 	"quorumta/internal/errutil"
-	"quorumta/internal/formatversion"
 	"quorumta/internal/rpc"
 )
 
@@ -75,6 +74,8 @@ func localOf(n *Node) *local { return n.local.(*local) }
 func newNode(o Options) *Node {
 	n := &Node{o: o, machines: map[ShardID]Machine{}}
 	n.local = &local{Node: n, replicas: controller.NewReplicaSet[*replica]()}
+	n.failures.stoodDown = make(chan struct{})
+	n.firstStart.addressesSet = make(chan struct{})
 	n.peers = health.NewPeerMonitor(n.ping, n.handleReport)
 	n.leadershipBalancer = n.newLeadershipBalancer()
 	var boot [8]byte
@@ -94,7 +95,9 @@ func Open(o Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	if obsolete := n.identity.Obsolete(); obsolete.Cause != "" {
+	if obsolete := n.identity.Obsolete(); obsolete.Cause == identity.Superseded {
+		n.standDown(obsolete.By)
+	} else if obsolete.Cause != "" {
 		return nil, n.obsoleteError(obsolete)
 	}
 	n.controller = n.newController()
@@ -104,6 +107,10 @@ func Open(o Options) (*Node, error) {
 	}
 	if err := n.checkFormatVersion(m); err != nil {
 		return nil, err
+	}
+	predatesMap := len(m.Members) == 0 && n.identity.PredatesMap() && o.MinFormatVersion > 0
+	if (o.isOutdated(m) || predatesMap) && !o.isUpgrading && n.StandDownReason() == nil {
+		return nil, o.oldFormatError(m)
 	}
 	n.clusterMap = newMapCache(m, n.ring)
 	n.addresses = n.newAddressBook()
@@ -126,14 +133,17 @@ func Open(o Options) (*Node, error) {
 	}
 	localOf(n).store, err = store.Open(store.Options{
 		Dir: o.Dir, FS: o.FS, MemoryBytes: o.MemoryBytes, BallastBytes: ballastSize(o.MinFreeBytes), Log: o.Log, OnFatal: n.fatal, OnSynced: n.disk.RecordSync,
-		UseBulkFiles:  func() bool { return n.clusterMap.Current().FormatVersion >= formatversion.ValueSeparation },
 		FormatVersion: func() int { return n.clusterMap.Current().FormatVersion },
 	})
 	if err != nil {
 		return nil, err
 	}
 	n.identity.SetFS(localOf(n).store.FS())
-	if err := localOf(n).openAll(); err != nil {
+	err = localOf(n).openAll()
+	if err == nil {
+		err = localOf(n).createMapForLegacyCluster()
+	}
+	if err != nil {
 		return nil, errors.Join(err, localOf(n).store.Close())
 	}
 	return n, nil
@@ -159,6 +169,8 @@ func (n *Node) newPort() (*wire.Port, error) {
 		RejectionDetail: n.rejectionDetail,
 		OnRejected:      n.handleRejection,
 		OnUnrecognized:  n.recordUnrecognizedCall,
+		RecoveredFrom:   o.RecoveredFrom,
+		OnRecovered:     n.handleRecovery,
 
 		Zone:    n.otherZone,
 		Network: o.Network,
@@ -183,6 +195,9 @@ func (n *Node) openIdentity() (*identity.Identity, error) {
 func (n *Node) Host(machine func(ShardID) Machine) {
 	n.newMachine = machine
 	for _, spec := range localOf(n).pendingReplicas {
+		if n.o.isUpgrading && spec.Shard != 0 {
+			continue
+		}
 		s, _ := n.clusterMap.Current().Shard(spec.Shard)
 		if err := localOf(n).addReplica(spec, s.SealedVersion); err != nil {
 			n.o.Log.Error("cannot open a replica", "shard", spec.Shard, "err", err)
@@ -199,15 +214,29 @@ func (n *Node) Handle(method string, h wire.Handler) { n.port.Handle(method, h) 
 func (n *Node) HandleRPC(method string, h rpc.Handler) { n.Handle(method, h) }
 
 // Run runs the node until ctx is done, and returns when all its goroutines have stopped. It returns ErrObsolete
-// early if the node ceases to be a member.
+// early if the node ceases to be a member. A node that has stood down only waits for ctx.
 func (n *Node) Run(ctx context.Context) error {
+	defer n.publishMetrics()()
+	err := n.participate(ctx)
+	if n.StandDownReason() == nil {
+		return err
+	}
+	<-ctx.Done()
+	return nil
+}
+
+// participate runs the port, the replicas and the services of a member until ctx is done or the node fails.
+func (n *Node) participate(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer n.publishMetrics()()
 	// The port outlives the groups, which transfer leadership and respond to RPCs until they stop.
 	portCtx, closePort := context.WithCancel(context.WithoutCancel(ctx))
 	defer closePort()
 	n.failures.closePort.Store(&closePort)
+	if n.StandDownReason() != nil {
+		cancel()
+		closePort()
+	}
 	portDone := make(chan error, 1)
 	go func() {
 		err := n.port.Run(portCtx)
@@ -217,10 +246,14 @@ func (n *Node) Run(ctx context.Context) error {
 	defer context.AfterFunc(ctx, localOf(n).store.StopWaitingForSpace)()
 	localOf(n).replicas.Start(ctx)
 	var running sync.WaitGroup
-	for _, loop := range []func(context.Context){n.followMapLoop, n.becomeMember, n.peers.Run, n.controller.Run, n.reconcile, n.leadershipBalancer.Run, n.comparer.Run, n.watchZones, n.watchKeyUse, n.decryptItemsLoop} {
+	loops := []func(context.Context){n.followMapLoop, n.becomeMember, n.peers.Run}
+	if !n.o.isUpgrading {
+		loops = append(loops, n.controller.Run, n.reconcile, n.leadershipBalancer.Run,
+			n.comparer.Run, n.watchZones, n.watchKeyUse, n.decryptItemsLoop, n.reclaim)
+	}
+	for _, loop := range loops {
 		running.Go(func() { loop(ctx) })
 	}
-	running.Go(func() { n.reclaim(ctx) })
 	// The disk monitor stops last, because otherwise replicas would wait forever for a stalled disk.
 	var watching sync.WaitGroup
 	watchCtx, endWatch := context.WithCancel(context.WithoutCancel(ctx))
@@ -288,7 +321,7 @@ func (n *Node) Leader(shard ShardID) string {
 // Term returns the term in which this node is the shard's active leader: Lead has been called and its lease is
 // the only valid one. Otherwise ok is false. It is also false while the shard's replicas are known to differ and no
 // majority agrees (PROTOCOL 23); proposals are still accepted then, but nothing may be delivered. The same holds
-// while a starting node checks whether it is obsolete (PROTOCOL 65).
+// while a starting node checks whether it is obsolete (PROTOCOL 65 and 76).
 func (n *Node) Term(shard ShardID) (term uint64, ok bool) {
 	g, err := localOf(n).group(shard)
 	if err != nil || n.failure() != nil || n.isCheckingStartup() || n.comparer.IsDisputed(shard) || n.Restricted() {

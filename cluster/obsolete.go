@@ -32,7 +32,7 @@ func (n *Node) stopAsObsolete(cause identity.Cause, by string) {
 func (n *Node) obsoleteError(o identity.Obsolescence) error {
 	const (
 		salvage = "run quorumta queue import on the old directory, which may hold the only copy of some messages"
-		rejoin  = "Move the data directory aside, join the cluster under the same name with a token from quorumta cluster token, and then " + salvage
+		rejoin  = "Run quorumta cluster rejoin, which also imports the mail in the old data"
 	)
 	kind := ErrClone
 	name := n.o.Name
@@ -45,7 +45,7 @@ func (n *Node) obsoleteError(o identity.Obsolescence) error {
 	case identity.Replaced:
 		kind = ErrRemoved
 		text = fmt.Sprintf("another node (ID %s) has joined as %s and replaced this node (ID %s). The data in %s is obsolete. "+
-			"Start the newer node instead, or move the directory aside and join with a token from quorumta cluster token. Then %s",
+			"If the newer node is gone, run quorumta cluster rejoin. Otherwise %s",
 			o.By, name, n.identity.Incarnation(), dir, salvage)
 	case identity.Cloned:
 		text = fmt.Sprintf("%s. The data in %s is obsolete: move it aside, and %s",

@@ -49,6 +49,9 @@ type Options struct {
 	Incarnations map[string]string
 	// ClusterID is the cluster's random ID, as written by init. If empty, the ID stored in Dir is used.
 	ClusterID string
+	// RecoveredFrom lists the IDs of the clusters that this node has left by a disaster recovery. Their members stand
+	// down when they reach it (PROTOCOL 76).
+	RecoveredFrom []string
 	// Joining is set if a running cluster has admitted this node. Incarnations then has only this node's
 	// entry, and the first start does not bootstrap a cluster.
 	Joining bool
@@ -63,9 +66,11 @@ type Options struct {
 	// MaxFormatVersion is the newest format version that this binary supports. It covers events, for which the proposer
 	// is responsible, the on-disk format and the replication protocol.
 	MaxFormatVersion int
-	// MinPeerVersion is the format version that the binaries of other nodes must support. The cluster itself may use an
-	// older one.
-	MinPeerVersion int
+	// MinFormatVersion is the oldest format version at which the node runs (PROTOCOL 78), and MinPeerVersion the one that
+	// the binaries of other nodes must support.
+	MinFormatVersion, MinPeerVersion int
+	// isUpgrading makes the node run only the control group, at any format version.
+	isUpgrading bool
 	// Dir is the data directory. It holds the identity, log, state, bulk files, snapshots and high-water
 	// marks.
 	Dir string

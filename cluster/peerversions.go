@@ -48,8 +48,8 @@ func (n *Node) checkPeerVersion(name string, version int) error {
 	if version >= n.o.MinPeerVersion {
 		return nil
 	}
-	return fmt.Errorf("%s is refused: %w (it supports format version %d, but %d is required); "+
-		"upgrade it, or stop all nodes and start them with the new version", name, ErrTooOld, version, n.o.MinPeerVersion)
+	return fmt.Errorf("%s is refused: %w (it supports format version %d, but %d is required); upgrade it",
+		name, ErrTooOld, version, n.o.MinPeerVersion)
 }
 
 // recordPeerVersion records the format version that a member has reported, and logs the start of a refusal.
@@ -69,12 +69,14 @@ func (n *Node) checkPeer(member string) error {
 	return n.checkPeerVersion(member, version)
 }
 
-// replicatesWith reports whether Raft connections with a member are allowed. While the cluster's format version lets a
-// binary start that is too old, the member must first report its own, so that no quorum comes to depend on a connection
-// that is refused later.
+// replicatesWith reports whether Raft connections with a member are allowed. If the cluster map lets the member have a
+// binary that is too old, it must first report its own, so that no quorum comes to depend on a connection that is
+// refused later.
 func (n *Node) replicatesWith(member string) bool {
 	if version, known := n.peerVersions.get(member); known {
 		return version >= n.o.MinPeerVersion
 	}
-	return n.clusterMap.Current().FormatVersion >= n.o.MinPeerVersion
+	m := n.clusterMap.Current()
+	x, listed := m.Member(member)
+	return m.FormatVersion >= n.o.MinPeerVersion && (!listed || x.MaxFormatVersion >= n.o.MinPeerVersion)
 }

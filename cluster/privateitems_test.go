@@ -19,10 +19,7 @@ import (
 func TestEncodedMapConfirmsNoGuessAtAnItem(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	keys := newKeyFiles()
-	inTunedWorld(t, 3, 0, func(name string, o *cluster.Options) {
-		o.Keys = keys[name]
-		o.MaxFormatVersion = 12
-	}, func(w *world) {
+	inTunedWorld(t, 3, 0, func(name string, o *cluster.Options) { o.Keys = keys[name] }, func(w *world) {
 		const label = "digest-of-a-password"
 		var plain control.Item
 		w.within(time.Minute, "the item is stored", func() bool {
@@ -64,9 +61,8 @@ func TestEncodedMapConfirmsNoGuessAtAnItem(t *testing.T) {
 	})
 }
 
-// A digest from format version 11 stays the same through a rolling upgrade, and when a backup from before or after
-// the upgrade is restored.
-func TestOldDigestsSurviveUpgradeAndRestore(t *testing.T) {
+// A digest stays the same when a backup is restored, also one of format version 11, which did not encrypt digests.
+func TestDigestsSurviveRestore(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	const label = "digest-of-a-password"
 	keys := newKeyFiles()
@@ -75,29 +71,28 @@ func TestOldDigestsSurviveUpgradeAndRestore(t *testing.T) {
 	for name := range keys {
 		active = keys[name].use(line)
 	}
-	level := 11
-	tune := func(name string, o *cluster.Options) {
-		o.Keys = keys[name]
-		o.MaxFormatVersion = level
-	}
+	tune := func(name string, o *cluster.Options) { o.Keys = keys[name] }
 	store := func(w *world, x control.Item, content []byte) {
 		w.awaitActive(active)
 		w.within(time.Minute, "the item is stored", func() bool { return w.node("n1").StoreItem(w.t.Context(), x, content, 0, 1) == nil })
 	}
-	expectDigest := func(w *world, private bool) {
+	expectDigest := func(w *world) {
 		w.t.Helper()
 		for _, name := range w.names {
 			w.within(time.Minute, name+" has the digest", func() bool {
 				x := w.node(name).Map().NewestItem("item")
 				content, _ := w.node(name).Content(w.t.Context(), x)
-				return x.Label == label && (x.Private != nil) == private && string(content) == "secret"
+				return x.Label == label && x.Private != nil && string(content) == "secret"
 			})
 		}
 	}
 	backups := map[string][]byte{} // the stored content by encoded item
-	backUp := func(w *world) {
+	backUp := func(w *world, isOld bool) {
 		x := w.node("n1").Map().NewestItem("item")
 		content, readErr := w.node("n1").StoredContent(w.t.Context(), x)
+		if isOld {
+			x.Private = nil
+		}
 		text, err := json.Marshal(x)
 		if err := errors.Join(readErr, err); err != nil {
 			w.t.Fatal(err)
@@ -106,18 +101,9 @@ func TestOldDigestsSurviveUpgradeAndRestore(t *testing.T) {
 	}
 	inTunedWorld(t, 3, 0, tune, func(w *world) {
 		store(w, control.Item{Name: "item", Label: label}, []byte("secret"))
-		level = 12
-		for _, name := range w.names {
-			w.stop(name)
-			w.start(name)
-			expectDigest(w, false)
-		}
-		backUp(w)
-		w.within(time.Minute, "the upgrade is finished", func() bool {
-			return w.node("n1").FinishUpgrade(w.t.Context()) == nil && w.node("n1").Map().FormatVersion == level
-		})
-		expectDigest(w, true)
-		backUp(w)
+		expectDigest(w)
+		backUp(w, true)
+		backUp(w, false)
 	})
 	for text, content := range backups {
 		var x control.Item
@@ -126,7 +112,7 @@ func TestOldDigestsSurviveUpgradeAndRestore(t *testing.T) {
 		}
 		inTunedWorld(t, 1, 0, tune, func(w *world) {
 			store(w, x, content)
-			expectDigest(w, true)
+			expectDigest(w)
 		})
 	}
 }

@@ -101,6 +101,11 @@ func (n *Node) executeStep(ctx context.Context, shard ShardID, step controller.C
 }
 
 // replicaReport returns the status of a replica that this node reports to the other members.
+//
+// The report also decides when a retiring shard may be deleted without losing mail. A replica confirms the shard's seal
+// only if it was opened under that seal, so that none of its proposals is still in flight. The leader confirms it for the
+// whole shard only if all replicas had done so before it found the shard empty, and it still leads afterwards. These
+// three checks must stay in that order.
 func (n *local) replicaReport(r *replica, c *mapSnapshot) health.ReplicaReport {
 	s := r.Status()
 	report := health.ReplicaReport{

@@ -285,8 +285,8 @@ func TestOpenRejectsEmptyOrForeignDirectory(t *testing.T) {
 		m.fs = newMemDisk()
 		o := w.options(m)
 		o.Incarnations, o.ClusterID = nil, ""
-		if _, err := cluster.Open(o); err == nil || !strings.Contains(err.Error(), "quorumta cluster join") {
-			w.t.Errorf("Open() of an empty directory = %v, want advice to run cluster join", err)
+		if _, err := cluster.Open(o); err == nil || !strings.Contains(err.Error(), "quorumta cluster rejoin") {
+			w.t.Errorf("Open() of an empty directory = %v, want advice to run cluster rejoin", err)
 		}
 		m.fs = kept
 		o = w.options(m)

@@ -16,7 +16,6 @@ import (
 	"quorumta/cluster/store"
 	"quorumta/cluster/wire"
 	"quorumta/internal/errutil"
-	"quorumta/internal/formatversion"
 )
 
 // replica is this node's open replica of a shard.
@@ -170,16 +169,13 @@ func (n *local) openStores(shard ShardID) (spec group.Options, err error) {
 		Connect:              func(lost func(string)) *wire.Layer { return n.port.Open(shard, lost) },
 		Peers:                groupPeers{n.Node},
 		Promises:             groupPeers{n.Node}.promises(shard),
-		EarlyElections:       func() bool { return n.clusterMap.Current().FormatVersion >= formatversion.EarlyElection },
 		HeartbeatTimeout:     n.o.HeartbeatTimeout,
 		MaxHeartbeatTimeout:  n.o.maxHeartbeatTimeout,
-		AdaptiveTimeout:      func() bool { return n.clusterMap.Current().FormatVersion >= formatversion.AdaptiveTimeout },
 		TrailingBytes:        n.o.TrailingBytes,
 		SnapshotBytes:        n.o.SnapshotBytes,
 		MajorityHasSlowDisks: n.majorityHasSlowDisks,
 		PeerApplied:          func(peer raft.ServerID) (uint64, bool) { return n.appliedIndexOf(peer, shard) },
 		Passive:              func() bool { return n.leadershipBalancer.Draining() || n.ineligibleToLead() || n.isCordoned() },
-		Cordoned:             n.isCordoned,
 		Restricted:           n.Restricted,
 		LowOnDisk:            n.lowOnDisk,
 		RejectAppends:        func() bool { return n.pausedForSpace(shard) },

@@ -109,7 +109,9 @@ func TestForkedNodeStaysStopped(t *testing.T) {
 		for start := range 2 {
 			w.start("n3")
 			w.within(5*time.Second, fmt.Sprintf("n3's shards have stopped after start %d", start+1), func() bool {
-				return !slices.ContainsFunc(w.node("n3").Status(), func(s health.ShardStatus) bool { return !strings.Contains(s.Stopped, "quorumta cluster join") })
+				return !slices.ContainsFunc(w.node("n3").Status(), func(s health.ShardStatus) bool {
+					return !strings.Contains(s.Stopped, "quorumta cluster rejoin")
+				})
 			})
 			time.Sleep(time.Minute)
 			if n := g.sum(w.t, "n3", "quorumta_raft_diverged"); n < shards {

@@ -14,9 +14,10 @@ import (
 	"quorumta/internal/errutil"
 )
 
-// A member can be in two situations in which it has a quorum, but must not accept mail yet. If it needs no other
-// node's vote, it may have been rolled back, and its cluster may have grown since (PROTOCOL 65). If it has a new
-// address, the other members must learn that before the next one moves (PROTOCOL 64).
+// A member can be in three situations in which it has a quorum, but must not accept mail yet. Another member may have
+// been recovered while it was down (PROTOCOL 76). If it needs no other node's vote, it may have been rolled back, and
+// its cluster may have grown since (PROTOCOL 65). If it has a new address, the other members must learn that before
+// the next one moves (PROTOCOL 64).
 
 const (
 	// startupListenPeriod is how long a node that needs no other vote waits at startup. If its cluster has other
@@ -45,7 +46,7 @@ func (c *unrecognizedCall) isRecent() bool { return c != nil && time.Since(c.at)
 func (n *Node) needsStartupChecks() bool {
 	m := n.Map()
 	return n.o.Listen != "" && !n.identity.IsNew() && m.IsCurrentIncarnation(n.identity.RaftID()) &&
-		(n.hasMoved() || slices.ContainsFunc(m.Groups(), n.wasOnlyReplica))
+		(len(m.Members) > 1 || n.hasMoved() || slices.ContainsFunc(m.Groups(), n.wasOnlyReplica))
 }
 
 // isCheckingStartup reports whether the node is a member that has yet to pass checkStartup.
@@ -58,7 +59,10 @@ func (n *Node) checkStartup(ctx context.Context) {
 	start := time.Now()
 	moved := n.hasMoved()
 	log := waitLog{log: n.o.Log}
-	n.queryUnknownSeeds(ctx)
+	var queries sync.WaitGroup
+	queries.Go(func() { n.askMembers(ctx) })
+	queries.Go(func() { n.queryUnknownSeeds(ctx) })
+	queries.Wait()
 	for {
 		err := n.startupObstacle(time.Since(start), moved)
 		if err == nil {
@@ -100,8 +104,7 @@ func (n *Node) startupObstacle(waited time.Duration, moved bool) error {
 	return nil
 }
 
-// mayLackAddress reports whether another member may not know this node's new address. An older version learns it
-// only from the cluster map.
+// mayLackAddress reports whether another member may not know this node's new address.
 func (n *Node) mayLackAddress(x control.Member) bool {
 	return x.Name != n.o.Name && !n.addresses.KnowsNewAddress(x.RaftID()) && (n.hasMoved() || !n.isResponsive(x.Name))
 }
@@ -146,8 +149,7 @@ func (n *Node) checkCallers() error {
 		return nil
 	}
 	return errutil.Mark(fmt.Errorf("an unknown node (%s) is calling %s as a member of its cluster, so this node may be starting a second cluster. "+
-		"If that cluster is in use, stop this node, move its data directory aside, join with a token from quorumta cluster token, "+
-		"and run quorumta queue import on the old directory. Otherwise, stop the other node", last.address, n.o.Name), ErrStarting)
+		"If that cluster is in use, run quorumta cluster rejoin on this node. Otherwise, stop the other node", last.address, n.o.Name), ErrStarting)
 }
 
 // queryUnknownSeeds checks the maps of the configured members that this node's map lacks, if this node is the

@@ -30,7 +30,7 @@ var ErrRestricted = errors.New("with encryption on, a witness has no access to m
 var witnessMethods = []string{
 	// Membership and Raft.
 	string(methodPing), string(methodBootstrap), wire.IntroduceMethod, string(methodMap), string(methodCommand),
-	string(methodReleased), string(methodAssessLeader), string(methodPromises), "cluster.replica",
+	string(methodReleased), string(methodPromises), "cluster.replica",
 	// Comparing clocks.
 	"queue.clock",
 	// Renewing its own certificate, and naming a member that can admit a node.
@@ -56,10 +56,10 @@ func (n *Node) checkCall(member, method string) error {
 }
 
 // checkCommand returns ErrRestricted if the named member may not send the command. A restricted witness may only
-// update its own entry in the cluster map.
+// update its own entry in the cluster map, and reserve itself for a restart.
 func (n *Node) checkCommand(member string, command controller.Command) error {
 	own := (command.Action == controller.ActionAnnounce || command.Action == controller.ActionJoin) && command.Member.Name == member
-	if n.clusterMap.Current().Restricted(member) && !own {
+	if n.clusterMap.Current().Restricted(member) && !own && !reservesOnly(command, member) {
 		return fmt.Errorf("%s: %w", member, ErrRestricted)
 	}
 	return nil

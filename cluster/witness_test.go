@@ -69,7 +69,9 @@ func TestWitnessNeverServesItsEmptyState(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second)
 		missing := func() bool {
-			return slices.ContainsFunc(w.node(first).Nodes(), func(x health.NodeStatus) bool { return x.Name == "w" && slices.Contains(x.StrandedMembers, other) })
+			return slices.ContainsFunc(w.node(first).Nodes(), func(x health.NodeStatus) bool {
+				return x.Name == "w" && slices.Contains(x.StrandedMembers, other)
+			})
 		}
 		if !missing() {
 			w.t.Errorf("the witness does not list %s as lacking entries: Nodes() = %+v", other, w.node(first).Nodes())

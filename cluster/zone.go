@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/hashicorp/raft"
 	"go.opentelemetry.io/otel/metric"
@@ -12,17 +13,15 @@ import (
 	"quorumta/cluster/group"
 	"quorumta/cluster/health"
 	"quorumta/internal/errutil"
-	"quorumta/internal/formatversion"
 	"quorumta/internal/timeutil"
 )
 
-// otherZone returns the member's zone if both nodes have zones, they differ, and the format version supports
-// zones. Otherwise it returns "".
+// otherZone returns the member's zone if both nodes have zones and they differ. Otherwise it returns "".
 func (n *Node) otherZone(member string) string {
 	m := n.clusterMap.Current()
 	self, _ := m.Member(n.o.Name)
 	remote, _ := m.Member(member)
-	if m.FormatVersion < formatversion.ZoneMessages || self.Zone == "" || self.Zone == remote.Zone {
+	if self.Zone == "" || self.Zone == remote.Zone {
 		return ""
 	}
 	return remote.Zone
@@ -49,6 +48,9 @@ func (n *Node) AwaitZones(ctx context.Context, shard ShardID, term uint64) (bool
 	if err != nil {
 		return false, fmt.Errorf("%w: %w", group.ErrUnknownOutcome, err)
 	}
+	if localOf(n).isZoneWaived(g) {
+		return true, nil
+	}
 	return g.AwaitReplication(ctx, term, n.inOtherZone(shard))
 }
 
@@ -59,7 +61,37 @@ func (n *Node) OneZone(shard ShardID) bool {
 		return false
 	}
 	g, err := localOf(n).group(shard)
-	return err == nil && g.LacksCurrentFollower(n.inOtherZone(shard))
+	return err == nil && !localOf(n).isZoneWaived(g) && g.LacksCurrentFollower(n.inOtherZone(shard))
+}
+
+// AwaitsSecondZone reports whether this node acknowledges mail in one zone despite Options.AcrossZones, because it was
+// recovered and some shard has had no voter in another zone since.
+func (n *Node) AwaitsSecondZone() bool { return n.o.AcrossZones && n.identity.AwaitsSecondZone() }
+
+// isZoneWaived reports whether AwaitsSecondZone applies to a replica's shard. It stops applying when a replica in
+// another zone has caught up and votes.
+func (n *local) isZoneWaived(r *replica) bool {
+	if r.shard == 0 || !n.AwaitsSecondZone() {
+		return false
+	}
+	m := n.Map()
+	voters := r.Status().Voters // none while the replica is starting
+	return !slices.ContainsFunc(voters, func(id raft.ServerID) bool {
+		x, _ := m.Member(control.NameOf(string(id)))
+		return x.Zone != "" && x.Zone != n.o.Zone
+	})
+}
+
+// recordSecondZone ends AwaitsSecondZone permanently once it applies to no shard.
+func (n *Node) recordSecondZone() {
+	if !n.AwaitsSecondZone() || slices.ContainsFunc(localOf(n).replicas.All(), localOf(n).isZoneWaived) {
+		return
+	}
+	if err := n.identity.RecordSecondZone(); err != nil {
+		n.fatal(err)
+		return
+	}
+	n.o.Log.Info("every shard spans two zones again, so cluster.acknowledge: zones is back in effect")
 }
 
 // inOtherZone returns a predicate for the shard's replicas whose copies count as being in another zone. A
@@ -84,7 +116,7 @@ func (n *Node) inOtherZone(shard ShardID) func(raft.ServerID) bool {
 func (n *Node) Zones() []health.ZoneStatus {
 	c := n.clusterMap.Current()
 	alive := func(name string) bool { return name == n.o.Name || n.isResponsive(name) }
-	return health.ZoneStatuses(c.Members, alive, c.Shards, n.o.AcrossZones)
+	return health.ZoneStatuses(c.Members, alive, c.Shards, n.o.AcrossZones && !n.AwaitsSecondZone())
 }
 
 // checkSecondZone returns ErrOneZone if the shard cannot accept new mail for lack of a second zone.
@@ -98,11 +130,8 @@ func (n *Node) checkSecondZone(shard ShardID) error {
 	} else if _, at := n.peers.Leader(shard); at.Leadership != nil {
 		oneZone = at.Leadership.OneZone
 	}
-	switch {
-	case !oneZone:
+	if !oneZone {
 		return nil
-	case n.clusterMap.Current().FormatVersion < formatversion.ZoneMessages:
-		return fmt.Errorf("shard %d: %w; the nodes' zones are unknown until you run 'quorumta cluster upgrade finish'", shard, ErrOneZone)
 	}
 	return fmt.Errorf("shard %d: %w", shard, ErrOneZone)
 }
@@ -122,6 +151,7 @@ func (n *Node) watchZones(ctx context.Context) {
 	tick := timeutil.NewAlignedTicker(followInterval)
 	defer tick.Stop()
 	for {
+		n.recordSecondZone()
 		count := 0
 		for _, r := range localOf(n).replicas.All() {
 			isOneZone := n.OneZone(r.shard)

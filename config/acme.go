@@ -10,7 +10,8 @@ func (c *checker) checkACME(names map[string]bool) {
 	c.checkHostPort("tls.acme.tls", c.file.TLS.ACME.TLS, false)
 	for i, t := range c.file.Transports {
 		if t.SMTP != nil && t.SMTP.TLS.Certificate != "" && !acme.HasCertificate(t.SMTP.TLS.Certificate) {
-			c.errorAt("transports["+strconv.Itoa(i)+"].smtp.tls.certificate", "unknown ACME certificate "+t.SMTP.TLS.Certificate, "use a name defined under acme.certificates, or name files with \"cert\" and \"key\"")
+			c.errorAt("transports["+strconv.Itoa(i)+"].smtp.tls.certificate", "unknown ACME certificate "+t.SMTP.TLS.Certificate,
+				"use a name defined under acme.certificates, or name files with \"cert\" and \"key\"")
 		}
 	}
 	if acme == nil {

@@ -57,7 +57,8 @@ func (c *checker) checkSocketPathLengths() {
 	}
 	for path, name := range paths {
 		if len(name) > maxSocketPathBytes {
-			c.errorAt(path, fmt.Sprintf("socket path %s is too long (%d bytes, maximum %d)", name, len(name), maxSocketPathBytes), "use a shorter directory, such as /run/quorumta")
+			c.errorAt(path, fmt.Sprintf("socket path %s is too long (%d bytes, maximum %d)", name, len(name), maxSocketPathBytes),
+				"use a shorter directory, such as /run/quorumta")
 		}
 	}
 }
@@ -66,7 +67,10 @@ func (c *checker) checkSocketPathLengths() {
 func (c *checker) checkPortConflicts() {
 	type port struct{ path, address string }
 	f := c.file
-	ports := []port{{"cluster.listen", f.Cluster.Listen}, {"admin.listen", f.Admin.Listen}, {"admin.metrics", f.Admin.Metrics}, {"tls.acme.http", f.TLS.ACME.HTTP}, {"tls.acme.tls", f.TLS.ACME.TLS}}
+	ports := []port{
+		{"cluster.listen", f.Cluster.Listen}, {"admin.listen", f.Admin.Listen}, {"admin.metrics", f.Admin.Metrics},
+		{"tls.acme.http", f.TLS.ACME.HTTP}, {"tls.acme.tls", f.TLS.ACME.TLS},
+	}
 	for i, l := range f.Listeners {
 		if !f.skipsListener(l) {
 			ports = append(ports, port{"listeners[" + strconv.Itoa(i) + "].address", l.Address})

@@ -103,7 +103,8 @@ func (c *checker) checkAlertChannel(path string, channel AlertChannel) {
 	if len(channel.Command) > 0 {
 		kindCount++
 		if !filepath.IsAbs(channel.Command[0]) {
-			c.errorAt(path+".command", "the command must start with the absolute path of a program", "write it as a list, such as [/usr/local/bin/page, mail-team]")
+			c.errorAt(path+".command", "the command must start with the absolute path of a program",
+				"write it as a list, such as [/usr/local/bin/page, mail-team]")
 		}
 	}
 	if kindCount != 1 {

@@ -55,14 +55,20 @@ func (c applicationChecker) compileEntry(path string, a *value.Application) *app
 		c.errorAt(path+".name", strconv.Quote(a.Name)+" is not a valid application name", applicationNameHint)
 	}
 	e := &applications.Entry{
-		Name: a.Name, Users: a.Users, MaxMessageBytes: int64(a.MaxSize), Router: a.Router, Sandbox: compileSandbox(a.Name, a.Sandbox),
+		Name: a.Name, Users: a.Users, MaxMessageBytes: int64(a.MaxSize), Router: a.Router, Sandbox: c.compileSandbox(path+".sandbox", a.Name, a.Sandbox),
 		Senders:    c.compileSenders(path+".senders", a.Senders),
 		Messages:   c.compileLimit(path+".messages", a.Messages),
 		Recipients: c.compileLimit(path+".recipients", a.Recipients),
 	}
+	e.Contacts = c.compileContacts(path+".contact", a.Contact)
+	e.RecipientDomains = c.compileDestinations(path+".recipient_domains", a.RecipientDomains)
+	if a.RecipientDomains != nil && len(a.RecipientDomains) == 0 {
+		c.errorAt(path+".recipient_domains", `"recipient_domains" is empty`, "list domains, or remove the key to allow any recipient")
+	}
 	for i, client := range a.Clients {
 		c.addClient(path+".clients["+strconv.Itoa(i)+"]", client, e)
 	}
+	e.OnlyFrom = c.compileOnlyFrom(path+".only_from", a.OnlyFrom)
 	for i, user := range a.Users {
 		at := path + ".users[" + strconv.Itoa(i) + "]"
 		if _, err := mail.ParseApplication("login:" + user); err != nil {
@@ -86,23 +92,52 @@ func (c applicationChecker) claim(path, client string, e *applications.Entry) {
 
 // addClient adds an address, a network or the name of a net to e.
 func (c applicationChecker) addClient(path, client string, e *applications.Entry) {
-	name := client
+	if name, network := c.parseClient(path, client); name != "" {
+		c.addNamedNetwork(path, name, e)
+	} else if netip.Prefix(network).IsValid() {
+		e.Networks = append(e.Networks, c.claimNetwork(path, network, e))
+	}
+}
+
+// parseClient returns the name of the net, or else the network, that client stands for. If it is neither, it reports an
+// error and returns zero values.
+func (c applicationChecker) parseClient(path, client string) (name string, network value.Prefix) {
+	name = client
 	if c.file.Nets[name] == nil {
 		name = strings.TrimPrefix(client, "nets.") // as conditions write it
 	}
 	if c.file.Nets[name] != nil {
-		c.addNamedNetwork(path, name, e)
-		return
+		return name, network
 	}
-	var network value.Prefix
 	switch err := network.Parse(client); {
 	case err == nil:
-		e.Networks = append(e.Networks, c.claimNetwork(path, network, e))
+		return "", network
 	case policy.CheckName(name) == nil:
 		c.errorAt(path, "unknown network "+name, `write an IP address, a network such as 10.20.0.0/16, or a name that is defined under "nets"`)
 	default:
 		c.errorAt(path, strconv.Quote(client)+" is not a valid client", err.Error())
 	}
+	return "", value.Prefix{}
+}
+
+// compileOnlyFrom validates and compiles the networks from which an application may log in. It returns nil if they are not
+// restricted.
+func (c applicationChecker) compileOnlyFrom(path string, list []string) *applications.Networks {
+	if list == nil {
+		return nil
+	}
+	if len(list) == 0 {
+		c.errorAt(path, `"only_from" is empty`, "list networks, or remove the key")
+	}
+	networks := new(applications.Networks)
+	for i, item := range list {
+		if name, network := c.parseClient(path+"["+strconv.Itoa(i)+"]", item); name != "" {
+			networks.Names = append(networks.Names, name)
+		} else {
+			networks.Prefixes = append(networks.Prefixes, policy.CanonicalPrefix(netip.Prefix(network)))
+		}
+	}
+	return networks
 }
 
 // claimNetwork is claim for a network. It returns the network in canonical form.
@@ -170,7 +205,8 @@ func (c applicationChecker) compileSenders(path string, list []string) *applicat
 	senders := new(applications.Senders)
 	for i, item := range list {
 		if err := senders.Add(item); err != nil {
-			c.errorAt(path+"["+strconv.Itoa(i)+"]", err.Error(), "write an address, a domain, .DOMAIN for its subdomains, or <NAME> for a sender without a domain")
+			c.errorAt(path+"["+strconv.Itoa(i)+"]", err.Error(),
+				"write an address, in whose local part * stands for any text, a domain, .DOMAIN for its subdomains, or <NAME> for a sender without a domain")
 		}
 	}
 	return senders
@@ -190,15 +226,45 @@ func (c applicationChecker) compileLimit(path, text string) *applications.Limit 
 	return &applications.Limit{Max: count, Window: window}
 }
 
-// compileSandbox converts the sandbox of the named application, which may be nil.
-func compileSandbox(name string, s *value.Sandbox) *applications.Sandbox {
+// compileContacts validates and parses the contacts of an application.
+func (c applicationChecker) compileContacts(path string, list []string) (contacts []mail.Address) {
+	for i, text := range list {
+		var a Address
+		if err := a.Parse(text); err != nil {
+			c.errorAt(path+"["+strconv.Itoa(i)+"]", strconv.Quote(text)+" is not a valid mail address", "write an address such as team@corp.example")
+		} else if !slices.Contains(contacts, mail.Address(a)) {
+			contacts = append(contacts, mail.Address(a))
+		}
+	}
+	return contacts
+}
+
+// compileDestinations validates and normalizes a list of recipients' domains and addresses.
+func (c applicationChecker) compileDestinations(path string, list []string) (all mail.Destinations) {
+	for i, text := range list {
+		item, err := mail.ParseDestination(text)
+		if err != nil {
+			c.errorAt(path+"["+strconv.Itoa(i)+"]", err.Error(), "write a domain such as corp.example, .DOMAIN for its subdomains, or an address")
+		}
+		all = append(all, item)
+	}
+	return all
+}
+
+// maxSandboxExceptions limits the items in sandbox.except, which are stored with every message.
+const maxSandboxExceptions = 200
+
+// compileSandbox validates and converts the sandbox of the named application, which may be nil.
+func (c applicationChecker) compileSandbox(path, name string, s *value.Sandbox) *applications.Sandbox {
 	if s == nil {
 		return nil
 	}
-	sandbox := &applications.Sandbox{Application: name}
-	sandbox.To, _ = mail.ParseAddress(s.To) // an invalid address is reported with the routers
-	for _, domain := range s.Except {
-		sandbox.Except = append(sandbox.Except, mail.Fold(domain))
+	to, err := mail.ParseAddress(s.To)
+	if s.To != "" && (err != nil || to.Domain == "") {
+		c.errorAt(path+".to", strconv.Quote(s.To)+" is not a valid mail address", "write one address, such as qa@corp.example")
 	}
-	return sandbox
+	if len(s.Except) > maxSandboxExceptions {
+		c.errorAt(path+".except", "a sandbox can exempt at most "+strconv.Itoa(maxSandboxExceptions)+" domains and addresses", "")
+	}
+	return &applications.Sandbox{Application: name, To: to, Except: c.compileDestinations(path+".except", s.Except)}
 }

@@ -28,7 +28,11 @@ func TestInvalidApplications(t *testing.T) {
 		`{name: a, recipients: 1.500/1d}`:       "whole number",
 		`{name: a, senders: []}`:                "is empty",
 		`{name: a, senders: ["a b@c"]}`:         "not a valid sender",
-		`{name: a, senders: ["x-*@c.example"]}`: "not a valid sender",
+		`{name: a, senders: ["x@*.c.example"]}`: "not a valid sender",
+		`{name: a, senders: ["*"]}`:             "not a valid sender",
+		`{name: a, recipient_domains: []}`:      "is empty",
+		`{name: a, recipient_domains: "*"}`:     "not a valid domain",
+		`{name: a, contact: team}`:              "not a valid mail address",
 		`{name: a, users: [""]}`:                "not a valid user",
 
 		`{name: a, users: [erp]}, {name: b, users: [ERP]}`:                              "the user erp is in both",

@@ -35,7 +35,8 @@ func (c *checker) checkCertificates() {
 	c.checkACME(names)
 	for i, l := range c.file.Listeners {
 		if l.Certificate != "" && !names[l.Certificate] {
-			c.errorAt("listeners["+strconv.Itoa(i)+"].certificate", "unknown certificate "+l.Certificate, "use a name defined under certificates or acme.certificates")
+			c.errorAt("listeners["+strconv.Itoa(i)+"].certificate", "unknown certificate "+l.Certificate,
+				"use a name defined under certificates or acme.certificates")
 		}
 	}
 }
@@ -57,7 +58,8 @@ func (c *checker) checkFile(path, name string) {
 // hasCertificate reports whether a certificate with the given name is configured. The empty name refers to the
 // tls section.
 func (f *File) hasCertificate(name string) bool {
-	return (name == "" && f.TLS.Cert != "") || f.ACME.HasCertificate(name) || slices.ContainsFunc(f.Certificates, func(x Certificate) bool { return x.Name == name })
+	return (name == "" && f.TLS.Cert != "") || f.ACME.HasCertificate(name) ||
+		slices.ContainsFunc(f.Certificates, func(x Certificate) bool { return x.Name == name })
 }
 
 // checkCertificateFile is checkFile for a certificate or key that a running node has in memory.

@@ -229,7 +229,8 @@ func (c *checker) checkChoice(path, value string, allowed ...string) {
 		return
 	}
 	key := listIndex.ReplaceAllString(path[strings.LastIndexByte(path, '.')+1:], "")
-	c.errorAt(path, strconv.Quote(value)+" is not a valid value for "+strconv.Quote(key), suggest(value, slices.DeleteFunc(slices.Clone(allowed), func(s string) bool { return s == "" })))
+	c.errorAt(path, strconv.Quote(value)+" is not a valid value for "+strconv.Quote(key),
+		suggest(value, slices.DeleteFunc(slices.Clone(allowed), func(s string) bool { return s == "" })))
 }
 
 // checkHostPort validates a host:port address. An empty value is an error only if the address is required.

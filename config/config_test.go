@@ -123,7 +123,8 @@ func TestPastedWhitespaceIsIgnored(t *testing.T) {
 	}
 	for name, x := range map[string][2]any{
 		"routers": {want.Routers, got.Routers}, "nets": {want.Nets, got.Nets}, "retry": {want.Retry, got.Retry},
-		"a condition": {want.Policy.RCPT[1].If, strings.ReplaceAll(got.Policy.RCPT[1].If, "\u00a0", " ")}, "transports": {want.Transports[:5], got.Transports[:5]},
+		"a condition": {want.Policy.RCPT[1].If, strings.ReplaceAll(got.Policy.RCPT[1].If, "\u00a0", " ")},
+		"transports":  {want.Transports[:5], got.Transports[:5]},
 	} {
 		if !reflect.DeepEqual(x[0], x[1]) {
 			t.Errorf("%s: %+v, want %+v", name, x[1], x[0])
@@ -242,7 +243,7 @@ func TestLoadBalancerInTrustedNetworkWarns(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if w := f.Warnings(); len(w) != 1 || !strings.Contains(w[0], "nets.trusted overlaps nets.balancers") {
+	if w := strict.Lines(f.Warnings()); len(w) != 1 || !strings.Contains(w[0], "nets.trusted overlaps nets.balancers") {
 		t.Errorf("Warnings() = %v, want one about overlapping networks", w)
 	}
 	f, err = Load(writeConfig(t, example), "")

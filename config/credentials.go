@@ -17,5 +17,6 @@ func (f *File) SelectsByHost(login *RelayLogin) bool {
 	isTied := func(a *policy.Analysis) bool {
 		return a.Uses(nextHopVariables...) && !slices.ContainsFunc(a.TableUses, servesAnyHost)
 	}
-	return analyzer.Analyze(login.If).Uses(nextHopVariables...) || slices.ContainsFunc(slices.Concat(analyzer.AnalyzeTemplate(login.User), analyzer.AnalyzeTemplate(login.Password)), isTied)
+	return analyzer.Analyze(login.If).Uses(nextHopVariables...) ||
+		slices.ContainsFunc(slices.Concat(analyzer.AnalyzeTemplate(login.User), analyzer.AnalyzeTemplate(login.Password)), isTied)
 }

@@ -38,8 +38,8 @@ func TestUnsetKeysAreSafeAndWrittenOnesWin(t *testing.T) {
 	}
 	for _, limits := range []string{"per_message: false", "delay_after_cutoff: true"} {
 		f = loadMinimal(t, "retry_limits: {"+limits+"}\nnext_hop_check: {interval: 0s}\noutage_wait: 0s\nkeep: {failed: 0s}")
-		if f.RetryLimits.PerMessage || f.OutageWait != 0 || f.NextHopCheck.Interval != 0 || len(f.DefaultedKeys()) > 0 {
-			t.Errorf("with %s: %+v, %v and %+v, and defaults for %v", limits, f.RetryLimits, f.OutageWait, f.NextHopCheck, f.DefaultedKeys())
+		if f.RetryLimits.PerMessage || f.OutageWait != 0 || f.NextHopCheck.Interval != 0 {
+			t.Errorf("with %s: %+v, %v and %+v", limits, f.RetryLimits, f.OutageWait, f.NextHopCheck)
 		}
 	}
 }

@@ -41,7 +41,7 @@ func (c *checker) checkDNS() {
 }
 
 // resolverWarnings warns about configured DNS servers that will never be queried.
-func (f *File) resolverWarnings() []string {
+func (f *File) resolverWarnings() []strict.Finding {
 	var loopback, remote []string
 	for _, s := range f.DNS.Servers {
 		server, err := ParseDNSServer(s)
@@ -57,8 +57,8 @@ func (f *File) resolverWarnings() []string {
 	if f.DNS.TrustAD != nil || len(loopback) == 0 || len(remote) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("%s: dns.servers: %s will never be queried, because %s is trusted for DNSSEC and only trusted resolvers are used; remove the unused servers or set dns.trust_ad",
-		f.path, strings.Join(remote, ", "), loopback[0])}
+	return []strict.Finding{strict.Warningf(f.path, "dns.servers: %s will never be queried, because %s is trusted for DNSSEC and only trusted resolvers are used; remove the unused servers or set dns.trust_ad",
+		strings.Join(remote, ", "), loopback[0])}
 }
 
 // ParseDNSServer parses a resolver's IP address with an optional port (default 53).

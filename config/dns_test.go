@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"quorumta/config/strict"
 )
 
 func TestDNSSettingsAreValidated(t *testing.T) {
@@ -29,7 +31,7 @@ func TestDNSSettingsAreValidated(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := strings.Join(f.Warnings(), " "); !strings.Contains(got, want) || (got == "") != (want == "") {
+		if got := strings.Join(strict.Lines(f.Warnings()), " "); !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("%s: warned %q, want %q", dns, got, want)
 		}
 	}

@@ -121,7 +121,8 @@ func (s *SMTPTransport) Check(c sectionChecker) {
 	for i := range s.Auth {
 		s.Auth[i].check(c, "auth["+strconv.Itoa(i)+"]", s.TLS.Cert != "" || s.TLS.Certificate != "")
 		if s.Auth[i].OAuth != nil && slices.ContainsFunc(s.Auth, func(l RelayLogin) bool { return l.PerHost }) {
-			c.AddError("auth["+strconv.Itoa(i)+"]", "\"per_host\" and \"oauth\" cannot be used in the same transport", "define a separate transport for each provider and list them in the router's upstreams")
+			c.AddError("auth["+strconv.Itoa(i)+"]", "\"per_host\" and \"oauth\" cannot be used in the same transport",
+				"define a separate transport for each provider and list them in the router's upstreams")
 		}
 	}
 	for path, expr := range map[string]string{"helo": s.Helo, "source": s.Source, "pool": s.Pool} {
@@ -165,7 +166,8 @@ func (l *RelayLogin) check(c sectionChecker, path string, hasCertificate bool) {
 	case secretCount > 1:
 		c.AddError(path, "this auth entry has more than one password or token", "keep only one of password, password_file, token_file and oauth")
 	case secretCount == 0 && !(onlyExternal && hasCertificate):
-		c.AddError(path, "this auth entry has no password or token", "set password_file, token_file, oauth or password, or use a client certificate with tls: {cert: …, key: …} and mechanisms: [EXTERNAL]")
+		c.AddError(path, "this auth entry has no password or token",
+			"set password_file, token_file, oauth or password, or use a client certificate with tls: {cert: …, key: …} and mechanisms: [EXTERNAL]")
 	case l.User == "" && !onlyExternal:
 		c.AddError(path, "the key \"user\" is missing", "set it to the user name for SMTP AUTH")
 	}

@@ -61,7 +61,8 @@ func (c *checker) checkExampleMessage(path string, e *value.Example) {
 	}
 	for i, to := range e.Rcpt {
 		if a, err := ParseSubmittedAddress(to); err != nil || a.IsNull() {
-			c.errorAt(path+".rcpt["+strconv.Itoa(i)+"]", strconv.Quote(to)+" is not a valid email address", "use the form user@domain, or a list of such addresses")
+			c.errorAt(path+".rcpt["+strconv.Itoa(i)+"]",
+				strconv.Quote(to)+" is not a valid email address", "use the form user@domain, or a list of such addresses")
 		}
 	}
 	for i, field := range e.Headers {

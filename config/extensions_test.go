@@ -17,7 +17,8 @@ priorities:
 	if err != nil {
 		t.Fatal(err)
 	}
-	if l := f.Listeners[0]; l.Extensions["DSN"] != "trusted" || l.Priority != "trusted" || l.FutureRelease.From != "trusted" || l.DeliverBy.From != "trusted" || time.Duration(l.DeliverBy.Min) != 90*time.Second || len(f.Priorities) != 2 || f.Priorities[0].Priority != -4 {
+	if l := f.Listeners[0]; l.Extensions["DSN"] != "trusted" || l.Priority != "trusted" || l.FutureRelease.From != "trusted" ||
+		l.DeliverBy.From != "trusted" || time.Duration(l.DeliverBy.Min) != 90*time.Second || len(f.Priorities) != 2 || f.Priorities[0].Priority != -4 {
 		t.Errorf("listener, priorities = %+v, %+v; want the configured values", l, f.Priorities)
 	}
 	for _, c := range []struct{ old, new, want string }{

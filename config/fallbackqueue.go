@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 
+	"quorumta/config/strict"
 	"quorumta/config/value"
 )
 
@@ -19,14 +20,14 @@ func (c *checker) checkFallbackQueue(path string, l *value.Listener) {
 }
 
 // fallbackQueueWarnings warns about listeners that are exempt from "acknowledge: zones".
-func (f *File) fallbackQueueWarnings() (out []string) {
+func (f *File) fallbackQueueWarnings() (out []strict.Finding) {
 	for i, l := range f.Listeners {
 		if l.FallbackQueue == "" || !f.Cluster.AcknowledgesAcrossZones() {
 			continue
 		}
 		message := fmt.Sprintf("during an outage, listener %s acknowledges mail from nets.%s once one node has it, "+
 			"although cluster.acknowledge is zones; list only clients that never retry", l.Name, l.FallbackQueue)
-		out = append(out, f.ErrorAt(fmt.Sprintf("listeners[%d].fallback_queue", i), message).Error())
+		out = append(out, f.FindingAt(fmt.Sprintf("listeners[%d].fallback_queue", i), message))
 	}
 	return out
 }

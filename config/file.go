@@ -77,8 +77,6 @@ type File struct {
 	applicationSet *applications.Set
 	// setsFreeDisk is false if keep.free_disk has its default.
 	setsFreeDisk bool
-	// defaultedKeys is the result of DefaultedKeys.
-	defaultedKeys []string
 	// listenerNames includes the listeners that only other nodes open.
 	listenerNames []string
 }

@@ -189,7 +189,10 @@ var globEscaper = strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`
 // newFileRef returns the need for one of the paths that v stands for, without its Path.
 func newFileRef(v schema.Value, shape policy.Shape) FileRef {
 	use := v.Key.PathUse
-	n := FileRef{Key: v.Path, ConfiguredPath: shape.Constants[0], Kind: use.Kind, Secret: use.Secret, IsNodeIdentity: use.IsNodeIdentity, NodeSpecific: v.Key.NodeSpecific, Optional: v.IsOptional()}
+	n := FileRef{
+		Key: v.Path, ConfiguredPath: shape.Constants[0], Kind: use.Kind, Secret: use.Secret,
+		IsNodeIdentity: use.IsNodeIdentity, NodeSpecific: v.Key.NodeSpecific, Optional: v.IsOptional(),
+	}
 	if len(shape.Constants) == 1 {
 		return n
 	}

@@ -19,7 +19,8 @@ func TestFiltersAreChecked(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if x := f.Filters; len(x) != 4 || len(x[0].Rspamd) != 2 || !strings.HasSuffix(x[2].Clamd[0], "/run/clamd.ctl") || x[2].Clamd[0][0] != '/' || len(x[3].Servers()) != 2 {
+	if x := f.Filters; len(x) != 4 || len(x[0].Rspamd) != 2 || !strings.HasSuffix(x[2].Clamd[0], "/run/clamd.ctl") ||
+		x[2].Clamd[0][0] != '/' || len(x[3].Servers()) != 2 {
 		t.Errorf("Filters = %+v, want the 4 configured filters with absolute socket paths", f.Filters)
 	}
 	for _, c := range []struct{ old, new, want string }{

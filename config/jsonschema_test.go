@@ -34,7 +34,8 @@ func TestJSONSchema(t *testing.T) {
 		"cluster: {shards: 0, tls: {ca: a}}", "srs: {domain: a, secret: b, length: 0, hash: ''}", "limits: {recipients: 100}",
 	}
 	invalid := []string{
-		"routres: []", "routers: [{name: a, hots: [a]}]", "log: {level: loud}", "limits: {recipients: many}", "routers: [{name: a, unseen: 3}]", "routers: {name: a}", "nets: {a: {fil: x}}",
+		"routres: []", "routers: [{name: a, hots: [a]}]", "log: {level: loud}", "limits: {recipients: many}",
+		"routers: [{name: a, unseen: 3}]", "routers: {name: a}", "nets: {a: {fil: x}}",
 		"routers: [{mx: }]", "srs: {domain: a}", "srs: {domain: a, secret: b, length: 3}", "cluster: {shards: 4096}", "limits: {recipients: 0}",
 	}
 	text, err := Schema().JSON("test")

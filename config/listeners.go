@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"quorumta/config/strict"
 	"quorumta/config/value"
 	"quorumta/internal/lazyregexp"
 	"quorumta/internal/textfile"
@@ -54,7 +55,8 @@ func (c *checker) checkListener(path string, l *value.Listener) {
 	if len(l.Banner) > 3 && strings.HasPrefix(l.Banner, "220") && (l.Banner[3] == ' ' || l.Banner[3] == '-') {
 		c.errorAt(path+".banner", "the banner must not start with 220, which is added automatically", "write banner: \""+strings.TrimSpace(l.Banner[4:])+"\"")
 	}
-	if greeting := l.Greeting(c.file.Hostname); len(greeting) > maxBannerLength || strings.ContainsFunc(greeting, func(r rune) bool { return r < ' ' || r > '~' }) {
+	if greeting := l.Greeting(c.file.Hostname); len(greeting) > maxBannerLength ||
+		strings.ContainsFunc(greeting, func(r rune) bool { return r < ' ' || r > '~' }) {
 		c.errorAt(path+".banner", "the banner must be a single line of printable ASCII with at most "+strconv.Itoa(maxBannerLength)+" characters", "")
 	}
 }
@@ -65,11 +67,13 @@ const maxBannerLength = 500
 // checkUnixListener validates a listener on a Unix socket.
 func (c *checker) checkUnixListener(path string, l *value.Listener) {
 	if len(l.Address) > maxSocketPathBytes {
-		c.errorAt(path+".address", fmt.Sprintf("socket path %s is too long (%d bytes, maximum %d)", l.Address, len(l.Address), maxSocketPathBytes), "use a shorter directory, such as /run/quorumta")
+		c.errorAt(path+".address", fmt.Sprintf("socket path %s is too long (%d bytes, maximum %d)", l.Address, len(l.Address), maxSocketPathBytes),
+			"use a shorter directory, such as /run/quorumta")
 	}
 	for key, set := range map[string]bool{"tls": l.TLSMode() != "off", "proxy": l.Proxy != "", "logins": len(l.Logins) > 0, "no_wait": l.NoWait != ""} {
 		if set {
-			c.errorAt(path+"."+key, strconv.Quote(key)+" cannot be used on a Unix socket listener", "local clients are identified by their system account, so remove this key")
+			c.errorAt(path+"."+key, strconv.Quote(key)+" cannot be used on a Unix socket listener",
+				"local clients are identified by their system account, so remove this key")
 		}
 	}
 }
@@ -85,7 +89,8 @@ func (c *checker) checkListenerTLS(path string, l *value.Listener) {
 		ListenerTLSMinimum(l).CheckServer(sectionChecker{c, path})
 	}
 	if len(l.Logins) > 0 && mode == "off" && l.Proxy == "" && l.PlaintextAuth == "" { // a load balancer may terminate TLS
-		c.errorAt(path+".logins", "\"logins\" requires TLS, which protects the passwords", "set \"tls: require\" on this listener; for devices that have no TLS, see plaintext_logins")
+		c.errorAt(path+".logins", "\"logins\" requires TLS, which protects the passwords",
+			"set \"tls: require\" on this listener; for devices that have no TLS, see plaintext_logins")
 	}
 }
 
@@ -106,14 +111,14 @@ func (c *checker) checkPlaintextLogins(path string, l *value.Listener) {
 }
 
 // plaintextLoginWarnings warns about listeners that accept passwords without TLS.
-func (f *File) plaintextLoginWarnings() (out []string) {
+func (f *File) plaintextLoginWarnings() (out []strict.Finding) {
 	for i, l := range f.Listeners {
 		if l.PlaintextAuth == "" {
 			continue
 		}
 		message := fmt.Sprintf("listener %s accepts passwords without TLS from nets.%s, so anyone on the network path can read them; "+
 			"list only devices that have no TLS, and give them passwords that work nowhere else", l.Name, l.PlaintextAuth)
-		out = append(out, f.ErrorAt(fmt.Sprintf("listeners[%d].plaintext_logins", i), message).Error())
+		out = append(out, f.FindingAt(fmt.Sprintf("listeners[%d].plaintext_logins", i), message))
 	}
 	return out
 }

@@ -3,6 +3,8 @@ package config
 import (
 	"strings"
 	"testing"
+
+	"quorumta/config/strict"
 )
 
 // withListener returns the example with one more listener.
@@ -12,10 +14,14 @@ func withListener(row string) string {
 
 func TestListenerTLSAcceptsModeOrMapping(t *testing.T) {
 	for row, want := range map[string][3]string{
-		`{name: a, address: ":2501", tls: offer}`:                                                                  {"offer", "", ""},
-		`{name: a, address: ":2501", tls: {mode: require, min: "1.3"}, banner: "Hello"}`:                           {"require", "1.3", "mx.example ESMTP Hello"},
-		`{name: a, address: ":2501", banner: "${hostname} ESMTP ready", extensions: {DSN: off}}`:                   {"off", "", "mx.example ESMTP ready"},
-		`{name: a, address: ":2501", banner: "mail.corp.example ready", limits: {message: 5MB}}`:                   {"off", "", "mail.corp.example ESMTP ready"},
+		`{name: a, address: ":2501", tls: offer}`: {"offer", "", ""},
+		`{name: a, address: ":2501", tls: {mode: require, min: "1.3"}, banner: "Hello"}`: {
+			"require", "1.3", "mx.example ESMTP Hello",
+		},
+		`{name: a, address: ":2501", banner: "${hostname} ESMTP ready", extensions: {DSN: off}}`: {"off", "", "mx.example ESMTP ready"},
+		`{name: a, address: ":2501", banner: "mail.corp.example ready", limits: {message: 5MB}}`: {
+			"off", "", "mail.corp.example ESMTP ready",
+		},
 		`{name: a, address: /run/x/smtp, mode: 0600}`:                                                              {"off", "", ""},
 		`{name: a, address: "systemd:smtp", tls: {mode: offer, ciphers: [TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256]}}`: {"offer", "", ""},
 	} {
@@ -46,7 +52,7 @@ func TestObsoleteTLSIsAllowedWithWarning(t *testing.T) {
 			t.Errorf("Load() with %s = %v, want nil", keys, err)
 			continue
 		}
-		if got := strings.Join(f.Warnings(), "\n"); strings.Contains(got, "(devices) accepts") != (want != "") || !strings.Contains(got, want) {
+		if got := strings.Join(strict.Lines(f.Warnings()), "\n"); strings.Contains(got, "(devices) accepts") != (want != "") || !strings.Contains(got, want) {
 			t.Errorf("%s: Warnings() = %q, want %q", keys, got, want)
 		}
 	}
@@ -70,7 +76,8 @@ func TestInvalidListenersAreRejected(t *testing.T) {
 		`{name: a, address: ":2501", limits: {recipients: 5}}`:                                 "must be at least 100",
 		`{name: a, address: /run/x/s}` + "\n  - {name: b, address: /run/x/s}":                  "is already used by",
 	} {
-		if _, err := Load(writeConfig(t, withListener(row)), ""); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "quorumta.yaml:") {
+		if _, err := Load(writeConfig(t, withListener(row)), ""); err == nil ||
+			!strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "quorumta.yaml:") {
 			t.Errorf("Load() with %s = %v, want a positioned error containing %s", row, err, want)
 		}
 	}

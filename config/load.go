@@ -35,6 +35,8 @@ type Options struct {
 	StandIns *StandIns
 	// ReadFromStore reads the versioned files from the store, for a version other than the one in the directory.
 	ReadFromStore bool
+	// IgnoreEdits does the same if the node is managed by pushes. The node sets it, but not the commands that test edits.
+	IgnoreEdits bool
 	// NodeIsRunning tolerates unusable certificate files, for a node that has loaded them before. A CandidatePath implies it.
 	NodeIsRunning bool
 	// ReplacedPaths lists the absolute paths of the files and directories that are read from below the directory CopiesDir.
@@ -118,7 +120,9 @@ func decode(keys *schema.Schema, tree *strict.Tree, d *strict.Decoder) *File {
 		return nil
 	}
 	f := Defaults()
-	f.sources = sources{files: tree.Files, includeWarnings: tree.Warnings, ignored: d.Ignored, environment: d.Environment, positions: &positionIndex{}, memo: d.Memo}
+	f.sources = sources{
+		files: tree.Files, includeWarnings: tree.Warnings, ignored: d.Ignored, environment: d.Environment, positions: &positionIndex{}, memo: d.Memo,
+	}
 	if tree.Root != nil {
 		f.digest = sharedDigest(keys, tree.Root)
 		f.ownDigest = hashYAML(keys, filterMapping(tree.Root, nodeSpecificKeyTest(keys, tree.Root)))

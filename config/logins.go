@@ -85,9 +85,11 @@ func (c *checker) checkLoginBackend(path string, l value.Login) {
 	case l.Saslauthd != "":
 		c.checkServiceSockets(path+".saslauthd", []string{l.Saslauthd})
 	case l.Certificate && c.file.TLS.Clients == "":
-		c.errorAt(path+".certificate", "certificate authentication requires tls.clients", "set it to a PEM file with the CA that signs your client certificates")
+		c.errorAt(path+".certificate", "certificate authentication requires tls.clients",
+			"set it to a PEM file with the CA that signs your client certificates")
 	case l.Command != nil && (len(l.Command) == 0 || !filepath.IsAbs(l.Command[0])):
-		c.errorAt(path+".command", "\"command\" must start with the absolute path of a program", "no shell is used, so write it as command: [/usr/local/bin/check-password, argument]")
+		c.errorAt(path+".command", "\"command\" must start with the absolute path of a program",
+			"no shell is used, so write it as command: [/usr/local/bin/check-password, argument]")
 	}
 }
 
@@ -112,10 +114,12 @@ func (c *checker) checkDNTemplate(path string, d value.LoginLDAP) {
 	case d.DN == "":
 		return
 	case d.Filter != "" || d.Base != "":
-		c.errorAt(path, "\"dn\" cannot be combined with \"base\" or \"filter\"", "use \"dn\" to build the user's DN from a template, or \"base\" and \"filter\" to search for it")
+		c.errorAt(path, "\"dn\" cannot be combined with \"base\" or \"filter\"",
+			"use \"dn\" to build the user's DN from a template, or \"base\" and \"filter\" to search for it")
 	case d.LoginAttribute != "":
 		c.errorAt(path, "\"dn\" cannot be combined with \"login_attribute\"", "use \"base\" and \"filter\" to search for the user's entry")
 	case !strings.Contains(d.DN, "%"):
-		c.errorAt(path, "\"dn\" has no placeholder for the user name", "use %s (the full name), %u (its local part) or %d (its domain), as in dn: uid=%u,ou=people,dc=corp,dc=example")
+		c.errorAt(path, "\"dn\" has no placeholder for the user name",
+			"use %s (the full name), %u (its local part) or %d (its domain), as in dn: uid=%u,ou=people,dc=corp,dc=example")
 	}
 }

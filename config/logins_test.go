@@ -34,7 +34,10 @@ func TestLoginsAreChecked(t *testing.T) {
 		{`senders: address.local`, `senders: adress.local`, "did you mean address"},
 		{`name: imap, `, `name: staff, `, "the name staff is used more than once"},
 		{`dovecot: /run/dovecot/auth 10.0.0.7:12345`, `dovecto: /run/auth`, "did you mean dovecot?"},
-		{`dovecot: /run/dovecot/auth 10.0.0.7:12345`, `timeout: 3s`, "an authentication backend requires exactly one of \"password\", \"dovecot\", \"ldap\", \"saslauthd\", \"command\" and \"certificate\""},
+		{
+			`dovecot: /run/dovecot/auth 10.0.0.7:12345`, `timeout: 3s`,
+			"an authentication backend requires exactly one of \"password\", \"dovecot\", \"ldap\", \"saslauthd\", \"command\" and \"certificate\"",
+		},
 		{`dovecot: /run/dovecot/auth 10.0.0.7:12345`, `dovecot: ""`, "the server address is missing"},
 		{`dovecot: /run/dovecot/auth 10.0.0.7:12345`, `dovecot: mail.corp.example`, "is not a valid host:port"},
 		{`dovecot: /run/dovecot/auth`, `dovecot: /run/` + strings.Repeat("x", 110), "maximum 107"},

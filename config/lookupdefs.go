@@ -75,7 +75,8 @@ func (l *Lookup) Check(c sectionChecker) {
 	}
 	switch {
 	case kindCount != 1:
-		c.AddError("", "a lookup requires exactly one of \"file\", \"folder\", \"pairs\", \"sql\" and \"ldap\"", "for example: file: PATH, or sql: {driver: postgres, dsn_file: …, query: …}")
+		c.AddError("", "a lookup requires exactly one of \"file\", \"folder\", \"pairs\", \"sql\" and \"ldap\"",
+			"for example: file: PATH, or sql: {driver: postgres, dsn_file: …, query: …}")
 	case l.IsLocal():
 		l.checkTable(c)
 	case l.File+l.Form+l.Tag != "" || l.Subdomains:
@@ -89,7 +90,8 @@ func (l *Lookup) Check(c sectionChecker) {
 		c.CheckChoice(fmt.Sprintf("find[%d]", i), form, lookupKeyForms...)
 	}
 	if len(l.Find) > 0 && (l.Form != "" || l.Dir != "" || l.Subdomains) {
-		c.AddError("find", "\"find\" cannot be combined with \"form\", \"folder\" or \"subdomains\"", "remove \"find\" or the conflicting key (to match subdomains, add \"parents\" to \"find\")")
+		c.AddError("find", "\"find\" cannot be combined with \"form\", \"folder\" or \"subdomains\"",
+			"remove \"find\" or the conflicting key (to match subdomains, add \"parents\" to \"find\")")
 	}
 }
 
@@ -100,7 +102,8 @@ func (s *SQLLookup) check(c sectionChecker) {
 	}
 	checkSectionSecretFile(c, "sql.dsn_file", s.DSNFile)
 	if strings.Contains(s.Query, "%s") || strings.Contains(s.Query, "%u") {
-		c.AddError("sql.query", "the query must use SQL parameters instead of %s or %u", "write $1 (postgres) or ? (mysql, sqlite) without quotes, and use args: [local, domain] to pass parts of the key")
+		c.AddError("sql.query", "the query must use SQL parameters instead of %s or %u",
+			"write $1 (postgres) or ? (mysql, sqlite) without quotes, and use args: [local, domain] to pass parts of the key")
 	}
 }
 
@@ -109,7 +112,8 @@ func (l *LDAPLookup) check(c sectionChecker) {
 	for i, s := range l.Servers {
 		scheme, ok := ldapScheme(s)
 		if !ok {
-			c.AddError("ldap.servers["+strconv.Itoa(i)+"]", strconv.Quote(s)+" is not a valid LDAP URL", "use ldap://HOST, ldaps://HOST:636 or, for a Unix socket, ldapi://%2Frun%2Fslapd%2Fldapi")
+			c.AddError("ldap.servers["+strconv.Itoa(i)+"]",
+				strconv.Quote(s)+" is not a valid LDAP URL", "use ldap://HOST, ldaps://HOST:636 or, for a Unix socket, ldapi://%2Frun%2Fslapd%2Fldapi")
 			continue
 		}
 		if l.StartTLS && scheme != "ldap" {
@@ -126,7 +130,8 @@ func (l *LDAPLookup) check(c sectionChecker) {
 		}
 	}
 	if !strings.Contains(l.Filter, "%") {
-		c.AddError("ldap.filter", "the LDAP filter has no placeholder for the lookup key", `use %s (the whole key), %u (its local part) or %d (its domain), as in filter: "(mail=%s)"`)
+		c.AddError("ldap.filter", "the LDAP filter has no placeholder for the lookup key",
+			`use %s (the whole key), %u (its local part) or %d (its domain), as in filter: "(mail=%s)"`)
 	}
 }
 

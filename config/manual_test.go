@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -54,5 +55,23 @@ func TestDocumentedExamples(t *testing.T) {
 	}
 	if found < 50 {
 		t.Errorf("found only %d examples", found)
+	}
+}
+
+// The README calls one of its examples a complete configuration, so that one must load by itself.
+func TestREADMEHasACompleteConfiguration(t *testing.T) {
+	page, err := os.ReadFile("../README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	blocks := yamlBlocks(string(page))
+	i := slices.IndexFunc(blocks, func(block string) bool { return strings.HasPrefix(block, "node: ") })
+	if i < 0 {
+		t.Fatal("no example in the README starts with the key node")
+	}
+	for _, f := range loadFaults(t, blocks[i]) {
+		if !strings.Contains(f.String(), ": cannot read ") {
+			t.Error(f)
+		}
 	}
 }

@@ -46,19 +46,47 @@ func (o *OAuth) check(c sectionChecker, path string, l *RelayLogin) {
 		invalid            bool
 		key, message, hint string
 	}{
-		{o.Provider == "" && o.URL == "", "", "\"oauth\" requires \"provider\" or \"url\"", "set \"provider\" to microsoft or google, or set \"url\" to the token endpoint"},
-		{o.URL != "" && (err != nil || u.Scheme != "https" || u.Host == "" || u.User != nil), ".url", "\"url\" is not a valid HTTPS URL", "use the token endpoint without credentials, such as https://login.example/oauth2/token"},
-		{o.Provider == "microsoft" && o.Tenant == "" && o.URL == "", "", "the key \"tenant\" is missing", "set it to the Directory (tenant) ID of the app registration"},
+		{
+			o.Provider == "" && o.URL == "", "", "\"oauth\" requires \"provider\" or \"url\"",
+			"set \"provider\" to microsoft or google, or set \"url\" to the token endpoint",
+		},
+		{
+			o.URL != "" && (err != nil || u.Scheme != "https" || u.Host == "" || u.User != nil),
+			".url", "\"url\" is not a valid HTTPS URL", "use the token endpoint without credentials, such as https://login.example/oauth2/token",
+		},
+		{
+			o.Provider == "microsoft" && o.Tenant == "" && o.URL == "", "", "the key \"tenant\" is missing",
+			"set it to the Directory (tenant) ID of the app registration",
+		},
 		{o.Provider != "microsoft" && o.Tenant != "", ".tenant", "\"tenant\" applies only to \"provider: microsoft\"", "remove this key"},
-		{o.Provider == "microsoft" && grant == "jwt_bearer", ".grant", "Microsoft does not support the jwt_bearer grant for SMTP", "remove \"grant\" (key_file and cert_file work without it)"},
+		{
+			o.Provider == "microsoft" && grant == "jwt_bearer", ".grant", "Microsoft does not support the jwt_bearer grant for SMTP",
+			"remove \"grant\" (key_file and cert_file work without it)",
+		},
 		{o.Provider == "google" && grant == "client_credentials", ".grant", "Google does not support the client_credentials grant", "remove \"grant\""},
-		{o.ClientID == "" && (o.Provider != "google" || grant != "jwt_bearer"), "", "client_id is missing", "set it to the client ID of the application registered with the provider"},
+		{
+			o.ClientID == "" && (o.Provider != "google" || grant != "jwt_bearer"),
+			"", "client_id is missing", "set it to the client ID of the application registered with the provider",
+		},
 		{o.ClientSecretFile != "" && o.KeyFile != "", "", "client_secret_file and key_file cannot both be set", "remove one of them"},
-		{grant == "client_credentials" && o.ClientSecretFile == "" && o.KeyFile == "", "", "\"oauth\" requires client_secret_file, key_file or refresh_token_file", ""},
+		{
+			grant == "client_credentials" && o.ClientSecretFile == "" && o.KeyFile == "", "",
+			"\"oauth\" requires client_secret_file, key_file or refresh_token_file", "",
+		},
 		{grant == "refresh_token" && o.RefreshTokenFile == "", "", "\"grant: refresh_token\" requires refresh_token_file", ""},
-		{grant != "refresh_token" && o.RefreshTokenFile != "", ".refresh_token_file", "\"grant: " + grant + "\" does not use a refresh token", "remove \"grant\""},
-		{grant == "jwt_bearer" && o.KeyFile == "", "", "key_file is missing", "set key_file (for Google, the service account's JSON key) or refresh_token_file"},
-		{grant == "jwt_bearer" && strings.Contains(l.User, "${"), "", "\"user\" cannot contain expressions with the jwt_bearer grant, because each token is issued for one user", "add a separate auth entry with an \"if\" condition for each user"},
+		{
+			grant != "refresh_token" && o.RefreshTokenFile != "", ".refresh_token_file",
+			"\"grant: " + grant + "\" does not use a refresh token", "remove \"grant\"",
+		},
+		{
+			grant == "jwt_bearer" && o.KeyFile == "", "", "key_file is missing",
+			"set key_file (for Google, the service account's JSON key) or refresh_token_file",
+		},
+		{
+			grant == "jwt_bearer" && strings.Contains(l.User, "${"),
+			"", "\"user\" cannot contain expressions with the jwt_bearer grant, because each token is issued for one user",
+			"add a separate auth entry with an \"if\" condition for each user",
+		},
 		{o.KeyFile == "" && o.CertFile+o.KeyID != "", "", "cert_file and key_id require key_file", ""},
 		{o.Provider == "microsoft" && o.KeyFile != "" && o.CertFile == "", "", "cert_file is missing", "Microsoft identifies key_file by its certificate"},
 	} {

@@ -28,7 +28,8 @@ func (c *checker) checkOutbound() {
 		c.checkSignedHeaders(path+".oversign", d.Oversign)
 		for j, name := range d.Oversign {
 			if strings.HasSuffix(name, "*") {
-				c.errorAt(path+".oversign["+strconv.Itoa(j)+"]", name+" is a wildcard, which cannot be oversigned", "list the headers individually, or move the wildcard to \"headers\"")
+				c.errorAt(path+".oversign["+strconv.Itoa(j)+"]",
+					name+" is a wildcard, which cannot be oversigned", "list the headers individually, or move the wildcard to \"headers\"")
 			}
 		}
 	}
@@ -56,7 +57,8 @@ func (c *checker) checkARC() {
 		for j, server := range append([]string{a.Server}, a.Trust...) {
 			// Index 0 is a.Server, which may be empty, unlike the entries of a.Trust.
 			if strings.ContainsFunc(server, func(r rune) bool { return r <= ' ' || r >= 0x7f || r == ';' || r == '"' }) || (server == "" && j > 0) {
-				c.errorAt(path, strconv.Quote(server)+" is not a valid server name", `use the authserv-id, the name that follows "Authentication-Results:" (RFC 8601, section 2.5)`)
+				c.errorAt(path, strconv.Quote(server)+" is not a valid server name",
+					`use the authserv-id, the name that follows "Authentication-Results:" (RFC 8601, section 2.5)`)
 			}
 		}
 	}

@@ -69,7 +69,7 @@ func SplitFile(path string, text []byte) (node, shared Part, err error) {
 	return SplitCached(nil, path, text)
 }
 
-// SplitCached is like SplitFile, but reuses the results in store.
+// SplitCached splits the text of the file at path into its node-specific and shared parts. It reuses the results in store.
 func SplitCached(store *memo.Store, path string, text []byte) (node, shared Part, err error) {
 	keys := Schema()
 	d, nodeKeys, sharedKeys, err := splitYAML(keys, path, text, store)
@@ -80,6 +80,7 @@ func SplitCached(store *memo.Store, path string, text []byte) (node, shared Part
 	if err != nil {
 		return node, shared, err
 	}
+	// The file shares these node-specific sections. CombinedWith returns them to the node if the cluster stops sharing them.
 	node.shareable = filterMapping(sharedKeys, keys.IsNodeSpecific)
 	shared, err = encodePart(keys, d, sharedKeys)
 	return node, shared, err

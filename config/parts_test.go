@@ -15,7 +15,8 @@ import (
 // TestSplitAndMergePreserveConfiguration checks that the shared part keeps its digest and its source
 // positions.
 func TestSplitAndMergePreserveConfiguration(t *testing.T) {
-	path := config.WriteConfig(t, strings.NewReplacer("node: n1\n", "# mine\nnode: n1\n", "drain_grace: 1m30s", "drain_grace: 3s   # short").Replace(config.ExampleText))
+	path := config.WriteConfig(t,
+		strings.NewReplacer("node: n1\n", "# mine\nnode: n1\n", "drain_grace: 1m30s", "drain_grace: 3s   # short").Replace(config.ExampleText))
 	node, shared, err := config.ReadParts(path)
 	if err != nil {
 		t.Fatal(err)
@@ -46,11 +47,13 @@ func TestSplitAndMergePreserveConfiguration(t *testing.T) {
 		}
 		place, ok := shared.Origin(i+2-first, len("drain_grace: ")+1)
 		written, _ := os.ReadFile(path)
-		if want := strings.Count(string(written[:strings.Index(string(written), "drain_grace")]), "\n") + 1; !ok || place != f.Path()+":"+strconv.Itoa(want)+":14" {
+		if want := strings.Count(string(written[:strings.Index(string(written), "drain_grace")]), "\n") + 1; !ok ||
+			place != f.Path()+":"+strconv.Itoa(want)+":14" {
 			t.Errorf("Origin() of drain_grace = %s, want line %d", place, want)
 		}
 	}
-	if sent, err := config.ParseSharedPart(append([]byte("node: n9\n"), shared.Text...)); err != nil || sent.Digest != shared.Digest || strings.Contains(string(sent.Text), "n9") {
+	if sent, err := config.ParseSharedPart(append([]byte("node: n9\n"), shared.Text...)); err != nil ||
+		sent.Digest != shared.Digest || strings.Contains(string(sent.Text), "n9") {
 		t.Errorf("Parse() returned error %v, want node-specific keys dropped:\n%s", err, sent.Text)
 	}
 	var errs strict.ConfigErrors
@@ -80,7 +83,8 @@ func TestSharedPartIsPortable(t *testing.T) {
 	if text, _ := config.MergeParts(node, received, "pushed"); strings.Replace(string(text), "# From here on pushed\n", "", 1) != config.StandardNames {
 		t.Errorf("standard names were not restored:\n%s", text)
 	}
-	if text, _ := config.MergeParts(legacyNode, legacy, "pushed"); strings.Replace(string(text), "# From here on pushed\n", "", 1) != config.LegacyNames(config.StandardNames) {
+	if text, _ := config.MergeParts(legacyNode, legacy,
+		"pushed"); strings.Replace(string(text), "# From here on pushed\n", "", 1) != config.LegacyNames(config.StandardNames) {
 		t.Errorf("legacy names were not preserved:\n%s", text)
 	}
 	both, err := config.ParseSharedPart([]byte("lookups: [{keep: 1m, cache_ttl: 2m}]\n"))

@@ -80,7 +80,8 @@ func (c *checker) checkRuleVerdict(path string, r *value.Rule) {
 	case r.Action != "":
 		c.checkChoice(path+".do", r.Action, verdicts...)
 	case r.Verdict == "" && len(r.Set) == 0 && len(r.HeadersAdd) == 0 && len(r.HeadersRemove) == 0 && r.Delay+r.Redirect+r.Copy+r.Journal+r.Application == "":
-		c.errorAt(path, "the rule has no action", "set \"do\" to one of "+strings.Join(verdicts, ", ")+", or add an effect such as \"set\", \"headers_add\" or \"delay\"")
+		c.errorAt(path, "the rule has no action",
+			"set \"do\" to one of "+strings.Join(verdicts, ", ")+", or add an effect such as \"set\", \"headers_add\" or \"delay\"")
 	}
 	if r.Reply != (value.Reply{}) && r.Action != "reject" && r.Action != "defer" && r.Greylist == 0 {
 		message := "\"reply\" applies only to rules that reject or defer"
@@ -98,7 +99,8 @@ var varNamePattern = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_]{0,63}$`)
 func (c *checker) checkRuleEffects(path string, r *value.Rule, groups ...string) {
 	for name, text := range r.Set {
 		if !varNamePattern.MatchString(name) {
-			c.errorAt(path+".set."+name, strconv.Quote(name)+" is not a valid variable name", "use up to 64 letters, digits and underscores, starting with a letter or underscore")
+			c.errorAt(path+".set."+name, strconv.Quote(name)+" is not a valid variable name",
+				"use up to 64 letters, digits and underscores, starting with a letter or underscore")
 		}
 		c.checkTemplate(path+".set."+name, text, groups...)
 	}
@@ -172,7 +174,8 @@ func (c *checker) checkApplication(path, text string, groups ...string) {
 	if strings.Contains(text, "${") {
 		c.checkTemplate(path, text, groups...)
 	} else if text != "" && !mail.ValidApplicationName(strings.ToLower(text)) {
-		c.errorAt(path, strconv.Quote(text)+" is not a valid application name", "use up to 63 letters, digits, dots and hyphens, starting and ending with a letter or digit, or an expression in ${…}")
+		c.errorAt(path, strconv.Quote(text)+" is not a valid application name",
+			"use up to 63 letters, digits, dots and hyphens, starting and ending with a letter or digit, or an expression in ${…}")
 	}
 }
 
@@ -180,7 +183,8 @@ func (c *checker) checkApplication(path, text string, groups ...string) {
 func (c *checker) checkAddressList(path, text string) {
 	for address := range strings.SplitSeq(text, ",") {
 		if a, err := mail.ParseAddress(strings.TrimSpace(address)); err != nil || a.Domain == "" {
-			c.errorAt(path, strconv.Quote(strings.TrimSpace(address))+" is not a valid email address", "use a full address such as ann@corp.example, or an expression in ${…}")
+			c.errorAt(path, strconv.Quote(strings.TrimSpace(address))+" is not a valid email address",
+				"use a full address such as ann@corp.example, or an expression in ${…}")
 		}
 	}
 }

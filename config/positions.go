@@ -60,7 +60,7 @@ func (f *File) errorsAt(path, message string) strict.ConfigErrors {
 // FindingAt returns a warning about the value at a key path. identity tells it from the other findings about that value,
 // and must not depend on the position or the name of another entry.
 func (f *File) FindingAt(path, message string, identity ...string) strict.Finding {
-	x := strict.Finding{Key: strict.NewFindingKey(append([]string{f.pathByName(path)}, identity...)...)}
+	x := strict.Finding{Path: path, Key: strict.NewFindingKey(append([]string{f.pathByName(path)}, identity...)...)}
 	if configErrs := f.errorsAt(path, message); len(configErrs) > 0 {
 		x.ConfigError = configErrs[0]
 	} else {

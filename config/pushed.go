@@ -38,6 +38,19 @@ func (n FileRef) IsPushable() bool {
 		(!n.NodeSpecific || slices.Contains(overridableKeys, n.Key))
 }
 
+// passwordKey matches the keys of the files whose secret is sent to a server that other settings name. It omits tokens,
+// which other programs renew.
+var passwordKey = lazyregexp.New(`\.(password|client_secret|dsn)_file$`)
+
+// IsPassword reports whether n is a password that belongs to the cluster-wide settings. An edit must take effect together
+// with them, or the new password could reach the old server.
+func (n FileRef) IsPassword() bool { return n.IsPushable() && passwordKey.MatchString(n.Key) }
+
+// ReadsWithSettings reports whether the file at an absolute path is a password that is read once, when f is loaded.
+func (f *File) ReadsWithSettings(path string) bool {
+	return f.Cluster.ManagedBy != "files" && slices.ContainsFunc(f.fileRefs, func(n FileRef) bool { return n.Path == path && n.IsPassword() })
+}
+
 // reusedServerCertificates returns the key paths of the transports' certificates and keys that are also those of a
 // node-specific server certificate. Each node has its own.
 func (f *File) reusedServerCertificates() (paths []string) {
@@ -128,6 +141,6 @@ func DecodeLeniently(text []byte, path, node string) (*File, error) {
 	if node != "" {
 		f.Node = node
 	}
-	f.resolvePaths(Options{})
+	f.resolvePaths(Options{IgnoreEdits: true})
 	return f, nil
 }

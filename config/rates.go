@@ -49,7 +49,8 @@ func (c *checker) checkRates() {
 		groups := RateVariableGroups(r)
 		c.checkUniqueName(path, r.Name, names)
 		if len(r.Limits()) == 0 {
-			c.errorAt(path, "this entry in \"rates\" sets no limit", "set messages, recipients, bytes, connections, failed_logins or failures, as in messages: 100/1h")
+			c.errorAt(path, "this entry in \"rates\" sets no limit",
+				"set messages, recipients, bytes, connections, failed_logins or failures, as in messages: 100/1h")
 		}
 		c.checkCondition(path+".if", r.If, groups...)
 		if c.file.env != nil {
@@ -79,7 +80,8 @@ func (c *checker) checkRateAction(path string, r *value.Rate) {
 		c.errorAt(path+".reply", "\"reply\" applies only to rate limits that reject or defer", "")
 	}
 	if r.Connections != "" && strings.Contains(r.Per, "client.login") {
-		c.errorAt(path+".per", "connections cannot be counted per client.login, because clients connect before they authenticate", "count connections per client.ip and messages per client.login")
+		c.errorAt(path+".per", "connections cannot be counted per client.login, because clients connect before they authenticate",
+			"count connections per client.ip and messages per client.login")
 	}
 }
 
@@ -87,7 +89,8 @@ func (c *checker) checkRateAction(path string, r *value.Rate) {
 func (c *checker) checkGreylists() {
 	for i, r := range c.file.Policy.Connect {
 		if r.Greylist != 0 {
-			c.errorAt("policy.connect["+strconv.Itoa(i)+"].greylist", "\"greylist\" cannot be used in policy.connect, where sender and recipient are not known yet", "move the rule to policy.rcpt")
+			c.errorAt("policy.connect["+strconv.Itoa(i)+"].greylist",
+				"\"greylist\" cannot be used in policy.connect, where sender and recipient are not known yet", "move the rule to policy.rcpt")
 		}
 	}
 	for i, r := range c.file.Policy.RCPT {

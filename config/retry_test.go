@@ -17,7 +17,8 @@ func TestRetrySettingsAreValidated(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := f.Retry[0]
-	if len(r.Errors) != 2 || r.Steps == nil || len(r.Steps) != 0 || r.WarnAfter == nil || time.Duration(f.RetryLimits.Interval) != 6*time.Hour || f.RetryLimits.DelayAfterCutoff || !f.RetryLimits.PerSender {
+	if len(r.Errors) != 2 || r.Steps == nil || len(r.Steps) != 0 || r.WarnAfter == nil ||
+		time.Duration(f.RetryLimits.Interval) != 6*time.Hour || f.RetryLimits.DelayAfterCutoff || !f.RetryLimits.PerSender {
 		t.Errorf("retry rule, limits = %+v, %+v; want the configured values", r, f.RetryLimits)
 	}
 	for text, want := range map[string]string{

@@ -35,7 +35,8 @@ func (c *checker) checkTransportRewrite(path string, r *value.Rewrite) {
 	c.checkTransportNames(path, r.Transports)
 	for i, place := range r.In {
 		if len(r.Transports) > 0 && (place == "envelope" || place == "smtp") {
-			c.errorAt(path+".in["+strconv.Itoa(i)+"]", "a rewrite rule with \"transports\" can change only headers and the envelope sender, and recipients if it lists envelope_to", `use headers, envelope_from or envelope_to`)
+			c.errorAt(path+".in["+strconv.Itoa(i)+"]", "a rewrite rule with \"transports\" can change only headers and the envelope sender, and recipients if it lists envelope_to",
+				`use headers, envelope_from or envelope_to`)
 		}
 	}
 }

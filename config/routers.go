@@ -64,7 +64,8 @@ func (r *Router) countKinds() int {
 func (c *checker) checkRouters() {
 	names := map[string]bool{}
 	if len(c.file.Routers) == 0 && !c.file.Cluster.Witness {
-		c.errorAt("routers", "no routers are defined, so no mail can be delivered", "add {name: internet, mx: {}} or {name: smarthost, hosts: [smtp.isp.example:587]}")
+		c.errorAt("routers", "no routers are defined, so no mail can be delivered",
+			"add {name: internet, mx: {}} or {name: smarthost, hosts: [smtp.isp.example:587]}")
 	}
 	for i := range c.file.Routers {
 		r := &c.file.Routers[i]
@@ -74,7 +75,8 @@ func (c *checker) checkRouters() {
 		c.checkRouterTLS(path, r)
 		c.checkJournal(path+".journal", r.Journal, RouterVariableGroups()...)
 		if n := r.countKinds(); n > 1 || (n == 0 && r.Journal == "") {
-			c.errorAt(path, "a router requires exactly one of \"hosts\", \"mx\", \"upstreams\", \"accept\", \"redirect\" and \"copy\"", "for example: hosts: [mail1.example:25], or mx: {}")
+			c.errorAt(path, "a router requires exactly one of \"hosts\", \"mx\", \"upstreams\", \"accept\", \"redirect\" and \"copy\"",
+				"for example: hosts: [mail1.example:25], or mx: {}")
 		}
 		c.checkRouterTransport(path, r)
 		c.checkRouterHosts(path, r)
@@ -113,8 +115,10 @@ func (c *checker) checkRouterHosts(path string, r *Router) {
 			}
 		}
 	}
-	if hasLookupSettings := len(r.IgnoreTargetHosts) > 0 || r.HostFindFailed != "" || r.Self != "" || r.PassOnTimeout; hasLookupSettings && r.MX == nil && len(r.Hosts)+len(r.Upstreams) == 0 {
-		c.errorAt(path, "this router has host lookup settings, but no \"hosts\", \"mx\" or \"upstreams\"", "remove \"ignore_target_hosts\", \"host_find_failed\", \"self\" and \"pass_on_timeout\"")
+	if hasLookupSettings := len(r.IgnoreTargetHosts) > 0 || r.HostFindFailed != "" || r.Self != "" ||
+		r.PassOnTimeout; hasLookupSettings && r.MX == nil && len(r.Hosts)+len(r.Upstreams) == 0 {
+		c.errorAt(path, "this router has host lookup settings, but no \"hosts\", \"mx\" or \"upstreams\"",
+			"remove \"ignore_target_hosts\", \"host_find_failed\", \"self\" and \"pass_on_timeout\"")
 	}
 	c.checkReferences(path+".ignore_target_hosts", "net", r.IgnoreTargetHosts, func(n string) bool { return c.file.Nets[n] != nil })
 	if r.MX == nil {
@@ -185,7 +189,8 @@ func (c *checker) checkRedirect(path string, r *Router) {
 	if redirect.Key != "" {
 		c.checkRouterExpression(path+".key", redirect.Key)
 		if redirect.Data != "" {
-			c.errorAt(path+".key", "\"key\" cannot be combined with \"data\"", "remove \"key\", which applies only to redirects that use \"files\" or \"lookups\"")
+			c.errorAt(path+".key", "\"key\" cannot be combined with \"data\"",
+				"remove \"key\", which applies only to redirects that use \"files\" or \"lookups\"")
 		}
 	}
 	if d := redirect.QualifyDomain; d != "" && !value.IsHostName(d) {
@@ -207,7 +212,8 @@ func (c *checker) checkRedirect(path string, r *Router) {
 // prefixes and suffixes.
 func (c *checker) checkHandling(path string, r *Router) {
 	if r.Unseen && (r.Redirect != nil || r.Copy != "") {
-		c.errorAt(path+".unseen", "\"unseen\" cannot be combined with \"redirect\" or \"copy\"", "to send a copy to other addresses and continue routing, use \"copy\" without \"unseen\"")
+		c.errorAt(path+".unseen", "\"unseen\" cannot be combined with \"redirect\" or \"copy\"",
+			"to send a copy to other addresses and continue routing, use \"copy\" without \"unseen\"")
 	}
 	if r.ErrorsTo != nil {
 		c.checkRouterExpression(path+".errors_to", *r.ErrorsTo)
@@ -226,7 +232,8 @@ func (c *checker) checkHandling(path string, r *Router) {
 				text = strings.TrimPrefix(a, "*")
 			}
 			if text == "" || strings.Contains(text, "*") {
-				c.errorAt(path+"."+key+"["+strconv.Itoa(j)+"]", strconv.Quote(a)+" is not a valid "+key, "use a string such as owner- or -request; a * wildcard is allowed only at the start of a prefix or the end of a suffix")
+				c.errorAt(path+"."+key+"["+strconv.Itoa(j)+"]", strconv.Quote(a)+" is not a valid "+key,
+					"use a string such as owner- or -request; a * wildcard is allowed only at the start of a prefix or the end of a suffix")
 			}
 		}
 	}

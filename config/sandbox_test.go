@@ -11,11 +11,11 @@ func TestApplicationRoutingIsValidated(t *testing.T) {
 		"router: ses": "",
 		"sandbox: {}": "",
 		"sandbox: {to: qa@corp.example, except: [Corp.Example, bücher.example]}": "",
-		"router: sess":                         "unknown router sess",
-		"router: archive":                      "only makes copies",
-		"sandbox: {to: qa}":                    "not a valid mail address",
-		"sandbox: {except: [qa@corp.example]}": "not a valid domain",
-		`sandbox: {except: ["*.example"]}`:     "not a valid domain",
+		"router: sess":      "unknown router sess",
+		"router: archive":   "only makes copies",
+		"sandbox: {to: qa}": "not a valid mail address",
+		"sandbox: {except: [qa@corp.example, .corp.example]}": "",
+		`sandbox: {except: ["qa*@corp.example"]}`:             "not a valid domain",
 	} {
 		found := loadFaults(t, minimal+routers+"applications: [{name: a, "+keys+"}]\n")
 		if (want == "") != (len(found) == 0) || (want != "" && !strings.Contains(found.Error(), want)) {

@@ -9,10 +9,12 @@ type TLSReports struct {
 // checkRouterTLS validates a router's TLS, DANE and MTA-STS settings.
 func (c *checker) checkRouterTLS(path string, r *Router) {
 	if r.TLS == "off" && (r.DANE == "on" || r.DANE == "require") {
-		c.errorAt(path+".dane", "\"dane: "+r.DANE+"\" cannot be combined with \"tls: off\"", "DANE requires TLS to be enabled, so set \"tls: try\" (TLS then becomes mandatory for hosts that publish TLSA records)")
+		c.errorAt(path+".dane", "\"dane: "+r.DANE+"\" cannot be combined with \"tls: off\"",
+			"DANE requires TLS to be enabled, so set \"tls: try\" (TLS then becomes mandatory for hosts that publish TLSA records)")
 	}
 	if r.TLS == "off" && r.MTASTS == "on" {
-		c.errorAt(path+".mta_sts", "\"mta_sts: on\" cannot be combined with \"tls: off\"", "MTA-STS requires TLS to be enabled, so set \"tls: try\" (TLS then becomes mandatory for domains whose MTA-STS policy enforces it)")
+		c.errorAt(path+".mta_sts", "\"mta_sts: on\" cannot be combined with \"tls: off\"",
+			"MTA-STS requires TLS to be enabled, so set \"tls: try\" (TLS then becomes mandatory for domains whose MTA-STS policy enforces it)")
 	}
 	if r.MTASTS == "on" && r.MX == nil {
 		c.errorAt(path+".mta_sts", "\"mta_sts: on\" applies only to routers with \"mx\"", "to verify the certificates of fixed hosts, set \"tls: verify\"")

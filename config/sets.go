@@ -76,9 +76,11 @@ func checkTableFile(c sectionChecker, path, name string) {
 	typePrefix := tableTypePrefix.FindStringSubmatch(name)
 	switch {
 	case err != nil && typePrefix != nil && formByTableType[typePrefix[1]] != "":
-		c.AddError(path, "the table type prefix \""+typePrefix[1]+":\" is not supported", "write file: "+typePrefix[2]+", form: "+formByTableType[typePrefix[1]])
+		c.AddError(path, "the table type prefix \""+typePrefix[1]+":\" is not supported",
+			"write file: "+typePrefix[2]+", form: "+formByTableType[typePrefix[1]])
 	case err != nil && typePrefix != nil:
-		c.AddError(path, "the table type prefix \""+typePrefix[1]+":\" is not supported", "write file: "+typePrefix[2]+" (the source text file, not the compiled database)")
+		c.AddError(path, "the table type prefix \""+typePrefix[1]+":\" is not supported",
+			"write file: "+typePrefix[2]+" (the source text file, not the compiled database)")
 	case err != nil && strings.Contains(name, "${"):
 		c.AddError(path, "cannot read "+name, "the only variable allowed in this path is ${domain}")
 	case err != nil:
@@ -86,6 +88,7 @@ func checkTableFile(c sectionChecker, path, name string) {
 	case !info.Mode().IsRegular():
 		c.AddError(path, name+" is not a regular file", "")
 	case compiledSuffix.MatchString(name) && isBinaryFile(name):
-		c.AddError(path, name+" is a compiled database from postmap, makemap or newaliases", "use the source text file instead, which is read directly and reloaded when it changes")
+		c.AddError(path, name+" is a compiled database from postmap, makemap or newaliases",
+			"use the source text file instead, which is read directly and reloaded when it changes")
 	}
 }

@@ -47,7 +47,8 @@ func (c *checker) checkSites() {
 		}
 		c.checkSiteReplies(path, s.Replies)
 		if s.PerNode > 0 && s.Connections > 0 && s.PerNode > s.Connections {
-			c.errorAt(path+".per_node", "\"per_node\" cannot exceed \"connections\", which is the limit for the whole cluster", "set per_node to at most "+strconv.Itoa(s.Connections))
+			c.errorAt(path+".per_node", "\"per_node\" cannot exceed \"connections\", which is the limit for the whole cluster",
+				"set per_node to at most "+strconv.Itoa(s.Connections))
 		}
 	}
 }
@@ -64,8 +65,10 @@ func (c *checker) checkSiteReplies(path string, list []value.SiteReply) {
 		if (r.Action == "connections") != (r.To > 0) {
 			c.errorAt(at+".to", `"do: connections" requires a positive number in "to"; other actions must not set "to"`, "for example: do: connections, to: 2")
 		}
-		if known := slices.ContainsFunc(c.file.Pools, func(p AddressPool) bool { return p.Name == r.Pool }); (r.Action == "pool") != (r.Pool != "") || (r.Pool != "" && !known) {
-			c.errorAt(at+".pool", `"do: pool" requires "pool" to name an entry in "pools"; other actions must not set "pool"`, "for example: do: pool, pool: NAME")
+		if known := slices.ContainsFunc(c.file.Pools, func(p AddressPool) bool { return p.Name == r.Pool }); (r.Action == "pool") != (r.Pool != "") ||
+			(r.Pool != "" && !known) {
+			c.errorAt(at+".pool", `"do: pool" requires "pool" to name an entry in "pools"; other actions must not set "pool"`,
+				"for example: do: pool, pool: NAME")
 		}
 		if (r.Action == "slow") != (r.Factor > 0) || r.Factor >= 1 {
 			c.errorAt(at+".factor", `"do: slow" requires a "factor" between 0 and 1; other actions must not set "factor"`, "for example: do: slow, factor: 0.5")

@@ -16,7 +16,7 @@ import (
 type sources struct {
 	files []string
 	// includeWarnings holds warnings about include patterns that are probably misspelled.
-	includeWarnings []string
+	includeWarnings []strict.Finding
 	// ignored explains, by key path, which values were read only in part.
 	ignored map[string]string
 	// digest is the hash of the cluster-wide part.

@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"quorumta/config/strict"
 	"quorumta/config/value"
 )
 
@@ -88,15 +89,24 @@ func TestErrorsNameIncludedFile(t *testing.T) {
 		files   map[string]string
 		want    string
 	}{
-		"a key":             {"a.yaml", map[string]string{"a.yaml": "- name: x\n  iff: true\n  do: accept\n"}, `a.yaml:2:3: unknown key "iff"; did you mean if?`},
-		"a value":           {"a.yaml", map[string]string{"a.yaml": "- {name: x, do: accept, reply: no}\n"}, `a.yaml:1:32: "no" is not a valid value`},
-		"a check":           {"a.yaml", map[string]string{"a.yaml": "\n- {name: x, do: perhaps}\n"}, `a.yaml:2:17: "perhaps" is not a valid value`},
-		"a condition":       {"a.yaml", map[string]string{"a.yaml": "- name: x\n  do: accept\n  if: rcpt.domian == \"x\"\n"}, `a.yaml:3:7: unknown name rcpt.domian`},
-		"a name twice":      {"a.yaml", map[string]string{"a.yaml": "- {name: inside, do: accept}\n"}, `a.yaml:1:10: the name inside is used more than once`},
-		"no YAML":           {"a.yaml", map[string]string{"a.yaml": "- {name: x\n"}, `a.yaml:1:3: invalid YAML: the { is not closed`},
-		"no UTF-8":          {"a.yaml", map[string]string{"a.yaml": "# x\n- {name: \xfc}\n"}, `a.yaml:2:1: the line is not valid UTF-8`},
-		"two documents":     {"a.yaml", map[string]string{"a.yaml": "- {name: x}\n---\n- {name: y}\n"}, `a.yaml:2:1: the file contains more than one YAML document`},
-		"no list":           {"a.yaml", map[string]string{"a.yaml": "name: x\ndo: accept\n"}, `a.yaml:1:1: this included file must contain a list; the file is included in the list at `},
+		"a key": {
+			"a.yaml", map[string]string{"a.yaml": "- name: x\n  iff: true\n  do: accept\n"}, `a.yaml:2:3: unknown key "iff"; did you mean if?`,
+		},
+		"a value": {"a.yaml", map[string]string{"a.yaml": "- {name: x, do: accept, reply: no}\n"}, `a.yaml:1:32: "no" is not a valid value`},
+		"a check": {"a.yaml", map[string]string{"a.yaml": "\n- {name: x, do: perhaps}\n"}, `a.yaml:2:17: "perhaps" is not a valid value`},
+		"a condition": {
+			"a.yaml", map[string]string{"a.yaml": "- name: x\n  do: accept\n  if: rcpt.domian == \"x\"\n"}, `a.yaml:3:7: unknown name rcpt.domian`,
+		},
+		"a name twice": {"a.yaml", map[string]string{"a.yaml": "- {name: inside, do: accept}\n"}, `a.yaml:1:10: the name inside is used more than once`},
+		"no YAML":      {"a.yaml", map[string]string{"a.yaml": "- {name: x\n"}, `a.yaml:1:3: invalid YAML: the { is not closed`},
+		"no UTF-8":     {"a.yaml", map[string]string{"a.yaml": "# x\n- {name: \xfc}\n"}, `a.yaml:2:1: the line is not valid UTF-8`},
+		"two documents": {
+			"a.yaml", map[string]string{"a.yaml": "- {name: x}\n---\n- {name: y}\n"}, `a.yaml:2:1: the file contains more than one YAML document`,
+		},
+		"no list": {
+			"a.yaml", map[string]string{"a.yaml": "name: x\ndo: accept\n"},
+			`a.yaml:1:1: this included file must contain a list; the file is included in the list at `,
+		},
 		"no file":           {"a.yaml", nil, `quorumta.yaml:21:17: cannot read `},
 		"a folder":          {"rules", map[string]string{"rules/x": ""}, `not a regular file (relative paths start`},
 		"no pattern":        {"'[a'", nil, `quorumta.yaml:21:18: "[a" is not a valid glob pattern`},
@@ -134,7 +144,10 @@ func TestSectionInTwoFilesIsRejected(t *testing.T) {
 	if err == nil {
 		t.Fatal("Load() succeeded, want errors for duplicate sections")
 	}
-	for _, want := range []string{"b.more:2:1: the section \"log\" is already defined at ", "quorumta.yaml:31; define", "b.more:3:1: the section \"freeze\" is already defined at ", "a.more:1; define", "c.more:1:1: this included file must contain top-level sections"} {
+	for _, want := range []string{
+		"b.more:2:1: the section \"log\" is already defined at ", "quorumta.yaml:31; define", "b.more:3:1: the section \"freeze\" is already defined at ",
+		"a.more:1; define", "c.more:1:1: this included file must contain top-level sections",
+	} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("Load() = %v, want an error containing %s", err, want)
 		}
@@ -150,7 +163,7 @@ func TestIncludeOfMissingDirectoryWarns(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if w := f.Warnings(); len(w) != 1 || !strings.Contains(w[0], "quorumta.yaml:20: the include pattern ruels/*.yaml matches no files because the directory ") {
+	if w := strict.Lines(f.Warnings()); len(w) != 1 || !strings.Contains(w[0], "quorumta.yaml:20: the include pattern ruels/*.yaml matches no files because the directory ") {
 		t.Errorf("Warnings() = %q, want one about the missing directory", w)
 	}
 }
@@ -163,7 +176,9 @@ func TestFileFaultNamesIncludedFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for at, want := range map[string]string{"freeze.auto_thaw": "dsn.more:1:21: odd", "sites[0].connections": "sites.more:2:26: odd", "log.level": "quorumta.yaml:31:28: odd"} {
+	for at, want := range map[string]string{
+		"freeze.auto_thaw": "dsn.more:1:21: odd", "sites[0].connections": "sites.more:2:26: odd", "log.level": "quorumta.yaml:31:28: odd",
+	} {
 		if got := f.ErrorAt(at, "odd").Error(); !strings.HasSuffix(got, want) {
 			t.Errorf("ErrorAt(%s) = %s, want suffix %s", at, got, want)
 		}
@@ -228,18 +243,32 @@ func TestEnvironmentValuesEqualLiterals(t *testing.T) {
 // and never appears in errors.
 func TestEnvironmentValuesStayLiteralAndConcealed(t *testing.T) {
 	for name, x := range map[string]struct{ old, text, value, want string }{
-		"not set":       {"hostname: relay1.example.com", "hostname: relay-${env.NOT_SET}", "", "quorumta.yaml:2:17: the environment variable NOT_SET is not set; set it in the node's environment, or give a default with ${env.NOT_SET:-DEFAULT}"},
-		"empty":         {"hostname: relay1.example.com", "hostname: ${env.TEST}", "", "quorumta.yaml:2:11: ${env.TEST} is empty: the key \"hostname\" is missing"},
-		"empty size":    {"message: 50MB", `message: "${env.TEST}"`, "", "${env.TEST} is empty; expected a size"},
-		"a size":        {"message: 50MB", `message: "${env.TEST}"`, "5 sesame", `"${env.TEST}" is not a valid value; expected a size such as 512, 50KB`},
-		"a choice":      {"level: debug", `level: "${env.TEST}"`, "loud", `"${env.TEST}" is not a valid value`},
-		"a net":         {"[10.0.0.250]", `"${env.TEST}"`, "10.0.0.1 sesame", `"item 2 of ${env.TEST}" is not a valid value`},
-		"YAML":          {"[10.0.0.250]", `"${env.TEST}"`, "[10.0.0.1]", `"${env.TEST}" is not a valid value`},
-		"a tag":         {"level: debug", `level: "${env.TEST}"`, "!!str debug", `"${env.TEST}" is not a valid value`},
-		"itself":        {"level: debug", `level: "${env.TEST}"`, "${env.TEST}", `is not a valid value`},
-		"a condition":   {"if: rcpt.domain in lists.ours, do", `if: "${env.TEST}", do`, "true", `quorumta.yaml:22:28: environment variables are written without ${…} inside an expression; write env.TEST`},
-		"a constant":    {"if: rcpt.domain in lists.ours, do", `if: 'rcpt.domain == "${env.TEST}"', do`, "true", `quorumta.yaml:22:44: environment variables are written without ${…}`},
-		"a name":        {"if: rcpt.domain in lists.ours, do", `if: rcpt.domain == env.NOT_SET, do`, "", "quorumta.yaml:22:42: the environment variable NOT_SET is not set; set it in the node's environment"},
+		"not set": {
+			"hostname: relay1.example.com", "hostname: relay-${env.NOT_SET}", "",
+			"quorumta.yaml:2:17: the environment variable NOT_SET is not set; set it in the node's environment, or give a default with ${env.NOT_SET:-DEFAULT}",
+		},
+		"empty": {
+			"hostname: relay1.example.com", "hostname: ${env.TEST}", "", "quorumta.yaml:2:11: ${env.TEST} is empty: the key \"hostname\" is missing",
+		},
+		"empty size": {"message: 50MB", `message: "${env.TEST}"`, "", "${env.TEST} is empty; expected a size"},
+		"a size":     {"message: 50MB", `message: "${env.TEST}"`, "5 sesame", `"${env.TEST}" is not a valid value; expected a size such as 512, 50KB`},
+		"a choice":   {"level: debug", `level: "${env.TEST}"`, "loud", `"${env.TEST}" is not a valid value`},
+		"a net":      {"[10.0.0.250]", `"${env.TEST}"`, "10.0.0.1 sesame", `"item 2 of ${env.TEST}" is not a valid value`},
+		"YAML":       {"[10.0.0.250]", `"${env.TEST}"`, "[10.0.0.1]", `"${env.TEST}" is not a valid value`},
+		"a tag":      {"level: debug", `level: "${env.TEST}"`, "!!str debug", `"${env.TEST}" is not a valid value`},
+		"itself":     {"level: debug", `level: "${env.TEST}"`, "${env.TEST}", `is not a valid value`},
+		"a condition": {
+			"if: rcpt.domain in lists.ours, do", `if: "${env.TEST}", do`,
+			"true", `quorumta.yaml:22:28: environment variables are written without ${…} inside an expression; write env.TEST`,
+		},
+		"a constant": {
+			"if: rcpt.domain in lists.ours, do", `if: 'rcpt.domain == "${env.TEST}"', do`,
+			"true", `quorumta.yaml:22:44: environment variables are written without ${…}`,
+		},
+		"a name": {
+			"if: rcpt.domain in lists.ours, do", `if: rcpt.domain == env.NOT_SET, do`,
+			"", "quorumta.yaml:22:42: the environment variable NOT_SET is not set; set it in the node's environment",
+		},
 		"of the shell":  {"hostname: relay1.example.com", "hostname: ${MAIL_NAME}", "", "environment variables are written as ${env.MAIL_NAME}"},
 		"members":       {"{n1: 10.0.0.1:7900, n2: 10.0.0.2:7900, n3: 10.0.0.3:7900}", `"${env.TEST}"`, "10.0.0.1:7900", "write NAME=VALUE pairs"},
 		"a section":     {"{history: 7d, free_disk: 5GB}", `"${env.TEST}"`, "{history: 7d}", "expected a mapping"},

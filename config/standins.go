@@ -39,7 +39,8 @@ func variableStandIn(keys *schema.Schema) func(path string) (string, bool) {
 	const value = "unchecked=unchecked" // also valid as an inline table and as a distinguished name
 	return func(path string) (string, bool) {
 		k := keys.Find(path)
-		return value, k != nil && slices.Contains([]schema.DisplayMode{schema.DisplayHidden, schema.DisplayExpression, schema.DisplayHost, schema.DisplayCommand}, k.Display)
+		return value, k != nil &&
+			slices.Contains([]schema.DisplayMode{schema.DisplayHidden, schema.DisplayExpression, schema.DisplayHost, schema.DisplayCommand}, k.Display)
 	}
 }
 
@@ -63,7 +64,9 @@ func (f *File) useStandIns(s *StandIns) {
 		for _, ref := range refs[v.Path] {
 			description := f.describeUnavailable(ref)
 			if description == "" && (v.Key.Name == "cert" || v.Key.Name == "cert_file") {
-				f.unchecked = append(f.unchecked, UncheckedValue{v.Path, "the content of " + f.environment.Redact(ref.ConfiguredPath) + ", which is checked together with its key"})
+				f.unchecked = append(f.unchecked, UncheckedValue{
+					v.Path, "the content of " + f.environment.Redact(ref.ConfiguredPath) + ", which is checked together with its key",
+				})
 			}
 			if description == "" {
 				continue

@@ -19,7 +19,9 @@ func (l *Lookup) IsPerDomain() bool { return strings.Contains(l.File, domainPlac
 
 // checkTable validates a lookup that uses file, folder or pairs.
 func (l *Lookup) checkTable(c sectionChecker) {
-	for key, set := range map[string]bool{"timeout": l.Timeout != 0, "cache_ttl": l.CacheTTL != 0, "negative_ttl": l.NegativeTTL != 0, "connections": l.Connections != 0} {
+	for key, set := range map[string]bool{
+		"timeout": l.Timeout != 0, "cache_ttl": l.CacheTTL != 0, "negative_ttl": l.NegativeTTL != 0, "connections": l.Connections != 0,
+	} {
 		if set {
 			c.AddError(key, "this setting applies only to sql and ldap lookups", "remove it (table files are reloaded automatically when they change)")
 		}

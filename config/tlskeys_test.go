@@ -15,8 +15,9 @@ func TestNeededTLSKeys(t *testing.T) {
 		`policy: {rcpt: [{name: a, if: 'rcpt.local == "client.certificate"', do: reject, reply: 550 client.certificate}]}`: "map[]",
 		"logins: [{name: a, certificate: true}]\ntls: {clients: ca.pem}":                                                   "map[tls.allow_server_auth:false tls.clients:true]",
 		"logins: [{name: a, certificate: true}]\ncluster: {witness: true}":                                                 "map[]",
-		acme + "}\ntls: {acme: {tls: ':443'}}":                                                                             "map[tls.acme.http:false tls.acme.tls:true]",
-		acme + ", dns: {server: ns1.corp.example}}":                                                                        "map[]",
+		acme +
+			"}\ntls: {acme: {tls: ':443'}}": "map[tls.acme.http:false tls.acme.tls:true]",
+		acme + ", dns: {server: ns1.corp.example}}": "map[]",
 	} {
 		f, err := DecodeLeniently([]byte("listeners: [{name: mx, address: ':25'}]\n"+settings), "quorumta.yaml", "n1")
 		if err != nil {

@@ -19,7 +19,7 @@ type Transport struct {
 	Mbox    *value.Mbox    `yaml:"mbox" doc:"Delivers to local mbox files. See [mbox](transports.md#mbox)"`
 	Pipe    *value.Pipe    `yaml:"pipe" doc:"Delivers by piping the message to a command. See [Pipe](transports.md#pipe)"`
 	HTTP    *value.HTTP    `yaml:"http" doc:"Delivers by posting the message to an HTTP server. See [HTTP](transports.md#http)"`
-	Discard *value.Discard `yaml:"discard" doc:"Discards the message and records it as delivered. Write ~discard: {}~"`
+	Discard *value.Discard `yaml:"discard" doc:"Discards the message and records it as dropped. Write ~discard: {}~"`
 }
 
 // NeedsHosts reports whether the transport delivers to next-hop hosts that a router supplies.
@@ -46,7 +46,8 @@ func (f *File) findTransport(name string) (*Transport, bool) {
 func (t *Transport) kinds() []string {
 	var set []string
 	for name, is := range map[string]bool{
-		"smtp": t.SMTP != nil, "lmtp": t.LMTP != nil, "maildir": t.Maildir != nil, "mbox": t.Mbox != nil, "pipe": t.Pipe != nil, "http": t.HTTP != nil, "discard": t.Discard != nil,
+		"smtp": t.SMTP != nil, "lmtp": t.LMTP != nil, "maildir": t.Maildir != nil, "mbox": t.Mbox != nil,
+		"pipe": t.Pipe != nil, "http": t.HTTP != nil, "discard": t.Discard != nil,
 	} {
 		if is {
 			set = append(set, name)
@@ -68,11 +69,13 @@ func (c *checker) checkTransports() {
 		c.checkUniqueName(path, t.Name, names)
 		switch kinds := t.kinds(); {
 		case t.Name == "smtp" && t.SMTP == nil:
-			c.errorAt(path+".name", "the name \"smtp\" is reserved for the default SMTP transport", "choose another name, or use smtp: {…} to configure the default transport")
+			c.errorAt(path+".name", "the name \"smtp\" is reserved for the default SMTP transport",
+				"choose another name, or use smtp: {…} to configure the default transport")
 		case len(kinds) == 0:
 			c.errorAt(path, "the transport has no delivery method", "add one of "+transportExamples)
 		case len(kinds) > 1:
-			c.errorAt(path, "a transport can have only one delivery method, but this one has "+strings.Join(kinds, ", "), "define a separate transport for each")
+			c.errorAt(path, "a transport can have only one delivery method, but this one has "+strings.Join(kinds, ", "),
+				"define a separate transport for each")
 		}
 		c.checkTransportSettings(path, t)
 	}
@@ -95,7 +98,8 @@ func (c *checker) checkTransportSettings(path string, t *Transport) {
 		}
 	}
 	if t.LMTP != nil && t.LMTP.Socket != "" && !strings.HasPrefix(t.LMTP.Socket, "/") {
-		c.errorAt(path+".lmtp.socket", strconv.Quote(t.LMTP.Socket)+" is not a Unix socket path", "for LMTP over TCP, remove \"socket\" and give the router hosts: [dovecot.example:24], transport: "+t.Name)
+		c.errorAt(path+".lmtp.socket", strconv.Quote(t.LMTP.Socket)+" is not a Unix socket path",
+			"for LMTP over TCP, remove \"socket\" and give the router hosts: [dovecot.example:24], transport: "+t.Name)
 	}
 	if t.Pipe != nil {
 		c.checkPipeTransport(path+".pipe", t.Pipe)
@@ -139,12 +143,14 @@ func (c *checker) checkHTTPTransport(path string, h *value.HTTP) {
 // checkPipeTransport validates the settings of a pipe transport.
 func (c *checker) checkPipeTransport(path string, p *value.Pipe) {
 	if len(p.Command) > 0 && !strings.HasPrefix(p.Command[0], "/") {
-		c.errorAt(path+".command[0]", strconv.Quote(p.Command[0])+" is not an absolute path", "no shell is used, so give the program's full path and each argument as a separate list item")
+		c.errorAt(path+".command[0]", strconv.Quote(p.Command[0])+" is not an absolute path",
+			"no shell is used, so give the program's full path and each argument as a separate list item")
 	}
 	if p.Account != "" {
 		c.checkRouterExpression(path+".account", p.Account)
 		if p.User != "" {
-			c.errorAt(path+".account", "\"account\" and \"user\" cannot both be set", "use \"user\" for a fixed system account, or \"account\" to select one per recipient")
+			c.errorAt(path+".account", "\"account\" and \"user\" cannot both be set",
+				"use \"user\" for a fixed system account, or \"account\" to select one per recipient")
 		}
 	}
 	for name := range p.Environment {
@@ -178,7 +184,8 @@ func (c *checker) checkRouterTransport(path string, r *Router) {
 		case !ok:
 			c.reportUnknownTransport(path+".transport", r.Transport)
 		case !t.NeedsHosts():
-			c.errorAt(path+".transport", "transport "+r.Transport+" does not deliver to next-hop hosts", "write accept: "+r.Transport+" instead of \"hosts\" or \"mx\"")
+			c.errorAt(path+".transport", "transport "+r.Transport+" does not deliver to next-hop hosts",
+				"write accept: "+r.Transport+" instead of \"hosts\" or \"mx\"")
 		case t.LMTP != nil && r.MX != nil:
 			c.errorAt(path+".mx", "\"mx\" cannot be used with an LMTP transport", "name the LMTP server explicitly, as in hosts: [dovecot.example:24]")
 		case t.LMTP != nil:
@@ -218,7 +225,8 @@ func (c *checker) checkLMTPPort(path string, r *Router) {
 	for j, group := range r.Hosts {
 		for _, h := range group {
 			if _, port, err := net.SplitHostPort(h); err == nil && port == "25" {
-				c.errorAt(path+".hosts["+strconv.Itoa(j)+"]", "LMTP must not use port 25 (RFC 2033, section 5)", "use another port, or omit it for the default of 24")
+				c.errorAt(path+".hosts["+strconv.Itoa(j)+"]", "LMTP must not use port 25 (RFC 2033, section 5)",
+					"use another port, or omit it for the default of 24")
 			}
 		}
 	}

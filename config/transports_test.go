@@ -36,7 +36,9 @@ func TestInvalidTransportsAreRejected(t *testing.T) {
 		"port 25":           {``, `{name: r, hosts: ["a:25"], transport: boxes}`, `LMTP must not use port 25`},
 		"both":              {``, `{name: r, accept: nowhere, transport: boxes}`, `"transport" cannot be combined with "accept"`},
 		"accept and tls":    {``, `{name: r, accept: nowhere, tls: verify}`, `"tls" has no effect with "accept"`},
-		"accept and hosts":  {``, `{name: r, accept: nowhere, hosts: [a]}`, `a router requires exactly one of "hosts", "mx", "upstreams", "accept", "redirect" and "copy"`},
+		"accept and hosts": {
+			``, `{name: r, accept: nowhere, hosts: [a]}`, `a router requires exactly one of "hosts", "mx", "upstreams", "accept", "redirect" and "copy"`,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			text := example

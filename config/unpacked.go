@@ -89,7 +89,7 @@ func (f *File) selectStoredFiles(o Options) storedFiles {
 		return storedFiles{id: state.FileSetID(f.digest, f.PushedFiles), includesAll: true}
 	case o.StandIns != nil && !f.hasStore(): // a copy of a node's file, next to copies of its tables
 		return storedFiles{}
-	case state == nil, f.Cluster.ManagedBy == "push" && f.PushedFiles != "":
+	case state == nil, o.IgnoreEdits && f.Cluster.ManagedBy == "push" && f.PushedFiles != "":
 		return storedFiles{id: f.PushedFiles, includesAll: true}
 	}
 	return storedFiles{id: state.Incoming[f.PushedFiles], selectedNames: state.Changed}

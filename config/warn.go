@@ -9,15 +9,15 @@ import (
 	"strings"
 	"time"
 
+	"quorumta/config/strict"
 	"quorumta/config/value"
 	"quorumta/internal/lazyregexp"
 	"quorumta/policy"
 )
 
-// Warnings returns messages about settings that are valid but probably unintended. Each starts with a file
-// name or position.
-func (f *File) Warnings() []string {
-	var out []string
+// Warnings returns the findings about settings that are valid but probably unintended.
+func (f *File) Warnings() []strict.Finding {
+	var out []strict.Finding
 	for i, l := range f.Listeners {
 		if l.Proxy != "" || l.IsUnixSocket() {
 			continue
@@ -25,19 +25,19 @@ func (f *File) Warnings() []string {
 		for _, balancers := range f.loadBalancerNets() {
 			for _, name := range slices.Sorted(maps.Keys(f.Nets)) {
 				if name != balancers && !f.isOnlyIgnoredTarget(name) && prefixesOverlap(f.Nets[name].List, f.Nets[balancers].List) {
-					out = append(out, fmt.Sprintf("%s: listener %d (%s) does not use the PROXY protocol, and nets.%s overlaps nets.%s, so all clients behind a load balancer would appear trusted; set proxy: %s",
-						f.path, i+1, l.Name, name, balancers, balancers))
+					out = append(out, strict.Warningf(f.path, "listener %d (%s) does not use the PROXY protocol, and nets.%s overlaps nets.%s, so all clients behind a load balancer would appear trusted; set proxy: %s",
+						i+1, l.Name, name, balancers, balancers))
 				}
 			}
 			if name := f.applicationIn(f.Nets[balancers].List); name != "" {
-				out = append(out, fmt.Sprintf("%s: listener %d (%s) does not use the PROXY protocol, and the clients of application %s overlap nets.%s, so all clients behind a load balancer could relay; set proxy: %[5]s",
-					f.path, i+1, l.Name, name, balancers))
+				out = append(out, strict.Warningf(f.path, "listener %d (%s) does not use the PROXY protocol, and the clients of application %s overlap nets.%s, so all clients behind a load balancer could relay; set proxy: %[4]s",
+					i+1, l.Name, name, balancers))
 			}
 		}
 	}
 	out = append(out, f.resolverWarnings()...)
 	if w := f.ACME.ChallengeWarning(f.TLS.ACME); w != "" {
-		out = append(out, f.path+": "+w)
+		out = append(out, strict.Warningf(f.path, "%s", w))
 	}
 	out = append(out, f.replyWarnings()...)
 	out = append(out, f.weakTLSWarnings()...)
@@ -46,7 +46,7 @@ func (f *File) Warnings() []string {
 	out = append(out, f.outageWaitWarnings()...)
 	out = append(out, f.ignoredWarnings()...)
 	for i := range out {
-		out[i] = f.environment.Redact(out[i])
+		out[i].Message = f.environment.Redact(out[i].Message)
 	}
 	return append(out, f.includeWarnings...)
 }
@@ -65,18 +65,18 @@ func (f *File) applicationIn(networks []value.Prefix) string {
 
 // outageWaitWarnings warns about an outage_wait whose unit is probably mistyped. Clients wait 5 minutes for a greeting
 // (RFC 5321, section 4.5.3.2.1).
-func (f *File) outageWaitWarnings() []string {
+func (f *File) outageWaitWarnings() []strict.Finding {
 	wait := time.Duration(f.OutageWait)
 	if wait == 0 || (wait >= time.Second && wait <= 5*time.Minute) {
 		return nil
 	}
-	return []string{f.ErrorAt("outage_wait", "a wait below 1s covers no outage, and clients give up after at most 5m; 45s suits most").Error()}
+	return []strict.Finding{f.FindingAt("outage_wait", "a wait below 1s covers no outage, and clients give up after at most 5m; 45s suits most")}
 }
 
 // ignoredWarnings warns about values of which a part is ignored.
-func (f *File) ignoredWarnings() (out []string) {
+func (f *File) ignoredWarnings() (out []strict.Finding) {
 	for _, path := range slices.Sorted(maps.Keys(f.ignored)) {
-		out = append(out, f.ErrorAt(path, f.ignored[path]).Error())
+		out = append(out, f.FindingAt(path, f.ignored[path]))
 	}
 	for i := range f.Rates {
 		for _, l := range f.Rates[i].Limits() {
@@ -85,7 +85,7 @@ func (f *File) ignoredWarnings() (out []string) {
 				text, _ = t.Eval(&policy.Input{}) // for environment variables; a failure leaves nothing to check
 			}
 			if err := l.CheckWhole(text); err != nil {
-				out = append(out, f.ErrorAt(fmt.Sprintf("rates[%d].%s", i, l.Key), err.Error()).Error())
+				out = append(out, f.FindingAt(fmt.Sprintf("rates[%d].%s", i, l.Key), err.Error()))
 			}
 		}
 	}
@@ -93,11 +93,12 @@ func (f *File) ignoredWarnings() (out []string) {
 }
 
 // weakTLSWarnings warns about listeners that accept obsolete TLS versions or cipher suites.
-func (f *File) weakTLSWarnings() (out []string) {
+func (f *File) weakTLSWarnings() (out []strict.Finding) {
 	for i := range f.Listeners {
 		l := &f.Listeners[i]
 		if weak := ListenerTLSMinimum(l).WeakSettings(); weak != "" {
-			out = append(out, fmt.Sprintf("%s: listener %d (%s) accepts %s, which is insecure; use this only for legacy devices, on an address that other clients cannot reach", f.path, i+1, l.Name, weak))
+			out = append(out, strict.Warningf(f.path,
+				"listener %d (%s) accepts %s, which is insecure; use this only for legacy devices, on an address that other clients cannot reach", i+1, l.Name, weak))
 		}
 	}
 	return out
@@ -144,11 +145,12 @@ var otherMTAVariable = lazyregexp.New(`\$(?:[a-z]+_[a-z_]+|&\{?[a-z_]+\}?)`)
 
 // replyWarnings warns about other MTAs' variables in the replies and added headers of policy rules, where they
 // would appear unexpanded.
-func (f *File) replyWarnings() []string {
-	var out []string
+func (f *File) replyWarnings() []strict.Finding {
+	var out []strict.Finding
 	warn := func(path, text string) {
 		if name := otherMTAVariable.FindString(text); name != "" {
-			out = append(out, f.ErrorAt(path, fmt.Sprintf("%s looks like a variable from another MTA and will not be expanded; write expressions in the form ${client.ip}", name)).Error())
+			out = append(out,
+				f.FindingAt(path, fmt.Sprintf("%s looks like a variable from another MTA and will not be expanded; write expressions in the form ${client.ip}", name)))
 		}
 	}
 	for stage, rules := range map[string][]value.Rule{"policy.connect": f.Policy.Connect, "policy.rcpt": f.Policy.RCPT, "policy.content": f.Policy.Content} {

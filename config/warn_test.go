@@ -3,6 +3,8 @@ package config
 import (
 	"strings"
 	"testing"
+
+	"quorumta/config/strict"
 )
 
 // TestIgnoredTargetNetworkDoesNotWarn checks that a network used only in ignore_target_hosts may overlap the
@@ -17,7 +19,7 @@ func TestIgnoredTargetNetworkDoesNotWarn(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := strings.Join(f.Warnings(), "\n"); strings.Contains(got, "nets.private") != warned {
+		if got := strings.Join(strict.Lines(f.Warnings()), "\n"); strings.Contains(got, "nets.private") != warned {
 			t.Errorf("with %s accepted, Warnings() = %q; want a warning about nets.private: %t", condition, got, warned)
 		}
 	}
@@ -57,7 +59,7 @@ func warningsFor(t *testing.T, more string) string {
 	if err != nil {
 		t.Fatalf("%s: %v", more, err)
 	}
-	return strings.Join(f.Warnings(), "\n")
+	return strings.Join(strict.Lines(f.Warnings()), "\n")
 }
 
 func TestUnlikelyOutageWaitIsNamed(t *testing.T) {

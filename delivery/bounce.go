@@ -18,8 +18,9 @@ import (
 const (
 	// bounceWait is how long Bounce waits for attempts in flight to finish.
 	bounceWait = 10 * time.Second
-	// maxBounces is the maximum number of DSNs that bouncing one message may generate.
-	maxBounces = 20
+	// One log entry bounces up to maxBounceTransactions transactions' worth of recipients, with up to maxBounceBytes of DSNs.
+	maxBounceTransactions = 20
+	maxBounceBytes        = 512 << 10
 )
 
 // ErrNotLeader means that this node does not lead the message's shard or may not deliver at the moment.
@@ -43,8 +44,8 @@ func (e *bounceError) Unwrap() error { return queue.ErrRefused }
 // then completes it and queues the required DSNs. If selected is not empty, all this applies to those recipients.
 //
 // It returns ErrNotLeader, leader.ErrNotFound if the message is not queued, or an error of queue.Bounce. It
-// returns queue.ErrRefused if an encryption key is missing, or the message has no sender, needs too many DSNs or
-// stays in flight for too long; in the last two cases the message remains held.
+// returns queue.ErrRefused if an encryption key is missing, or the message has no sender or stays in flight for too
+// long. After the last of these, or an error in the middle of a large list, the remaining recipients stay held.
 func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, selected []uint32, by, cause string) error {
 	q, m := d.findMessage(id)
 	switch {
@@ -55,7 +56,9 @@ func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, selected []ui
 	case m.Accepted.Envelope.From.IsNull():
 		return &bounceError{id, "it has no sender to bounce to; use quorumta queue remove instead"}
 	case q.LacksKey(&m.Accepted):
-		return &bounceError{id, fmt.Sprintf("its encryption key %s is missing; restore the key, or use quorumta queue remove and notify the sender yourself", m.Accepted.Encryption.Key)}
+		return &bounceError{
+			id, fmt.Sprintf("its encryption key %s is missing; restore the key, or use quorumta queue remove and notify the sender yourself", m.Accepted.Encryption.Key),
+		}
 	}
 	if err := q.CheckActiveKey(); err != nil {
 		return &bounceError{id, "the DSN cannot be encrypted: " + err.Error()}
@@ -67,23 +70,52 @@ func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, selected []ui
 	if err != nil {
 		return err
 	}
-	recipients := m.QueuedAmong(selected)
-	if len(selected) > 0 {
-		selected = recipients
+	return d.bounceRecipients(ctx, q, m, m.QueuedAmong(selected), len(selected) == 0, event.Bounced{By: by, Reason: cause})
+}
+
+// bounceRecipients commits the bounce of held recipients, in several parts if their DSNs do not fit in one log entry.
+// all is set if the message has no other queued recipients.
+func (d *Deliverer) bounceRecipients(ctx context.Context, q *leader.Leader, m *state.Message, recipients []uint32, all bool, e event.Bounced) error {
+	perReport := d.o.Limits.RecipientsPerTransaction
+	if len(recipients) <= maxBounceTransactions*perReport {
+		a := d.workers.NewAttempt(q, m, nil)
+		reports, err := d.rules.Load().outcomes().Bounce(&a.Attempt, recipients, e.Reason, perReport, q.Now())
+		if err != nil {
+			return err
+		}
+		size := 0
+		for _, report := range reports {
+			size += len(report.Content)
+		}
+		if size <= maxBounceBytes || len(recipients) == 1 {
+			if !all {
+				e.Recipients = recipients
+			}
+			return d.commitBounce(ctx, m, &e, reports)
+		}
 	}
-	a := d.workers.NewAttempt(q, m, nil)
-	reports, err := d.rules.Load().outcomes().Bounce(&a.Attempt, recipients, cause, d.o.Limits.RecipientsPerTransaction, q.Now())
-	switch {
-	case err != nil:
+	half := len(recipients) / 2
+	if half > perReport { // every DSN but the last is full
+		half -= half % perReport
+	}
+	// A part is not found if an operator has just removed its recipients.
+	firstErr := d.bounceRecipients(ctx, q, m, recipients[:half], false, e)
+	if firstErr != nil && !errors.Is(firstErr, leader.ErrNotFound) {
+		return firstErr
+	}
+	if err := d.bounceRecipients(ctx, q, m, recipients[half:], false, e); !errors.Is(err, leader.ErrNotFound) {
 		return err
-	case len(reports) > maxBounces:
-		return &bounceError{id, "it has too many recipients; use quorumta queue remove and notify the sender yourself"}
 	}
-	if err := d.o.Queue.Bounce(ctx, id, &event.Bounced{By: by, Reason: cause, Recipients: selected}, reports); err != nil {
+	return firstErr
+}
+
+// commitBounce commits a bounce together with its DSNs, and logs it.
+func (d *Deliverer) commitBounce(ctx context.Context, m *state.Message, e *event.Bounced, reports []*event.Accepted) error {
+	if err := d.o.Queue.Bounce(ctx, m.Accepted.ID, e, reports); err != nil {
 		return err
 	}
-	d.o.Log.InfoContext(ctx, "returned", slog.String("id", string(id)), slog.String("from", m.Accepted.Envelope.From.String()),
-		slog.String("by", by), slog.String("why", cause), slog.Int("reports", len(reports)))
+	d.o.Log.InfoContext(ctx, "returned", slog.String("id", string(m.Accepted.ID)), slog.String("from", m.Accepted.Envelope.From.String()),
+		slog.String("by", e.By), slog.String("why", e.Reason), slog.Int("reports", len(reports)))
 	return nil
 }
 

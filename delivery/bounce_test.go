@@ -29,7 +29,8 @@ func TestBounceIsRefusedDuringDelivery(t *testing.T) {
 		down.reply = always("RCPT", "450 4.2.0 not now")
 		id := h.submit(nil, "1@slow.example", "2@away.example")
 		time.Sleep(10 * time.Second) // virtual time; one recipient is in progress and the other deferred
-		if err := h.delivery.Bounce(t.Context(), id, nil, "op", "stuck"); !errors.Is(err, queue.ErrRefused) || !strings.Contains(err.Error(), "delivery in progress") {
+		if err := h.delivery.Bounce(t.Context(), id, nil, "op", "stuck"); !errors.Is(err, queue.ErrRefused) ||
+			!strings.Contains(err.Error(), "delivery in progress") {
 			t.Fatalf("Bounce() during delivery: error = %v, want ErrRefused", err)
 		}
 		hangs.Store(false)

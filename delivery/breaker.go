@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"quorumta/delivery/breaker"
+	"quorumta/delivery/recipient"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
 	"quorumta/delivery/worker"
@@ -42,7 +43,8 @@ func (d *Deliverer) watchHop(s *site.Site) {
 // logBreaker logs the state of a destination's breaker.
 func (d *Deliverer) logBreaker(s *site.Site) {
 	if r, open := s.Breaker().Refusal(); open {
-		d.o.Log.Warn("circuit breaker opened: the next hop refuses this node's mail, which stays queued", "site", s.Key(), "host", r.Host, "reply", r.Reply.String())
+		d.o.Log.Warn("circuit breaker opened: the next hop refuses this node's mail, which stays queued", "site", s.Key(),
+			"host", r.Host, "reply", r.Reply.String())
 	} else {
 		d.o.Log.Info("circuit breaker closed", "site", s.Key())
 	}
@@ -59,7 +61,7 @@ func (d *Deliverer) pollBreaker(ctx context.Context, s *site.Site) {
 			return breaker.Gone, mail.Reply{}
 		}
 		r, ok := replica.Progress(k.ID, k.N)
-		if !ok || r.MessageHeld || !r.Phase.IsQueued() {
+		if !ok || r.MessageHeld || !r.Phase.IsQueued() || recipient.AwaitsRepeat(&r.Recipient) {
 			return breaker.Gone, mail.Reply{}
 		}
 		if q != nil && r.Tries > 1 && q.Now().Sub(r.LastFailed).Abs() < 2*breakerPollInterval {
@@ -75,7 +77,7 @@ func (d *Deliverer) pollBreaker(ctx context.Context, s *site.Site) {
 	}
 	for _, domain := range work.RepairedDomains {
 		if hosts := s.Hosts(); len(hosts) > 0 {
-			d.failures.Announce(hosts[0].Name + " " + domain) // to older versions, this is an unknown host
+			d.failures.Announce(hosts[0].Name + " " + domain)
 		}
 	}
 	byMessage := map[mail.MessageID][]uint32{}
@@ -182,7 +184,8 @@ func (d *Deliverer) adoptMessage(ctx context.Context, q *leader.Leader, m *state
 			stored := &m.Recipients[n]
 			r := breaker.NewResult(m, n, d.o.Now().Add(stored.FirstFailed.Sub(q.Now())))
 			r.Kind = stored.Error
-			r.Reply = breaker.WithoutAnnotation(stored.Reply)
+			r.Transmitted = s.MayFollowDot(r.Kind)
+			r.Reply, _ = stored.Quote()
 			r.Class = s.Classify(r.Kind, r.Reply)
 			r.Rejected = r.Reply.Permanent() && !r.Class.Temporary
 			if pattern, _ := s.MatchPattern(r.Reply); pattern == nil || r.Rejected {

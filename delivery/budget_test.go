@@ -176,7 +176,9 @@ func TestRepairEndsTheImmediateBouncing(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				h := openQueue(t, queue.Options{Log: slog.New(slog.DiscardHandler), Retention: func() queue.Retention { return queue.Retention{Failed: time.Hour} }}, func(o *Options) {
+				h := openQueue(t, queue.Options{
+					Log: slog.New(slog.DiscardHandler), Retention: func() queue.Retention { return queue.Retention{Failed: time.Hour} },
+				}, func(o *Options) {
 					o.Limits.MaxJobWait = time.Minute
 					o.Retry = ruled(t, retry.Options{}, retry.Step{Letter: 'F', Cutoff: 5 * time.Minute, Interval: time.Hour, Factor: 1})
 				})

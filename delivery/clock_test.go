@@ -42,7 +42,8 @@ func TestClockJumpsCauseNoBounces(t *testing.T) {
 					a.change(func(r *remote) { r.reply = nil })
 					time.Sleep(2 * time.Minute)
 					if n := len(a.got()); n != 2 || len(sender.got()) != 0 {
-						t.Errorf("%s: delivered %d messages with %d DSNs, want 2 and 0; history: %s", verb, n, len(sender.got()), strings.TrimSpace(h.history(during)))
+						t.Errorf("%s: delivered %d messages with %d DSNs, want 2 and 0; history: %s",
+							verb, n, len(sender.got()), strings.TrimSpace(h.history(during)))
 					}
 					a.change(func(r *remote) { r.received = nil })
 				}

@@ -111,7 +111,8 @@ func TestDeliverByReturnModeBouncesAtDeadline(t *testing.T) {
 				start := time.Now()
 				id := h.submit(deliverBy(20*time.Minute, true, false), "1@a.example")
 				time.Sleep(time.Minute) // of virtual time
-				if cause, _ := h.delivery.Explain(id); len(cause) != 1 || !cause[0].Expires.Round(time.Second).Equal(start.Add(20*time.Minute).Round(time.Second)) {
+				if cause, _ := h.delivery.Explain(id); len(cause) != 1 ||
+					!cause[0].Expires.Round(time.Second).Equal(start.Add(20*time.Minute).Round(time.Second)) {
 					t.Errorf("Explain() = %+v, want expiry after 20 minutes", cause)
 				}
 				h.waitFor("the report", func() bool { return len(sender.got()) > 0 })
@@ -120,7 +121,10 @@ func TestDeliverByReturnModeBouncesAtDeadline(t *testing.T) {
 					t.Errorf("history = %s\nwant %s", story, c.back)
 				}
 				text := sender.got()[0].content
-				for _, want := range []string{"Status: 5.4.7\r\n", "Action: failed\r\n", "Deliver-By-Date: " + start.Add(20*time.Minute).UTC().Format("Mon, 02 Jan 2006 15:04:05 -0700") + "\r\n"} {
+				for _, want := range []string{
+					"Status: 5.4.7\r\n", "Action: failed\r\n",
+					"Deliver-By-Date: " + start.Add(20*time.Minute).UTC().Format("Mon, 02 Jan 2006 15:04:05 -0700") + "\r\n",
+				} {
 					if !strings.Contains(text, want) {
 						t.Errorf("%s is missing from the DSN:\n%s", want, text)
 					}
@@ -145,7 +149,8 @@ func TestDeliverByNotifyModeWarnsAtDeadline(t *testing.T) {
 				start := time.Now()
 				id := h.submit(deliverBy(20*time.Minute, false, false), "1@a.example")
 				time.Sleep(time.Minute) // of virtual time
-				if cause, _ := h.delivery.Explain(id); len(cause) != 1 || !cause[0].Warns.Round(time.Second).Equal(start.Add(20*time.Minute).Round(time.Second)) {
+				if cause, _ := h.delivery.Explain(id); len(cause) != 1 ||
+					!cause[0].Warns.Round(time.Second).Equal(start.Add(20*time.Minute).Round(time.Second)) {
 					t.Errorf("Explain() = %+v, want a warning after 20 minutes", cause)
 				}
 				h.waitFor("the report", func() bool { return len(sender.got()) > 0 })

@@ -70,9 +70,9 @@ func TestOccasionalDeferralsBlameNoNode(t *testing.T) {
 		command, pattern string
 		interval         time.Duration
 	}{
-		{".", "--++++++++---++++++++++-+--++++++++++-----++++++++++++++", 50 * time.Millisecond},
+		{"DATA", "--++++++++---++++++++++-+--++++++++++-----++++++++++++++", 50 * time.Millisecond},
 		{"RCPT", "---++++++++--+-++++++++", time.Second},
-		{".", "--+++++--++++", 15 * time.Second},
+		{"DATA", "--+++++--++++", 15 * time.Second},
 	} {
 		t.Run(fmt.Sprint(x.command, x.interval), func(t *testing.T) {
 			withDeferringHop(t, x.command, func(c *deferringHop) {
@@ -100,11 +100,11 @@ func TestNodeThatMostlyFailsIsReportedAfterAMinute(t *testing.T) {
 		delegated bool
 		last      string
 	}{
-		"at a high rate":   {".", "--------", 50 * time.Millisecond, time.Minute, true, "-"},
-		"at one a second":  {".", "----", 1050 * time.Millisecond, 59 * time.Second, true, "-"},
-		"two out of three": {".", "--+--+--", time.Second, 55 * time.Second, true, "-"},
-		"for one domain":   {".", "-oooo-oooo-oooo-", 500 * time.Millisecond, 55 * time.Second, true, "-"},
-		"at a low rate":    {".", "--", 31 * time.Second, 30 * time.Second, false, "-"},
+		"at a high rate":   {"DATA", "--------", 50 * time.Millisecond, time.Minute, true, "-"},
+		"at one a second":  {"DATA", "----", 1050 * time.Millisecond, 59 * time.Second, true, "-"},
+		"two out of three": {"DATA", "--+--+--", time.Second, 55 * time.Second, true, "-"},
+		"for one domain":   {"DATA", "-oooo-oooo-oooo-", 500 * time.Millisecond, 55 * time.Second, true, "-"},
+		"at a low rate":    {"DATA", "--", 31 * time.Second, 30 * time.Second, false, "-"},
 		"by a check":       {"RCPT", "--", time.Second, 65 * time.Second, false, ""},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"quorumta/delivery/outcome"
 	"quorumta/delivery/route"
 	"quorumta/internal/testenv"
 	"quorumta/queue"
@@ -19,7 +20,7 @@ import (
 
 func TestAnotherNodeTriesAfterATemporaryFailure(t *testing.T) {
 	testenv.SkipIfShort(t, "runs several clusters")
-	for _, command := range []string{"MAIL", "RCPT", "DATA", "."} {
+	for _, command := range []string{"MAIL", "RCPT", "DATA"} {
 		for _, reply := range []string{"451 4.3.0 Temporary internal error", "450 qzx"} {
 			t.Run(command+" "+reply, func(t *testing.T) {
 				inReplicas(t, func(t *testing.T, c *replicas) {
@@ -85,7 +86,7 @@ func TestNodesTakeTurnsAfterADoubt(t *testing.T) {
 					})
 					dots := breakOffAtDot(c, how, broken...)
 					id := c.leader.submit(nil, "a@x.example")
-					c.drained(10*time.Second + time.Duration(len(broken)-1)*time.Minute)
+					c.drained(time.Duration(len(broken)) * (outcome.DefaultRepeatDelay + 10*time.Second))
 					if got := c.leader.history(id); strings.Count(got, "indoubt") != len(broken) || dots[0].Load() != 1 {
 						t.Errorf("the leader has sent %d dots; history: %s", dots[0].Load(), got)
 					}
@@ -109,7 +110,7 @@ func TestLeaderRetriesADoubtIfNoHelperCan(t *testing.T) {
 			c.leader.submit(nil, "a@hop.example")
 			c.within(time.Second, "the first dot", func() bool { return dots[0].Load() == 1 })
 			c.leader.remote("hop.example").change(func(r *remote) { r.reply = nil })
-			c.drained(30 * time.Second)
+			c.drained(outcome.DefaultRepeatDelay + 30*time.Second)
 		})
 	}
 }

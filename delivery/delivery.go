@@ -106,15 +106,16 @@ type Rules struct {
 	DSN      *dsn.Builder
 	// Freeze determines how messages frozen by the relay are thawed or expired.
 	Freeze outcome.FreezeRules
-	// OnResult is passed to outcome.Rules.
-	OnResult func(ctx context.Context, f *policy.Input, failed bool)
+	// OnResult and RepeatDelay are passed to outcome.Rules.
+	OnResult    func(ctx context.Context, f *policy.Input, failed bool)
+	RepeatDelay time.Duration
 	// Outgoing transforms outbound messages. It may be nil.
 	Outgoing *outgoing.Rules
 }
 
 // outcomes returns the subset of the rules that turns verdicts into events.
 func (r *Rules) outcomes() outcome.Rules {
-	return outcome.Rules{Retry: r.Retry, Warnings: r.Warnings, DSN: r.DSN, Freeze: r.Freeze, OnResult: r.OnResult}
+	return outcome.Rules{Retry: r.Retry, Warnings: r.Warnings, DSN: r.DSN, Freeze: r.Freeze, OnResult: r.OnResult, RepeatDelay: r.RepeatDelay}
 }
 
 // Limits caps the memory and concurrency of delivery. A zero field selects the default.
@@ -248,7 +249,8 @@ func New(o Options) (*Deliverer, error) {
 		activeQueue: activequeue.New(activequeue.Limits{
 			Jobs: o.Limits.Jobs, Connections: o.Limits.Connections, MemoryPressure: o.MemoryPressure,
 		}, o.Now),
-		routingLimits: routingLimits{routingSlots: semaphore.NewWeighted(int64(o.Limits.ConcurrentRoutings)), domainLimiter: newKeyedLimiter(max(1, o.Limits.ConcurrentRoutings/16), max(1, o.Limits.ConcurrentRoutings*3/4))},
+		routingSlots:  semaphore.NewWeighted(int64(o.Limits.ConcurrentRoutings)),
+		domainLimiter: newKeyedLimiter(max(1, o.Limits.ConcurrentRoutings/16), max(1, o.Limits.ConcurrentRoutings*3/4)),
 	}
 	d.fallbackRuns = semaphore.NewWeighted(maxFallbackRuns)
 	d.stopFallback()
@@ -266,12 +268,14 @@ func New(o Options) (*Deliverer, error) {
 	d.failures.OnRetry(d.retryLocally)
 	d.failures.OnAccept(d.retrySampleAtHost)
 	d.recordCtx, d.cancelRecords = context.WithCancel(context.Background())
-	err = errors.Join(err, worker.ObserveLoad(o.Meter, d.currentLoad), worker.ObserveFailing(o.Meter, d.failingSites), worker.ObserveRefusing(o.Meter, d.refusingSites))
+	err = errors.Join(err, worker.ObserveLoad(o.Meter, d.currentLoad),
+		worker.ObserveFailing(o.Meter, d.failingSites), worker.ObserveRefusing(o.Meter, d.refusingSites))
 	if err != nil {
 		return nil, err
 	}
 	d.suspensions = suspension.NewWatcher(suspension.Options{
 		Node: o.Process.Node, Entries: o.Queue, Domains: o.Domains, Accounts: o.Accounts,
+		NormalHops: d.normalHops, OperatorChanged: o.Queue.Entries().OperatorChanged,
 		OnChange: func() {
 			d.sites.SetThrottling(d.suspensions.Throttling)
 			d.activeQueue.Unpark()

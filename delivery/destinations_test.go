@@ -106,7 +106,8 @@ func generateDestination(seed int) *destination {
 func generateFault(r *rand.Rand) fault {
 	one := func(choices ...string) string { return choices[r.IntN(len(choices))] }
 	f := fault{lasts: 1 + r.IntN(rounds)}
-	f.step = one(atConnect, atGreeting, atHello, "EHLO", "STARTTLS", "STARTTLS", atHandshake, atHandshake, "MAIL", "MAIL", "RCPT", "RCPT", "RCPT", "DATA", atDot, atDot)
+	f.step = one(atConnect, atGreeting, atHello, "EHLO", "STARTTLS", "STARTTLS", atHandshake, atHandshake,
+		"MAIL", "MAIL", "RCPT", "RCPT", "RCPT", "DATA", atDot, atDot)
 	temporary := one("451 4.3.0 Local problem", "450 4.7.1 Greylisted", "450 4.7.25 No reverse DNS record", "452 4.3.1 Out of disk space",
 		"421 4.3.2 Shutting down", "421 Closing", one(replyLater, replyThrottle))
 	f.reply = one(temporary, temporary, temporary, hangUp, one("550 5.7.1 Not accepted", "554 No", "550 5.1.1 User unknown"))

@@ -63,8 +63,8 @@ func TestLoneRejectionOnANewNode(t *testing.T) {
 		transmissions int
 	}{
 		"554 5.7.1 Virus found": {0, 1}, "552 5.3.4 No": {0, 1}, userUnknown: {0, 1},
-		"554 5.2.252 SendAsDenied": {15 * time.Second, 2}, "554 5.7.1 Spam": {15 * time.Minute, 3},
-		"554 5.7.1 This account has sent malware": {15 * time.Minute, 3},
+		"554 5.2.252 SendAsDenied": {15 * time.Second, 2}, "554 5.7.1 Spam": {15 * time.Minute, 2},
+		"554 5.7.1 This account has sent malware": {15 * time.Minute, 2},
 	} {
 		withSmarthost(t, reply, func(t *testing.T, h *smarthost) {
 			h.set(rejecting(".", "bad@", reply))
@@ -89,8 +89,8 @@ func TestDoubtfulRejectionIsRepeatedNeitherPerRecipientNorAtABackupHost(t *testi
 		first.reply = always(".", "550 5.7.1 not you")
 		id := h.submit(nil, "1@there.example", "2@there.example", "3@there.example")
 		time.Sleep(10 * time.Minute)
-		if len(first.got()) != 2 || len(second.got()) != 0 {
-			t.Errorf("%d and %d transmissions, want 2 and 0: %s", len(first.got()), len(second.got()), h.history(id))
+		if len(first.got()) != 1 || len(second.got()) != 0 {
+			t.Errorf("%d and %d transmissions, want 1 and 0: %s", len(first.got()), len(second.got()), h.history(id))
 		}
 	})
 }

@@ -1,7 +1,6 @@
 package delivery
 
 import (
-	"errors"
 	"log/slog"
 
 	"quorumta/delivery/outcome"
@@ -10,6 +9,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/leader"
+	"quorumta/queue/resend"
 	"quorumta/queue/state"
 )
 
@@ -35,6 +35,17 @@ type expandedRecipient struct {
 	targets int
 }
 
+// outcomeName returns the name of the expansion in logs and metrics.
+func (e expandedRecipient) outcomeName() string {
+	switch {
+	case e.Decision.Router == event.SandboxStep:
+		return "sandboxed"
+	case len(e.Decision.Children) == 0:
+		return "dropped"
+	}
+	return "expanded"
+}
+
 // expandAll commits the alias expansions of the listed recipients. It reports whether the message should be
 // routed again.
 func (d *Deliverer) expandAll(q *leader.Leader, m *state.Message, list []recipient.Routed) (reroute bool) {
@@ -42,6 +53,9 @@ func (d *Deliverer) expandAll(q *leader.Leader, m *state.Message, list []recipie
 		return false
 	}
 	tracker := recipient.NewExpansionIndex(m)
+	if m.Accepted.Resent.OriginalID != "" {
+		tracker.Exclude(resend.Excluded(d.o.Queue.LocalHistory(m.Accepted.ID), d.o.Queue.LocalHistory))
+	}
 	batch := expansionBatch{d: d, leader: q, m: m}
 	for i := range list {
 		e := &list[i]
@@ -108,11 +122,6 @@ func (ex *expansionBatch) commitPart(a *worker.Attempt, list []expandedRecipient
 	id := ex.m.Accepted.ID
 	err := a.Resolve(events)
 	switch {
-	case errors.Is(err, leader.ErrTooNew):
-		for _, e := range list {
-			d.deferExpansion(a, e.Routed, err)
-		}
-		return false
 	case err != nil:
 		d.o.Log.ErrorContext(d.recordCtx, "failed to record alias expansion; it will be retried", "id", id, "error", err)
 		return false
@@ -124,8 +133,8 @@ func (ex *expansionBatch) commitPart(a *worker.Attempt, list []expandedRecipient
 		return false // an earlier leader committed parts first; the next pass adds the rest
 	}
 	for _, e := range list {
-		d.meters.CountOutcome(d.recordCtx, worker.OutcomeLabels{Outcome: "expanded"})
-		d.o.Log.LogAttrs(d.recordCtx, slog.LevelInfo, "expanded",
+		d.meters.CountOutcome(d.recordCtx, worker.OutcomeLabels{Outcome: e.outcomeName()})
+		d.o.Log.LogAttrs(d.recordCtx, slog.LevelInfo, e.outcomeName(),
 			slog.String("id", string(id)),
 			slog.String("from", ex.m.Accepted.Envelope.From.String()),
 			slog.String("to", ex.m.Recipients[e.N].Address.String()),

@@ -104,7 +104,8 @@ func TestLists(t *testing.T) {
 			s.Envelope.Recipients[0].Notify = mail.NotifySuccess | mail.NotifyFailure
 		}, "list@l.example")
 		h.waitEmpty()
-		if l := a.got(); len(l) != 1 || !strings.HasPrefix(l[0].from, "MAIL FROM:<owner@o.example>") || strings.Contains(l[0].from, "ENVID") || strings.Contains(l[0].from, "RET") {
+		if l := a.got(); len(l) != 1 || !strings.HasPrefix(l[0].from, "MAIL FROM:<owner@o.example>") ||
+			strings.Contains(l[0].from, "ENVID") || strings.Contains(l[0].from, "RET") {
 			t.Errorf("the member received %+v, want the owner as sender and no ENVID or RET", l)
 		}
 		reported := owner.got()
@@ -112,11 +113,13 @@ func TestLists(t *testing.T) {
 		for _, l := range reported {
 			text += l.content
 		}
-		if len(reported) != 1 || !strings.Contains(text, "bob@b.example") || !strings.Contains(text, "cid@none.example") || strings.Contains(text, "Original-Envelope-Id") {
+		if len(reported) != 1 || !strings.Contains(text, "bob@b.example") ||
+			!strings.Contains(text, "cid@none.example") || strings.Contains(text, "Original-Envelope-Id") {
 			t.Errorf("the owner received %d DSNs, want one for bob and cid without the envelope ID:\n%s", len(reported), text)
 		}
 		got := sender.got()
-		if len(got) != 1 || !strings.Contains(got[0].content, "Action: delivered") || !strings.Contains(got[0].content, "list@l.example") || strings.Contains(got[0].content, "bob@") {
+		if len(got) != 1 || !strings.Contains(got[0].content, "Action: delivered") ||
+			!strings.Contains(got[0].content, "list@l.example") || strings.Contains(got[0].content, "bob@") {
 			t.Errorf("the sender received %+v, want one success DSN for the list", got)
 		}
 	})
@@ -172,7 +175,9 @@ func TestDeliveringRouterSetsErrorsAddress(t *testing.T) {
 					return ""
 				}
 				others := map[string]*remote{}
-				for name, domain := range map[string]string{"owner": "o.example", "manager": "m.example", "sender": "sender.example", "postmaster": "p.example"} {
+				for name, domain := range map[string]string{
+					"owner": "o.example", "manager": "m.example", "sender": "sender.example", "postmaster": "p.example",
+				} {
 					others[name] = h.remote(domain)
 				}
 				h.submit(nil, "list@l.example")
@@ -207,7 +212,8 @@ func TestExpandedReport(t *testing.T) {
 		h.submit(func(s *intake.Submission) { s.Envelope.Recipients[0].Notify = mail.NotifySuccess }, "two@l.example")
 		h.waitEmpty()
 		got := sender.got()
-		if len(got) != 1 || !strings.Contains(got[0].content, "Action: expanded") || !strings.Contains(got[0].content, "Final-Recipient: rfc822; two@l.example") {
+		if len(got) != 1 || !strings.Contains(got[0].content, "Action: expanded") ||
+			!strings.Contains(got[0].content, "Final-Recipient: rfc822; two@l.example") {
 			t.Errorf("the sender received %+v, want one expanded DSN for two@l.example", got)
 		}
 	})
@@ -341,7 +347,7 @@ func TestExpansionResumesAfterFailover(t *testing.T) {
 		id := h.submit(nil, "list@l.example", "other@a.example")
 		h.waitFor("the list waits", func() bool { return strings.Contains(h.history(id), "deferred") && len(a.got()) == 1 })
 		child := func(n int) event.Child {
-			return event.Child{Recipient: mail.Recipient{Address: address(fmt.Sprintf("m%d@a.example", n))}}
+			return event.Child{Address: address(fmt.Sprintf("m%d@a.example", n))}
 		}
 		part := func(count uint32, members ...int) *event.Expanded {
 			e := &event.Expanded{Recipient: 0, Router: "alias-list", ExpectedCount: count, More: true}
@@ -359,7 +365,8 @@ func TestExpansionResumesAfterFailover(t *testing.T) {
 		describe(part(2, 0, 1, 2))
 		h.waitFor("the first part is delivered", func() bool { return receivers(a) == "m0@a.example m1@a.example m2@a.example other@a.example" })
 		h.rules(func(r *Rules) {
-			r.Router = table(t, h.testNet, alias(t, "list", `"m0@a.example, m1@a.example, m2@a.example, m3@a.example, m4@a.example, other@a.example"`), internet())
+			r.Router = table(t, h.testNet,
+				alias(t, "list", `"m0@a.example, m1@a.example, m2@a.example, m3@a.example, m4@a.example, other@a.example"`), internet())
 		})
 		h.waitFor("the rest", func() bool { return strings.Contains(receivers(a), "m4@a.example") })
 		describe(part(5, 3, 4)) // a late part from the deposed leader

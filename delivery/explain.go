@@ -137,7 +137,7 @@ func (d *Deliverer) retryPlan(q *leader.Leader, m *state.Message, n uint32) retr
 		var f failures.Failure
 		switch class {
 		case retry.Host:
-			f, _, _ = d.failures.FindByReply(r.Host, r.Reply)
+			f, _, _ = d.failures.FindByReply(r.Host, r.ReplyWithRemark())
 		case retry.Address:
 			f, _ = d.failures.Get(failures.RecipientKey(rules.Retry, m, n))
 		}

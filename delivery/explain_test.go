@@ -38,10 +38,12 @@ func TestExplain(t *testing.T) {
 			return byN
 		}
 		got := reported()
-		if w := got[0]; w.For != explain.ForTime || w.Rule != "test" || w.Step != "F 10h 2h" || w.Until.Sub(start).Round(time.Minute) != 2*time.Hour || w.Expires.Sub(start).Round(time.Minute) != 10*time.Hour {
+		if w := got[0]; w.For != explain.ForTime || w.Rule != "test" || w.Step != "F 10h 2h" ||
+			w.Until.Sub(start).Round(time.Minute) != 2*time.Hour || w.Expires.Sub(start).Round(time.Minute) != 10*time.Hour {
 			t.Errorf("greylisted recipient = %+v, want a 2h wait under rule test that expires after 10h", w)
 		}
-		if w := got[1]; w.For != explain.ForHost || !strings.Contains(w.Reason, "dead.example 192.0.2.2:25 has been failing since 2000-01-01T00:00:") || !strings.Contains(w.Reason, "connection refused") {
+		if w := got[1]; w.For != explain.ForHost || !strings.Contains(w.Reason, "dead.example 192.0.2.2:25 has been failing since 2000-01-01T00:00:") ||
+			!strings.Contains(w.Reason, "connection refused") {
 			t.Errorf("recipient at a failing host = %+v, want ForHost with the failure", w)
 		}
 		if w := got[2]; w.For != explain.ForReply || w.Rule != "" || !w.Expires.IsZero() {

@@ -92,7 +92,7 @@ func TestRecoveryReportRetriesOnlyThatHost(t *testing.T) {
 func reportRecovery(t *testing.T, tracker *failures.Table, host string) {
 	t.Helper()
 	key := failures.HostKey(host, "192.0.2.1:25")
-	gone := failures.Entry{Key: key, Recovered: true, RelatedKeys: []failures.Key{key}, Failure: failures.Failure{Last: time.Now(), Node: "n2"}}
+	gone := failures.Entry{Key: key, Recovered: true, RelatedKeys: []failures.Key{key}, Last: time.Now(), Node: "n2"}
 	if _, err := tracker.HandleBatch(t.Context(), failures.Batch{Entries: []failures.Entry{gone}}); err != nil {
 		t.Fatal(err)
 	}
@@ -174,7 +174,8 @@ func TestRetryTimeIsTrackedPerAddress(t *testing.T) {
 		h.waitEmpty()
 		id := h.submit(nil, "full@a.example", "other@a.example")
 		h.waitEmpty()
-		if story := h.history(id); !strings.Contains(story, "claimed[0 1]") || !strings.Contains(story, "delivered[1]") || !strings.Contains(story, "expired[0] 452") || strings.Contains(story, "deferred") {
+		if story := h.history(id); !strings.Contains(story, "claimed[0 1]") || !strings.Contains(story, "delivered[1]") ||
+			!strings.Contains(story, "expired[0] 452") || strings.Contains(story, "deferred") {
 			t.Errorf("history = %q, want recipient 0 expired at its first attempt and 1 delivered", story)
 		}
 		a.change(func(*remote) { full = false })

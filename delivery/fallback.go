@@ -23,7 +23,9 @@ const (
 // DeliverFallback makes one attempt for recipients of a message in this node's fallback queue, as a helper would, with
 // log in the leader's place. If it expands aliases instead, it returns true. If ctx ends, it still waits for the
 // attempts that may have sent the final dot. It works only during Run, and otherwise waits.
-func (d *Deliverer) DeliverFallback(ctx context.Context, replica *leader.Leader, m *state.Message, recipients []uint32, log delegation.FallbackLog) (expanded bool) {
+func (d *Deliverer) DeliverFallback(
+	ctx context.Context, replica *leader.Leader, m *state.Message, recipients []uint32, log delegation.FallbackLog,
+) (expanded bool) {
 	if d.fallbackRuns.Acquire(ctx, 1) != nil {
 		return false
 	}
@@ -44,7 +46,8 @@ func (d *Deliverer) DeliverFallback(ctx context.Context, replica *leader.Leader,
 		return true
 	}
 	for _, e := range routed.Unrouted {
-		d.o.Log.InfoContext(ctx, "cannot route recipients in the fallback queue", "id", id, "recipients", len(e.List), "reply", e.List[0].Decision.Reply.String())
+		d.o.Log.InfoContext(ctx, "cannot route recipients in the fallback queue", "id", id,
+			"recipients", len(e.List), "reply", e.List[0].Decision.Reply.String())
 	}
 	for i := range routed.Groups {
 		p.makeJobs(&routed.Groups[i])

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"quorumta/delivery/breaker"
+	"quorumta/delivery/recipient"
 	"quorumta/delivery/retry"
 	"quorumta/queue/event"
 	"quorumta/queue/leader"
@@ -148,11 +149,11 @@ func recipientsWaitingFor(q *leader.Leader, m *state.Message, hosts hostNames, b
 }
 
 // causeOf returns the host or domain that a deferred recipient is waiting for. It returns false unless the
-// recipient is pending after a host or routing error.
+// recipient is pending after a host or routing error, and a recovery would make it due.
 func causeOf(r *state.Recipient) (WaitCause, bool) {
 	class := retry.ClassOf(r.Error)
 	switch {
-	case r.Phase != state.Pending || (class != retry.Host && r.Error != event.ErrorRouting):
+	case r.Phase != state.Pending || (class != retry.Host && r.Error != event.ErrorRouting) || recipient.AwaitsRepeat(r):
 		return WaitCause{}, false
 	case class == retry.Host && r.Host != "":
 		return WaitCause{Host: strings.ToLower(r.Host)}, true

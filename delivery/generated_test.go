@@ -194,9 +194,9 @@ func (x *incident) start(t *testing.T) {
 // send queues a message from a random sender to a user in a random domain, which may be the senders' own.
 func (x *incident) send(user string) {
 	domains := append([]string{"corp.example"}, x.traffic.Domains...)
-	m := sentMessage{at: time.Now()}
-	m.From = x.traffic.Senders[x.random.IntN(len(x.traffic.Senders))]
-	m.To = user + "@" + domains[x.random.IntN(len(domains))]
+	m := sentMessage{at: time.Now(),
+		From: x.traffic.Senders[x.random.IntN(len(x.traffic.Senders))],
+		To:   user + "@" + domains[x.random.IntN(len(domains))]}
 	m.id = x.node.submit(func(s *intake.Submission) { s.Envelope.From, s.OwnClient = address(m.From), true }, m.To)
 	x.sent = append(x.sent, m)
 }

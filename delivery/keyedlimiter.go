@@ -51,7 +51,9 @@ type keySlots struct {
 // newKeyedLimiter returns a limiter with perKey slots for each key, and a further number of slots, shared, for all keys
 // that are not known to be fast.
 func newKeyedLimiter(perKey, shared int) *keyedLimiter {
-	return &keyedLimiter{perKey: int64(perKey), sharedSlots: semaphore.NewWeighted(int64(shared)), keys: map[string]*keySlots{}, fastKeys: map[string]struct{}{}}
+	return &keyedLimiter{
+		perKey: int64(perKey), sharedSlots: semaphore.NewWeighted(int64(shared)), keys: map[string]*keySlots{}, fastKeys: map[string]struct{}{},
+	}
 }
 
 // Acquire acquires a slot for key and returns the function that releases it. If none is free it waits briefly,

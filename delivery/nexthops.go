@@ -32,8 +32,12 @@ type locator struct {
 	lookupTime time.Duration
 }
 
-// maxLookupTime limits the DNS lookups of one scan. A later scan continues with the remaining domains.
-const maxLookupTime = time.Second
+const (
+	// maxLookupTime limits the DNS lookups of one scan. A later scan continues with the remaining domains.
+	maxLookupTime = time.Second
+	// normalHopsTimeout limits the lookups that tell whether a recipient's next hop is rerouted.
+	normalHopsTimeout = 10 * time.Second
+)
 
 // newLocator returns a locator for the current routers and suspensions.
 func (d *Deliverer) newLocator() *locator {
@@ -44,14 +48,16 @@ func (d *Deliverer) newLocator() *locator {
 func (d *Deliverer) Locator() query.Locator { return d.newLocator().locate }
 
 // locate implements query.Locator. It returns the next hops and suspensions of each pending or in-flight recipient of
-// m, or nil if m is held, suspended or scheduled for later.
+// m, or nil if m is scheduled for later. Of a held recipient, it returns only the suspensions.
 func (l *locator) locate(ctx context.Context, m *state.Message) (waits []query.RecipientWait) {
-	if m.Held || m.Suspended || m.Accepted.NotBefore().After(l.o.Queue.Now()) {
+	if m.Accepted.NotBefore().After(l.o.Queue.Now()) {
 		return nil
 	}
 	fields := recipient.HeaderLoader(replicaOpener{l.o.Queue}, &m.Accepted)
 	for i := range m.Recipients {
-		if phase := m.Recipients[i].Phase; phase != state.Pending && phase != state.InFlight {
+		phase := m.Recipients[i].Phase
+		held := m.Held || m.Suspended || phase == state.Held
+		if !phase.IsQueued() || (held && !l.suspensions.HasSuspensions()) {
 			continue
 		}
 		w := query.RecipientWait{Recipient: uint32(i)}
@@ -68,9 +74,36 @@ func (l *locator) locate(ctx context.Context, m *state.Message) (waits []query.R
 			w.HopSuspension = l.suspensionOfAll(w.Hops)
 			w.MailSuspension = l.suspensions.SuspendedBy(m, w.Recipient, nil)
 		}
+		if held {
+			w = query.RecipientWait{Recipient: w.Recipient, Held: true, HopSuspension: w.HopSuspension, MailSuspension: w.MailSuspension}
+		}
 		waits = append(waits, w)
 	}
 	return waits
+}
+
+// normalHops implements suspension.Options.NormalHops.
+func (d *Deliverer) normalHops(m *state.Message, n uint32) []string {
+	ctx, cancel := context.WithTimeout(context.Background(), normalHopsTimeout)
+	defer cancel()
+	q := recipient.RoutingRequest(m, n, recipient.HeaderLoader(replicaOpener{d.o.Queue}, &m.Accepted))
+	return d.rules.Load().Router.Locate(ctx, q).Hops
+}
+
+// NextHopsOf returns the keys of the next hops for a domain's mail, unless routers single it out by its sender or
+// content. It returns none if they cannot be determined.
+func (d *Deliverer) NextHopsOf(ctx context.Context, domain string) []string {
+	sample := state.Recipient{Phase: state.Pending}
+	sample.Address = mail.Address{Local: "postmaster", Domain: domain}
+	for _, w := range d.newLocator().locate(ctx, &state.Message{Recipients: []state.Recipient{sample}}) {
+		return w.Hops
+	}
+	return nil
+}
+
+// CheckOverride is route.Table.CheckOverride for the current routers.
+func (d *Deliverer) CheckOverride(ctx context.Context, host string) error {
+	return d.rules.Load().Router.CheckOverride(ctx, host)
 }
 
 // replicaOpener reads content from this node's replicas, whichever node leads them.

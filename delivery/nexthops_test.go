@@ -286,3 +286,27 @@ func rerouteAll(t *testing.T, q *queue.Queue, s query.Selection, host string) (n
 	})
 	return n, err
 }
+
+// Mail that is not tried cannot notice a repair, so it does not keep the failure of an MX host current.
+func TestFailureIsStaleIfItsMailIsHeldOrSuspended(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := open(t, nil)
+		for _, domain := range []string{"waits.example", "suspended.example", "held.example"} {
+			h.remote(domain).refuse = true
+		}
+		h.submit(nil, "1@waits.example", "1@suspended.example")
+		held := h.submit(nil, "1@held.example")
+		time.Sleep(time.Second)
+		if err := h.ApplyAction(t.Context(), queue.ActionHold, held, "op", ""); err != nil {
+			t.Fatal(err)
+		}
+		h.suspend(suspension.SubjectDomain, "suspended.example")
+		stale := map[string]bool{}
+		for _, s := range h.delivery.sites.All() {
+			stale[s.Status().Hosts[0]] = h.delivery.IsStale(s)
+		}
+		if want := map[string]bool{"waits.example": false, "suspended.example": true, "held.example": true}; !maps.Equal(stale, want) {
+			t.Errorf("stale = %v, want %v", stale, want)
+		}
+	})
+}

@@ -36,7 +36,7 @@ func TestNextHost(t *testing.T) {
 		"RCPT 451":         {always("RCPT", "451 4.7.1 greylisted"), 0, 2, "delivered[0 1]"},
 		"DATA 451":         {always("DATA", "451 4.3.0 later"), 0, 2, "delivered[0 1]"},
 		"dot 452":          {always(".", "452 4.3.1 full"), 2, 2, "delivered[0 1]"},
-		"dot closed":       {always(".", "close"), 2, 0, "indoubt[0 1] deferred[0 1] 0"},
+		"dot closed":       {always(".", "close"), 2, 2, "indoubt[0 1] deferred[0 1] 0 claimed[0 1] delivered[0 1]"},
 		"MAIL 550":         {always("MAIL", "550 5.3.4 too big"), 0, 0, "failed[0 1] 550"},
 	} {
 		for _, fallback := range []bool{false, true} {

@@ -121,7 +121,8 @@ func TestMissingSigningKeyDefersMessage(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if r := m.Recipients[0]; r.Host != "" || r.Error != event.ErrorInternal || !strings.HasSuffix(r.Reply.Text, "the signing key is missing") || strings.Contains(r.Reply.Text, "nowhere") {
+		if r := m.Recipients[0]; r.Host != "" || r.Error != event.ErrorInternal ||
+			!strings.HasSuffix(r.Reply.Text, "the signing key is missing") || strings.Contains(r.Reply.Text, "nowhere") {
 			t.Errorf("recipient = %+v, want a local error that names neither a host nor the file", r)
 		}
 		h.rules(func(r *Rules) { r.Outgoing = rules })

@@ -89,7 +89,9 @@ func TestPanicInRoutingDefersRecipient(t *testing.T) {
 		h := open(t, nil)
 		h.rules(func(r *Rules) {
 			var err error
-			r.Router, err = route.New(route.Options{Hostname: "us.example", Resolver: &trapped{testNet: h.testNet}, Routers: []route.Router{{Name: "internet", MX: true}}})
+			r.Router, err = route.New(route.Options{
+				Hostname: "us.example", Resolver: &trapped{testNet: h.testNet}, Routers: []route.Router{{Name: "internet", MX: true}},
+			})
 			if err != nil {
 				t.Fatal(err)
 			}

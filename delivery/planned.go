@@ -3,7 +3,6 @@ package delivery
 import (
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -110,7 +109,9 @@ func (d *Deliverer) overdueSuspensions() map[string]time.Duration {
 	f.byKey = found
 	ages := map[string]time.Duration{}
 	for key, x := range found {
-		ages[strings.Replace(strings.TrimPrefix(key, suspension.SuspensionPrefix), "/", " ", 1)] = now.Sub(x.since)
+		subject, name, _ := suspension.ParseKey(key)
+		label := string(subject) + " " + name
+		ages[label] = max(ages[label], now.Sub(x.since))
 	}
 	return ages
 }

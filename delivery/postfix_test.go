@@ -174,7 +174,9 @@ func TestDeliveryIsNoWorseThanPostfix(t *testing.T) {
 		t.Fatal(err)
 	}
 	listen := func(port uint16) *serverFarm {
-		n := &serverFarm{port: port, tls: &tls.Config{Certificates: []tls.Certificate{cert}}, listeners: map[netip.Addr]net.Listener{}, seen: map[*destination][]sighting{}}
+		n := &serverFarm{
+			port: port, tls: &tls.Config{Certificates: []tls.Certificate{cert}}, listeners: map[netip.Addr]net.Listener{}, seen: map[*destination][]sighting{},
+		}
 		t.Cleanup(n.close)
 		return n
 	}
@@ -219,13 +221,13 @@ func TestDeliveryIsNoWorseThanPostfix(t *testing.T) {
 }
 
 func TestManualListsDifferencesFromPostfix(t *testing.T) {
-	manual, err := os.ReadFile("../docs/delivery.md")
+	manual, err := os.ReadFile("../docs/internals/postfix-differences.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range append(slices.Collect(maps.Keys(deliberate)), refusedAccess) {
 		if !strings.Contains(string(manual), "\n| "+name+" |") {
-			t.Errorf("docs/delivery.md has no table row for %q", name)
+			t.Errorf("docs/internals/postfix-differences.md has no table row for %q", name)
 		}
 	}
 }

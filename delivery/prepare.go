@@ -120,7 +120,10 @@ func (p *preparation) restoreRelease(ctx context.Context, release time.Time) {
 // routeAll routes the given recipients of m and groups them by destination.
 func (d *Deliverer) routeAll(ctx context.Context, leader recipient.Opener, m *state.Message, recipients []uint32) recipient.RoutingResult {
 	r := d.rules.Load()
-	rules := recipient.RoutingRules{Router: r.Router, TLS: r.TLS, RewritesForwarded: r.Outgoing.RewritesForwarded(), TransportUsesVars: r.TransportUsesVars, OverrideHosts: d.suspensions.OverrideHosts, WithEgress: d.sites.AssignEgress}
+	rules := recipient.RoutingRules{
+		Router: r.Router, TLS: r.TLS, RewritesForwarded: r.Outgoing.RewritesForwarded(), TransportUsesVars: r.TransportUsesVars,
+		OverrideHosts: d.suspensions.OverrideHosts, WithEgress: d.sites.AssignEgress,
+	}
 	return rules.RouteAndGroup(ctx, leader, m, recipients)
 }
 
@@ -183,9 +186,6 @@ func (p *preparation) makeJobs(g *recipient.Group) {
 	if p.leader != nil && p.session == nil {
 		first := &p.m.Recipients[g.Recipients[0]]
 		ticket := p.workers.TicketForKnownFailure(&job, s, p.m.Accepted.Envelope.From, first.Address, first.Tries > 0)
-		if ticket == nil {
-			ticket = p.workers.TicketAfterDoubt(s, p.m, g.Recipients[0])
-		}
 		if ticket != nil {
 			p.delegateAll(g.Recipients, ticket)
 			return
@@ -241,6 +241,7 @@ func (p *preparation) newJob() activequeue.Job {
 	}
 	if p.session != nil {
 		job.Session = p.session
+		job.Round.Transmissions = p.session.Task.Transmissions
 	}
 	return job
 }

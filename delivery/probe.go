@@ -90,7 +90,7 @@ func (d *Deliverer) registerCauses(ctx context.Context, q *leader.Leader, learn 
 			}
 			d.failures.waiting.Add(cause, SampleRecipient{ID: m.Accepted.ID, Recipient: uint32(i)}, false, d.o.Now())
 			if learn && cause.Host != "" {
-				d.failures.RecordFailingSince(cause.Host, r.FirstFailed, r.Error, r.Reply)
+				d.failures.RecordFailingSince(cause.Host, r.FirstFailed, r.Error, r.ReplyWithRemark())
 			}
 		}
 	})
@@ -143,7 +143,7 @@ func (d *Deliverer) probe(ctx context.Context, due DueProbe) {
 	if q != nil {
 		m, _ = d.workers.ReadMessage(q, due.ID, []uint32{due.Recipient})
 	}
-	if m == nil || m.Held || m.Recipients[due.Recipient].Phase != state.Pending {
+	if m == nil || m.Held || m.Recipients[due.Recipient].Phase != state.Pending || recipient.AwaitsRepeat(&m.Recipients[due.Recipient]) {
 		d.failures.waiting.Remove(due)
 		return
 	}

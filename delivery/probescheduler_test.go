@@ -41,7 +41,7 @@ func TestListSchedulesChecksWithBackoff(t *testing.T) {
 	check(0)
 	now = now.Add(time.Second)
 	check(1)
-	l.Remove(DueProbe{WaitCause: host, SampleRecipient: SampleRecipient{ID: "another"}})
+	l.Remove(DueProbe{WaitCause: host, ID: "another"})
 	check(1)
 	l.Remove(DueProbe{WaitCause: host, SampleRecipient: x})
 	now = now.Add(time.Hour)

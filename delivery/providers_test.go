@@ -153,8 +153,10 @@ func TestConfigurationOverridesProviderProfile(t *testing.T) {
 				start := time.Now()
 				h.submitTo(3, gmail)
 				h.waitEmpty()
-				if elapsed, rule := time.Since(start), h.limitsOf(gmail); elapsed > 2*time.Minute || rule.HasRateLimit() || len(h.ListEntries(suspension.ThrottlePrefix)) > 0 {
-					t.Errorf("delivery took %v with limits %+v and throttling entries %+v; want at most 2m and no throttling", elapsed, rule, h.ListEntries(suspension.ThrottlePrefix))
+				if elapsed, rule := time.Since(start), h.limitsOf(gmail); elapsed > 2*time.Minute ||
+					rule.HasRateLimit() || len(h.ListEntries(suspension.ThrottlePrefix)) > 0 {
+					t.Errorf("delivery took %v with limits %+v and throttling entries %+v; want at most 2m and no throttling",
+						elapsed, rule, h.ListEntries(suspension.ThrottlePrefix))
 				}
 			})
 		})

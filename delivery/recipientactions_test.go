@@ -9,7 +9,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/query"
-	"quorumta/queue/search"
+	"quorumta/queue/summary"
 )
 
 // changeDomain applies a change to the recipients of a message that are in a domain, or to all if that is "".
@@ -22,13 +22,13 @@ func (h *testNode) changeDomain(c queue.Change, id mail.MessageID, domain string
 }
 
 // firstRecipient returns the state of the first recipient of a message.
-func (h *testNode) firstRecipient(id mail.MessageID) search.Recipient {
+func (h *testNode) firstRecipient(id mail.MessageID) *summary.Recipient {
 	h.t.Helper()
 	m, history, err := h.Show(h.t.Context(), id)
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	return search.Recipients(history, m, time.Now())[0]
+	return &summary.At(history, m, time.Now()).Recipients[0]
 }
 
 func TestRemovalDuringData(t *testing.T) {
@@ -54,11 +54,11 @@ func TestRemovalDuringData(t *testing.T) {
 				id := h.submit(nil, "1@slow.example", "2@away.example")
 				time.Sleep(10 * time.Second)
 				h.changeDomain(queue.Change{Action: queue.ActionRemove}, id, c.domain)
-				if r := h.firstRecipient(id); r.State != "removed" || !r.MayBeDelivered {
+				if r := h.firstRecipient(id); r.State != "removed" || !r.MayBeDelivered() {
 					t.Errorf("during the attempt, the recipient is %+v, want it removed with an unknown outcome", r)
 				}
 				time.Sleep(30 * time.Second)
-				if r := h.firstRecipient(id); r.State != c.want || r.MayBeDelivered {
+				if r := h.firstRecipient(id); string(r.State) != c.want || r.MayBeDelivered() {
 					t.Errorf("the recipient is %+v, want it %s; history: %s", r, c.want, h.history(id))
 				}
 				if c.stalled == "DATA" && len(slow.got()) > 0 {

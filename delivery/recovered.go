@@ -112,10 +112,12 @@ func (d *Deliverer) flush(ctx context.Context, sites [][]string) {
 	for _, q := range d.leaders.all() {
 		n, err := d.flushShard(ctx, q, flushedHosts)
 		if err != nil {
-			d.o.Log.Warn("failed to reschedule mail for a recovered host; it follows its retry schedule", "host", flushedHosts.First(), "hosts", len(flushedHosts), "error", err)
+			d.o.Log.Warn("failed to reschedule mail for a recovered host; it follows its retry schedule", "host", flushedHosts.First(),
+				"hosts", len(flushedHosts), "error", err)
 		}
 		if n > 0 {
-			d.o.Log.Info("host recovered; retrying its deferred mail", "host", flushedHosts.First(), "hosts", len(flushedHosts), "shard", q.Shard(), "messages", n)
+			d.o.Log.Info("host recovered; retrying its deferred mail", "host", flushedHosts.First(),
+				"hosts", len(flushedHosts), "shard", q.Shard(), "messages", n)
 		}
 	}
 }

@@ -40,7 +40,8 @@ func TestRelease(t *testing.T) {
 		if story := h.history(id); story != "accepted claimed[0] deferred[0] 450" {
 			t.Fatalf("history at the release time = %s, want one deferred attempt", story)
 		}
-		if all, _ = h.delivery.Explain(id); len(all) != 1 || all[0].For != explain.ForTime || all[0].Expires.Sub(release).Round(time.Minute) != 100*time.Minute {
+		if all, _ = h.delivery.Explain(id); len(all) != 1 || all[0].For != explain.ForTime ||
+			all[0].Expires.Sub(release).Round(time.Minute) != 100*time.Minute {
 			t.Errorf("Explain() = %+v, want ForTime with expiry 100 minutes after the release", all)
 		}
 		h.waitFor("the warning", func() bool { return len(senders.got()) == 1 })

@@ -37,6 +37,9 @@ func TestMailFollowsWhenItsDomainIsAccepted(t *testing.T) {
 					time.Sleep(2 * time.Second)
 				}
 				h.send(4, "app", "other@e#.example")
+				if x.verb == "." { // a brief burst of such deferrals is not worth a copy
+					time.Sleep(30 * time.Second)
+				}
 				h.set(nil)
 				h.send(1, "app", "new@d0.example")
 				time.Sleep(10 * time.Second)
@@ -51,7 +54,8 @@ func TestMistakenRetestCostsOneRefusal(t *testing.T) {
 		verb, reply string
 		want        int64
 	}{
-		{".", "451 No", 1},
+		{"DATA", "451 No", 1},
+		{".", "451 No", 0},
 		{"RCPT", lookupFailure, 0}, // probes have shown that the domain works
 		{".", "452 4.2.2 Mailbox full", 0},
 		{".", "450 4.2.0 Greylisted", 0},
@@ -80,7 +84,7 @@ func TestMistakenRetestCostsOneRefusal(t *testing.T) {
 }
 
 func TestSmallOutageEndsOnAllNodes(t *testing.T) {
-	for _, outage := range []time.Duration{20 * time.Second, 310 * time.Second} {
+	for command, outage := range map[string]time.Duration{"DATA": 20 * time.Second, ".": 310 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			var nodes [2]*testNode
 			var tables [2]*failures.Table
@@ -94,7 +98,7 @@ func TestSmallOutageEndsOnAllNodes(t *testing.T) {
 			}
 			for i := range nodes {
 				nodes[i] = open(t, func(o *Options) { o.Failures = tables[i] })
-				nodes[i].smarthost().reply = always(".", "451 4.7.1 Service unavailable - try again later")
+				nodes[i].smarthost().reply = always(command, "451 4.7.1 Service unavailable - try again later")
 				nodes[i].submit(nil, "ann@else.example")
 			}
 			time.Sleep(outage)
@@ -115,11 +119,11 @@ func TestOutageFollowsTheCurrentReply(t *testing.T) {
 		"Account suspended": rejecting("MAIL", "", "554 5.7.1 Account suspended"),
 		"Queue file":        rejecting(".", "", "451 4.3.5 Queue file write error"),
 		"Temporary system": func(verb, from, to string) string {
-			return rejecting("RCPT", "odd@", relayDenied)(verb, from, to) + rejecting(".", "", first)(verb, from, to)
+			return rejecting("RCPT", "odd@", relayDenied)(verb, from, to) + rejecting("DATA", "", first)(verb, from, to)
 		},
 	} {
 		withSmarthost(t, want, func(t *testing.T, h *smarthost) {
-			h.set(rejecting(".", "", first))
+			h.set(rejecting("DATA", "", first))
 			h.send(20, "app", "u@d#.example")
 			h.set(next)
 			h.send(1, "app", "odd@else.example")

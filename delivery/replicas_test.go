@@ -59,6 +59,12 @@ func openReplicas(t *testing.T, change func(*Options)) *replicas {
 // openReplicatedQueues is like openReplicas, but starts from the given options for the queues.
 func openReplicatedQueues(t *testing.T, queueOptions queue.Options, change func(*Options)) *replicas {
 	t.Helper()
+	return openAtVersion(t, formatversion.Newest, queueOptions, change)
+}
+
+// openAtVersion is like openReplicatedQueues for a cluster at a format version.
+func openAtVersion(t *testing.T, version int, queueOptions queue.Options, change func(*Options)) *replicas {
+	t.Helper()
 	c := &replicas{network: sim.NewNetwork()}
 	names := []string{"n1", "n2", "n3"}
 	members := map[string]string{"n1": "n1:7900", "n2": "n2:7900", "n3": "n3:7900"}
@@ -70,7 +76,7 @@ func openReplicatedQueues(t *testing.T, queueOptions queue.Options, change func(
 	for _, name := range names {
 		node, err := cluster.Open(cluster.Options{
 			Name: name, Listen: members[name], Members: members, FirstStart: &cluster.FirstStart{Initial: names}, ClusterID: "c1", Shards: 1,
-			MaxFormatVersion: formatversion.Newest, Dir: "data", FS: vfs.NewMem(), Network: c.network.Host(name), MemoryBytes: 8 << 20, Log: slog.New(slog.DiscardHandler),
+			MaxFormatVersion: version, Dir: "data", FS: vfs.NewMem(), Network: c.network.Host(name), MemoryBytes: 8 << 20, Log: slog.New(slog.DiscardHandler),
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -83,11 +89,9 @@ func openReplicatedQueues(t *testing.T, queueOptions queue.Options, change func(
 		h.Queue = queue.New(node, own)
 		o := Options{
 			Process: h.Process(), Queue: h.Queue, Peers: node, Log: log,
-			Sites: site.Options{SMTP: smtpclient.Options{Hostname: name + ".example"}, Dial: h.dial},
-			Rules: Rules{
-				Router: table(t, h.testNet, route.Router{Name: "internet", MX: true}),
-				Retry:  every(t, 15*time.Minute, 96*time.Hour), DSN: &dsn.Builder{Hostname: "us.example"},
-			},
+			Sites:  site.Options{SMTP: smtpclient.Options{Hostname: name + ".example"}, Dial: h.dial},
+			Router: table(t, h.testNet, route.Router{Name: "internet", MX: true}),
+			Retry:  every(t, 15*time.Minute, 96*time.Hour), DSN: &dsn.Builder{Hostname: "us.example"},
 		}
 		if change != nil {
 			change(&o)

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -35,7 +36,8 @@ func TestSandboxMailboxGetsOneCopyThatListsAllRecipients(t *testing.T) {
 			r.Router = table(t, h.testNet, alias(t, "team", `"ann@corp.example, more@corp.example"`), alias(t, "more", `"c@customer.example"`), internet())
 		})
 		qa, corp, customer := h.remote("qa.example"), h.remote("corp.example"), h.remote("customer.example")
-		h.submitContent(recipient.SandboxField+": forged@x.example\r\n\r\ntext\r\n", sandboxed, "a@customer.example", "qa@qa.example", "team@corp.example", "b@missing.example")
+		h.submitContent(recipient.SandboxField+": forged@x.example\r\n\r\ntext\r\n", sandboxed,
+			"a@customer.example", "qa@qa.example", "team@corp.example", "b@missing.example")
 		h.waitEmpty()
 		if receivers(qa) != "qa@qa.example" || receivers(corp) != "ann@corp.example" || receivers(customer) != "" {
 			t.Fatalf("qa got %q, corp %q and the customer %q", receivers(qa), receivers(corp), receivers(customer))
@@ -80,7 +82,9 @@ func TestSandboxHoldsForAnEditAndAReroute(t *testing.T) {
 		time.Sleep(time.Second)
 		for _, err := range []error{
 			h.Reroute(t.Context(), id, []string{"standby.example"}, "op", ""),
-			h.Edit(t.Context(), id, queue.RecipientEdit{Drop: []mail.Address{address("qa@qa.example")}, Add: []mail.Address{address("b@customer.example")}}, "op", ""),
+			h.Edit(t.Context(), id, queue.RecipientEdit{
+				Drop: []mail.Address{address("qa@qa.example")}, Add: []mail.Address{address("b@customer.example")},
+			}, "op", ""),
 		} {
 			if err != nil {
 				t.Fatal(err)
@@ -116,6 +120,32 @@ func TestSandboxUndoesATransportRewriteThatLeadsOutside(t *testing.T) {
 		h.waitEmpty()
 		if got := receivers(corp); got != "ann@corp.example out@corp.example" {
 			t.Errorf("the next hop got mail for %q, want only the rewrite that stays inside", got)
+		}
+	})
+}
+
+func TestSandboxDisablesFieldsThatNameRecipients(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := open(t, nil)
+		qa, corp, other := h.remote("qa.example"), h.remote("corp.example"), h.remote("other.example")
+		var customers []string
+		for i := range 1000 {
+			customers = append(customers, fmt.Sprintf("customer-number-%d@customer.example", i))
+		}
+		content := "x-mc-bccaddress : a@customer.example\r\nX-SMTPAPI: " + strings.Join(customers, ",\r\n ") + "\r\n\r\ntext\r\n"
+		h.submitContent(content, sandboxed, append(customers, "ann@corp.example")...)
+		h.submitContent(content, func(*intake.Submission) {}, "bob@other.example")
+		h.waitEmpty()
+		for _, m := range []receivedMessage{qa.got()[0], corp.got()[0]} {
+			fields := header.ValuesByName([]byte(m.content))
+			isDisabled := fields["x-smtpapi"]+fields["x-mc-bccaddress"] == ""
+			isVisible := fields["x-disabled-x-mc-bccaddress"] == "a@customer.example" && strings.HasPrefix(fields["x-disabled-x-smtpapi"], customers[0])
+			if !isDisabled || !isVisible || len(m.content) > 16<<10 {
+				t.Errorf("the message has %d bytes:\n%.500s", len(m.content), m.content)
+			}
+		}
+		if !strings.HasSuffix(other.got()[0].content, content) {
+			t.Error("mail without a sandbox was changed")
 		}
 	})
 }

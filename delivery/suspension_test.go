@@ -18,13 +18,15 @@ import (
 	"quorumta/queue/state"
 )
 
-// suspend adds a suspension and waits until delivery has seen it.
+// suspend adds a suspension, which applies at once, even if another entry has just changed.
 func (h *testNode) suspend(s suspension.Subject, name string) {
 	h.t.Helper()
+	if err := h.SetEntry(h.t.Context(), "other/entry", name, time.Time{}); err != nil {
+		h.t.Fatal(err)
+	}
 	if err := h.SetOperatorEntry(h.t.Context(), state.Entry{Key: suspension.Key(s, name), By: "op", Reason: "test"}); err != nil {
 		h.t.Fatal(err)
 	}
-	time.Sleep(time.Second) // of virtual time
 }
 
 func (h *testNode) resume(s suspension.Subject, name string) {
@@ -68,7 +70,8 @@ func TestSuspendedMailWaitsUntilResumed(t *testing.T) {
 					t.Fatalf("history = %s with %d messages delivered, want no activity during the suspension", story, len(a.got()))
 				}
 				cause, _ := h.delivery.Explain(id)
-				if want := string(tt.subject) + " " + suspension.CanonicalName(tt.subject, tt.name) + " is suspended by op: test"; len(cause) != 1 || cause[0].For != explain.ForSuspension || cause[0].Reason != want {
+				if want := string(tt.subject) + " " + suspension.CanonicalName(tt.subject, tt.name) + " is suspended by op: test"; len(cause) != 1 ||
+					cause[0].For != explain.ForSuspension || cause[0].Reason != want {
 					t.Errorf("Explain() = %+v, want %q", cause, want)
 				}
 				start := time.Now()
@@ -139,7 +142,8 @@ func TestMatchingReplySuspendsDestination(t *testing.T) {
 		second := h.submit(nil, "2@a.example")
 		h.waitFor("it waits, and is told why", func() bool {
 			cause, _ := h.delivery.Explain(second)
-			return len(cause) == 1 && cause[0].For == explain.ForSuspension && strings.Contains(cause[0].Reason, "rule all suspended the site after the reply 421 4.7.0 please slow down")
+			return len(cause) == 1 && cause[0].For == explain.ForSuspension &&
+				strings.Contains(cause[0].Reason, "rule all suspended the site after the reply 421 4.7.0 please slow down")
 		})
 		h.waitEmpty()
 		if elapsed := time.Since(start); elapsed < time.Hour || elapsed > 2*time.Hour {

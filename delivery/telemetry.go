@@ -18,10 +18,16 @@ func (d *Deliverer) currentLoad() worker.Load {
 
 // IsStale reports whether a destination's last failure is irrelevant to the mail that this node delivers. That
 // includes a failure for which this node is to blame, because another one delivers there.
-func (d *Deliverer) IsStale(s *site.Site) bool { return s.IsStale(d.findRecipient) }
+func (d *Deliverer) IsStale(s *site.Site) bool {
+	// Suspended mail is not tried, so its failure is current only while the probes of a configured host confirm it.
+	_, failing := s.Failing()
+	skipSuspended := d.suspensions.HasSuspensions() && (!failing || !s.HasConfiguredHosts())
+	return s.IsStale(func(id mail.MessageID, n uint32) *state.Recipient { return d.findRecipient(id, n, skipSuspended) })
+}
 
-// findRecipient implements site.FindRecipient for the shards that this node leads or helps. It loads no message.
-func (d *Deliverer) findRecipient(id mail.MessageID, n uint32) *state.Recipient {
+// findRecipient implements site.FindRecipient for the shards that this node leads or helps. It loads the message only
+// if skipSuspended is set, and then returns nil if a suspension of its mail applies.
+func (d *Deliverer) findRecipient(id mail.MessageID, n uint32, skipSuspended bool) *state.Recipient {
 	q := d.leaderOf(id)
 	if q == nil {
 		q = d.helpedReplica(id)
@@ -30,8 +36,13 @@ func (d *Deliverer) findRecipient(id mail.MessageID, n uint32) *state.Recipient 
 		return nil
 	}
 	p, ok := q.Progress(id, n)
-	if !ok {
+	if !ok || p.MessageHeld || p.Phase == state.Held { // held mail is not tried, so it would not notice a repair
 		return nil
+	}
+	if skipSuspended {
+		if m, _ := d.workers.ReadMessage(q, id, []uint32{n}); m != nil && d.suspensions.SuspendedBy(m, n, nil) != "" {
+			return nil
+		}
 	}
 	return &p.Recipient
 }

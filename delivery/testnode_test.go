@@ -75,11 +75,9 @@ func openQueue(t testing.TB, queueOptions queue.Options, change func(*Options)) 
 		Process: h.Process(),
 		Queue:   h.Queue,
 		Now:     h.now,
-		Rules: Rules{
-			Router: table(t, h.testNet, route.Router{Name: "internet", MX: true}),
-			Retry:  every(t, 15*time.Minute, 96*time.Hour),
-			DSN:    &dsn.Builder{Hostname: "us.example"},
-		},
+		Router:  table(t, h.testNet, route.Router{Name: "internet", MX: true}),
+		Retry:   every(t, 15*time.Minute, 96*time.Hour),
+		DSN:     &dsn.Builder{Hostname: "us.example"},
 		Sites: site.Options{
 			SMTP: smtpclient.Options{Hostname: "us.example"}, Dial: h.testNet.dial,
 		},

@@ -275,58 +275,136 @@ func tlsCases(t *testing.T, ca *testenv.Cert) map[string]*tlsCase {
 	const deferred, failed, delivered = "deferred", "failed", "delivered"
 	return map[string]*tlsCase{
 		// DANE.
-		"dane-other-key":   {secure: true, tlsa: tlsaFor(other, 3), cert: good("dane-other-key"), outcome: deferred, wantText: "no TLSA record", counted: []string{"tlsa tlsa-invalid"}},
-		"dane-other-ta":    {secure: true, tlsa: tlsaFor(other, 2), cert: good("dane-other-ta"), outcome: deferred, wantText: "no TLSA record", counted: []string{"tlsa tlsa-invalid"}},
-		"dane-broken-ta":   {secure: true, tlsa: tlsaFor(other, 2), cert: chainOf(ca.Issue(t, "mx.dane-broken-ta.example"), other), outcome: deferred, wantText: "does not lead", counted: []string{"tlsa certificate-not-trusted"}},
-		"dane-ta-name":     {secure: true, tlsa: tlsaFor(other, 2), cert: foreign(other), outcome: deferred, wantText: "not valid for", counted: []string{"tlsa certificate-host-mismatch"}},
-		"dane-ta-expired":  {secure: true, tlsa: tlsaFor(other, 2), cert: expired(other, "dane-ta-expired"), outcome: deferred, wantText: "expired or not yet valid", counted: []string{"tlsa certificate-expired"}},
-		"dane-dns-fails":   {secure: true, tlsaFails: true, cert: good("dane-dns-fails"), outcome: deferred, wantText: "TLSA lookup for", counted: []string{"tlsa dnssec-invalid"}},
-		"dane-bogus-mx":    {bogus: true, cert: good("dane-bogus-mx"), outcome: deferred, wantText: "DNSSEC validation failed", counted: []string{"tlsa dnssec-invalid"}},
-		"dane-no-starttls": {secure: true, tlsa: tlsaFor(untrusted, 3), outcome: deferred, wantText: "STARTTLS", counted: []string{"tlsa starttls-not-supported"}},
-		"dane-unusable":    {secure: true, tlsa: pkix, outcome: deferred, wantText: "STARTTLS", counted: []string{"tlsa starttls-not-supported"}},
-		"dane-too-old":     {secure: true, tlsa: tlsaFor(untrusted, 3), cert: chainOf(untrusted), tooOld: true, outcome: deferred, wantText: "TLS", counted: []string{"tlsa validation-failure"}},
-		"dane-required":    {router: "require", secure: true, cert: good("dane-required"), outcome: deferred, wantText: "DANE is required", counted: []string{"tlsa dane-required"}},
-		"dane-insecure-mx": {router: "require", tlsa: tlsaFor(untrusted, 3), cert: chainOf(untrusted), outcome: deferred, wantText: "not secured", counted: []string{"tlsa dane-required"}},
-		"dane-ok":          {secure: true, tlsa: tlsaFor(untrusted, 3), cert: chainOf(untrusted), outcome: delivered, counted: []string{"tlsa ok"}},
-		"dane-ta-ok":       {secure: true, tlsa: tlsaFor(other, 2), cert: chainOf(other.Issue(t, "mx.dane-ta-ok.example"), other), outcome: delivered, counted: []string{"tlsa ok"}},
-		"dane-encrypts":    {secure: true, tlsa: pkix, cert: foreign(other), outcome: delivered, counted: []string{"tlsa ok"}},
-		"dane-off":         {router: "off", secure: true, tlsa: tlsaFor(other, 3), outcome: delivered, counted: []string{"no-policy-found starttls-not-supported"}},
+		"dane-other-key": {
+			secure: true, tlsa: tlsaFor(other, 3), cert: good("dane-other-key"), outcome: deferred, wantText: "no TLSA record",
+			counted: []string{"tlsa tlsa-invalid"},
+		},
+		"dane-other-ta": {
+			secure: true, tlsa: tlsaFor(other, 2), cert: good("dane-other-ta"), outcome: deferred, wantText: "no TLSA record",
+			counted: []string{"tlsa tlsa-invalid"},
+		},
+		"dane-broken-ta": {
+			secure: true, tlsa: tlsaFor(other, 2), cert: chainOf(ca.Issue(t, "mx.dane-broken-ta.example"), other), outcome: deferred, wantText: "does not lead",
+			counted: []string{"tlsa certificate-not-trusted"},
+		},
+		"dane-ta-name": {
+			secure: true, tlsa: tlsaFor(other, 2), cert: foreign(other), outcome: deferred, wantText: "not valid for",
+			counted: []string{"tlsa certificate-host-mismatch"},
+		},
+		"dane-ta-expired": {
+			secure: true, tlsa: tlsaFor(other, 2), cert: expired(other, "dane-ta-expired"), outcome: deferred, wantText: "expired or not yet valid",
+			counted: []string{"tlsa certificate-expired"},
+		},
+		"dane-dns-fails": {
+			secure: true, tlsaFails: true, cert: good("dane-dns-fails"), outcome: deferred, wantText: "TLSA lookup for",
+			counted: []string{"tlsa dnssec-invalid"},
+		},
+		"dane-bogus-mx": {
+			bogus: true, cert: good("dane-bogus-mx"), outcome: deferred, wantText: "DNSSEC validation failed", counted: []string{"tlsa dnssec-invalid"},
+		},
+		"dane-no-starttls": {
+			secure: true, tlsa: tlsaFor(untrusted, 3), outcome: deferred, wantText: "STARTTLS", counted: []string{"tlsa starttls-not-supported"},
+		},
+		"dane-unusable": {secure: true, tlsa: pkix, outcome: deferred, wantText: "STARTTLS", counted: []string{"tlsa starttls-not-supported"}},
+		"dane-too-old": {
+			secure: true, tlsa: tlsaFor(untrusted, 3), cert: chainOf(untrusted), tooOld: true, outcome: deferred, wantText: "TLS",
+			counted: []string{"tlsa validation-failure"},
+		},
+		"dane-required": {
+			router: "require", secure: true, cert: good("dane-required"), outcome: deferred, wantText: "DANE is required",
+			counted: []string{"tlsa dane-required"},
+		},
+		"dane-insecure-mx": {
+			router: "require", tlsa: tlsaFor(untrusted, 3), cert: chainOf(untrusted), outcome: deferred, wantText: "not secured",
+			counted: []string{"tlsa dane-required"},
+		},
+		"dane-ok": {secure: true, tlsa: tlsaFor(untrusted, 3), cert: chainOf(untrusted), outcome: delivered, counted: []string{"tlsa ok"}},
+		"dane-ta-ok": {
+			secure: true, tlsa: tlsaFor(other, 2), cert: chainOf(other.Issue(t, "mx.dane-ta-ok.example"), other),
+			outcome: delivered, counted: []string{"tlsa ok"},
+		},
+		"dane-encrypts": {secure: true, tlsa: pkix, cert: foreign(other), outcome: delivered, counted: []string{"tlsa ok"}},
+		"dane-off": {
+			router: "off", secure: true, tlsa: tlsaFor(other, 3), outcome: delivered, counted: []string{"no-policy-found starttls-not-supported"},
+		},
 		// MTA-STS.
-		"sts-other-host":  {sts: sts("enforce", "*.sts-other-host.example.net"), cert: good("sts-other-host"), outcome: deferred, wantText: "does not allow", counted: []string{"sts validation-failure"}},
+		"sts-other-host": {
+			sts: sts("enforce", "*.sts-other-host.example.net"), cert: good("sts-other-host"), outcome: deferred, wantText: "does not allow",
+			counted: []string{"sts validation-failure"},
+		},
 		"sts-no-starttls": {sts: enforce("sts-no-starttls"), outcome: deferred, wantText: "STARTTLS", counted: []string{"sts starttls-not-supported"}},
-		"sts-other-name":  {sts: enforce("sts-other-name"), cert: foreign(ca), outcome: deferred, wantText: "certificate", counted: []string{"sts certificate-host-mismatch"}},
-		"sts-expired":     {sts: enforce("sts-expired"), cert: expired(ca, "sts-expired"), outcome: deferred, wantText: "certificate", counted: []string{"sts certificate-expired"}},
-		"sts-untrusted":   {sts: enforce("sts-untrusted"), cert: chainOf(other.Issue(t, "mx.sts-untrusted.example"), other), outcome: deferred, wantText: "certificate", counted: []string{"sts certificate-not-trusted"}},
-		"sts-too-old":     {sts: enforce("sts-too-old"), cert: good("sts-too-old"), tooOld: true, outcome: deferred, wantText: "TLS", counted: []string{"sts validation-failure"}},
+		"sts-other-name": {
+			sts: enforce("sts-other-name"), cert: foreign(ca), outcome: deferred, wantText: "certificate", counted: []string{"sts certificate-host-mismatch"},
+		},
+		"sts-expired": {
+			sts: enforce("sts-expired"), cert: expired(ca, "sts-expired"), outcome: deferred, wantText: "certificate",
+			counted: []string{"sts certificate-expired"},
+		},
+		"sts-untrusted": {
+			sts: enforce("sts-untrusted"), cert: chainOf(other.Issue(t, "mx.sts-untrusted.example"), other), outcome: deferred, wantText: "certificate",
+			counted: []string{"sts certificate-not-trusted"},
+		},
+		"sts-too-old": {
+			sts: enforce("sts-too-old"), cert: good("sts-too-old"), tooOld: true, outcome: deferred, wantText: "TLS",
+			counted: []string{"sts validation-failure"},
+		},
 		"sts-ok":          {sts: enforce("sts-ok"), cert: good("sts-ok"), outcome: delivered, counted: []string{"sts ok"}},
 		"sts-testing":     {sts: sts("testing", "other.example"), cert: foreign(other), outcome: delivered, counted: []string{"sts validation-failure"}},
 		"sts-testing-tls": {sts: sts("testing", "mx.sts-testing-tls.example"), outcome: delivered, counted: []string{"sts starttls-not-supported"}},
-		"sts-testing-not": {sts: sts("testing", "mx.sts-testing-not.example"), cert: foreign(other), outcome: delivered, counted: []string{"sts certificate-host-mismatch"}},
-		"sts-none":        {sts: "version: STSv1\nmode: none\nmax_age: 1\n", outcome: delivered, counted: []string{"no-policy-found starttls-not-supported"}},
-		"sts-fails":       {sts: "fails", outcome: delivered, counted: []string{"sts sts-policy-fetch-error"}},
-		"sts-invalid":     {sts: "nonsense", outcome: delivered, counted: []string{"sts sts-policy-invalid"}},
-		"sts-webpki":      {sts: enforce("sts-webpki"), stsCert: "www.example", outcome: delivered, counted: []string{"sts sts-webpki-invalid"}},
-		"sts-off":         {router: "off", sts: enforce("sts-off"), outcome: delivered, counted: []string{"no-policy-found starttls-not-supported"}},
+		"sts-testing-not": {
+			sts: sts("testing", "mx.sts-testing-not.example"), cert: foreign(other), outcome: delivered, counted: []string{"sts certificate-host-mismatch"},
+		},
+		"sts-none":    {sts: "version: STSv1\nmode: none\nmax_age: 1\n", outcome: delivered, counted: []string{"no-policy-found starttls-not-supported"}},
+		"sts-fails":   {sts: "fails", outcome: delivered, counted: []string{"sts sts-policy-fetch-error"}},
+		"sts-invalid": {sts: "nonsense", outcome: delivered, counted: []string{"sts sts-policy-invalid"}},
+		"sts-webpki":  {sts: enforce("sts-webpki"), stsCert: "www.example", outcome: delivered, counted: []string{"sts sts-webpki-invalid"}},
+		"sts-off":     {router: "off", sts: enforce("sts-off"), outcome: delivered, counted: []string{"no-policy-found starttls-not-supported"}},
 		// Both: MTA-STS does not override a DANE failure (RFC 8461, section 2), and a DANE match needs no
 		// other verification.
-		"both-dane-refuses": {secure: true, tlsa: tlsaFor(other, 3), sts: enforce("both-dane-refuses"), cert: good("both-dane-refuses"), outcome: deferred, wantText: "no TLSA record", counted: []string{"tlsa tlsa-invalid"}},
-		"both-dane-wins":    {secure: true, tlsa: tlsaFor(untrusted, 3), sts: enforce("strange"), cert: chainOf(untrusted), outcome: delivered, counted: []string{"tlsa ok", "sts validation-failure"}},
-		"both-unusable":     {secure: true, tlsa: pkix, sts: enforce("both-unusable"), cert: foreign(ca), outcome: deferred, wantText: "certificate", counted: []string{"tlsa certificate-host-mismatch", "sts certificate-host-mismatch"}},
+		"both-dane-refuses": {
+			secure: true, tlsa: tlsaFor(other, 3), sts: enforce("both-dane-refuses"), cert: good("both-dane-refuses"),
+			outcome: deferred, wantText: "no TLSA record", counted: []string{"tlsa tlsa-invalid"},
+		},
+		"both-dane-wins": {
+			secure: true, tlsa: tlsaFor(untrusted, 3), sts: enforce("strange"), cert: chainOf(untrusted),
+			outcome: delivered, counted: []string{"tlsa ok", "sts validation-failure"},
+		},
+		"both-unusable": {
+			secure: true, tlsa: pkix, sts: enforce("both-unusable"), cert: foreign(ca), outcome: deferred, wantText: "certificate",
+			counted: []string{"tlsa certificate-host-mismatch", "sts certificate-host-mismatch"},
+		},
 		// Router settings.
-		"verify-name":  {router: "verify", cert: foreign(ca), outcome: deferred, wantText: "certificate", counted: []string{"no-policy-found certificate-host-mismatch"}},
+		"verify-name": {
+			router: "verify", cert: foreign(ca), outcome: deferred, wantText: "certificate", counted: []string{"no-policy-found certificate-host-mismatch"},
+		},
 		"verify-clear": {router: "verify", outcome: deferred, wantText: "STARTTLS", counted: []string{"no-policy-found starttls-not-supported"}},
 		// Sender requirements (RFC 8689).
-		"req-ok":          {change: requireTLS, secure: true, cert: good("req-ok"), requireTLS: true, outcome: delivered, counted: []string{"no-policy-found ok"}},
-		"req-dane":        {change: requireTLS, secure: true, tlsa: tlsaFor(untrusted, 3), cert: chainOf(untrusted), requireTLS: true, outcome: delivered, counted: []string{"tlsa ok"}},
-		"req-sts":         {change: requireTLS, sts: enforce("req-sts"), cert: good("req-sts"), requireTLS: true, outcome: delivered, counted: []string{"sts ok"}},
-		"req-not-offered": {change: requireTLS, secure: true, cert: good("req-not-offered"), outcome: failed, wantText: "5.7.30", counted: []string{"no-policy-found ok"}},
+		"req-ok": {
+			change: requireTLS, secure: true, cert: good("req-ok"), requireTLS: true, outcome: delivered, counted: []string{"no-policy-found ok"},
+		},
+		"req-dane": {
+			change: requireTLS, secure: true, tlsa: tlsaFor(untrusted, 3), cert: chainOf(untrusted),
+			requireTLS: true, outcome: delivered, counted: []string{"tlsa ok"},
+		},
+		"req-sts": {
+			change: requireTLS, sts: enforce("req-sts"), cert: good("req-sts"), requireTLS: true, outcome: delivered, counted: []string{"sts ok"},
+		},
+		"req-not-offered": {
+			change: requireTLS, secure: true, cert: good("req-not-offered"), outcome: failed, wantText: "5.7.30", counted: []string{"no-policy-found ok"},
+		},
 		"req-no-starttls": {change: requireTLS, secure: true, outcome: failed, wantText: "5.7.10", counted: []string{"no-policy-found starttls-not-supported"}},
-		"req-other-name":  {change: requireTLS, secure: true, cert: foreign(ca), requireTLS: true, outcome: failed, wantText: "5.7.10", counted: []string{"no-policy-found certificate-host-mismatch"}},
+		"req-other-name": {
+			change: requireTLS, secure: true, cert: foreign(ca), requireTLS: true, outcome: failed, wantText: "5.7.10",
+			counted: []string{"no-policy-found certificate-host-mismatch"},
+		},
 		"req-insecure-mx": {change: requireTLS, cert: good("req-insecure-mx"), requireTLS: true, outcome: failed, wantText: "5.7.10"},
-		"req-too-old":     {change: requireTLS, secure: true, cert: good("req-too-old"), requireTLS: true, tooOld: true, outcome: deferred, wantText: "4.7.5", counted: []string{"no-policy-found validation-failure"}},
-		"req-report":      {change: report, outcome: delivered, counted: []string{"no-policy-found starttls-not-supported"}},
-		"optional-dane":   {change: optional, secure: true, tlsa: tlsaFor(other, 3), outcome: delivered},
-		"optional-sts":    {change: optional, sts: enforce("elsewhere"), outcome: delivered},
+		"req-too-old": {
+			change: requireTLS, secure: true, cert: good("req-too-old"), requireTLS: true, tooOld: true, outcome: deferred, wantText: "4.7.5",
+			counted: []string{"no-policy-found validation-failure"},
+		},
+		"req-report":    {change: report, outcome: delivered, counted: []string{"no-policy-found starttls-not-supported"}},
+		"optional-dane": {change: optional, secure: true, tlsa: tlsaFor(other, 3), outcome: delivered},
+		"optional-sts":  {change: optional, sts: enforce("elsewhere"), outcome: delivered},
 	}
 }
 

@@ -42,7 +42,9 @@ func withTokens(t *testing.T) (*testNode, *remote, *numberedTokens) {
 	h := open(t, func(o *Options) {
 		o.Sites.Tokens = tokens
 		login := egress.Login{User: "me", OAuth: "out", RequiredSecurity: egress.OverClear}
-		o.Transports = map[string]site.Transport{"smtp": {SMTP: smtpclient.Options{Hostname: "us.example"}, Egress: &egress.Settings{Logins: []egress.Login{login}}}}
+		o.Transports = map[string]site.Transport{
+			"smtp": {SMTP: smtpclient.Options{Hostname: "us.example"}, Egress: &egress.Settings{Logins: []egress.Login{login}}},
+		}
 	})
 	hop := h.remote("hop.example")
 	hop.ehlo = []string{"PIPELINING", "8BITMIME", "AUTH LOGIN XOAUTH2"}

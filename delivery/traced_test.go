@@ -56,7 +56,8 @@ func TestTraceRecordsFailedAttempts(t *testing.T) {
 						continue // the DSN's attempt
 					}
 					attempts++
-					if s.Status().Code != codes.Error || attrs["error.type"] != c.kind || attrs["quorumta.outcome"] != c.outcome || attrs["quorumta.message.id"] != attrs["message.id"] {
+					if s.Status().Code != codes.Error || attrs["error.type"] != c.kind ||
+						attrs["quorumta.outcome"] != c.outcome || attrs["quorumta.message.id"] != attrs["message.id"] {
 						t.Errorf("span status %v, attributes %v; want an error of type %s with outcome %s", s.Status(), attrs, c.kind, c.outcome)
 					}
 				}

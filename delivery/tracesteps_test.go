@@ -201,7 +201,8 @@ func TestRoutingFailureIsAnErrorInTheTrace(t *testing.T) {
 				continue
 			}
 			traces = append(traces, s.SpanContext().TraceID())
-			if linked := len(s.Links()) == 1 && s.Links()[0].SpanContext.TraceID() == [16]byte{1}; s.Status().Code != codes.Error || linked != (len(traces) > 1) {
+			if linked := len(s.Links()) == 1 && s.Links()[0].SpanContext.TraceID() == [16]byte{1}; s.Status().Code != codes.Error ||
+				linked != (len(traces) > 1) {
 				t.Errorf("routing %d has the status %v and the links %v; want an error, and a link for a retry", len(traces), s.Status(), s.Links())
 			}
 		}

@@ -75,7 +75,7 @@ func (p *preparation) explainSchedule(n uint32) (w worker.Wait, since time.Time)
 	switch {
 	case !r.LastFailed.IsZero():
 		w = worker.Wait{Reason: "retry", For: explain.ForTime, Host: r.Host, Error: quoteLastError(p.m, r)}
-		if retry.ClassOf(r.Error) == retry.Host || breaker.IsAnnotated(r.Reply) || p.refusedRecipients(p.m)[n] {
+		if retry.ClassOf(r.Error) == retry.Host || breaker.IsAnnotated(r.ReplyWithRemark()) || p.refusedRecipients(p.m)[n] {
 			w.For = explain.ForHost
 			w.Detail = "the next hop has been failing"
 		}

@@ -177,7 +177,9 @@ func TestTraceExplainsDelaysOfABusyNode(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				h, spans := openTraced(t, func(o *Options) { o.Limits = c.limits })
-				routers, err := route.New(route.Options{Hostname: "us.example", Resolver: slowMX{h.testNet}, Routers: []route.Router{{Name: "internet", MX: true}}})
+				routers, err := route.New(route.Options{
+					Hostname: "us.example", Resolver: slowMX{h.testNet}, Routers: []route.Router{{Name: "internet", MX: true}},
+				})
 				if err != nil {
 					t.Fatal(err)
 				}

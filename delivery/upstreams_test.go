@@ -36,7 +36,9 @@ func twoProviders(t *testing.T, weights ...int) (h *testNode, first, second *rem
 		}
 		login := egress.Login{RequiredSecurity: egress.OverClear, Templates: &egress.LoginTemplates{User: word, Password: word}}
 		transports[name] = site.Transport{SMTP: smtpclient.Options{Hostname: name + ".us.example"}, Egress: &egress.Settings{Logins: []egress.Login{login}}}
-		router.HostOptions.Upstreams = append(router.HostOptions.Upstreams, route.Upstream{Hosts: [][]string{{name + ".example"}}, Transport: name, Weight: append(weights, 0, 0)[i]})
+		router.HostOptions.Upstreams = append(router.HostOptions.Upstreams, route.Upstream{
+			Hosts: [][]string{{name + ".example"}}, Transport: name, Weight: append(weights, 0, 0)[i],
+		})
 		h.remote(name + ".example").ehlo = []string{"PIPELINING", "8BITMIME", "AUTH PLAIN"}
 	}
 	h.rules(func(r *Rules) { r.Transports, r.Router = transports, table(t, h.testNet, router) })
@@ -132,15 +134,21 @@ func TestUpstreamFailoverDependsOnReplies(t *testing.T) {
 		story         string
 		atSecond      []string
 	}{
-		"the first takes it":    {nil, nil, "claimed[0 1] delivered[0 1]", nil},
-		"the first takes one":   {always("RCPT TO:<2@", "451 4.3.0 later"), nil, "claimed[0 1] delivered[0] returned[1] claimed[1] delivered[1]", []string{"2@there.example"}},
-		"no such address":       {always("RCPT TO:<2@", "550 5.1.1 unknown"), nil, "failed[1] 550", nil},
-		"no reply to the dot":   {always(".", "close"), nil, "claimed[0 1] indoubt[0 1] deferred[0 1] 0", nil},
-		"refused after the dot": {always(".", "554 5.2.252 SendAsDenied"), nil, "returned[0 1] claimed[0 1] delivered[0 1]", []string{"1@there.example", "2@there.example"}},
-		"both refuse":           {always("MAIL FROM:<s", "552 5.3.4 too big"), always("MAIL FROM:<s", "554 5.7.1 no"), "failed[0 1] 554", nil},
-		"later, then never":     {always("MAIL", "451 4.3.0 later"), always("MAIL", "554 5.7.1 no"), "deferred[0 1] 554", nil},
-		"never, then later":     {always("MAIL", "550 5.7.1 no"), always("MAIL", "451 4.3.0 later"), "deferred[0 1] 451", nil},
-		"never, and down":       {always("MAIL", "550 5.7.1 no"), always("EHLO", "close"), "returned[0 1] deferred[0 1] 0", nil},
+		"the first takes it": {nil, nil, "claimed[0 1] delivered[0 1]", nil},
+		"the first takes one": {
+			always("RCPT TO:<2@", "451 4.3.0 later"), nil, "claimed[0 1] delivered[0] returned[1] claimed[1] delivered[1]", []string{"2@there.example"},
+		},
+		"no such address": {always("RCPT TO:<2@", "550 5.1.1 unknown"), nil, "failed[1] 550", nil},
+		"no reply to the dot": {
+			always(".", "close"), nil, "indoubt[0 1] deferred[0 1] 0 claimed[0 1] delivered[0 1]", []string{"1@there.example", "2@there.example"},
+		},
+		"refused after the dot": {
+			always(".", "554 5.2.252 SendAsDenied"), nil, "returned[0 1] claimed[0 1] delivered[0 1]", []string{"1@there.example", "2@there.example"},
+		},
+		"both refuse":       {always("MAIL FROM:<s", "552 5.3.4 too big"), always("MAIL FROM:<s", "554 5.7.1 no"), "failed[0 1] 554", nil},
+		"later, then never": {always("MAIL", "451 4.3.0 later"), always("MAIL", "554 5.7.1 no"), "deferred[0 1] 554", nil},
+		"never, then later": {always("MAIL", "550 5.7.1 no"), always("MAIL", "451 4.3.0 later"), "deferred[0 1] 451", nil},
+		"never, and down":   {always("MAIL", "550 5.7.1 no"), always("EHLO", "close"), "returned[0 1] deferred[0 1] 0", nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

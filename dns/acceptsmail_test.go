@@ -55,13 +55,19 @@ func TestDNSBLLookups(t *testing.T) {
 	}
 	now := time.Now()
 	var log strings.Builder
-	lists := &DNSBLs{Resolver: newResolver(t, Options{Servers: []netip.AddrPort{serve(t, z)}}), Now: func() time.Time { return now }, Log: slog.New(slog.NewTextHandler(&log, nil))}
+	lists := &DNSBLs{
+		Resolver: newResolver(t, Options{Servers: []netip.AddrPort{serve(t, z)}}),
+		Now:      func() time.Time { return now }, Log: slog.New(slog.NewTextHandler(&log, nil)),
+	}
 	for _, q := range []struct{ zone, key, want string }{
-		{"bl.example", "192.0.2.1", "Spam from 192.0.2.1"}, {"bl.example.", "::ffff:192.0.2.1", "Spam from 192.0.2.1"}, {"bl.example", "192.0.2.2", "127.0.0.4"},
+		{"bl.example", "192.0.2.1", "Spam from 192.0.2.1"},
+		{"bl.example.", "::ffff:192.0.2.1", "Spam from 192.0.2.1"}, {"bl.example", "192.0.2.2", "127.0.0.4"},
 		{"bl.example", "192.0.2.3", ""}, {"bl.example", "192.0.2.4", ""}, {"bl.example", "192.0.2.9", ""}, {"bl.example", "2001:db8::1", "127.0.0.2"},
 		{"dbl.example", "shop.example", "127.0.1.2"}, {"dbl.example", "two.example", ""},
-		{"bl.example=127.0.0.[3;4..9]", "192.0.2.2", "127.0.0.4"}, {"bl.example=127.0.0.[5..9]", "192.0.2.2", ""}, {"bl.example=127.0.0.9,127.0.0.1", "192.0.2.5", "127.0.0.1"},
-		{"bl.example", "192.0.2.5", ""}, {"bl.example", "192.0.2.6", ""}, {"bl.example", "192.0.2.7", ""}, {"bl.example", "192.0.2.8", "127.0.0.3"}, {"dbl.example", "old.example", ""},
+		{"bl.example=127.0.0.[3;4..9]", "192.0.2.2", "127.0.0.4"}, {"bl.example=127.0.0.[5..9]", "192.0.2.2", ""},
+		{"bl.example=127.0.0.9,127.0.0.1", "192.0.2.5", "127.0.0.1"},
+		{"bl.example", "192.0.2.5", ""}, {"bl.example", "192.0.2.6", ""}, {"bl.example", "192.0.2.7", ""},
+		{"bl.example", "192.0.2.8", "127.0.0.3"}, {"dbl.example", "old.example", ""},
 		{"all.example", "192.0.2.1", ""}, {"all.example", "shop.example", ""},
 		{"dead.example", "192.0.2.5", ""}, {"dead.example", "192.0.2.6", ""}, {"dead.example", "192.0.2.7", ""},
 	} {
@@ -78,7 +84,10 @@ func TestDNSBLLookups(t *testing.T) {
 		t.Errorf("Listed() after the backoff: error = %v, want nil and a new query", err)
 	}
 	output := log.String()
-	for _, want := range []string{"list=dead.example error=", "SERVFAIL", "list=bl.example answer=127.255.255.254", "list=dbl.example answer=127.0.0.1", "list=all.example answer=127.0.0.2"} {
+	for _, want := range []string{
+		"list=dead.example error=", "SERVFAIL", "list=bl.example answer=127.255.255.254",
+		"list=dbl.example answer=127.0.0.1", "list=all.example answer=127.0.0.2",
+	} {
 		if strings.Count(output, want) != 1 {
 			t.Errorf("want %q exactly once in the log:\n%s", want, output)
 		}

@@ -86,7 +86,9 @@ type cache struct {
 // newCache returns a cache whose entries take up to maxBytes of memory. It calls lookup on a miss, and onPrefetch for
 // each prefetch.
 func newCache(maxBytes int, lookup queryFunc, onPrefetch func()) *cache {
-	c := &cache{maxBytes: maxBytes, resolve: lookup, onPrefetch: onPrefetch, slots: make(chan struct{}, maxFlights), prefetchSlots: make(chan struct{}, maxPrefetches)}
+	c := &cache{
+		maxBytes: maxBytes, resolve: lookup, onPrefetch: onPrefetch, slots: make(chan struct{}, maxFlights), prefetchSlots: make(chan struct{}, maxPrefetches),
+	}
 	c.entries = map[question]*entry{}
 	c.flights = map[question]*flight{}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
@@ -194,7 +196,7 @@ func (c *cache) startLocked(q question, isPrefetch bool) *flight {
 	if isPrefetch {
 		slots = c.prefetchSlots
 	}
-	f := &flight{done: make(chan struct{}), prefetch: isPrefetch, answer: answer{err: context.Canceled}}
+	f := &flight{done: make(chan struct{}), prefetch: isPrefetch, err: context.Canceled}
 	if c.closed {
 		<-slots
 		close(f.done)

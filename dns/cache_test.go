@@ -175,7 +175,8 @@ func TestPopularNamesArePrefetched(t *testing.T) {
 		h.get(t.Context(), idle)
 		time.Sleep(2 * time.Second)
 		if a, hit := h.get(t.Context(), busy); !hit || a.origin.Name != "second" || h.queries.Load() != 3 || h.prefetches.Load() != 1 {
-			t.Errorf("get() = %q, hit %t, with %d queries and %d prefetches; want second, true, 3, 1", a.origin.Name, hit, h.queries.Load(), h.prefetches.Load())
+			t.Errorf("get() = %q, hit %t, with %d queries and %d prefetches; want second, true, 3, 1",
+				a.origin.Name, hit, h.queries.Load(), h.prefetches.Load())
 		}
 	})
 }

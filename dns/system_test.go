@@ -23,8 +23,14 @@ func TestLookupNamed(t *testing.T) {
 	z.rcodes["shaky.example.corp.example."] = 2
 	dir := t.TempDir()
 	writeFile(t, dir+"/hosts", "\uFEFF# comment\r\n10.1.1.1\tInside.example inside # hub\r\n2001:db8::7 inside\r\nno.address x\r\n10.1.1.2 both two.example\r\n10.1.1.3 xn--mnchen-3ya.example\r\n")
-	searches := map[string]string{"": "search corp.example second.example\n", "dots": "options ndots:2\nsearch corp.example second.example\n", "domain": "domain second.example\n", "none": "search .\n"}
-	switches := map[string]string{"dns first": "passwd: files\nhosts: dns [!UNAVAIL=return] files\n", "dns alone": "hosts: dns # files\n", "resolved": "hosts: mymachines resolve [!UNAVAIL=return] dns\n"}
+	searches := map[string]string{
+		"": "search corp.example second.example\n", "dots": "options ndots:2\nsearch corp.example second.example\n",
+		"domain": "domain second.example\n", "none": "search .\n",
+	}
+	switches := map[string]string{
+		"dns first": "passwd: files\nhosts: dns [!UNAVAIL=return] files\n", "dns alone": "hosts: dns # files\n",
+		"resolved": "hosts: mymachines resolve [!UNAVAIL=return] dns\n",
+	}
 	servers := []netip.AddrPort{serve(t, z)}
 	for _, test := range []struct{ opts, name, want, host string }{
 		{"", "inside", "10.1.1.1 2001:db8::7", ""},

@@ -24,12 +24,17 @@ func TestFold(t *testing.T) {
 
 // SyntaxProblem reports strings that cannot match any address or domain.
 func TestMisspelt(t *testing.T) {
-	for _, s := range []string{"", "corp.example, branch.example", "“corp.example”", "'corp.example'", "two words", "a\u200bb.example", "a@b@c", "<a@b.example"} {
+	for _, s := range []string{
+		"", "corp.example, branch.example", "“corp.example”", "'corp.example'", "two words", "a\u200bb.example", "a@b@c", "<a@b.example",
+	} {
 		if wrong := SyntaxProblem(s) != ""; wrong != (s != "<a@b.example") {
 			t.Errorf("SyntaxProblem(%q) = %q, want a reason unless only the closing bracket is missing", s, SyntaxProblem(s))
 		}
 	}
-	for _, s := range []string{"corp.example", "@corp.example", "corp.example\u00a0", "*.corp.example", ".corp.example", `"a b"@corp.example`, "bücher.example", "host", "o'neill@x.example", "10.0.0.1"} {
+	for _, s := range []string{
+		"corp.example", "@corp.example", "corp.example\u00a0", "*.corp.example", ".corp.example", `"a b"@corp.example`,
+		"bücher.example", "host", "o'neill@x.example", "10.0.0.1",
+	} {
 		if reason := SyntaxProblem(s); reason != "" {
 			t.Errorf("SyntaxProblem(%q) = %s, want no reason", s, reason)
 		}

@@ -9,7 +9,9 @@ func TestHandlingAndMergesSettings(t *testing.T) {
 	owner := Address{Local: "owner", Domain: "list.example"}
 	list := Handling{ErrorsTo: &owner, Add: []string{"List-Id: <a>"}, Remove: []string{"DKIM-Signature"}, Data: "list", Vars: Vars{{"a", "1"}, {"b", "1"}}}
 	both := list.Merge(Handling{Add: []string{"X-B: 2"}, Remove: []string{"X-*"}, Vars: Vars{{"b", "2"}}})
-	want := Handling{ErrorsTo: &owner, Add: []string{"List-Id: <a>", "X-B: 2"}, Remove: []string{"DKIM-Signature", "X-*"}, Data: "list", Vars: Vars{{"a", "1"}, {"b", "2"}}}
+	want := Handling{
+		ErrorsTo: &owner, Add: []string{"List-Id: <a>", "X-B: 2"}, Remove: []string{"DKIM-Signature", "X-*"}, Data: "list", Vars: Vars{{"a", "1"}, {"b", "2"}},
+	}
 	if !reflect.DeepEqual(both, want) {
 		t.Errorf("Merge() = %+v, want %+v", both, want)
 	}

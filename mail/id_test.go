@@ -38,7 +38,10 @@ func TestMessageIDIsFrozen(t *testing.T) {
 }
 
 func TestInvalidMessageIDsAreRejected(t *testing.T) {
-	for _, s := range []string{"", "0123456789abcdefghj", "0123456789abcdefghjkm", "0123456789abcdefghji", "0123456789abcdefghjö", "065wzta1yw05042/c105", "065wzta1yw05042 c105", "065wzta1yw05042bc105abcde", "0123456789012345678901234x"} {
+	for _, s := range []string{
+		"", "0123456789abcdefghj", "0123456789abcdefghjkm", "0123456789abcdefghji", "0123456789abcdefghjö",
+		"065wzta1yw05042/c105", "065wzta1yw05042 c105", "065wzta1yw05042bc105abcde", "0123456789012345678901234x",
+	} {
 		if id, err := ParseMessageID(s); !errors.Is(err, ErrBadID) {
 			t.Errorf("ParseMessageID(%q) = %q, %v, want ErrBadID", s, id, err)
 		}
@@ -83,7 +86,8 @@ func TestNotifyWants(t *testing.T) {
 	for _, tt := range tests {
 		n := tt.notify
 		if n.Wants(NotifySuccess) != tt.success || n.Wants(NotifyFailure) != tt.failure || n.Wants(NotifyDelay) != tt.delay {
-			t.Errorf("Notify(%d).Wants(success, failure, delay) = %v, %v, %v, want %+v", n, n.Wants(NotifySuccess), n.Wants(NotifyFailure), n.Wants(NotifyDelay), tt)
+			t.Errorf("Notify(%d).Wants(success, failure, delay) = %v, %v, %v, want %+v",
+				n, n.Wants(NotifySuccess), n.Wants(NotifyFailure), n.Wants(NotifyDelay), tt)
 		}
 	}
 }

@@ -41,7 +41,8 @@ type terminalWriter struct {
 	partialRune []byte
 }
 
-// Write implements io.Writer.
+// Write implements io.Writer. It holds back an incomplete UTF-8 sequence at the end of p until the next call, so that a
+// character that is split between two writes is not treated as invalid.
 func (t *terminalWriter) Write(p []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

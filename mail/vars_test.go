@@ -14,7 +14,9 @@ func TestVars(t *testing.T) {
 		t.Fatalf("With() = %v, want %v; earlier values %v and %v must be unchanged", both, want, folder, none)
 	}
 	later := both.Merge(Vars{{"folder", "spam"}, {"new", "1"}})
-	if got := [...]string{later.Get("folder"), later.Get("new"), later.Get("account"), later.Get("none"), none.Get("folder")}; got != [...]string{"spam", "1", "a", "", ""} {
+	if got := [...]string{
+		later.Get("folder"), later.Get("new"), later.Get("account"), later.Get("none"), none.Get("folder"),
+	}; got != [...]string{"spam", "1", "a", "", ""} {
 		t.Errorf("values after Merge() = %q, want spam, 1, a and two empty ones", got)
 	}
 	if both.Get("folder") != "junk" || len(both) != 3 {

@@ -69,14 +69,17 @@ func (r *Result) ForwardRouters(name string, cond Expression, domain string, pat
 	reason = "no account currently has a forward file; files created later are not read"
 	if len(forwardingUsers) > 0 {
 		data := "{" + commaSeparated(includeEntries) + "}[rcpt.local.lowerAscii()]"
-		rows = append(rows, Mapping{}.With("name", name).WithCondition(And(cond, LocalPartIn(forwardingUsers))).With("redirect", Mapping{}.With("data", data).With("qualify_domain", domain)))
+		rows = append(rows, Mapping{}.With("name", name).WithCondition(And(cond, LocalPartIn(forwardingUsers))).With("redirect",
+			Mapping{}.With("data", data).With("qualify_domain", domain)))
 		reason = "the forward files of " + strings.Join(forwardingUsers, ", ") + " are used; files created later are not read"
 	}
 	if len(deferredUsers) > 0 {
 		data := Text(":defer: 451 4.3.5 The recipient's mail filter has not been migrated yet").Text
-		rows = append(rows, Mapping{}.With("name", name+"_waits").WithCondition(And(cond, LocalPartIn(deferredUsers))).With("redirect", Mapping{}.With("data", data)))
+		rows = append(rows, Mapping{}.With("name", name+"_waits").WithCondition(And(cond, LocalPartIn(deferredUsers))).With("redirect",
+			Mapping{}.With("data", data)))
 		outcome = Stricter
-		reason = "mail for " + strings.Join(deferredUsers, ", ") + " is deferred (451) until you edit the router " + name + "_waits, because their forward files contain filters or commands, or are unreadable"
+		reason = "mail for " + strings.Join(deferredUsers, ", ") + " is deferred (451) until you edit the router " +
+			name + "_waits, because their forward files contain filters or commands, or are unreadable"
 	}
 	return rows, outcome, reason
 }

@@ -95,5 +95,7 @@ func (r *Result) ReportMissingPassword(path, host string, names CanonicalNames) 
 	if names[host] == "" {
 		reason += ", and its canonical name could not be looked up"
 	}
-	r.AddEntry(ReportEntry{File: path, Option: host, Outcome: Stricter, Reason: reason + ", so its mail is sent without a login; if it needs one, add an entry under this name"})
+	r.AddEntry(ReportEntry{
+		File: path, Option: host, Outcome: Stricter, Reason: reason + ", so its mail is sent without a login; if it needs one, add an entry under this name",
+	})
 }

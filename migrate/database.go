@@ -146,7 +146,9 @@ func (r *Result) ExtractLDAPPasswords(prefix string) map[string]string {
 				path := fmt.Sprintf("%s.%s.password", prefix, lookup.Get("name"))
 				files[path] = password
 				search[i] = Key{"password_file", path}
-				r.AddEntry(ReportEntry{File: path, Option: "password", Outcome: Partial, Reason: "the LDAP bind password was written to this file; copy it to every node"})
+				r.AddEntry(ReportEntry{
+					File: path, Option: "password", Outcome: Partial, Reason: "the LDAP bind password was written to this file; copy it to every node",
+				})
 			}
 		}
 	}

@@ -150,10 +150,12 @@ func withoutSecrets(row Mapping) Mapping {
 
 // actionDescriptions maps each key of a rule, router, listener or transport to a description, in which %s is the value.
 var actionDescriptions = map[string]string{
-	"verdict": "applies the action returned by %s", "delay": "delays the reply by %s", "headers_add": "adds %s", "headers_remove": "removes %s", "set": "sets %s",
+	"verdict": "applies the action returned by %s", "delay": "delays the reply by %s",
+	"headers_add": "adds %s", "headers_remove": "removes %s", "set": "sets %s",
 	"hosts": "sends mail to %s", "accept": "delivers through the transport %s", "redirect": "redirects the recipient using %s", "copy": "sends a copy to %s",
 	"address": "listens on %s", "logins": "authenticates users with %s", "tls": "has TLS mode %s", "transport": "uses the transport %s",
-	"smtp": "delivers by SMTP with %s", "lmtp": "delivers by LMTP with %s", "pipe": "runs %s", "maildir": "delivers to a Maildir with %s", "mbox": "delivers to an mbox file with %s",
+	"smtp": "delivers by SMTP with %s", "lmtp": "delivers by LMTP with %s", "pipe": "runs %s",
+	"maildir": "delivers to a Maildir with %s", "mbox": "delivers to an mbox file with %s",
 }
 
 // describeRows returns one sentence per row that states what the row does and under which condition.
@@ -173,7 +175,8 @@ func describeRows(kind string, rows []Mapping) string {
 			case k.Name == "dry_run":
 				effects = append(effects, "as a dry run (logged only)")
 			case actionDescriptions[k.Name] != "":
-				effects = append(effects, strings.TrimSuffix(fmt.Sprintf(actionDescriptions[k.Name], quoteOr(formatFlow(k.Value), "its "+k.Name+" setting")), " with {}"))
+				effects = append(effects,
+					strings.TrimSuffix(fmt.Sprintf(actionDescriptions[k.Name], quoteOr(formatFlow(k.Value), "its "+k.Name+" setting")), " with {}"))
 			}
 		}
 		sentence := fmt.Sprintf("the %s %q %s", kind, row.Get("name"), strings.Join(effects, ", "))

@@ -91,7 +91,9 @@ func summary(t *testing.T, text []byte) string {
 			return nil
 		}
 		fmt.Fprintf(&b, " at %s:%s", r.Host, r.Port)
-		for suffix, is := range map[string]bool{" failed": r.Failed && !r.Unroutable, " failed unknown": r.Unroutable, " waits": r.Deferred, " discarded": r.Discarded} {
+		for suffix, is := range map[string]bool{
+			" failed": r.Failed && !r.Unroutable, " failed unknown": r.Unroutable, " waits": r.Deferred, " discarded": r.Discarded,
+		} {
 			if is {
 				b.WriteString(suffix)
 			}

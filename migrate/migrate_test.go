@@ -9,7 +9,10 @@ import (
 
 // Any string survives being written as YAML and parsed again.
 func TestStringsRoundTripThroughYAML(t *testing.T) {
-	for _, text := range []string{"a", "a b", "a: b", "a:", ":25", "*", "!x", "- a", "a #b", "#a", `"a"`, "'", `a\b`, `a"b'c`, "a,b", "[a]", "{a}", "a\nb", "\tx", "é", "::1", "10:30:59", "${a}", "x ", " x", "=", "|", ">", "%a", "@a", "`a`", "a\x00b", "0.0.0.0/0", "~", "?a", "a=? b=?"} {
+	for _, text := range []string{
+		"a", "a b", "a: b", "a:", ":25", "*", "!x", "- a", "a #b", "#a", `"a"`, "'", `a\b`, `a"b'c`, "a,b", "[a]", "{a}", "a\nb", "\tx",
+		"é", "::1", "10:30:59", "${a}", "x ", " x", "=", "|", ">", "%a", "@a", "`a`", "a\x00b", "0.0.0.0/0", "~", "?a", "a=? b=?",
+	} {
 		var back struct {
 			Flow struct{ A []yaml.Node } `yaml:"flow"`
 			List []struct {
@@ -60,7 +63,9 @@ func TestExpressionsAreSimplifiedAndParenthesized(t *testing.T) {
 // still generated.
 func TestOnlyTheLastListAcceptsMail(t *testing.T) {
 	own := Relation(Member("client.ip"), "in", Member("nets.own"))
-	steps := []Step{{Name: "own", If: own, Action: "accept"}, PlaceholderStep("odd", Member("x")), {Name: "rest", Action: "reject"}, {Name: "never", Action: "accept"}}
+	steps := []Step{
+		{Name: "own", If: own, Action: "accept"}, PlaceholderStep("odd", Member("x")), {Name: "rest", Action: "reject"}, {Name: "never", Action: "accept"},
+	}
 	text := func(last bool) string {
 		var list []string
 		for _, row := range StepsToRules(steps, Always(), last) {
@@ -84,13 +89,13 @@ func TestOnlyTheLastListAcceptsMail(t *testing.T) {
 func TestUnsupportedRulesAreRemovedOrDeferred(t *testing.T) {
 	make := func() *Result {
 		return &Result{
-			Stages: Stages{Rcpt: StepsToRules([]Step{
+			Rcpt: StepsToRules([]Step{
 				{Name: "own", If: Member("own"), Action: "accept"},
 				{Name: "odd", If: Member("known"), Verdict: Member("odd()")},
 				{Name: "worse", If: Member("odd()"), Action: "reject", Reply: "550 no"},
 				{Name: "odd accept", If: Member("odd()"), Action: "accept"},
 				{Name: "rest", Action: "accept"},
-			}, Always(), true)},
+			}, Always(), true),
 			Rates: []Mapping{Mapping{{"name", "r"}}.WithSource(ReportEntry{Option: "rate"})},
 		}
 	}
@@ -131,7 +136,9 @@ func TestUnsupportedRulesAreRemovedOrDeferred(t *testing.T) {
 func TestDroppedPlaceholderIsReportedAsMoreOpen(t *testing.T) {
 	from := ReportEntry{File: "main.cf", Line: 3, Option: "odd"}
 	var r Result
-	r.Rcpt = StepsToRules([]Step{{Name: "odd", Verdict: Member("odd()"), Source: from}, {Name: "own", If: Member("own"), Action: "accept", Source: from}}, Always(), true)
+	r.Rcpt = StepsToRules([]Step{
+		{Name: "odd", Verdict: Member("odd()"), Source: from}, {Name: "own", If: Member("own"), Action: "accept", Source: from},
+	}, Always(), true)
 	r.RemoveUnsupported("", false, func(text string) []ValidationError {
 		if before, _, found := strings.Cut(text, "odd()"); found {
 			return []ValidationError{{Line: strings.Count(before, "\n") + 1, Message: "unknown"}}

@@ -73,7 +73,10 @@ func (r *logParser) parsePostfix(service, program, text, line string) error {
 	case "smtp", "lmtp", "local", "virtual", "pipe", "error", "discard":
 		if fields["to"] != "" && fields["status"] != "" {
 			_, reason, _ := strings.Cut(text, " (")
-			d := LogRecipient{To: fields["to"], Original: fields["orig_to"], Unroutable: program == "error" || strings.Contains(strings.ToLower(reason), "unknown user"), Discarded: program == "discard"}
+			d := LogRecipient{
+				To: fields["to"], Original: fields["orig_to"],
+				Unroutable: program == "error" || strings.Contains(strings.ToLower(reason), "unknown user"), Discarded: program == "discard",
+			}
 			return r.parsePostfixDelivery(r.trackMessage(x[1]), d, fields, reason, line)
 		}
 	}

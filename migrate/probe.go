@@ -36,7 +36,8 @@ type Probe struct {
 
 // String describes the probe in one line.
 func (p Probe) String() string {
-	text := "from=<" + p.Sender + "> to=<" + p.Recipient + "> client=" + cmp.Or(p.Name, "unknown") + "[" + p.Client.String() + "] helo=" + p.Helo + " listener=" + p.Listener
+	text := "from=<" + p.Sender + "> to=<" + p.Recipient + "> client=" + cmp.Or(p.Name, "unknown") +
+		"[" + p.Client.String() + "] helo=" + p.Helo + " listener=" + p.Listener
 	if p.Login != "" {
 		text += " login=" + p.Login
 	}
@@ -75,7 +76,9 @@ func (p Probe) Author() string { return cmp.Or(p.Sender, p.Recipient) }
 
 // Header returns the header fields of the probe's message. No server needs to add any.
 func (p Probe) Header() []string {
-	return []string{"From: " + p.Author(), "To: " + p.Recipient, "Subject: probe", "Date: Mon, 1 Jan 2024 00:00:00 +0000", "Message-ID: <probe@" + outsideDomain + ">"}
+	return []string{
+		"From: " + p.Author(), "To: " + p.Recipient, "Subject: probe", "Date: Mon, 1 Jan 2024 00:00:00 +0000", "Message-ID: <probe@" + outsideDomain + ">",
+	}
 }
 
 // UnfoldHeaderFields returns the unfolded fields of a header as values for OutboundMessage.Header.
@@ -108,7 +111,9 @@ func (f *OutboundMessage) Difference(other *OutboundMessage) (before, after stri
 	onlyAfter = missingFrom(f.Header, other.Header)
 	if onlyBefore != "" || (f.Complete && onlyAfter != "") {
 		if name, _, _ := strings.Cut(onlyBefore, ":"); !f.Complete {
-			onlyAfter = missingFrom(f.Header, slices.DeleteFunc(slices.Clone(other.Header), func(field string) bool { return !strings.HasPrefix(field, name+":") }))
+			onlyAfter = missingFrom(f.Header, slices.DeleteFunc(slices.Clone(other.Header), func(field string) bool {
+				return !strings.HasPrefix(field, name+":")
+			}))
 		}
 		return "sent with " + cmp.Or(onlyBefore, "no other header"), "sent with " + cmp.Or(onlyAfter, "no such header")
 	}

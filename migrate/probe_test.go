@@ -41,7 +41,8 @@ func TestProbesCoverEachSubjectAndItsNearMisses(t *testing.T) {
 		seen = append(seen, p.Listener, p.Client.String(), "to "+p.Recipient, "from "+p.Sender)
 	}
 	for _, want := range []string{
-		":587", "10.1.255.255", "10.2.0.0", "2001:db8:0:1::", "192.0.2.255", "192.0.3.0", "to ann@shop.example", "from ann@shop.example", "to ann+detail@shop.example",
+		":587", "10.1.255.255", "10.2.0.0", "2001:db8:0:1::", "192.0.2.255", "192.0.3.0",
+		"to ann@shop.example", "from ann@shop.example", "to ann+detail@shop.example",
 		"to abuse@corp.example", "to unlisted-user@sub.corp.example", "to unlisted-user@xcorp.example", "to unlisted-user@hub.example",
 	} {
 		if !slices.Contains(seen, want) {

@@ -187,7 +187,10 @@ func mergeCipherLines(list Report) Report {
 	if slices.ContainsFunc(names, selectsPeers.MatchString) {
 		outcome = Changed
 	}
-	return append(rest, ReportEntry{File: first.File, Line: first.Line, Option: "ciphers: " + strings.Join(names, ", "), Outcome: outcome, Reason: "cipher and protocol settings are not converted; TLS 1.2 and 1.3 with secure ciphers are used by default, and tls.min and tls.ciphers on a listener allow older clients"})
+	return append(rest, ReportEntry{
+		File: first.File, Line: first.Line, Option: "ciphers: " + strings.Join(names, ", "), Outcome: outcome,
+		Reason: "cipher and protocol settings are not converted; TLS 1.2 and 1.3 with secure ciphers are used by default, and tls.min and tls.ciphers on a listener allow older clients",
+	})
 }
 
 // selectsPeers matches the cipher settings that decide with which peers TLS is possible.

@@ -68,7 +68,9 @@ func (r *Result) AddLookup(preferred string, settings Mapping) Expression {
 	}
 	r.lookups[text] = name
 	if path, ok := settings.Get("file").(string); ok && !FileMayExist(path) {
-		r.AddEntry(ReportEntry{File: path, Option: "table", Outcome: Stricter, Reason: "file not found; mail that needs this table is deferred (451) until the file exists"})
+		r.AddEntry(ReportEntry{
+			File: path, Option: "table", Outcome: Stricter, Reason: "file not found; mail that needs this table is deferred (451) until the file exists",
+		})
 		r.Lookups = append(r.Lookups, append(Mapping{{"name", name}}, append(slices.Clip(settings), Key{"optional", true})...))
 		return Member("lookups." + name)
 	}
@@ -103,7 +105,8 @@ func (r *Result) WithPlaintextLogins(listener Mapping, network Expression, path 
 // else that tolerates. path is the program's configuration file.
 func (r *Result) WithBareLF(listener Mapping, program, path string) Mapping {
 	r.ReportGeneral(path, "bare line feeds (default)", "as in "+program+", all clients may send them, but listeners[].bare_lf also lets all clients omit HELO "+
-		"and send malformed commands, envelopes and content that "+program+" may reject (see \"Protocol errors\" in docs/devices.md); to prevent that, set bare_lf to your own network")
+		"and send malformed commands, envelopes and content that "+program+
+		" may reject (see \"Protocol errors\" in docs/devices.md); to prevent that, set bare_lf to your own network")
 	return listener.With("bare_lf", strings.TrimPrefix(r.AllNetworks().Text, "nets."))
 }
 
@@ -119,7 +122,8 @@ func IsBounceAuthor() Expression {
 // Call it before other rewrites are added, so that they see the result.
 func (r *Result) SendBouncesFrom(domain string) {
 	if host, _ := r.Sections.Get("hostname").(string); !strings.EqualFold(domain, host) && !strings.Contains(domain, "$") {
-		r.Rewrites = append(r.Rewrites, Mapping{}.With("name", "bounce author").WithCondition(IsBounceAuthor()).With("to", Text("@"+domain).Text).With("in", []string{"from"}))
+		r.Rewrites = append(r.Rewrites,
+			Mapping{}.With("name", "bounce author").WithCondition(IsBounceAuthor()).With("to", Text("@"+domain).Text).With("in", []string{"from"}))
 	}
 }
 
@@ -142,7 +146,10 @@ func FileMayExist(path string) bool {
 func (r *Result) addNamed(rows *Mapping, prefix, preferred string, value any) Expression {
 	if row, ok := value.(Mapping); ok {
 		if path, _ := row.Get("file").(string); path != "" && !FileMayExist(path) {
-			r.AddEntry(ReportEntry{File: path, Option: "list", Outcome: Stricter, Reason: "file not found; the list is empty until you set its file in " + strings.TrimSuffix(prefix, ".")})
+			r.AddEntry(ReportEntry{
+				File: path, Option: "list",
+				Outcome: Stricter, Reason: "file not found; the list is empty until you set its file in " + strings.TrimSuffix(prefix, "."),
+			})
 			value = []string{}
 		}
 	}
@@ -177,6 +184,7 @@ func (r *Result) tree() Mapping {
 	return slices.Clone(r.Sections).With("nets", r.Nets).With("lists", r.Lists).With("lookups", r.Lookups).With("logins", r.Logins).
 		With("listeners", r.Listeners).With("rates", r.Rates).With("filters", r.Filters).
 		With("policy", Mapping(nil).With("connect", r.Connect).With("rcpt", r.Rcpt).With("content", r.Content)).
-		With("header_edits", r.Edits).With("rewrites", r.Rewrites).With("transports", r.transportsWithBoundCredentials()).With("routers", r.routersWithExplicitTLS()).
+		With("header_edits", r.Edits).With("rewrites", r.Rewrites).With("transports", r.transportsWithBoundCredentials()).With("routers",
+		r.routersWithExplicitTLS()).
 		With("sites", r.Sites)
 }

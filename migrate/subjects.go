@@ -110,7 +110,9 @@ func (s ProbeSubjects) Probes() []Probe {
 	if i := slices.IndexFunc(s.Addresses, func(a string) bool { return !strings.HasPrefix(a, "postmaster@") }); i >= 0 {
 		targets = append(targets, s.Addresses[i])
 	}
-	outside := Probe{Listener: s.Listeners[0], Client: netip.MustParseAddr(outsideClient), Name: outsideHost, Helo: outsideHost, Sender: cmp.Or(s.Sender, outsideSender)}
+	outside := Probe{
+		Listener: s.Listeners[0], Client: netip.MustParseAddr(outsideClient), Name: outsideHost, Helo: outsideHost, Sender: cmp.Or(s.Sender, outsideSender),
+	}
 	inside := outside
 	inside.Client = netip.MustParseAddr("127.0.0.1")
 	inside.Name = "localhost"

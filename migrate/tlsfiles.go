@@ -12,7 +12,9 @@ import (
 func (r *Result) RemoveUnusableTLS() {
 	tls, _ := r.Sections.Get("tls").(Mapping)
 	if path := firstMissingFile(tls); path != "" {
-		r.AddEntry(ReportEntry{File: path, Option: "tls", Outcome: Stricter, Reason: "file not found; the listeners offer neither TLS nor SMTP AUTH until you set tls, listeners[].tls and listeners[].logins"})
+		r.AddEntry(ReportEntry{
+			File: path, Option: "tls", Outcome: Stricter, Reason: "file not found; the listeners offer neither TLS nor SMTP AUTH until you set tls, listeners[].tls and listeners[].logins",
+		})
 		r.Sections = r.Sections.without("tls")
 		for i, l := range r.Listeners {
 			r.Listeners[i] = l.without("tls", "logins")
@@ -22,10 +24,16 @@ func (r *Result) RemoveUnusableTLS() {
 		smtp, _ := t.Get("smtp").(Mapping)
 		tls, _ := smtp.Get("tls").(Mapping)
 		if path := firstMissingFile(tls); path != "" {
-			r.AddEntry(ReportEntry{File: path, Option: "transports[].smtp.tls", Outcome: Changed, Reason: "file not found; outbound TLS uses the system CA certificates and no client certificate until you set transports[].smtp.tls"})
+			r.AddEntry(ReportEntry{
+				File: path, Option: "transports[].smtp.tls",
+				Outcome: Changed, Reason: "file not found; outbound TLS uses the system CA certificates and no client certificate until you set transports[].smtp.tls",
+			})
 			r.Transports[i] = t.without("smtp").With("smtp", smtp.without("tls"))
 		} else if path := exposedKeyFile(tls); path != "" {
-			r.AddEntry(ReportEntry{File: path, Option: "transports[].smtp.tls.key", Outcome: Changed, Reason: "other users can read this private key, so no client certificate is presented to next hops; run chmod 600 on the file, then set transports[].smtp.tls.cert and transports[].smtp.tls.key"})
+			r.AddEntry(ReportEntry{
+				File: path, Option: "transports[].smtp.tls.key",
+				Outcome: Changed, Reason: "other users can read this private key, so no client certificate is presented to next hops; run chmod 600 on the file, then set transports[].smtp.tls.cert and transports[].smtp.tls.key",
+			})
 			r.Transports[i] = t.without("smtp").With("smtp", smtp.without("tls").With("tls", tls.without("cert", "key")))
 		}
 	}

@@ -44,8 +44,8 @@ func (r *Result) RemoveUnsupported(node string, omit bool, check func(text strin
 // DropPlaceholders removes each placeholder rule that is not needed to prevent open relaying, and updates the report.
 // isOpenRelay reports whether a configuration text is an open relay.
 func (r *Result) DropPlaceholders(node string, isOpenRelay func(text string) bool) {
-	for i := len(r.Rcpt) - 1; i >= 0; i-- {
-		row := r.Rcpt[i]
+	for i, row := range slices.Backward(r.Rcpt) {
+
 		if row.Get("reply") != placeholderReply {
 			continue
 		}

@@ -147,7 +147,8 @@ func formatKey(name string) string {
 // formatScalar returns s as a YAML scalar with the simplest quoting that preserves it.
 func formatScalar(s string) string {
 	switch {
-	case plainScalar.MatchString(s) && !strings.Contains(s, ": ") && !strings.Contains(s, "?") && !strings.HasSuffix(s, ":") && !strings.HasSuffix(s, " ") && strings.Count(s, ":") < 2:
+	case plainScalar.MatchString(s) && !strings.Contains(s, ": ") && !strings.Contains(s, "?") &&
+		!strings.HasSuffix(s, ":") && !strings.HasSuffix(s, " ") && strings.Count(s, ":") < 2:
 		return s
 	case !strings.ContainsAny(s, "\"\\\n\r\t") && !needsEscapes(s):
 		return `"` + s + `"`

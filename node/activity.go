@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"quorumta/admin/alert"
@@ -16,17 +17,21 @@ import (
 	"quorumta/smtp"
 )
 
-// activityRecorder implements smtp.ActivityObserver for the alerts about applications.
-type activityRecorder struct{ n *node }
+// activityRecorder records what applications do, for the alerts about them. It implements smtp.ActivityObserver.
+type activityRecorder struct {
+	*alert.Activity
+	runningConfig *atomic.Pointer[config.File]
+	isOwnAddress  func(ip string) bool
+}
 
 // LoggedIn implements smtp.ActivityObserver.
-func (r activityRecorder) LoggedIn(user string) {
-	r.n.activity.RecordLogin(alert.LoginCredential(mail.FoldLogin(user)))
+func (r *activityRecorder) LoggedIn(user string) {
+	r.RecordLoginUse(mail.FoldLogin(user))
 }
 
 // Accepted implements smtp.ActivityObserver. It records accepted mail under its application and, for our own clients,
 // also under the client's default application.
-func (r activityRecorder) Accepted(application mail.Application, client event.Client, viaAPI bool) {
+func (r *activityRecorder) Accepted(application mail.Application, client event.Client, viaAPI bool) {
 	var credential alert.Credential
 	switch {
 	case viaAPI:
@@ -34,26 +39,26 @@ func (r activityRecorder) Accepted(application mail.Application, client event.Cl
 	case client.Login != "":
 		credential = alert.LoginCredential(mail.FoldLogin(client.Login))
 	}
-	r.n.activity.RecordAccepted(application.String(), credential, client.IP)
+	r.RecordAccepted(application.String(), credential, client.IP)
 	// A rate limit that applies before a rule has named the application knows it by its login or address.
 	defaultApplication := client.Owner()
 	if defaultApplication == application || viaAPI {
 		return
 	}
-	if client.Login != "" || r.n.isOwnAddress(client.IP) || r.n.expectedApplications()[defaultApplication.String()] > 0 {
-		r.n.activity.RecordAccepted(defaultApplication.String(), "", client.IP)
+	if client.Login != "" || r.isOwnAddress(client.IP) || r.expectedApplications()[defaultApplication.String()] > 0 {
+		r.RecordAccepted(defaultApplication.String(), "", client.IP)
 	}
 }
 
 // Limited implements smtp.ActivityObserver. It records that the named rate limit has affected the mail of an
 // application.
-func (r activityRecorder) Limited(application mail.Application, client event.Client, rateName string, reply mail.Reply) {
-	f := alert.Failure{Client: client.IP, Rate: rateName, LoggedIn: client.Login != "", Login: mail.FoldLogin(client.Login)}
-	f.Settings = rateChecksum(r.n.runningConfig.Load(), rateName)
+func (r *activityRecorder) Limited(application mail.Application, client event.Client, rateName string, reply mail.Reply, retryAt time.Time) {
+	f := alert.Failure{Client: client.IP, Rate: rateName, LoggedIn: client.Login != "", Login: mail.FoldLogin(client.Login), RetryAt: retryAt}
+	f.Settings = rateChecksum(r.runningConfig.Load(), rateName)
 	if reply.Code != 0 {
 		f.Reply = reply.String()
 	}
-	r.n.activity.RecordRateLimited(application.String(), f)
+	r.RecordRateLimited(application.String(), f)
 }
 
 // rateChecksum returns a checksum of the settings of a rate limit, or 0 if f does not have it.
@@ -71,14 +76,14 @@ func rateChecksum(f *config.File, name string) uint32 {
 }
 
 // clearChangedRateAlerts ends the alerts about the rate limits that f changes or removes.
-func (n *node) clearChangedRateAlerts(f *config.File) {
-	n.activity.ClearQuotaAlerts(func(_ string, x alert.Failure) bool { return x.Settings != 0 && x.Settings != rateChecksum(f, x.Rate) })
+func (r *activityRecorder) clearChangedRateAlerts(f *config.File) {
+	r.ClearQuotaAlerts(func(_ string, x alert.Failure) bool { return x.Settings != 0 && x.Settings != rateChecksum(f, x.Rate) })
 }
 
 // clearResetRateAlerts ends the alerts about a counter that has been reset. Its key can be any expression, so one that names
 // no client ends them only if it was the last at its limit.
-func (n *node) clearResetRateAlerts(counter api.RateCount, last bool) {
-	n.activity.ClearQuotaAlerts(func(application string, x alert.Failure) bool {
+func (r *activityRecorder) clearResetRateAlerts(counter api.RateCount, last bool) {
+	r.ClearQuotaAlerts(func(application string, x alert.Failure) bool {
 		return x.Rate == counter.Rate && (last || slices.Contains([]string{application, x.Client, x.Login}, counter.Key))
 	})
 }
@@ -90,23 +95,23 @@ func (n *node) isOwnAddress(ip string) bool {
 }
 
 // expectedApplications returns the current expect_mail settings.
-func (n *node) expectedApplications() map[string]time.Duration {
-	return n.runningConfig.Load().ExpectedApplications()
+func (r *activityRecorder) expectedApplications() map[string]time.Duration {
+	return r.runningConfig.Load().ExpectedApplications()
 }
 
 // recordFailedLogin passes a rejection on to the alerts if it is that of a wrong password.
-func (n *node) recordFailedLogin(r *smtp.Rejection) {
-	if r.User != "" && strings.HasPrefix(r.Reply, "5") {
-		f := alert.Failure{Client: r.Client.IP, Reply: r.Reply}
-		n.activity.RecordLoginFailure(alert.LoginCredential(mail.FoldLogin(r.User)), f, r.OwnClient || n.isOwnAddress(f.Client))
+func (r *activityRecorder) recordFailedLogin(x *smtp.Rejection) {
+	if x.User != "" && strings.HasPrefix(x.Reply, "5") {
+		f := alert.Failure{Client: x.Client.IP, Reply: x.Reply}
+		r.RecordLoginFailure(alert.LoginCredential(mail.FoldLogin(x.User)), f, x.OwnClient || r.isOwnAddress(f.Client))
 	}
 }
 
 // recordKeyCheck passes the result of checking a client's API key on to the alerts.
-func (n *node) recordKeyCheck(client string, valid bool) {
+func (r *activityRecorder) recordKeyCheck(client string, valid bool) {
 	if valid {
-		n.activity.RecordLogin(alert.APIClientCredential(client))
+		r.RecordLogin(alert.APIClientCredential(client))
 		return
 	}
-	n.activity.RecordLoginFailure(alert.APIClientCredential(client), alert.Failure{Client: client, Reply: "401 The API key is unknown or has been revoked"}, false)
+	r.RecordLoginFailure(alert.APIClientCredential(client), alert.Failure{Client: client, Reply: "401 The API key is unknown or has been revoked"}, false)
 }

@@ -2,13 +2,13 @@ package node
 
 import (
 	"context"
-	"fmt"
 	"net"
 	"net/netip"
 	"slices"
 	"time"
 
 	"quorumta/config"
+	"quorumta/config/strict"
 )
 
 // advertisedHosts returns the names and addresses at which the node's cluster and admin ports are reached. It omits
@@ -31,19 +31,19 @@ type lookupFunc func(ctx context.Context, network, host string) ([]netip.Addr, e
 
 // listenAddressWarnings warns if cluster.listen differs from the address that other nodes connect to.
 // Unresolvable names are assumed to match.
-func listenAddressWarnings(f *config.File, lookup lookupFunc) []string {
+func listenAddressWarnings(f *config.File, lookup lookupFunc) []strict.Finding {
 	listen := f.Cluster.Listen
 	advertised := f.Cluster.Members[f.Node]
 	host, port, err := net.SplitHostPort(listen)
 	if resolvesToOwnLoopback(host) {
-		return []string{fmt.Sprintf("%s resolves to %s on this machine (see /etc/hosts), where other nodes cannot reach it; set cluster.listen to %q, and remove the name from admin.listen too",
+		return []strict.Finding{strict.Warningf("", "%s resolves to %s on this machine (see /etc/hosts), where other nodes cannot reach it; set cluster.listen to %q, and remove the name from admin.listen too",
 			host, debianHostAddress, ":"+port)}
 	}
 	advertisedHost, advertisedPort, splitErr := net.SplitHostPort(advertised)
 	if err != nil || splitErr != nil || (port == advertisedPort && hostsOverlap(host, advertisedHost, lookup)) {
 		return nil
 	}
-	return []string{fmt.Sprintf("the node listens on %s (cluster.listen), but other nodes connect to %s (cluster.members.%s) and cannot reach it without port forwarding; use the same address in both, or remove cluster.listen",
+	return []strict.Finding{strict.Warningf("", "the node listens on %s (cluster.listen), but other nodes connect to %s (cluster.members.%s) and cannot reach it without port forwarding; use the same address in both, or remove cluster.listen",
 		listen, advertised, f.Node)}
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"quorumta/config"
+	"quorumta/config/strict"
 	"quorumta/config/value"
 )
 
@@ -38,7 +39,7 @@ func TestListenAddressMismatchWarns(t *testing.T) {
 		{"10.0.0.1:7900", "localhost:7900", true},
 	} {
 		f := &config.File{Node: "n1", Cluster: value.Cluster{Listen: x.listen, Members: map[string]string{"n1": x.advertised, "n2": "10.0.0.2:7900"}}}
-		output := strings.Join(listenAddressWarnings(f, lookupLocalhost), "")
+		output := strings.Join(strict.Lines(listenAddressWarnings(f, lookupLocalhost)), "")
 		if x.differ != (output != "") || x.differ && !(strings.Contains(output, x.listen) && strings.Contains(output, x.advertised)) {
 			t.Errorf("warnings for listen %s and member address %s = %q, want a warning: %t", x.listen, x.advertised, output, x.differ)
 		}

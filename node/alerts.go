@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"path/filepath"
 
 	"quorumta/admin/alert"
@@ -8,8 +9,8 @@ import (
 	"quorumta/config"
 	"quorumta/delivery"
 	"quorumta/delivery/site"
-	"quorumta/node/compile"
 	"quorumta/node/notify"
+	"quorumta/toolchain/compile"
 )
 
 // wireNotifier creates the sender of alert notifications.
@@ -20,23 +21,21 @@ func (n *node) wireNotifier() (err error) {
 			all, complete := n.webUI.Alerts()
 			return all, complete && !n.draining.Load()
 		},
-		Impact:      n.admin.CriticalVerdict,
+		Impact:      func(ctx context.Context) string { return n.admin.Reporter.CriticalVerdict(ctx) },
 		AcceptsMail: func() bool { return n.readiness.Err() == nil },
-		Peers:       n.notifierPeers,
+		Peers:       n.view.notifierPeers,
 		Call:        n.cluster.Call,
 		Registry:    n.cluster,
 		File:        filepath.Join(n.startConfig.DataDir, notify.LedgerFile),
 		Log:         n.log,
 		Meter:       n.telemetry.Meter("alert"),
 	})
-	n.admin.SetAlertTester(n.notifier.Test)
-	n.admin.OnRateReset(n.clearResetRateAlerts)
 	return err
 }
 
 // shortage implements alert.Options.Shortage.
 func (n *node) shortage() alert.Shortage {
-	s := alert.Shortage{Memory: n.memoryGauge.Exhausted(), Descriptors: n.descriptorGauge.Exhausted()}
+	s := alert.Shortage{Memory: n.resources.memoryGauge.Exhausted(), Descriptors: n.resources.descriptorGauge.Exhausted()}
 	if !s.Memory && !s.Descriptors {
 		return s
 	}
@@ -48,9 +47,9 @@ func (n *node) shortage() alert.Shortage {
 }
 
 // notifierPeers returns the other members.
-func (n *node) notifierPeers() (peers []notify.Peer) {
+func (n *clusterView) notifierPeers() (peers []notify.Peer) {
 	for _, m := range n.cluster.Nodes() {
-		if m.Name != n.startConfig.Node {
+		if m.Name != n.cluster.Name() {
 			peers = append(peers, notify.Peer{Name: m.Name, Alive: m.Alive, Witness: m.Witness})
 		}
 	}
@@ -74,5 +73,5 @@ func (n *node) configureNotifier(f *config.File, r delivery.Rules) {
 		n.log.Error("configuration problem; this node cannot send some alert notifications", "fault", configErr.String())
 	}
 	n.notifier.Configure(notify.NewSettings(f, env))
-	n.clearChangedRateAlerts(f)
+	n.activity.clearChangedRateAlerts(f)
 }

@@ -18,10 +18,10 @@ import (
 	"quorumta/delivery/limit"
 	"quorumta/delivery/site"
 	"quorumta/mail"
-	"quorumta/node/compile"
 	"quorumta/node/notify"
 	"quorumta/smtp/smtptest"
 	"quorumta/test/sim"
+	"quorumta/toolchain/compile"
 )
 
 func TestAlertMailFollowsTheConfiguration(t *testing.T) {
@@ -41,7 +41,9 @@ func TestAlertMailFollowsTheConfiguration(t *testing.T) {
 		{fmt.Sprintf(signed, `from.domain + ".key"`), "q@x.example ops@x.example From", ""},
 		{`routers: [` + hop + `], rewrites: [{name: r, to: 'address.local + "@y.example"'}]`, "q@y.example ops@y.example From", ""},
 		{`routers: [{name: two, upstreams: [{hosts: [192.0.2.26]}, {hosts: [192.0.2.25]}]}]`, "q@x.example ops@x.example From", ""},
-		{`routers: [{name: a, if: rcpt.local == "ops", redirect: {data: '"unknown@x.example, ann@x.example"'}}, ` + hop + `]`, "q@x.example ann@x.example From", "550 5.1.1"},
+		{
+			`routers: [{name: a, if: rcpt.local == "ops", redirect: {data: '"unknown@x.example, ann@x.example"'}}, ` + hop + `]`, "q@x.example ann@x.example From", "550 5.1.1",
+		},
 		{`routers: [{name: down, hosts: [192.0.2.26]}]`, "", syscall.ECONNREFUSED.Error()},
 		{`routers: [{name: drop, accept: drop}]`, "", "discard"},
 	} {
@@ -57,9 +59,12 @@ func TestAlertMailFollowsTheConfiguration(t *testing.T) {
 		t.Cleanup(r.discard)
 		t.Cleanup(builder.resolver.Close)
 		dial := func(ctx context.Context, to netip.AddrPort) (net.Conn, error) { return host.Dial(ctx, to.String()) }
-		sender := notify.DirectSender{Router: r.Router, Transports: r.Transports, Outgoing: r.Outgoing, Sites: site.Options{SMTP: compile.SMTPClientOptions(f), Dial: dial}}
+		sender := notify.DirectSender{
+			Router: r.Router, Transports: r.Transports, Outgoing: r.Outgoing, Sites: site.Options{SMTP: compile.SMTPClientOptions(f), Dial: dial},
+		}
 		from := mail.Address{Local: "q", Domain: "x.example"}
-		accepted, err := sender.Send(t.Context(), from, mail.Address{Local: "ops", Domain: "x.example"}, []byte("From: q@x.example\r\n\r\nhello\r\n"), limit.Purpose{})
+		accepted, err := sender.Send(t.Context(), from, mail.Address{Local: "ops", Domain: "x.example"},
+			[]byte("From: q@x.example\r\n\r\nhello\r\n"), limit.Purpose{})
 		received := server.TakeMessages()
 		if accepted != len(received) || (err == nil) != (c.failure == "") || !strings.Contains(fmt.Sprint(err), c.failure) {
 			t.Errorf("%s: Send() = %d, %v; want %d, %q", c.settings, accepted, err, len(received), c.failure)

@@ -19,18 +19,18 @@ import (
 // callProblems returns a member's report.
 const callProblems rpc.Method[alert.ReportRequest, alert.Report] = "problems.report"
 
-// newAlertWatcher returns the node's alert watcher, and makes its list available in the admin API and the metrics.
+// newAlertWatcher returns the node's alert watcher, and makes its list available to the other nodes and in the metrics.
 func newAlertWatcher(o webOptions) *alert.Watcher {
 	c := o.Cluster
 	down := downSince{}
 	w := alert.New(alert.Options{
 		Node: c.Name(), Gather: o.Gather, Log: o.Log, File: filepath.Join(o.File.DataDir, alert.FileName),
-		Activity: o.Activity, Expected: o.ExpectedApplications, Backlog: o.Admin.Backlog, Flow: o.Flow, DeadLetters: o.DeadLetters, OldMail: o.OldMail,
-		Shortage: o.Shortage, Floating: o.Floating,
+		Activity: o.Activity, Expected: o.ExpectedApplications, Backlog: o.Destinations.Backlog, Flow: o.Flow, DeadLetters: o.DeadLetters, OldMail: o.OldMail,
+		Shortage: o.Shortage, Floating: o.Floating, ExpiringCredentials: o.ExpiringCredentials,
 		Cluster: func() alert.Cluster { return observeCluster(c, down) },
-		Sites:   o.Admin.NotableSites,
+		Sites:   o.Destinations.NotableSites,
 		SuspendedHops: func() []string {
-			all, _ := o.Admin.SuspendedHops()
+			all, _ := o.Sites.SuspendedHops()
 			return all
 		},
 		Fetch: func(ctx context.Context, node string, q alert.ReportRequest) (alert.Report, error) {
@@ -38,7 +38,6 @@ func newAlertWatcher(o webOptions) *alert.Watcher {
 		},
 	})
 	callProblems.Handle(c, func(_ context.Context, q alert.ReportRequest) (alert.Report, error) { return w.Report(q), nil })
-	o.Admin.SetProblems(w.FillStatus)
 	if o.Meter != nil {
 		if err := registerProblemMetrics(o.Meter, c, w); err != nil {
 			o.Log.Warn("failed to register the metrics of problems", "error", err)
@@ -57,6 +56,9 @@ func observeCluster(c *cluster.Node, down downSince) alert.Cluster {
 	for _, n := range nodes {
 		if n.Name != c.Name() {
 			view.Peers[n.Name] = n.Alive
+		}
+		if isUnseenVoter(n, shards) {
+			view.UnseenVoters = append(view.UnseenVoters, n.Name)
 		}
 		if n.Witness {
 			view.Witnesses = append(view.Witnesses, n.Name)
@@ -91,9 +93,20 @@ func fetchProblemReport(ctx context.Context, c *cluster.Node, node string, q ale
 	return report, err
 }
 
-// restartGrace is how long a node that drained, or has not yet been seen, may be down without an alert. It is
-// probably restarting or starting.
-const restartGrace = 5 * time.Minute
+const (
+	// restartGrace is how long a node that drained, or has joined and not yet been seen, may be down without an alert.
+	// It is probably restarting or starting.
+	restartGrace = 5 * time.Minute
+	// unseenVoterGrace is the same for a voter that has not responded since this node started. It may be dead, or only
+	// slower to boot.
+	unseenVoterGrace = 40 * time.Second
+)
+
+// isUnseenVoter reports whether a member has been part of a shard's quorum, but has not responded to this process.
+func isUnseenVoter(n health.NodeStatus, shards []health.ShardStatus) bool {
+	votes := func(r health.ReplicaStatus) bool { return r.Node == n.Name && r.Voter }
+	return n.Boot == 0 && slices.ContainsFunc(shards, func(s health.ShardStatus) bool { return slices.ContainsFunc(s.Replicas, votes) })
+}
 
 // downSince records when each member went down. Only the alert watcher uses it.
 type downSince map[string]time.Time
@@ -113,8 +126,12 @@ func (d downSince) alerts(nodes []health.NodeStatus, shards []health.ShardStatus
 		if _, known := d[n.Name]; !known {
 			d[n.Name] = now
 		}
+		grace := restartGrace
+		if isUnseenVoter(n, shards) {
+			grace = unseenVoterGrace
+		}
 		// Boot is 0 for a member that has never responded.
-		isPlanned[n.Name] = (n.Draining || n.Boot == 0) && now.Sub(d[n.Name]) < restartGrace
+		isPlanned[n.Name] = (n.Draining || n.Boot == 0) && now.Sub(d[n.Name]) < grace
 		leaving[n.Name] = n.Leaving
 	}
 	maps.DeleteFunc(d, func(name string, _ time.Time) bool { return !slices.Contains(dead, name) })
@@ -129,15 +146,17 @@ func (d downSince) alerts(nodes []health.NodeStatus, shards []health.ShardStatus
 			a.Action = "At least half of the nodes are down, but some shards still have a leader. Run quorumta cluster status to see which shards lack one. " + alert.StartAdvice
 		case spare < 0:
 			a.Critical = true
-			a.Action = "The remaining nodes have no quorum, so clients receive temporary failures (4xx) unless they may use a fallback queue. " + alert.StartAdvice
+			a.Action = "The remaining nodes have no quorum, so clients receive temporary failures (4xx) unless they may use a fallback queue. " + alert.StartAdvice + " " + api.SurviveAdvice
 		case slices.ContainsFunc(shards, func(s health.ShardStatus) bool { return !slices.Contains(alive, s.Leader) }):
 			a.Action = "Some shards have no leader, so their mail is not being delivered. Run quorumta cluster status to see which. " + alert.StartAdvice
 		case leaving[name]:
 			a.Action = fmt.Sprintf("Its work has moved to %s, and it is being removed. Run quorumta cluster status to see its remaining replicas.", api.JoinNames(alive))
 		case spare == 0:
-			a.Action = fmt.Sprintf("Its work has moved to %s. If one more node fails, the cluster loses quorum and stops accepting mail. %s", api.JoinNames(alive), alert.StartAdvice)
+			a.Action = fmt.Sprintf("Its work has moved to %s. If one more node fails, the cluster loses quorum and stops accepting mail. %s",
+				api.JoinNames(alive), alert.StartAdvice)
 		case slices.ContainsFunc(shards, func(s health.ShardStatus) bool { return hasNoSpareVoter(s, alive) }):
-			a.Action = fmt.Sprintf("Its work has moved to %s. If one more node fails, some shards may lose quorum and stop delivering their mail. %s", api.JoinNames(alive), alert.StartAdvice)
+			a.Action = fmt.Sprintf("Its work has moved to %s. If one more node fails, some shards may lose quorum and stop delivering their mail. %s",
+				api.JoinNames(alive), alert.StartAdvice)
 		default:
 			a.Action = fmt.Sprintf("Its work has moved to %s. %s", api.JoinNames(alive), alert.StartAdvice)
 		}

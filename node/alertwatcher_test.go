@@ -63,7 +63,9 @@ func TestAlertDoesNotClaimAFailoverForLeaderlessShards(t *testing.T) {
 }
 
 func TestAlertWarnsOfAShardWithoutASpareVoter(t *testing.T) {
-	nodes := []health.NodeStatus{{Name: "n1", Boot: 1}, {Name: "n2", Alive: true}, {Name: "n3", Alive: true}, {Name: "n4", Alive: true}, {Name: "n5", Alive: true}}
+	nodes := []health.NodeStatus{
+		{Name: "n1", Boot: 1}, {Name: "n2", Alive: true}, {Name: "n3", Alive: true}, {Name: "n4", Alive: true}, {Name: "n5", Alive: true},
+	}
 	for replicas, want := range map[int]bool{3: true, 5: false} {
 		shard := health.ShardStatus{ID: 1, Leader: "n2"}
 		for _, n := range nodes[:replicas] {
@@ -83,6 +85,22 @@ func TestAlertClaimsAnOutageOnlyIfNoShardHasALeader(t *testing.T) {
 		all := downSince{}.alerts(nodes, []health.ShardStatus{{ID: 1}, {ID: 2, Leader: leader}}, time.Now())
 		if len(all) != 3 || !all[0].Critical || strings.Contains(all[0].Action, "4xx") != want {
 			t.Errorf("leader %q: alerts() = %+v, want three critical alerts that mention 4xx: %t", leader, all, want)
+		}
+	}
+}
+
+// A node that has restarted has never seen a member that stays dead, but knows that it is a voter.
+func TestUnseenVoterRaisesAnAlertSoon(t *testing.T) {
+	nodes := []health.NodeStatus{{Name: "n1", Alive: true, Boot: 1}, {Name: "n2", Alive: true, Boot: 1}, {Name: "n3"}}
+	for _, voter := range []bool{true, false} {
+		shards := []health.ShardStatus{{ID: 1, Leader: "n1", Replicas: []health.ReplicaStatus{{Node: "n3", Voter: voter}}}}
+		down := downSince{}
+		now := time.Now()
+		if all := down.alerts(nodes, shards, now); len(all) != 1 || !all[0].Notice {
+			t.Errorf("voter %t: alerts() = %+v at first, want one notice", voter, all)
+		}
+		if all := down.alerts(nodes, shards, now.Add(unseenVoterGrace)); len(all) != 1 || all[0].Notice == voter {
+			t.Errorf("voter %t: alerts() = %+v, want an alert only for a voter", voter, all)
 		}
 	}
 }

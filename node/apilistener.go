@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"math"
 	"net"
 	"net/http"
 	"net/netip"
@@ -21,34 +20,44 @@ import (
 
 	"quorumta/admin"
 	"quorumta/admin/api"
+	"quorumta/admin/rejectlog"
 	"quorumta/cluster"
 	"quorumta/cluster/control"
 	"quorumta/config"
 	"quorumta/config/value"
 	"quorumta/internal/textfile"
 	"quorumta/mail"
-	"quorumta/mail/submission"
-	"quorumta/node/compile"
 	"quorumta/policy"
+	"quorumta/policy/applications"
 	"quorumta/policy/providers"
 	"quorumta/queue"
+	"quorumta/queue/event"
+	"quorumta/queue/fallback"
 	"quorumta/security/clientlimit"
+	"quorumta/security/credential"
 	"quorumta/security/login"
 	"quorumta/sendapi"
 	"quorumta/sendapi/keys"
 	"quorumta/smtp"
+	"quorumta/toolchain/compile"
 )
 
 // apiListenerOptions holds the dependencies of the API port. All fields are required.
 type apiListenerOptions struct {
-	File    *config.File
-	Node    *cluster.Node
-	Queue   *queue.Queue
-	Admin   *admin.Server
-	Logins  *compile.Logins
-	Connect func(listener string, client smtp.AuthenticatedConn) (net.Conn, error)
+	File     *config.File
+	Node     *cluster.Node
+	Queue    *queue.Queue
+	Fallback *fallback.Queue
+	Admin    *admin.Server
+	Logins   *compile.Logins
+	Connect  func(listener string, client smtp.AuthenticatedConn) (net.Conn, error)
+	// Credentials verifies the applications' credentials, and Entries returns their current entries.
+	Credentials *credential.Store
+	Entries     func() *applications.Set
 	// Env returns the networks of the current configuration.
 	Env func() *policy.Env
+	// Config returns the running configuration.
+	Config func() *config.File
 	// Providers returns the current provider profiles.
 	Providers func() *providers.Table
 	// TLS returns the TLS configuration of a listener.
@@ -60,8 +69,16 @@ type apiListenerOptions struct {
 	Meter      metric.Meter
 	Tracer     trace.Tracer
 	Propagator propagation.TextMapPropagator
+	// AwaitPolicy, if not nil, is that of sendapi.Options.
+	AwaitPolicy func() bool
 	// OnKeyChecked, if not nil, is told whether the key that a client address has presented is valid.
 	OnKeyChecked func(client string, valid bool)
+	// OnKeyUsed is the OnUse of keys.File.
+	OnKeyUsed func(id string)
+	// Discards records the recipients of a request all of which are suppressed.
+	Discards *rejectlog.Log
+	// IsSilent, if not nil, reports whether the node must post no webhooks.
+	IsSilent func() bool
 }
 
 // apiListener is the HTTP API listener. A nil apiListener is valid and means that the node has none.
@@ -79,23 +96,6 @@ type apiListener struct {
 	tls *tls.Config
 }
 
-// apiSMTPListeners returns the in-process SMTP listener for API submissions, or nil if the API is disabled. Policy
-// rules can match its name.
-func apiSMTPListeners(f *config.File) []smtp.Listener {
-	if f.API.Listen == "" {
-		return nil
-	}
-	l := smtp.Listener{
-		Name: f.API.Listener().Name, Address: inProcessPrefix, IsAPI: true, TLS: smtp.TLSOff, MaxHold: sendapi.MaxSendDelay,
-		Submission: &smtp.Submission{Rules: submission.Rules{Domain: f.Hostname, HideClient: true, Remove: submission.BlindCopyFields()}},
-		Options:    smtp.ListenerOptions{PerClient: math.MaxInt}, // the API port applies its own limits
-	}
-	if f.API.Senders != "" {
-		l.Logins = []string{compile.ApplicationLoginPrefix}
-	}
-	return []smtp.Listener{l}
-}
-
 // openAPIListener opens the API port, or returns nil if none is configured. The cluster must not be running yet.
 func openAPIListener(o apiListenerOptions) (*apiListener, error) {
 	a := &o.File.API
@@ -107,6 +107,7 @@ func openAPIListener(o apiListenerOptions) (*apiListener, error) {
 	if err != nil {
 		return nil, err
 	}
+	keyFile.OnUse = o.OnKeyUsed
 	p := &apiListener{o: o, keys: keyFile, requestLimit: clientlimit.NewLimit(0)}
 	if l := a.Listener(); l.TLSMode() != "off" {
 		p.tls = o.TLS(l)
@@ -115,15 +116,20 @@ func openAPIListener(o apiListenerOptions) (*apiListener, error) {
 		}
 	}
 	s := sendapi.Options{
-		Queue: o.Queue, Now: o.Queue.Now, Application: keyFile.Application, Applications: keyFile.Applications, Connect: p.connect, Search: p.scopedSearch(), DeliversWebhooks: (&webhookElection{node: o.Node}).shouldPost,
-		Hostname: o.File.Hostname, MaxMessageBytes: int64(o.File.Limits.MessageSize), HistoryRetention: o.Queue.HistoryRetention, SuppressionTime: time.Duration(a.Suppress),
+		Queue: o.Queue, Now: o.Queue.Now, Application: keyFile.Application, Credentials: o.Credentials, Entries: o.Entries,
+		Applications: func() []string { return slices.Sorted(maps.Keys(p.countKeys())) }, Connect: p.connect,
+		OnSuppressed: p.recordSuppressed, Search: p.scopedSearch(), DeliversWebhooks: (&webhookElection{node: o.Node, isSilent: o.IsSilent}).shouldPost,
+		Hostname: o.File.Hostname, MaxMessageBytes: int64(o.File.Limits.MessageSize),
+		HistoryRetention: o.Queue.HistoryRetention, SuppressionTime: time.Duration(a.Suppress),
 		ProviderProfiles: o.Providers, FailedLogins: o.Lockouts, Log: o.Log, Meter: o.Meter, SpoolDir: filepath.Join(o.File.DataDir, "spool"),
-		KeyChecked: o.OnKeyChecked,
+		KeyChecked: o.OnKeyChecked, AwaitPolicy: o.AwaitPolicy,
 	}
 	s.Acquire = p.requestLimit.Acquire
+	s.HidesSandbox = func(proxy netip.Addr) bool { return o.Config().ApplicationSet().HidesSandbox(proxy) }
+	s.Fallback = o.Fallback
 	s.Tracer = o.Tracer
 	s.Propagator = o.Propagator
-	s.KeyRefused = o.Admin.RecordRefusedKey
+	s.KeyRefused = o.Admin.Auditor.RecordRefusedKey
 	if net := a.Webhooks.Allow; net != "" {
 		s.Webhooks.Allowed = func(a netip.Addr) bool { return o.Env().InNetwork(a, net) }
 	}
@@ -163,11 +169,20 @@ func (p *apiListener) SetLimits(f *config.File) {
 	p.limitedListener.SetLimits(f.Limits.Connections, perClient+perClient/2)
 }
 
-// SetKeyFile makes the port read its keys from another file. It ignores "".
-func (p *apiListener) SetKeyFile(path string) {
-	if p != nil && path != "" {
-		p.keys.SetPath(path)
+// SetKeyFile makes the port read its keys from the file that f names, if any. It ignores an f without the port.
+func (p *apiListener) SetKeyFile(f *config.File) {
+	if p != nil && f.API.Listen != "" {
+		p.keys.SetPath(f.API.Keys)
 	}
+}
+
+// countKeys returns the number of keys and credentials with which each application can use the port.
+func (p *apiListener) countKeys() map[string]int {
+	counts := p.keys.Count()
+	for application, count := range p.o.Credentials.CountUsable() {
+		counts[application] += count
+	}
+	return counts
 }
 
 // Applications returns the status of each application, sorted by name, or nil if there is no port.
@@ -176,13 +191,21 @@ func (p *apiListener) Applications() []api.Application {
 		return nil
 	}
 	all := []api.Application{}
-	counted := p.keys.Count()
+	counted := p.countKeys()
 	for _, name := range slices.Sorted(maps.Keys(counted)) {
 		status := sendapi.DescribeApplication(p.o.Queue, name)
 		status.Keys = counted[name]
 		all = append(all, status)
 	}
 	return all
+}
+
+// WebhookAttempts returns this node's recent requests to an application's webhooks.
+func (p *apiListener) WebhookAttempts(application string) []api.WebhookAttempt {
+	if p == nil {
+		return nil
+	}
+	return p.server.WebhookAttempts(application)
 }
 
 // suppressionChecker returns a function that reports whether an application has suppressed an address. It works on
@@ -196,9 +219,33 @@ func (p *apiListener) connect(c sendapi.Client) (net.Conn, error) {
 	if p.o.File.API.Senders != "" {
 		p.o.Logins.LoginByCertificate([]string{compile.ApplicationLoginPrefix}, c.Name)
 	}
+	account := c.Name
+	if c.Credential.ID != "" {
+		account = applications.CredentialLogin(c.Name)
+	}
 	return p.o.Connect(p.o.File.API.Listener().Name, smtp.AuthenticatedConn{
-		Account: c.Name, Addr: c.Addr, Application: &smtp.APIClient{Application: c.Application, Fingerprint: c.Fingerprint, Resubmitted: c.Resubmitted, Span: c.Span, TLS: c.TLS},
+		Account: account, Addr: c.Addr, Application: &smtp.APIClient{
+			Application: c.Application, Credential: c.Credential, Fingerprint: c.Fingerprint, Resubmitted: c.Resubmitted,
+			Recipients: c.Recipients, Suppressed: c.Suppressed, Span: c.Span, TLS: c.TLS, OnLimited: c.OnLimited,
+		},
 	})
+}
+
+// recipientsPerDiscard limits the size of a record in the log of discards.
+const recipientsPerDiscard = 20
+
+// recordSuppressed records the recipients of a request that has sent nothing, because all of them are suppressed.
+func (p *apiListener) recordSuppressed(c sendapi.Client, from mail.Address) {
+	for recipients := range slices.Chunk(c.Suppressed, recipientsPerDiscard) {
+		d := rejectlog.Rejection{
+			Stage: "rcpt", Rule: event.SuppressionRule, From: from.String(),
+			Client: c.Addr.String(), Login: c.Name, App: c.Name, Listener: p.o.File.API.Listener().Name,
+		}
+		for _, to := range recipients {
+			d.To = append(d.To, to.String())
+		}
+		p.o.Discards.Add(d)
+	}
 }
 
 // scopedSearch returns a search function that is restricted to one application's messages. This relies on
@@ -208,7 +255,7 @@ func (p *apiListener) scopedSearch() func(context.Context, string, api.SearchReq
 	return func(ctx context.Context, application string, q api.SearchRequest) (*api.Search, error) {
 		q.Query = "api-key:" + application + " " + q.Query
 		q.WithoutCopies = true
-		found, err := client.Search(api.WithoutAudit(ctx), q) // applications poll for their own mail
+		found, err := client.Call(api.WithoutAudit(ctx), api.ProcMessageSearch, q) // applications poll for their own mail
 		if err != nil && !errors.Is(err, api.ErrNoQuorum) {
 			err = sendapi.InvalidArgument(err)
 		}
@@ -237,7 +284,9 @@ func (p *apiListener) Run(ctx context.Context) error {
 	go func() { done <- p.server.Run(webhookCtx) }()
 	httpServer := &http.Server{
 		Handler: p.server.Handler(), TLSConfig: p.tls, ReadHeaderTimeout: apiHeaderTimeout, ReadTimeout: apiBodyTimeout, WriteTimeout: apiResponseTimeout,
-		IdleTimeout: apiIdleTimeout, MaxHeaderBytes: 64 << 10, HTTP2: &http.HTTP2Config{MaxReceiveBufferPerConnection: 256 << 10, MaxReceiveBufferPerStream: 256 << 10}, ErrorLog: slog.NewLogLogger(p.o.Log.Handler(), slog.LevelDebug),
+		IdleTimeout: apiIdleTimeout, MaxHeaderBytes: 64 << 10,
+		HTTP2:    &http.HTTP2Config{MaxReceiveBufferPerConnection: 256 << 10, MaxReceiveBufferPerStream: 256 << 10},
+		ErrorLog: slog.NewLogLogger(p.o.Log.Handler(), slog.LevelDebug),
 	}
 	httpServer.RegisterOnShutdown(p.server.Close)
 	go func() {

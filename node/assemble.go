@@ -14,26 +14,25 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
-	"quorumta/admin"
-	"quorumta/admin/webui/auth"
 	"quorumta/config"
 	"quorumta/delivery"
 	"quorumta/delivery/failures"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
-	"quorumta/internal/pressure"
 	"quorumta/internal/rpc"
 	"quorumta/mail"
 	"quorumta/node/backup"
 	"quorumta/node/certs"
-	"quorumta/node/compile"
 	"quorumta/node/readiness"
+	"quorumta/policy/applications"
 	"quorumta/policy/filter"
 	"quorumta/queue"
 	"quorumta/queue/state"
 	"quorumta/queue/unconfirmed"
 	"quorumta/security/clientlimit"
 	"quorumta/smtp"
+	"quorumta/toolchain/compile"
+	"quorumta/toolchain/inbound"
 )
 
 // storeMemoryBytes limits the memtables and caches of a node's stores, in bytes. With the C allocator they may use
@@ -47,6 +46,7 @@ func (n *node) wire() error {
 	if err := n.wireCluster(); err != nil {
 		return err
 	}
+	n.view = &clusterView{cluster: n.cluster}
 	n.env.Store(n.startConfig.Env())
 	n.drainGraceNanos.Store(int64(n.startConfig.DrainGrace))
 	spool := filepath.Join(n.startConfig.DataDir, "spool")
@@ -54,18 +54,22 @@ func (n *node) wire() error {
 		return fmt.Errorf("cannot create the spool directory: %w", err)
 	}
 	n.wireRetention()
+	n.wireSilence()
 	n.queue = queue.New(n.cluster, queue.Options{
 		SubmitTimeout:   time.Duration(n.startConfig.SubmitWait),
-		Retention:       n.queueRetention,
+		Retention:       n.retention.queueRetention,
 		IsTrustedClient: n.isOwnAddress,
 		SpoolDir:        spool,
 		UnconfirmedFile: filepath.Join(n.startConfig.DataDir, unconfirmed.FileName),
+		DecisionsFS:     n.dataFS(),
+		DecisionsFile:   decisionsFile(n.startConfig),
 		IndexDir:        indexDir(n.startConfig),
 		CompileFilter:   compile.MessageFilter(n.env.Load, time.Now),
 		HoldInDoubt:     n.startConfig.InDoubt == "hold",
-		FormatVersion:   n.formatVersion,
+		FormatVersion:   n.view.formatVersion,
 		Keys:            n.cluster.Keys(),
 		OnLeaderRecords: n.logOutput.Recorder(),
+		OnReleased:      n.silence.RecordRelease,
 		OnApplied: func(shard uint16, index uint64, records []state.Record, changes []state.Change) {
 			n.records.Stats.OnApplied(shard, index, records, changes)
 			n.pushes.RecordAppliedEntry(records)
@@ -74,42 +78,41 @@ func (n *node) wire() error {
 		Tracer: n.telemetry.Tracer("queue"),
 		Meter:  n.telemetry.Meter("queue"),
 	})
-	n.admin = admin.NewServer(n.cluster, n.queue, n.beginDrain)
 	n.backups = backup.NewService(n.cluster)
 	n.backups.FloatingAddresses = n.floatingRouterIDs
-	n.admin.SetCAAndBackup(n.caFingerprint, n.writeBackup)
-	n.admin.SetLogger(n.log)
-	n.admin.SetLocalStatus(n.localStatus)
 	if err := errors.Join(n.wireRecords(), n.wirePushes(), n.wireCounters(), n.wireDomainCheck(), n.registerEncryptionMetrics()); err != nil {
 		return err
 	}
-	if err := errors.Join(n.wireDrift(), n.wireNotifier(), n.wireDelivery(), n.wireFallback()); err != nil {
+	n.wireConfigGate()
+	n.wireAppCredentials()
+	if err := errors.Join(n.wireDrift(), n.wireNotifier(), n.wireFallback(), n.wireDelivery()); err != nil {
 		return err
 	}
 	n.logins.OnFailed = n.pushes.RecordLoginFailure
-	n.wireSites()
-	n.wireExplain()
-	n.wireBounce()
+	var err error
+	n.filterMeters, err = filter.NewMeters(n.telemetry.Meter("filter"))
+	if err != nil {
+		return err
+	}
 	n.wireWithdrawal()
 	n.wireFloating()
-	var err error
+	n.wireJoins()
 	n.readiness, err = readiness.New(n.observeReadiness, n.telemetry.Meter("node"))
 	if err != nil {
 		return err
 	}
-	n.telemetry.SetCaughtUp(readiness.NewCatchUp(n.startConfig.Node, n.readiness.Err, n.admin.Replication).Err)
 	if err := n.wireSMTP(); err != nil {
 		return err
 	}
-	n.wireApplications()
-	n.webUI, err = newWebServices(webOptions{
-		File: n.startConfig, Cluster: n.cluster, Admin: n.admin, TLS: n.listenerCerts.ServerConfig(n.startConfig.Web.Certificate), Logins: n.logins.Logins,
-		Flow: n.mailFlow, DeadLetters: n.listDeadLetters, OldMail: n.newOldMailScanner(), Shortage: n.shortage, Floating: n.floatingAddress,
-		Activity: n.activity, ExpectedApplications: n.expectedApplications, Meter: n.telemetry.Meter("node"),
-		ConnectionGuard: n.connectionGuard(), Lockouts: &n.lockouts, LoginGuard: func() auth.LockoutTracker { return n.loginGuard.Load() },
-		Gather: n.telemetry.Gather, Log: n.log,
-	})
-	return err
+	return n.wireOperatorServices()
+}
+
+// decisionsFile returns the path of the saved suspensions and suppressions, or "" for a witness.
+func decisionsFile(f *config.File) string {
+	if f.Cluster.Witness {
+		return ""
+	}
+	return filepath.Join(f.DataDir, "decisions")
 }
 
 // indexDir returns the directory of the search index, or "" for a witness.
@@ -126,7 +129,7 @@ func (n *node) wireDelivery() error {
 	n.loopGuard = route.NewLoopGuard(route.LoopGuardOptions{
 		Name:      f.Node,
 		Listeners: func() []net.Addr { return n.smtp.Addresses() },
-		Members:   n.memberAddresses,
+		Members:   n.view.memberAddresses,
 		QueryMember: func(ctx context.Context, member string) ([]netip.AddrPort, error) {
 			return callListeners.Call(ctx, n.cluster.Call, member, struct{}{})
 		},
@@ -145,32 +148,28 @@ func (n *node) wireDelivery() error {
 	if err != nil {
 		return err
 	}
-	n.memoryOptions.Log = n.log
-	n.memoryOptions.Meter = n.telemetry.Meter("memory")
-	n.memoryGauge, err = pressure.NewMemoryMonitor(n.memoryOptions)
-	if err != nil {
-		return err
-	}
-	n.descriptorGauge, err = pressure.NewFileMonitor(n.log, n.telemetry.Meter("files"))
+	n.resources, err = newResourceGauges(n.memoryOptions, n.telemetry)
 	if err != nil {
 		return err
 	}
 	n.delivery, err = delivery.New(delivery.Options{
-		Process:        n.queue.Process(),
-		Queue:          n.queue,
-		Domains:        mail.RelayDomains(f.Hostname),
-		Accounts:       func(login string) []string { return n.logins.AllAccountNames(login, mail.RelayDomains(f.Hostname)) },
-		Rules:          first,
-		Peers:          n.cluster,
-		LoopGuard:      n.loopGuard,
-		Failures:       failures,
-		Flow:           n.mailFlow,
-		Sites:          site.Options{SMTP: compile.SMTPClientOptions(f), Permit: n.connectionPermit, Tokens: n.oauthTokens, Transcripts: n.admin.Transcripts(), Dial: n.machine.nextHopDialer()},
+		Process:   n.queue.Process(),
+		Queue:     n.queue,
+		Domains:   mail.RelayDomains(f.Hostname),
+		Accounts:  func(login string) []string { return n.logins.AllAccountNames(login, mail.RelayDomains(f.Hostname)) },
+		Rules:     first,
+		Peers:     n.cluster,
+		LoopGuard: n.loopGuard,
+		Failures:  failures,
+		Flow:      n.mailFlow,
+		Sites: site.Options{
+			SMTP: compile.SMTPClientOptions(f), Permit: n.connectionPermit, Tokens: n.oauthTokens, Transcripts: &n.transcripts, Dial: n.machine.nextHopDialer(),
+		},
 		Unsuppress:     n.endMistakenSuppression,
 		ReserveWarmUp:  n.counters.Reserve,
-		MayDeliver:     n.mayDeliver,
-		ConfigLoaded:   n.configured,
-		MemoryPressure: func() bool { return n.memoryGauge.Low() || n.descriptorGauge.Low() },
+		MayDeliver:     n.view.mayDeliver,
+		ConfigLoaded:   n.configGate.configWait.configured,
+		MemoryPressure: func() bool { return n.resources.memoryGauge.Low() || n.resources.descriptorGauge.Low() },
 		Log:            n.log,
 		Tracer:         n.telemetry.Tracer("delivery"),
 		Meter:          n.telemetry.Meter("delivery"),
@@ -185,7 +184,7 @@ func (n *node) wireDelivery() error {
 	}
 	hops := n.delivery.CalloutOptions()
 	hops.SharedCache = n.counters
-	n.callouts, err = n.newCallouts(f, hops, n.loopGuard.MemberAt)
+	n.callouts, err = inbound.NewCallouts(f, hops, route.Options{Resolver: n.resolver, MemberAt: n.loopGuard.MemberAt})
 	return err
 }
 
@@ -195,7 +194,7 @@ func (n *node) wireFailureTable() *failures.Table {
 		Name: n.startConfig.Node,
 		Now:  n.queue.Now,
 		OtherMembers: func() []string {
-			others := n.memberAddresses()
+			others := n.view.memberAddresses()
 			delete(others, n.startConfig.Node)
 			return slices.Collect(maps.Keys(others))
 		},
@@ -219,7 +218,7 @@ func (n *node) connectionPermit(key string, connections int) site.Permit {
 const callListeners rpc.Method[struct{}, []netip.AddrPort] = "relay.listeners"
 
 // memberAddresses maps each member's name to its cluster address.
-func (n *node) memberAddresses() map[string]string {
+func (n *clusterView) memberAddresses() map[string]string {
 	members := map[string]string{}
 	for _, m := range n.cluster.Nodes() {
 		members[m.Name] = m.Address
@@ -229,55 +228,45 @@ func (n *node) memberAddresses() map[string]string {
 
 // mayDeliver reports whether the disk is healthy and this node still leads shard in term, with a valid lease
 // and an intact state. A cordoned node leaves the mail to its successor.
-func (n *node) mayDeliver(shard uint16, term uint64) bool {
+func (n *clusterView) mayDeliver(shard uint16, term uint64) bool {
 	leaderTerm, ok := n.cluster.Term(shard)
 	return ok && leaderTerm == term && n.cluster.Healthy() && !n.cluster.Yields(shard)
 }
 
-// wireSMTP creates the SMTP server, its certificates and the application API port.
+// wireSMTP creates the SMTP server and its certificates.
 func (n *node) wireSMTP() error {
 	f := n.startConfig
 	listeners := n.listeners.Load()
-	rules, err := n.buildInboundPolicy(f, listeners)
+	o, err := n.buildInbound(f, listeners)
 	if err != nil {
 		return err
 	}
-	n.filterMeters, err = filter.NewMeters(n.telemetry.Meter("filter"))
-	if err != nil {
-		return err
+	n.filterMeters.Watch(o.Policy.Inspection.Filters)
+	o.Policy.Logins = n.installLoginGuard(o.Policy.Rates)
+	sessions := &sessionRecorder{
+		records: n.records, activity: n.activity, cluster: n.cluster, pushes: n.pushes.Manager, withdrawal: n.withdrawal, silence: n.silence, drops: n.drops,
 	}
-	n.filterMeters.Watch(rules.Inspection.Filters)
-	rules.Logins = n.installLoginGuard(rules.Rates)
-	n.admin.SetNameResolver(n.resolver.LookupAddr)
-	o := smtp.Options{
-		Fallback:           fallbackStore{n.fallback},
-		Queue:              n.queue,
-		Hostname:           f.Hostname,
-		Limits:             smtpLimits(f),
-		Policy:             rules,
-		Postmaster:         mail.Address(f.Postmaster),
-		Listen:             n.listenerOpener(listeners),
-		LookupReverse:      n.resolver.LookupAddr,
-		MemoryPressure:     n.memoryGauge.Low,
-		DescriptorPressure: n.descriptorGauge.Overloaded,
-		Unready:            n.rejectsConnections,
-		Outage:             n.readiness.OutageWait,
-		AwaitPolicy:        n.awaitPolicy,
-		OnAccepted:         n.sampleAccepted,
-		OnRejected:         n.recordRejection,
-		OnSessionFailed:    n.recordFailedSession,
-		OnDiscarded:        n.recordDiscard,
-		Transcripts:        n.admin.Transcripts(),
-		OnPolicyError:      n.withdrawal.ReportDeferral,
-		Activity:           activityRecorder{n},
-		Flow:               n.mailFlow,
-		IsSuppressed:       suppressionChecker(n.queue),
-		Now:                n.queue.Now,
-		Log:                n.log,
-		Tracer:             n.telemetry.Tracer("smtp"),
-		Propagator:         n.telemetry.Propagator(),
-		Meter:              n.telemetry.Meter("smtp"),
-	}
+	o.Fallback = fallbackStore{n.fallback}
+	o.Queue = n.queue
+	o.Credentials = n.appCredentials
+	o.Listen = n.listenerOpener(listeners)
+	o.MemoryPressure = n.resources.memoryGauge.Low
+	o.DescriptorPressure = n.resources.descriptorGauge.Overloaded
+	o.Unready = n.rejectsConnections
+	o.Outage = n.outageWait
+	o.AwaitPolicy = n.configGate.awaitPolicy
+	o.OnAccepted = sessions.recordAccepted
+	o.OnRejected = sessions.recordRejection
+	o.OnSessionFailed = sessions.recordFailedSession
+	o.OnDiscarded = sessions.recordDiscard
+	o.Transcripts = &n.transcripts
+	o.OnPolicyError = n.withdrawal.ReportDeferral
+	o.Activity = n.activity
+	o.Flow = n.mailFlow
+	o.IsSuppressed = suppressionChecker(n.queue)
+	o.Tracer = n.telemetry.Tracer("smtp")
+	o.Propagator = n.telemetry.Propagator()
+	o.Meter = n.telemetry.Meter("smtp")
 	if err := n.wireACME(); err != nil {
 		return err
 	}
@@ -290,19 +279,25 @@ func (n *node) wireSMTP() error {
 	if err != nil {
 		return err
 	}
-	if err := n.registerOpenRelayMetric(); err != nil {
-		return err
-	}
+	return n.registerOpenRelayMetric()
+}
+
+// wireAPIListener opens the application API port, if one is configured.
+func (n *node) wireAPIListener() (err error) {
 	n.apiListener, err = openAPIListener(apiListenerOptions{
-		File: f, Node: n.cluster, Queue: n.queue, Admin: n.admin, Logins: n.logins, Connect: n.smtp.Connect, Env: n.env.Load,
-		Providers: n.delivery.ProviderProfiles, TLS: n.listenerCerts.ListenerConfig, Guard: n.connectionGuard(), Lockouts: &n.lockouts, Log: n.log, Meter: n.telemetry.Meter("api"),
-		Tracer: n.telemetry.Tracer("api"), Propagator: n.telemetry.Propagator(), OnKeyChecked: n.recordKeyCheck,
+		File: n.startConfig, Node: n.cluster, Queue: n.queue, Admin: n.admin, Logins: n.logins, Connect: n.smtp.Connect, Env: n.env.Load,
+		Providers: n.delivery.ProviderProfiles, TLS: n.listenerCerts.ListenerConfig,
+		Guard: n.resources.connectionGuard(), Lockouts: &n.lockouts, Log: n.log, Meter: n.telemetry.Meter("api"),
+		Tracer: n.telemetry.Tracer("api"), Propagator: n.telemetry.Propagator(), OnKeyUsed: n.activity.RecordKeyUse,
+		OnKeyChecked: n.activity.recordKeyCheck, AwaitPolicy: n.configGate.awaitPolicy,
+		Fallback: n.fallback, IsSilent: n.isSilent, Discards: n.records.Discards, Config: n.runningConfig.Load,
+		Credentials: n.appCredentials, Entries: func() *applications.Set { return n.runningConfig.Load().ApplicationSet() },
 	})
 	return err
 }
 
 // connectionGuard returns the overload protection shared by all non-SMTP listeners.
-func (n *node) connectionGuard() clientlimit.Guard {
+func (n *resourceGauges) connectionGuard() clientlimit.Guard {
 	return clientlimit.Guard{Overloaded: n.descriptorGauge.Overloaded, Log: n.log, Meter: n.telemetry.Meter("clients")}
 }
 

@@ -4,14 +4,28 @@ import (
 	"context"
 	"errors"
 	"io"
+	"sync/atomic"
 
 	"quorumta/admin/api"
+	"quorumta/cluster"
+	"quorumta/config"
 	"quorumta/config/store"
-	"quorumta/node/compile"
+	"quorumta/node/backup"
+	"quorumta/node/rollout"
+	"quorumta/toolchain/compile"
 )
 
+// backupWriter writes backups, with the node's settings.
+type backupWriter struct {
+	backups       *backup.Service
+	cluster       *cluster.Node
+	pushes        *rollout.Manager
+	startConfig   *config.File
+	runningConfig *atomic.Pointer[config.File]
+}
+
 // writeBackup implements admin.BackupFunc. A node that cannot capture its settings still backs up the mail.
-func (n *node) writeBackup(ctx context.Context, w io.Writer, q api.BackupRequest, progress func(api.BackupProgress)) (omitted []string, err error) {
+func (n *backupWriter) writeBackup(ctx context.Context, w io.Writer, q api.BackupRequest, progress func(api.BackupProgress)) (omitted []string, err error) {
 	s, err := n.captureSettings(q.Secrets)
 	if err != nil {
 		return []string{"this node's settings and files (" + err.Error() + ")"}, n.backups.Write(ctx, w, nil, q.BytesPerSecond, progress)
@@ -20,7 +34,7 @@ func (n *node) writeBackup(ctx context.Context, w io.Writer, q api.BackupRequest
 }
 
 // captureSettings returns a snapshot of the running configuration and its files.
-func (n *node) captureSettings(withSecrets bool) (*store.Snapshot, error) {
+func (n *backupWriter) captureSettings(withSecrets bool) (*store.Snapshot, error) {
 	if n.startConfig.Cluster.Witness {
 		return nil, errors.New("it is a witness; make the backup on a full node")
 	}

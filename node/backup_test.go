@@ -17,7 +17,7 @@ func TestBackupRecordsTheFloatingAddress(t *testing.T) {
 		f.undo("n2")
 		time.Sleep(30 * time.Second)
 		var file bytes.Buffer
-		_, err := f.nodes["n2"].writeBackup(f.t.Context(), &file, api.BackupRequest{}, func(api.BackupProgress) {})
+		_, err := f.nodes["n2"].backupWriter.writeBackup(f.t.Context(), &file, api.BackupRequest{}, func(api.BackupProgress) {})
 		f.must(err)
 		head, _, err := backup.Verify(&file)
 		f.must(err)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"quorumta/cluster"
 	"quorumta/delivery"
 	"quorumta/internal/rpc"
 	"quorumta/internal/timeutil"
@@ -32,9 +33,9 @@ type (
 		ID     mail.MessageID `json:"ID"`
 		By     string         `json:"By"`
 		Reason string         `json:"Why"`
-		// Recipients restricts the bounce. It needs a format version that older nodes lack.
+		// Recipients restricts the bounce.
 		Recipients []uint32 `json:"recipients,omitempty"`
-		// AcceptsNotLeader permits NotLeader, which an older version would take for a success.
+		// AcceptsNotLeader is always set, because release 28b0bacb reports NotLeader only then.
 		AcceptsNotLeader bool `json:"AcceptsNotLeader"`
 	}
 	bounceResponse struct {
@@ -45,12 +46,19 @@ type (
 	}
 )
 
-// wireBounce registers the bounce RPC and admin action, so that any node can serve the command.
-func (n *node) wireBounce() {
+// bouncer returns messages to their senders, on whichever node leads their shard.
+type bouncer struct {
+	cluster  *cluster.Node
+	delivery *delivery.Deliverer
+}
+
+// newBouncer returns a bouncer, and registers the RPC that lets any node serve the command.
+func newBouncer(c *cluster.Node, d *delivery.Deliverer) *bouncer {
+	n := &bouncer{cluster: c, delivery: d}
 	callBounce.Handle(n.cluster, func(ctx context.Context, b bounceRequest) (bounceResponse, error) {
 		err := n.delivery.Bounce(ctx, b.ID, b.Recipients, b.By, b.Reason)
 		switch {
-		case errors.Is(err, delivery.ErrNotLeader) && b.AcceptsNotLeader:
+		case errors.Is(err, delivery.ErrNotLeader):
 			return bounceResponse{NotLeader: true}, nil
 		case errors.Is(err, leader.ErrNotFound):
 			return bounceResponse{NotFound: true}, nil
@@ -59,11 +67,11 @@ func (n *node) wireBounce() {
 		}
 		return bounceResponse{}, err
 	})
-	n.admin.SetBouncer(n.bounce)
+	return n
 }
 
 // bounce returns a message, or only some of its recipients, to its sender. It waits for an election or a leadership transfer to finish.
-func (n *node) bounce(ctx context.Context, id mail.MessageID, recipients []uint32, actor, reason string) error {
+func (n *bouncer) bounce(ctx context.Context, id mail.MessageID, recipients []uint32, actor, reason string) error {
 	deadline := time.Now().Add(bounceLeaderWait)
 	for {
 		err := n.bounceOnLeader(ctx, id, recipients, actor, reason)
@@ -78,13 +86,13 @@ func (n *node) bounce(ctx context.Context, id mail.MessageID, recipients []uint3
 
 // bounceOnLeader bounces a message here or on the shard's leader. It returns delivery.ErrNotLeader if neither is the
 // active leader.
-func (n *node) bounceOnLeader(ctx context.Context, id mail.MessageID, recipients []uint32, actor, reason string) error {
+func (n *bouncer) bounceOnLeader(ctx context.Context, id mail.MessageID, recipients []uint32, actor, reason string) error {
 	err := n.delivery.Bounce(ctx, id, recipients, actor, reason)
 	if !errors.Is(err, delivery.ErrNotLeader) {
 		return err
 	}
 	leaderName := n.cluster.Leader(id.Shard())
-	if leaderName == "" || leaderName == n.startConfig.Node {
+	if leaderName == "" || leaderName == n.cluster.Name() {
 		return err
 	}
 	a, err := callBounce.Call(ctx, n.cluster.Call, leaderName, bounceRequest{ID: id, By: actor, Reason: reason, Recipients: recipients, AcceptsNotLeader: true})

@@ -50,7 +50,7 @@ func TestBounceWaitsForLeadershipTransfer(t *testing.T) {
 					}
 				})
 				time.Sleep(time.Duration(step) * deviceLatency)
-				err := n.bounce(s.t.Context(), id, nil, "root", "")
+				err := n.bouncer.bounce(s.t.Context(), id, nil, "root", "")
 				transfer.Wait()
 				s.must(err)
 				s.await("one DSN for "+subject, func() bool { return s.receivers(subject) == "ups" })
@@ -67,7 +67,7 @@ func TestBounceFailsWithoutQuorum(t *testing.T) {
 		id := s.deferOne("stuck")
 		s.loseQuorum()
 		start := time.Now()
-		err := s.nodes["n1"].bounce(s.t.Context(), id, nil, "root", "")
+		err := s.nodes["n1"].bouncer.bounce(s.t.Context(), id, nil, "root", "")
 		if took := time.Since(start); !errors.Is(err, intake.ErrUnavailable) || took > 10*time.Second {
 			s.t.Errorf("bounce() = %v after %v, want %v within 10 s", err, took, intake.ErrUnavailable)
 		}

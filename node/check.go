@@ -10,22 +10,21 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"quorumta/config"
 	"quorumta/config/strict"
 	"quorumta/internal/memo"
 	"quorumta/internal/textfile"
-	"quorumta/node/compile"
-	"quorumta/node/relaycheck"
 	"quorumta/node/reload"
 	"quorumta/node/sandbox"
 	"quorumta/node/setup"
+	"quorumta/toolchain/compile"
+	"quorumta/toolchain/relaycheck"
 )
 
-// ErrPrinted reports a failure whose details have already been printed.
-var ErrPrinted = errors.New("printed")
+// ErrCheckFailed reports a failure of Check that its findings explain.
+var ErrCheckFailed = errors.New("the configuration has errors")
 
 // loadConfig loads and validates a configuration as a starting node does. Errors in the file are returned as
 // strict.ConfigErrors.
@@ -59,8 +58,10 @@ type CheckOptions struct {
 	memo *memo.Store
 }
 
-// CheckResult counts the lines that Check wrote besides errors.
+// CheckResult holds the findings of Check, and counts those that are not errors.
 type CheckResult struct {
+	// Findings are in the order in which they are shown.
+	Findings            []strict.Finding
 	Warnings, Unchecked int
 	// FailingTokens counts the OAuth tokens that the running node cannot obtain or renew.
 	FailingTokens int
@@ -72,12 +73,44 @@ type CheckResult struct {
 	Examples ExampleCounts
 }
 
-// Check validates a configuration and writes its warnings and errors to w, one per line. It fails if there are
-// errors. New defects, failed examples and an even number of members are errors unless o permits them.
-// It also writes a line for each thing that it could not check. If a node has run with this file, it fails for the
-// edits that a start would reject, and says what the node would run instead.
-func Check(ctx context.Context, o CheckOptions, w io.Writer) (CheckResult, error) {
-	var printed strings.Builder
+// Print writes the findings to w, one per line.
+func (r *CheckResult) Print(w io.Writer) {
+	for _, x := range r.Findings {
+		fmt.Fprintln(w, x)
+	}
+}
+
+// add appends findings without counting them.
+func (r *CheckResult) add(found ...strict.Finding) { r.Findings = append(r.Findings, found...) }
+
+// warn appends warnings.
+func (r *CheckResult) warn(found ...strict.Finding) {
+	r.add(found...)
+	r.Warnings += len(found)
+}
+
+// fail appends the strict.ConfigErrors in err and returns ErrCheckFailed. It returns other errors unchanged.
+func (r *CheckResult) fail(err error) error {
+	if _, ok := errors.AsType[strict.ConfigErrors](err); !ok {
+		return err
+	}
+	r.add(strict.FindingsOf(err)...)
+	return ErrCheckFailed
+}
+
+// has reports whether r has the finding already. A start gives some of its reasons without their position.
+func (r *CheckResult) has(x strict.Finding) bool {
+	return slices.ContainsFunc(r.Findings, func(other strict.Finding) bool {
+		other.Note = ""
+		return x.Message == other.Message || x.Message == other.String()
+	})
+}
+
+// Check validates a configuration, and returns its warnings, its errors and what could not be checked, even if it fails.
+// It fails if there are errors. New defects, failed examples and an even number of members are errors unless o permits
+// them. If a node has run with this file, it also fails for the edits that a start would reject, and says what the node
+// would run instead.
+func Check(ctx context.Context, o CheckOptions) (CheckResult, error) {
 	o.memo = &memo.Store{}
 	isCheckout := isInCheckout(o.Path, o.Node)
 	if isCheckout { // its cluster exists, and it has none of a node's own files
@@ -85,53 +118,43 @@ func Check(ctx context.Context, o CheckOptions, w io.Writer) (CheckResult, error
 		o.Force = true
 	}
 	validator := newValidator(o.Path, o.Node, o.memo, func(f *config.File) reload.Findings { return inspectOnHost(f, nil) })
-	var addedDefects []strict.Finding
+	var addedDefects, exampleFindings []strict.Finding
 	opensRelay := false
 	var examples ExampleCounts
-	var exampleLines strings.Builder
-	out := io.MultiWriter(w, &printed)
-	r, err := checkFile(ctx, o, out, func() *config.File { return nil }, func(f *config.File, defects []strict.Finding) []strict.Finding {
+	r, err := checkFile(ctx, o, func() *config.File { return nil }, func(f *config.File, defects []strict.Finding) []strict.Finding {
 		addedDefects = newDefects(validator, o, f, defects)
 		if isCheckout {
 			addedDefects = withoutKeys(addedDefects, f.ExportedDefects())
 		}
 		opensRelay = !isCheckout && slices.ContainsFunc(defects, relaycheck.IsOpenRelay) && setup.WillCreateCluster(f)
-		examples = checkExamples(ctx, f, &exampleLines) // while the stand-ins exist
+		examples, exampleFindings = checkExamples(ctx, f) // while the stand-ins exist
 		return addedDefects
 	})
 	if err == nil {
 		r.Examples = examples
-		fmt.Fprint(w, exampleLines.String())
+		r.add(exampleFindings...)
 	}
 	r.NewDefects = len(addedDefects)
 	r.OpenRelayAtFirstStart = opensRelay
-	for _, line := range reload.DescribeFindings(addedDefects, "") {
-		fmt.Fprintln(out, line)
-		r.Warnings++
-	}
+	r.warn(reload.AbbreviateFindings(addedDefects)...)
 	if (len(addedDefects) > 0 || r.Examples.Failed > 0) && !o.AllowDefects {
-		err = cmp.Or(err, ErrPrinted)
+		err = cmp.Or(err, ErrCheckFailed)
 	}
 	if opensRelay && o.AllowDefects {
-		fmt.Fprintln(w, o.Path+": the node will not start until the relay is closed or declared")
+		r.add(strict.Warningf(o.Path, "the node will not start until the relay is closed or declared"))
 	}
 	if o.NoSecrets {
 		return r, err
 	}
 	prediction := validator.PredictStart()
 	for _, reason := range prediction.Errors {
-		for line := range strings.SplitSeq(reason.Error(), "\n") {
-			if !strings.Contains(printed.String(), line) {
-				fmt.Fprintln(w, line)
-			}
-		}
+		r.add(slices.DeleteFunc(strict.FindingsOf(reason), r.has)...)
 		if !o.Force || !prediction.Forcible {
-			err = cmp.Or(err, ErrPrinted)
+			err = cmp.Or(err, ErrCheckFailed)
 		}
 	}
 	if prediction.Outcome != "" {
-		fmt.Fprintln(w, o.Path+": "+prediction.Outcome)
-		r.Warnings++
+		r.warn(strict.Warningf(o.Path, "%s", prediction.Outcome))
 	}
 	return r, err
 }
@@ -189,74 +212,77 @@ func withoutFindings(findings, others []strict.Finding) []strict.Finding {
 // defectSelector returns those defects of f that its caller will report. The others are old.
 type defectSelector func(f *config.File, defects []strict.Finding) []strict.Finding
 
-// checkFile validates a configuration by itself, and writes its warnings and errors to w. Errors are only warnings if
-// the configuration that running returns, which may be nil, has them too. The caller must print the defects that
-// selectDefects returns.
-func checkFile(ctx context.Context, o CheckOptions, w io.Writer, running func() *config.File, selectDefects defectSelector) (r CheckResult, err error) {
+// checkFile validates a configuration by itself. Errors are only warnings if the configuration that running returns,
+// which may be nil, has them too. The result omits the defects that selectDefects returns.
+func checkFile(ctx context.Context, o CheckOptions, running func() *config.File, selectDefects defectSelector) (r CheckResult, err error) {
 	f, cleanup, err := loadForCheck(o)
 	defer cleanup()
 	if err != nil {
-		return r, printErrors(w, err)
-	}
-	write := func(count *int, lines ...string) {
-		for _, line := range lines {
-			fmt.Fprintln(w, line)
-		}
-		*count += len(lines)
+		err = r.fail(err)
+		return r, err
 	}
 	found := dryRun(f, nil)
-	write(&r.Warnings, slices.Concat(f.Warnings(), nodeDependentRouters(f), found.emptyFiles, found.holdWarnings(f), compile.EncodingWarnings(f), passwordWarnings(f), compile.SecurityWarnings(f), compile.CredentialFileWarnings(f), compile.ImportWarnings(f), compile.FIPSWarnings(f))...)
+	r.warn(slices.Concat(f.Warnings(), nodeDependentRouters(f), found.emptyFiles, found.holdWarnings(f), compile.EncodingWarnings(f),
+		passwordWarnings(f), compile.SecurityWarnings(f), compile.KeyFileWarnings(f), compile.ImportWarnings(f), compile.FIPSWarnings(f))...)
 	defects, warnings := found.lint(f)
-	write(&r.Warnings, reload.DescribeFindings(warnings, "")...)
-	write(&r.Warnings, reload.DescribeFindings(withoutFindings(defects, selectDefects(f, defects)), " (this defect is not new)")...)
+	r.warn(reload.AbbreviateFindings(warnings)...)
+	r.warn(strict.WithNote(reload.AbbreviateFindings(withoutFindings(defects, selectDefects(f, defects))), "this defect is not new")...)
 	if !o.NoSecrets {
 		if os.Geteuid() == 0 {
 			found.fatalErrors = append(found.fatalErrors, compile.CheckTransportUsers(f, permissionDeniedText)...)
 		} else {
-			for _, configErr := range compile.CheckTransportUsers(f, permissionUncheckedText) {
-				write(&r.Warnings, configErr.String())
-			}
+			r.warn(strict.FindingsOf(compile.CheckTransportUsers(f, permissionUncheckedText))...)
 		}
 	}
 	if reason := compile.NoMailReason(f); reason != "" {
-		write(&r.Warnings, o.Path+": this configuration accepts no mail: "+reason)
+		r.warn(strict.Warningf(o.Path, "this configuration accepts no mail: %s", reason))
 	}
 	if o.NoSecrets {
 		for _, u := range f.UncheckedValues() {
-			write(&r.Unchecked, o.Path+": not checked: "+u.Key+": "+u.Description)
+			r.add(strict.Warningf(o.Path, "not checked: %s: %s", u.Key, u.Description))
 		}
-		write(&r.Unchecked, o.Path+": not checked: the node's host (file permissions, privileges, addresses and limits)")
+		r.add(strict.Warningf(o.Path, "not checked: the node's host (file permissions, privileges, addresses and limits)"))
+		r.Unchecked = len(f.UncheckedValues()) + 1
 	} else {
-		for _, text := range hostWarnings(f) {
-			write(&r.Warnings, o.Path+": "+text)
-		}
-		write(&r.Warnings, directoryWarnings(f)...)
-		write(&r.Warnings, compile.OAuthExpiryWarnings(f, time.Now())...)
-		write(&r.FailingTokens, failingTokens(ctx, f)...)
-		write(&r.Warnings, encryptionWarnings(ctx, f)...)
-		if err := checkUserExists(f); err != nil && !f.IsCandidate() { // it may be created before the first start
-			write(&r.Warnings, err.Error()+"; the node cannot start without that account")
-		}
+		r.examineHost(ctx, o.Path, f)
 		found.checkHostFiles(f)
 	}
 	configErrs := slices.Compact(append(found.fatalErrors, found.deferredErrors...).Sorted()) // two checks may report the same error
 	if len(configErrs) > 0 && !arePreexistingErrors(configErrs, running()) {
-		return r, printErrors(w, configErrs)
+		r.add(strict.FindingsOf(configErrs)...)
+		return r, ErrCheckFailed
 	}
-	for _, configErr := range configErrs {
-		write(&r.Warnings, configErr.String()+" (this error is not new, and does not block the change)")
-	}
+	r.warn(strict.WithNote(strict.FindingsOf(configErrs), "this error is not new, and does not block the change")...)
 	if !o.NoSecrets && len(configErrs) == 0 {
 		unusablePaths, fatal := sandbox.UnusablePaths(ctx, f, compile.FileRefs(f))
-		write(&r.Warnings, unusablePaths...)
+		r.warn(strict.Warnings(unusablePaths...)...)
 		if fatal {
-			return r, ErrPrinted
+			return r, ErrCheckFailed
 		}
 	}
 	if f.HasEvenMembers() && !o.Force && willBootstrap(f) {
-		return r, fmt.Errorf("%s: a cluster of %d members tolerates no more node failures than a cluster of %d; use an odd number of members, or pass --force", o.Path, len(f.Cluster.Members), len(f.Cluster.Members)-1)
+		return r, fmt.Errorf("%s: a cluster of %d members tolerates no more node failures than a cluster of %d; use an odd number of members, or pass --force",
+			o.Path, len(f.Cluster.Members), len(f.Cluster.Members)-1)
 	}
 	return r, nil
+}
+
+// examineHost adds the warnings that only the node's host can give about f, which has been loaded from path.
+func (r *CheckResult) examineHost(ctx context.Context, path string, f *config.File) {
+	for _, x := range hostWarnings(f) {
+		x.File = path
+		r.warn(x)
+	}
+	r.warn(slices.Concat(directoryWarnings(f), compile.OAuthExpiryWarnings(f, time.Now()))...)
+	tokens := failingTokens(ctx, f)
+	r.add(tokens...)
+	r.FailingTokens = len(tokens)
+	r.warn(encryptionWarnings(ctx, f)...)
+	if err := checkUserExists(f); err != nil && !f.IsCandidate() { // it may be created before the first start
+		x := strict.Finding{ConfigError: locateError(f, err)[0]}
+		x.Hint = "the node cannot start without that account"
+		r.warn(x)
+	}
 }
 
 // arePreexistingErrors reports whether the running configuration, which may be nil, has all of configErrs too.
@@ -306,18 +332,6 @@ func loadText(text []byte, path string, o config.Options) (*config.File, error) 
 		return nil, err
 	}
 	return f, compile.Check(f)
-}
-
-// printErrors writes the strict.ConfigErrors in err to w and returns ErrPrinted. It returns other errors unchanged.
-func printErrors(w io.Writer, err error) error {
-	var errs strict.ConfigErrors
-	if !errors.As(err, &errs) {
-		return err
-	}
-	for _, failure := range errs {
-		fmt.Fprintln(w, failure)
-	}
-	return ErrPrinted
 }
 
 // willBootstrap reports whether the node would bootstrap a cluster from cluster.members. A node that is

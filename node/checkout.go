@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"io"
 	"slices"
 
 	"quorumta/config"
@@ -22,7 +21,7 @@ func isInCheckout(path, name string) bool {
 func DefectKeys(ctx context.Context, path string) (keys []string) {
 	o := CheckOptions{Path: path, NoSecrets: true, Force: true, memo: &memo.Store{}}
 	// An invalid configuration fails its check regardless of these keys.
-	_, _ = checkFile(ctx, o, io.Discard, func() *config.File { return nil }, func(_ *config.File, defects []strict.Finding) []strict.Finding {
+	_, _ = checkFile(ctx, o, func() *config.File { return nil }, func(_ *config.File, defects []strict.Finding) []strict.Finding {
 		for _, x := range defects {
 			keys = append(keys, x.Key)
 		}
@@ -39,4 +38,14 @@ func withoutKeys(findings []strict.Finding, keys []string) []strict.Finding {
 		others[i].Key = key
 	}
 	return withoutFindings(findings, others)
+}
+
+// LoadForSimulation is like config.LoadAny, but gives a checkout stand-ins for the files that it lacks. cleanup, which is
+// never nil, removes them.
+func LoadForSimulation(path, name string) (f *config.File, cleanup func(), err error) {
+	if isInCheckout(path, name) {
+		return loadForCheck(CheckOptions{Path: path, Node: name, NoSecrets: true})
+	}
+	f, err = config.LoadAny(path, name)
+	return f, func() {}, err
 }

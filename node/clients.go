@@ -5,10 +5,8 @@ import (
 	"slices"
 
 	"quorumta/admin"
-	"quorumta/internal/textfile"
 	"quorumta/mail"
 	"quorumta/node/lockdown"
-	"quorumta/sendapi/keys"
 )
 
 // newClientExaminer returns the examiner of past mail for the running configuration.
@@ -16,8 +14,5 @@ func (n *node) newClientExaminer() admin.ClientExaminer {
 	f := n.runningConfig.Load()
 	hostnames := maps.Clone(newHostnameSet(n.queue).current().names)
 	hostnames[mail.Fold(f.Hostname)] = true
-	text, _ := textfile.Read(f.API.Keys) // there may be no such file, and loading it reports any other error
-	byHash, _ := keys.Parse(text)
-	keyNames := slices.Compact(slices.Sorted(maps.Values(byHash)))
-	return lockdown.NewExaminer(f, n.smtp.Clients(), slices.Sorted(maps.Keys(hostnames)), keyNames)
+	return lockdown.NewExaminer(f, n.smtp.Clients(), slices.Sorted(maps.Keys(hostnames)), n.accounts.listNames)
 }

@@ -37,39 +37,21 @@ func (n *node) wireCluster() error {
 	if err != nil {
 		return err
 	}
-	registrar := n.newRegistrar(credentials)
-	n.cluster, err = cluster.Open(cluster.Options{
-		Name:             f.Node,
-		Zone:             f.Cluster.Zone,
-		AcrossZones:      f.Cluster.AcknowledgesAcrossZones(),
-		AcceptsNoMail:    len(f.Listeners) == 0 && f.API == (value.API{}),
-		Witness:          f.Cluster.Witness,
-		Listen:           f.Cluster.Listen,
-		Members:          seedAddresses(f.Cluster.Members, first.Members, f.Node),
-		FirstStart:       firstStartOptions(first),
-		ClusterID:        setup.FirstStartClusterID(first, f),
-		Shards:           f.Cluster.Shards,
-		Replication:      f.Cluster.Replicas,
-		MaxFormatVersion: formatversion.Newest,
-		MinPeerVersion:   formatversion.MinPeer,
-		Dir:              f.DataDir,
-		FS:               n.machine.disk,
-		Network:          n.machine.network,
-		Keys:             n.keySource,
-		TLS:              credentials.mutual,
-		Join:             registrar.Handle,
-		CA:               credentials.ca,
-		HeartbeatTimeout: time.Duration(f.Cluster.Heartbeat),
-		MinFreeBytes:     n.minFreeDiskBytes(),
-		TrailingBytes:    int64(f.Cluster.LogKeep),
-		MemoryBytes:      storeMemoryLimit(f),
-		Version:          n.version,
-		Now:              n.agreedTime,
-		Log:              n.log,
-		Tracer:           n.telemetry.Tracer("raft"),
-		Meter:            n.telemetry.Meter("raft"),
-		OnFatal:          n.exitOnStorageFailure,
-	})
+	n.credentials = credentials
+	join := func(ctx context.Context, request []byte) ([]byte, error) { return n.joins.server.Handle(ctx, request) }
+	former, err := recovery.ReadFormerCluster(f.DataDir)
+	if err != nil {
+		n.log.Warn("if this node was recovered, the nodes of its old cluster will not stand down; keep them stopped", "error", err)
+	}
+	o := n.clusterOptions(first)
+	o.RecoveredFrom = former.IDs()
+	o.TLS = credentials.mutual
+	o.Join = join
+	o.CA = credentials.ca
+	o.Now = n.agreedTime
+	o.Tracer = n.telemetry.Tracer("raft")
+	o.Meter = n.telemetry.Meter("raft")
+	n.cluster, err = cluster.Open(o)
 	if err != nil {
 		return err
 	}
@@ -85,6 +67,38 @@ func (n *node) wireCluster() error {
 		return nil
 	}
 	return err
+}
+
+// clusterOptions returns the options that depend on neither the node's credentials nor the components above the cluster.
+func (n *node) clusterOptions(first setup.FirstStart) cluster.Options {
+	f := n.startConfig
+	return cluster.Options{
+		Name:             f.Node,
+		Zone:             f.Cluster.Zone,
+		AcrossZones:      f.Cluster.AcknowledgesAcrossZones(),
+		AcceptsNoMail:    len(f.Listeners) == 0 && f.API == (value.API{}),
+		Witness:          f.Cluster.Witness,
+		Listen:           f.Cluster.Listen,
+		Members:          seedAddresses(f.Cluster.Members, first.Members, f.Node),
+		FirstStart:       firstStartOptions(first),
+		ClusterID:        setup.FirstStartClusterID(first, f),
+		Shards:           f.Cluster.Shards,
+		Replication:      f.Cluster.Replicas,
+		MaxFormatVersion: formatversion.Newest,
+		MinFormatVersion: formatversion.Released,
+		MinPeerVersion:   formatversion.MinPeer,
+		Dir:              f.DataDir,
+		FS:               n.machine.disk,
+		Network:          n.machine.network,
+		Keys:             n.keySource,
+		HeartbeatTimeout: time.Duration(f.Cluster.Heartbeat),
+		MinFreeBytes:     n.minFreeDiskBytes(),
+		TrailingBytes:    int64(f.Cluster.LogKeep),
+		MemoryBytes:      storeMemoryLimit(f),
+		Version:          n.version,
+		Log:              n.log,
+		OnFatal:          n.exitOnStorageFailure,
+	}
 }
 
 // agreedTime returns the time on which a majority of the members agree, or else this node's. It must not be called
@@ -107,7 +121,7 @@ const membershipWait = 3 * time.Second
 
 // awaitMembership waits briefly until a node with a new data directory is a member, so that its first
 // clients find a working queue. It does not wait for initial members that have yet to be started.
-func (n *node) awaitMembership(ctx context.Context) {
+func (n *clusterView) awaitMembership(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, membershipWait)
 	defer cancel()
 	tick := time.NewTicker(10 * time.Millisecond)
@@ -133,15 +147,18 @@ func seedAddresses(configured, joined map[string]string, self string) map[string
 	return all
 }
 
-// formatVersion returns the newest event format version that the cluster may write.
-func (n *node) formatVersion() int { return max(1, n.cluster.Map().FormatVersion) }
+// formatVersion returns the newest event format version that the cluster may write. A node that has no cluster map yet
+// assumes the oldest that it can run.
+func (n *clusterView) formatVersion() int {
+	return max(formatversion.Released, n.cluster.Map().FormatVersion)
+}
 
 // bootstrapWait is how long a join request waits for a cluster that is still bootstrapping. The response is
 // due within five seconds.
 const bootstrapWait = 3 * time.Second
 
-// enrollMembership adapts the node's cluster to setup.Membership. The cluster must be open when its methods are called.
-type enrollMembership struct{ *node }
+// enrollMembership adapts the node's cluster to setup.Membership.
+type enrollMembership struct{ *joinService }
 
 // ClusterID implements setup.Membership.
 func (r enrollMembership) ClusterID() string { return r.cluster.ClusterID() }
@@ -157,9 +174,6 @@ func (r enrollMembership) Members() map[string]string {
 
 // RedeemToken implements setup.Membership.
 func (r enrollMembership) RedeemToken(ctx context.Context, secret []byte, m setup.JoiningMember) error {
-	if err := r.retryWhileBootstrapping(ctx, func(now control.Map) error { return checkWitnessSupport(now, toControlMember(m)) }); err != nil {
-		return err
-	}
 	return r.cluster.RedeemToken(ctx, secret, toControlMember(m))
 }
 
@@ -168,38 +182,12 @@ func (r enrollMembership) Join(ctx context.Context, m setup.JoiningMember) error
 	return r.cluster.Join(ctx, toControlMember(m))
 }
 
-// retryWhileBootstrapping calls decide with the cluster map, and retries for up to bootstrapWait while it
-// returns control.ErrBootstrapping.
-func (r enrollMembership) retryWhileBootstrapping(ctx context.Context, decide func(control.Map) error) error {
-	ctx, cancel := context.WithTimeout(ctx, bootstrapWait)
-	defer cancel()
-	for {
-		changed := r.cluster.MapChanged()
-		err := decide(r.cluster.Map())
-		if !errors.Is(err, control.ErrBootstrapping) {
-			return err
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return err
-		}
-	}
-}
-
-// checkWitnessSupport rejects a witness while some members may not support witnesses. Such a member could
-// admit it as a full node.
-func checkWitnessSupport(m control.Map, x control.Member) error {
-	if !x.Witness || m.FormatVersion >= formatversion.Certificates {
-		return nil
-	}
-	_, err := m.Join(x, func(string) bool { return false })
-	return err
-}
-
 // toControlMember converts a joining member to its cluster map entry.
 func toControlMember(m setup.JoiningMember) control.Member {
-	return control.Member{Name: m.Name, Incarnation: m.Incarnation, Address: m.Address, Version: m.Version, MaxFormatVersion: m.FormatVersion, CertifiedIncarnation: m.CertIncarnation, Issued: m.CertIssuedUnix, Zone: m.Zone, Witness: m.Witness}
+	return control.Member{
+		Name: m.Name, Incarnation: m.Incarnation, Address: m.Address, Version: m.Version, MaxFormatVersion: m.FormatVersion,
+		CertifiedIncarnation: m.CertIncarnation, Issued: m.CertIssuedUnix, Zone: m.Zone, Witness: m.Witness,
+	}
 }
 
 // storeMemoryLimit returns the memory limit of the node's stores. A witness needs less, since it reads nothing
@@ -226,7 +214,7 @@ func joinServices(path, name string) ([]setup.ServiceTemplate, error) {
 }
 
 // templateForJoin implements setup.JoinServer.Template.
-func (n *node) templateForJoin() (*setup.ConfigTemplate, error) {
+func (n *joinService) templateForJoin() (*setup.ConfigTemplate, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), bootstrapWait)
 	defer cancel()
 	shared, err := n.pushes.TextForJoin(ctx)
@@ -271,7 +259,9 @@ func joinTemplate(f, running *config.File, shared []byte) (_ *setup.ConfigTempla
 		if f.ACME.HasCertificate(l.Certificate) { // other certificates are local files
 			more["certificate"] = strconv.Quote(l.Certificate)
 		}
-		p.Listeners = append(p.Listeners, setup.ListenerTemplate{Name: l.Name, Address: l.Address, TLS: l.TLSMode(), Proxy: l.Proxy, Extensions: l.Extensions, More: more})
+		p.Listeners = append(p.Listeners, setup.ListenerTemplate{
+			Name: l.Name, Address: l.Address, TLS: l.TLSMode(), Proxy: l.Proxy, Extensions: l.Extensions, More: more,
+		})
 	}
 	return p, nil
 }

@@ -9,9 +9,6 @@ import (
 // wireCounters creates the cluster-wide rate limit counters.
 func (n *node) wireCounters() (err error) {
 	n.counters, err = counters.New(n.cluster, n.startConfig.DataDir, n.queue.Now, n.log, n.telemetry.Meter("counters"))
-	if err == nil {
-		n.counters.RegisterAdminHandlers(n.admin)
-	}
 	return err
 }
 

@@ -8,9 +8,9 @@ import (
 	"quorumta/admin/api"
 	"quorumta/config"
 	"quorumta/config/strict"
-	"quorumta/node/relaycheck"
 	"quorumta/node/reload"
 	"quorumta/node/rollout"
+	"quorumta/toolchain/relaycheck"
 )
 
 // lint returns the defects of the configuration f that fd describes, and the warnings about entries that cannot work as
@@ -72,11 +72,11 @@ func listDefects(c *api.Configuration, g *reload.Validator) {
 
 // versionDefectSelector returns a defectSelector that stores in found how a pushed version differs from the running configuration.
 // It returns the open relays too, because reload.Validator reports those that are new, and an alert the others.
-func (n *node) versionDefectSelector(q rollout.Candidate, found *rollout.Defects) defectSelector {
+func (n *pushChecker) versionDefectSelector(q rollout.Candidate, found *rollout.Defects) defectSelector {
 	return func(f *config.File, defects []strict.Finding) []strict.Finding {
 		var added []strict.Finding
 		if !q.Stored {
-			added, found.Known = n.pushes.validator.ClassifyVersionDefects(f, defects, q.Authored)
+			added, found.Known = n.validator.ClassifyVersionDefects(f, defects, q.Authored)
 		}
 		for _, x := range added {
 			found.Added = append(found.Added, rollout.Defect{Key: x.Key, Text: x.String(), InTable: x.InTable})

@@ -3,42 +3,48 @@ package node
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"slices"
 	"strings"
+	"sync/atomic"
 
-	"go.opentelemetry.io/otel/metric/noop"
-
+	"quorumta/cluster"
 	"quorumta/config"
 	"quorumta/config/value"
+	"quorumta/delivery"
+	"quorumta/delivery/route"
 	"quorumta/delivery/verify"
-	"quorumta/dns"
 	"quorumta/internal/errutil"
 	"quorumta/mail"
-	"quorumta/node/compile"
 	"quorumta/node/readiness"
-	"quorumta/policy"
+	"quorumta/policy/filter"
+	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/smtp"
+	"quorumta/toolchain/compile"
+	"quorumta/toolchain/inbound"
 )
 
 // wireWithdrawal creates the monitor of the services that this node needs to accept mail.
 func (n *node) wireWithdrawal() {
+	probe := &dependencyProbe{
+		cluster: n.cluster, queue: n.queue, delivery: n.delivery, resources: n.resources, filterMeters: n.filterMeters, callouts: n.callouts,
+		tables: n.tables, logins: n.logins, routers: &n.routers, startConfig: n.startConfig, runningConfig: &n.runningConfig,
+	}
 	n.withdrawal = readiness.NewWithdrawalMonitor(readiness.WithdrawalOptions{
 		Registry:      n.cluster,
 		Call:          n.cluster.Call,
-		Peers:         n.servingPeers,
+		Peers:         n.view.servingPeers,
 		ServesClients: n.servesClients,
-		Required:      n.requiredDependencies,
-		Probe:         n.probeDependency,
-		TrySample:     n.trySample,
+		Required:      probe.requiredDependencies,
+		Probe:         probe.probeDependency,
+		TrySample:     probe.trySample,
 		Log:           n.log,
 	})
 	n.logins.OnError = n.withdrawal.ReportDeferral
 }
 
 // servingPeers returns the other full nodes that respond and are not about to stop.
-func (n *node) servingPeers() []string {
+func (n *clusterView) servingPeers() []string {
 	var names []string
 	for _, x := range n.cluster.Nodes() {
 		if x.Name != n.cluster.Name() && x.Alive && !x.Witness && !x.Draining && !x.Leaving {
@@ -51,11 +57,11 @@ func (n *node) servingPeers() []string {
 // servesClients reports whether this node has listeners, is ready and accepts connections.
 func (n *node) servesClients() bool {
 	self, _ := n.cluster.Map().Member(n.cluster.Name())
-	return !self.AcceptsNoMail && n.readiness.Check() == nil && n.checkResources() == nil
+	return !self.AcceptsNoMail && n.readiness.Check() == nil && n.resources.checkResources() == nil
 }
 
 // checkResources returns an error while this node refuses clients for lack of memory or file descriptors.
-func (n *node) checkResources() error {
+func (n *resourceGauges) checkResources() error {
 	if n.memoryGauge.Low() || n.descriptorGauge.Low() {
 		return errors.New("the node is refusing new clients")
 	}
@@ -63,7 +69,7 @@ func (n *node) checkResources() error {
 }
 
 // exhaustedResources returns the resources that this node has lacked for longer than a brief peak.
-func (n *node) exhaustedResources() (ids []errutil.Dependency) {
+func (n *resourceGauges) exhaustedResources() (ids []errutil.Dependency) {
 	if n.memoryGauge.Exhausted() {
 		ids = append(ids, errutil.Dependency{Kind: errutil.DependencyResource, Name: "memory"})
 	}
@@ -73,12 +79,27 @@ func (n *node) exhaustedResources() (ids []errutil.Dependency) {
 	return ids
 }
 
+// dependencyProbe checks the services that the running configuration needs to accept mail.
+type dependencyProbe struct {
+	cluster       *cluster.Node
+	queue         *queue.Queue
+	delivery      *delivery.Deliverer
+	resources     *resourceGauges
+	filterMeters  *filter.Meters
+	callouts      *inbound.Callouts
+	tables        *compile.TableCache
+	logins        *compile.Logins
+	routers       *atomic.Pointer[route.Table]
+	startConfig   *config.File
+	runningConfig *atomic.Pointer[config.File]
+}
+
 // requiredDependencies returns the exhausted resources, and the filters whose failure defers mail.
-func (n *node) requiredDependencies() []errutil.Dependency {
+func (n *dependencyProbe) requiredDependencies() []errutil.Dependency {
 	if self, _ := n.cluster.Map().Member(n.cluster.Name()); self.AcceptsNoMail || self.Witness {
 		return nil
 	}
-	ids := n.exhaustedResources()
+	ids := n.resources.exhaustedResources()
 	for _, f := range n.filterMeters.Chain() {
 		if !f.FailOpen {
 			ids = append(ids, errutil.Dependency{Kind: errutil.DependencyFilter, Name: f.Name})
@@ -89,7 +110,7 @@ func (n *node) requiredDependencies() []errutil.Dependency {
 
 // probeDependency checks a service of the running configuration.
 // Any regular answer counts as success, including "not found" and "wrong password".
-func (n *node) probeDependency(ctx context.Context, id errutil.Dependency) error {
+func (n *dependencyProbe) probeDependency(ctx context.Context, id errutil.Dependency) error {
 	switch id.Kind {
 	case errutil.DependencyFilter:
 		for _, f := range n.filterMeters.Chain() {
@@ -98,13 +119,13 @@ func (n *node) probeDependency(ctx context.Context, id errutil.Dependency) error
 			}
 		}
 	case errutil.DependencyResource:
-		return n.checkResources()
+		return n.resources.checkResources()
 	case errutil.DependencyLookup:
 		return n.tables.Probe(ctx, id.Name)
 	case errutil.DependencyAuthBackend:
 		return n.logins.Probe(ctx, id.Name)
 	case errutil.DependencyPolicyService:
-		return n.callouts.services.Probe(ctx, id.Name)
+		return n.callouts.Services.Probe(ctx, id.Name)
 	}
 	return errutil.ErrDependencyNotConfigured
 }
@@ -114,14 +135,15 @@ func newSample(c event.Client, from, to string) readiness.Sample {
 	return readiness.Sample{Listener: c.Listener, IP: c.IP, Helo: c.Helo, Login: c.Login, TLS: c.TLS != "", From: from, To: to}
 }
 
-// sampleAccepted implements smtp.Options.OnAccepted.
-func (n *node) sampleAccepted(c event.Client, from, to mail.Address) {
+// recordAccepted implements smtp.Options.OnAccepted.
+func (n *sessionRecorder) recordAccepted(c event.Client, from, to mail.Address) {
+	n.silence.RecordAccepted(c)
 	n.withdrawal.Observe(newSample(c, from.String(), to.String()))
 }
 
 // sampleDeferred passes a rejection on to the withdrawal monitor if it is temporary. It ignores failed logins and the
 // HTTP API.
-func (n *node) sampleDeferred(r *smtp.Rejection) {
+func (n *sessionRecorder) sampleDeferred(r *smtp.Rejection) {
 	if !strings.HasPrefix(r.Reply, "4") || r.Stage == "auth" || r.App != "" {
 		return
 	}
@@ -135,72 +157,28 @@ func (n *node) sampleDeferred(r *smtp.Rejection) {
 
 // trySample runs a sample through the running configuration. It bypasses the caches of DNS answers and recipient
 // callouts, which would hide a failure.
-func (n *node) trySample(ctx context.Context, s readiness.Sample) readiness.SampleOutcome {
+func (n *dependencyProbe) trySample(ctx context.Context, s readiness.Sample) readiness.SampleOutcome {
 	f := n.runningConfig.Load()
 	i := slices.IndexFunc(f.Listeners, func(l value.Listener) bool { return l.Name == s.Listener })
 	if i < 0 {
 		return readiness.SampleUnknown
 	}
-	settings, err := compile.DNS(f)
-	if err != nil {
-		return readiness.SampleUnknown
-	}
-	resolver, err := dns.New(settings, 0, noop.Meter{})
+	resolver, err := compile.OpenResolver(f)
 	if err != nil {
 		return readiness.SampleUnknown
 	}
 	defer resolver.Close()
-	log := slog.New(slog.DiscardHandler)
-	p, err := n.buildSamplePolicy(f, resolver, log)
+	callouts := *n.callouts // the cache of senders spares other organizations' servers
+	callouts.Recipients = verify.New(n.delivery.CalloutOptions())
+	o, err := inbound.New(f, inbound.ListenerSet{Configured: f.Listeners[i : i+1]}, inbound.Answers{
+		Routers: n.routers.Load, Resolver: resolver, Callouts: &callouts, Now: n.queue.Now,
+	})
 	if err != nil {
 		return readiness.SampleUnknown
 	}
-	l := toSMTPListener(f, &f.Listeners[i])
-	return runSampleSession(ctx, smtp.Options{
-		Hostname: n.startConfig.Hostname, Postmaster: mail.Address(n.startConfig.Postmaster), Limits: smtpLimits(f), Policy: p,
-		Listeners:     []smtp.Listener{{Name: l.Name, TLS: smtp.TLSOff, Submission: l.Submission, Options: l.Options}},
-		LookupReverse: resolver.LookupAddr, Log: log,
-	}, f.ProviderProfiles(), s)
-}
-
-// buildSamplePolicy is like buildInboundPolicy, but leaves out rate limits and greylisting.
-func (n *node) buildSamplePolicy(f *config.File, resolver *dns.Resolver, log *slog.Logger) (smtp.Policy, error) {
-	p, err := compilePolicy(f)
-	if err != nil {
-		return p, err
-	}
-	p.Inspection, err = buildInspection(f, resolver, n.queue.Now, log)
-	if err != nil {
-		return p, err
-	}
-	p.Inspection.Filters = n.filterMeters.Chain()
-	p.Inspection.Routers = func() smtp.Routers { return n.routers.Load() }
-	p.ClientNames = compile.UsesClientName(f)
-	clients := &callouts{hops: verify.New(n.delivery.CalloutOptions()), services: n.callouts.services}
-	p.Sources = newPolicySources(resolver, p.Rewrites, n.routers.Load, clients, log)
-	p.Sources.SenderVerified = n.callouts.hops.VerifySender // the cache spares other organizations' servers
-	p.Sources.RateUsage = func(context.Context, string, *policy.Input) (int64, error) { return 0, nil }
-	return p, nil
-}
-
-// annotateLookupFailures wraps a query that runs the routers, so that its error names the lookup that failed. Routers
-// return only a reply. Their tables are queried with ctx, and their conditions through facts.Queries.
-func annotateLookupFailures[T any](query func(context.Context, *policy.Input) (T, error)) func(context.Context, *policy.Input) (T, error) {
-	return func(ctx context.Context, facts *policy.Input) (T, error) {
-		earlier := len(facts.Queries.Completed())
-		recorded, recorder := errutil.RecordDependencies(ctx)
-		result, err := query(recorded, facts)
-		if err == nil {
-			return result, nil
-		}
-		if id, ok := recorder.Last(); ok {
-			return result, errutil.WrapDependency(ctx, id, err)
-		}
-		for _, q := range facts.Queries.Completed()[earlier:] {
-			if id, ok := errutil.FailedDependency(q.Err); ok {
-				return result, errutil.WrapDependency(ctx, id, err)
-			}
-		}
-		return result, err
-	}
+	o.Hostname = n.startConfig.Hostname // changing these needs a restart
+	o.Postmaster = mail.Address(n.startConfig.Postmaster)
+	o.Policy.Inspection.Filters = n.filterMeters.Chain()
+	o.Listeners[0].Extensions = nil // the probe always announces SMTPUTF8
+	return runSampleSession(ctx, o, f.ProviderProfiles(), s)
 }

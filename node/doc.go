@@ -1,5 +1,5 @@
 // Package node builds the components of one node from its configuration, runs them, and shuts them down without
-// losing mail. Load, Check and TestSession use the same construction without starting a node.
+// losing mail. Load and Check use the same construction without starting a node.
 //
 // One goroutine wires, reloads and stops the node. A reload applies a configuration completely or not at all. Each
 // component runs in its own goroutine.

@@ -6,20 +6,25 @@ import (
 
 	"quorumta/admin/api"
 	"quorumta/config"
-	"quorumta/node/compile"
 	"quorumta/node/rollout"
+	"quorumta/toolchain/compile"
 )
 
 // wireDrift sets up the comparison of local files between the nodes.
 func (n *node) wireDrift() (err error) {
-	n.drift, err = rollout.NewDriftMonitor(rollout.DriftOptions{Node: n.cluster, Config: n.runningConfig.Load, FileRefs: originalFileRefs, IsManagedByPush: n.pushes.IsManagedByPush, Meter: n.telemetry.Meter("config")})
-	n.admin.SetDrift(func(ctx context.Context) *api.Drift {
-		if n.cluster.Restricted() { // the full nodes would refuse to answer
-			return nil
-		}
-		return n.drift.Compare(ctx)
+	n.drift, err = rollout.NewDriftMonitor(rollout.DriftOptions{
+		Node: n.cluster, Config: n.runningConfig.Load, FileRefs: originalFileRefs,
+		IsManagedByPush: n.pushes.IsManagedByPush, Meter: n.telemetry.Meter("config"),
 	})
 	return err
+}
+
+// compareFiles implements admin.Dependencies.Drift.
+func (n *node) compareFiles(ctx context.Context) *api.Drift {
+	if n.cluster.Restricted() { // the full nodes would refuse to answer
+		return nil
+	}
+	return n.drift.Compare(ctx)
 }
 
 // listFiles returns the inventory of a configuration.
@@ -38,8 +43,8 @@ func originalFileRefs(f *config.File) []config.FileRef {
 
 // listPushedFiles returns the inventory of the configuration at path, which is being pushed. A file that the
 // running configuration already lacks does not count as required, so that it cannot block an unrelated change.
-func (n *node) listPushedFiles(path string) rollout.Inventory {
-	f, err := readConfig(path, config.Options{Node: n.startConfig.Node, Memo: &n.memo})
+func (n *pushChecker) listPushedFiles(path string) rollout.Inventory {
+	f, err := readConfig(path, config.Options{Node: n.startConfig.Node, Memo: n.memo})
 	if err != nil {
 		return nil // the check has reported it
 	}
@@ -58,12 +63,12 @@ func (n *node) listPushedFiles(path string) rollout.Inventory {
 const tokenWait = time.Second
 
 // hasToken reports whether secret is that of a valid join token, without using it up.
-func (n *node) hasToken(ctx context.Context, secret []byte) bool {
+func (n *joinService) hasToken(ctx context.Context, secret []byte) bool {
 	ctx, cancel := context.WithTimeout(ctx, tokenWait)
 	defer cancel()
 	for {
 		changed := n.cluster.MapChanged()
-		if n.cluster.Map().HasToken(secret, n.agreedTime()) {
+		if n.cluster.Map().HasToken(secret, n.queue.Now()) {
 			return true
 		}
 		select {
@@ -75,7 +80,7 @@ func (n *node) hasToken(ctx context.Context, secret []byte) bool {
 }
 
 // neededFiles implements setup.JoinServer.Files.
-func (n *node) neededFiles(isNew, witness bool) []string {
+func (n *joinService) neededFiles(isNew, witness bool) []string {
 	if witness && n.cluster.Map().Encrypted() {
 		return nil // it gets no settings that need files
 	}

@@ -20,13 +20,14 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/internal/textfile"
 	"quorumta/internal/tlsutil"
-	"quorumta/node/compile"
 	"quorumta/node/notify"
 	"quorumta/node/pki"
-	"quorumta/node/relaycheck"
 	"quorumta/node/sandbox"
 	"quorumta/smtp"
 	"quorumta/smtp/rules"
+	"quorumta/toolchain/compile"
+	"quorumta/toolchain/inbound"
+	"quorumta/toolchain/relaycheck"
 )
 
 // dryRunResult are the results of dryRun.
@@ -36,11 +37,9 @@ type dryRunResult struct {
 	// deferredErrors errors let the node start but make mail fail.
 	deferredErrors strict.ConfigErrors
 	// emptyFiles has warnings about empty files.
-	emptyFiles []string
+	emptyFiles []strict.Finding
 	// openRelays describes the open relays, by the name of the listener.
 	openRelays map[string]string
-	// olderOpenings is reload.Findings.OlderOpenings.
-	olderOpenings map[string]map[relaycheck.Version]string
 	// tables holds the tables, and clients the compiled policy. Either is nil after a fatal error.
 	tables  *compile.OpenedTables
 	clients *rules.Clients
@@ -49,7 +48,7 @@ type dryRunResult struct {
 // dryRun builds from f what a node would build, with the same functions, and discards it. It opens no listener
 // and contacts no server. tables, which may be nil, supplies the tables that are already loaded.
 func dryRun(f *config.File, tables *compile.TableCache) dryRunResult {
-	x := dryRunResult{openRelays: map[string]string{}, olderOpenings: map[string]map[relaycheck.Version]string{}}
+	x := dryRunResult{openRelays: map[string]string{}}
 	x.fatalErrors = slices.Clone(config.CertificateErrors(f))
 	x.checkRules(f, tables)
 	x.checkClusterTLS(f)
@@ -84,7 +83,7 @@ func (fd *dryRunResult) checkRules(f *config.File, tables *compile.TableCache) {
 		defer built.discard()
 		fd.tables = built.tables
 		var p smtp.Policy
-		p, err = compilePolicy(f)
+		p, err = inbound.Rules(f)
 		if err == nil {
 			p.Clients.Fingerprint = func() (string, bool) {
 				tables, ok := built.tables.Fingerprint()
@@ -107,13 +106,12 @@ func (fd *dryRunResult) checkOpenRelay(f *config.File, p *smtp.Policy) {
 	for _, l := range f.Listeners {
 		if warning := relaycheck.OpenRelayWarning(f, p.Clients, &l); warning != "" {
 			fd.openRelays[l.Name] = warning
-			fd.olderOpenings[l.Name] = relaycheck.OlderWarnings(f, p.Clients, &l)
 		}
 	}
 }
 
 // holdWarnings returns warnings about holds that end in a refusal.
-func (fd *dryRunResult) holdWarnings(f *config.File) []string {
+func (fd *dryRunResult) holdWarnings(f *config.File) []strict.Finding {
 	if fd.clients == nil {
 		return nil
 	}
@@ -123,8 +121,7 @@ func (fd *dryRunResult) holdWarnings(f *config.File) []string {
 // locateError converts err to errors with a position in the file. An error without one is located by the
 // router that it names.
 func locateError(f *config.File, err error) strict.ConfigErrors {
-	var errs strict.ConfigErrors
-	if errors.As(err, &errs) {
+	if errs, ok := errors.AsType[strict.ConfigErrors](err); ok {
 		return errs
 	}
 	path := ""
@@ -135,7 +132,7 @@ func locateError(f *config.File, err error) strict.ConfigErrors {
 			}
 		}
 	}
-	if errors.As(f.ErrorAt(path, err.Error()), &errs) {
+	if errs, ok := errors.AsType[strict.ConfigErrors](f.ErrorAt(path, err.Error())); ok {
 		return errs
 	}
 	return strict.ConfigErrors{{File: f.Path(), Line: 1, Column: 1, Message: err.Error()}}
@@ -164,13 +161,10 @@ func (fd *dryRunResult) warnIfEmpty(path string) bool {
 	if err != nil || info.Size() > 0 {
 		return false
 	}
-	warning := path + " is empty; the node cannot start until it contains a valid certificate or key"
-	for _, msg := range fd.emptyFiles {
-		if msg == warning {
-			return true
-		}
+	warning := strict.Warningf("", "%s is empty; the node cannot start until it contains a valid certificate or key", path)
+	if !slices.Contains(fd.emptyFiles, warning) {
+		fd.emptyFiles = append(fd.emptyFiles, warning)
 	}
-	fd.emptyFiles = append(fd.emptyFiles, warning)
 	return true
 }
 
@@ -195,7 +189,9 @@ func (fd *dryRunResult) checkClusterTLS(f *config.File) {
 	if ok {
 		_, err := pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}, CurrentTime: pair.Leaf.NotAfter})
 		if err != nil {
-			fd.deferredErrors = append(fd.deferredErrors, locateError(f, f.ErrorAt("cluster.tls.cert", fmt.Sprintf("%s is not signed by the cluster CA %s, so the other members will reject this node", t.Cert, t.CA)))...)
+			fd.deferredErrors = append(fd.deferredErrors,
+				locateError(f, f.ErrorAt("cluster.tls.cert",
+					fmt.Sprintf("%s is not signed by the cluster CA %s, so the other members will reject this node", t.Cert, t.CA)))...)
 		}
 	}
 	if t.CAKey != "" && !fd.warnIfEmpty(t.CAKey) {

@@ -82,7 +82,7 @@ func encryptionSection(path string) (string, error) {
 
 // restrictJoinTemplate removes from the template for a joining witness the source of the keys, and what else it must not
 // get while encryption is on.
-func (n *node) restrictJoinTemplate(p *setup.ConfigTemplate) error {
+func (n *joinService) restrictJoinTemplate(p *setup.ConfigTemplate) error {
 	p.Encryption = ""
 	if !n.cluster.Map().Encrypted() {
 		return nil

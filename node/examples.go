@@ -8,8 +8,9 @@ import (
 	"strconv"
 
 	"quorumta/config"
+	"quorumta/config/strict"
 	"quorumta/node/rollout"
-	"quorumta/node/simulation"
+	"quorumta/toolchain/simulation"
 )
 
 // exampleVerdicts runs the examples of f offline, and returns their verdicts in the same order. f must not be handling mail.
@@ -17,11 +18,11 @@ func exampleVerdicts(ctx context.Context, f *config.File) []simulation.Verdict {
 	if len(f.Examples) == 0 || f.Cluster.Witness {
 		return nil
 	}
-	offline, release, err := openOffline(f)
+	offline, err := simulation.OpenOffline(f)
 	if err != nil {
 		return slices.Repeat([]simulation.Verdict{{Unknowns: []string{"cannot load the rules: " + err.Error()}}}, len(f.Examples))
 	}
-	defer release()
+	defer offline.Close()
 	verdicts := make([]simulation.Verdict, len(f.Examples))
 	for i := range f.Examples {
 		verdicts[i] = offline.RunExample(ctx, &f.Examples[i])
@@ -32,11 +33,11 @@ func exampleVerdicts(ctx context.Context, f *config.File) []simulation.Verdict {
 // ExampleCounts counts examples by their result.
 type ExampleCounts struct{ Passed, Failed, Unknown int }
 
-// checkExamples runs the examples of f, and writes a line to w for each expectation that is not known to be met.
-func checkExamples(ctx context.Context, f *config.File, w io.Writer) (counts ExampleCounts) {
+// checkExamples runs the examples of f, and returns a finding for each expectation that is not known to be met.
+func checkExamples(ctx context.Context, f *config.File) (counts ExampleCounts, found []strict.Finding) {
 	for i, v := range exampleVerdicts(ctx, f) {
 		for _, line := range slices.Concat(describeExample(f, i, "fails", v.Failures), describeExample(f, i, "is unknown", v.Unknowns)) {
-			fmt.Fprintln(w, f.ErrorAt("examples["+strconv.Itoa(i)+"]", line))
+			found = append(found, f.FindingAt("examples["+strconv.Itoa(i)+"]", line))
 		}
 		switch {
 		case len(v.Failures) > 0:
@@ -47,7 +48,7 @@ func checkExamples(ctx context.Context, f *config.File, w io.Writer) (counts Exa
 			counts.Passed++
 		}
 	}
-	return counts
+	return counts, found
 }
 
 // describeExample returns a line for each of the details about the result of example i.
@@ -75,7 +76,7 @@ func failedExamples(f *config.File) []string {
 
 // brokenExamples returns the failures of the examples of next that the running configuration does not have too. It writes the
 // other results that are not a pass to w.
-func (n *node) brokenExamples(ctx context.Context, next *config.File, w io.Writer) (broken []rollout.Defect) {
+func (n *pushChecker) brokenExamples(ctx context.Context, next *config.File, w io.Writer) (broken []rollout.Defect) {
 	failures, unknowns := describeExamples(ctx, next)
 	for _, line := range unknowns {
 		fmt.Fprintln(w, line)
@@ -84,7 +85,7 @@ func (n *node) brokenExamples(ctx context.Context, next *config.File, w io.Write
 		return nil
 	}
 	old := map[string]bool{}
-	if running := n.pushes.validator.LoadRunning(); running != nil {
+	if running := n.validator.LoadRunning(); running != nil {
 		before, _ := describeExamples(ctx, running)
 		for _, line := range before {
 			old[line] = true

@@ -75,7 +75,8 @@ func checkExampleText(t *testing.T, examples ...string) (CheckResult, string, er
 		}
 	}
 	var out strings.Builder
-	result, err := Check(t.Context(), CheckOptions{Path: filepath.Join(dir, "quorumta.yaml"), NoSecrets: true}, &out)
+	result, err := Check(t.Context(), CheckOptions{Path: filepath.Join(dir, "quorumta.yaml"), NoSecrets: true})
+	result.Print(&out)
 	return result, out.String(), err
 }
 
@@ -108,7 +109,10 @@ var exampleResults = [][2]string{
 	{`client: 10.50.0.1, rcpt: b@x.example, expect: {sender: "<>", host: "smart.example:587"}`, ""},
 	{`client: 10.50.0.1, rcpt: b@x.example, expect: {sender: a@corp.example}`, "fails: sender: expected a@corp.example, got <>"},
 	{`client: 10.50.0.1, rcpt: b@x.example, expect: {host: "smart.example:25"}`, "fails: host: expected smart.example:25, got smart.example:587"},
-	{`client: 10.50.0.1, rcpt: b@partner.example, expect: {host: backup.partner.example}`, "fails: host: expected backup.partner.example, got in.partner.example:25"},
+	{
+		`client: 10.50.0.1, rcpt: b@partner.example, expect: {host: backup.partner.example}`,
+		"fails: host: expected backup.partner.example, got in.partner.example:25",
+	},
 	{`client: 10.50.0.1, rcpt: b@partner.example, expect: {tls: require}`, "fails: tls: expected require, got verify"},
 	{`client: 10.50.0.1, rcpt: gone@corp.example, expect: {router: aliases}`, "fails: router: expected aliases, got none; mail for gone@corp.example bounces"},
 	{`client: 10.50.0.1, rcpt: held@x.example, expect: {reply: 250, recipients: []}`, ""},
@@ -126,7 +130,10 @@ var exampleResults = [][2]string{
 	{`client: 10.50.0.1, sender: dnsbl@x.example, rcpt: b@x.example, expect: {reply: 250}`, "is unknown: reply"},
 	{`client: 10.50.0.1, sender: dnsbl@x.example, rcpt: b@x.example, expect: {reply: 451}`, "is unknown: reply"},
 	{`client: 10.50.0.1, sender: dnsbl@x.example, rcpt: b@x.example, expect: {application: shop}`, ""},
-	{`client: 10.50.0.1, sender: db@x.example, rcpt: b@x.example, expect: {recipients: []}`, "is unknown: recipients: expected none, but the result depends on the lookup db"},
+	{
+		`client: 10.50.0.1, sender: db@x.example, rcpt: b@x.example, expect: {recipients: []}`,
+		"is unknown: recipients: expected none, but the result depends on the lookup db",
+	},
 	{`client: 10.50.0.1, sender: table@x.example, rcpt: b@x.example, expect: {reply: 250}`, "is unknown: reply"},
 	{`client: 10.50.0.1, sender: list@x.example, rcpt: b@x.example, expect: {reply: 250}`, "is unknown: reply"},
 	{`client: 10.50.0.1, sender: name@x.example, rcpt: b@x.example, expect: {reply: 550}`, "is unknown: reply"},
@@ -137,7 +144,10 @@ var exampleResults = [][2]string{
 	{`client: 10.50.0.1, rcpt: b@absent.example, expect: {router: smarthost}`, "is unknown: router"},
 	{`client: 10.50.0.1, rcpt: mixed@corp.example, expect: {recipients: ann@corp.example}`, "is unknown: recipients"},
 	{`client: 10.50.0.1, rcpt: mixed@corp.example, expect: {recipients: bob@corp.example}`, "fails: recipients"},
-	{`client: 10.50.0.1, sender: scanned@x.example, rcpt: b@x.example, expect: {router: smarthost}`, "is unknown: router: expected smarthost, but the result depends on the filter scan"},
+	{
+		`client: 10.50.0.1, sender: scanned@x.example, rcpt: b@x.example, expect: {router: smarthost}`,
+		"is unknown: router: expected smarthost, but the result depends on the filter scan",
+	},
 	{`client: 10.50.0.1, sender: scanned@x.example, rcpt: b@x.example, assume_clean: true, expect: {router: smarthost}`, ""},
 	{`client: 192.0.2.1, sender: scanned@x.example, rcpt: b@x.example, expect: {reply: 550}`, ""},
 	{`client: 10.50.0.1, sender: miltered@x.example, rcpt: b@x.example, expect: {reply: 250}`, "is unknown: reply"},

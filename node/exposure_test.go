@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"quorumta/config"
-	"quorumta/node/compile"
 	"quorumta/smtp/rules"
+	"quorumta/toolchain/compile"
 )
 
 func TestOpenRelayCheckIsRepeatedOnlyAfterAChange(t *testing.T) {

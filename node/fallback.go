@@ -5,18 +5,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"quorumta/admin/audit"
 	"quorumta/cluster"
 	"quorumta/config/value"
-	"quorumta/delivery/suspension"
-	"quorumta/internal/formatversion"
 	"quorumta/mail"
 	"quorumta/node/readiness"
+	"quorumta/node/rollout"
+	"quorumta/queue"
 	"quorumta/queue/fallback"
 	"quorumta/queue/intake"
 	"quorumta/smtp"
@@ -25,8 +28,25 @@ import (
 // fallbackLinger is how long a stopping node gives its last messages to leave the fallback queue.
 const fallbackLinger = 2 * time.Second
 
+// fallbackGate decides whether the node may and must handle mail on its own, with its fallback queue.
+type fallbackGate struct {
+	fallback   *fallback.Queue
+	cluster    *cluster.Node
+	view       *clusterView
+	queue      *queue.Queue
+	pushes     *rollout.Manager
+	configGate *configGate
+	listeners  *atomic.Pointer[listenerSet]
+	audit      *audit.Trail
+	log        *slog.Logger
+}
+
 // wireFallback opens the fallback queue. A node has one even if no listener uses it, since it may hold earlier mail.
 func (n *node) wireFallback() (err error) {
+	n.fallbackGate = &fallbackGate{
+		cluster: n.cluster, view: n.view, queue: n.queue, pushes: n.pushes.Manager, configGate: n.configGate, listeners: &n.listeners,
+		audit: n.records.Audit, log: n.log,
+	}
 	n.fallback, err = fallback.Open(fallback.Options{
 		FS:            n.dataFS(),
 		DataDir:       n.startConfig.DataDir,
@@ -34,20 +54,21 @@ func (n *node) wireFallback() (err error) {
 		MinFreeBytes:  n.minFreeDiskBytes(),
 		Cluster:       n.queue,
 		Keys:          n.cluster.Keys(),
-		FormatVersion: n.formatVersion,
-		Enabled:       n.usesFallback,
-		CheckEligible: n.checkFallbackEligible,
-		HasQuorum:     n.reachesQuorum,
-		EntryPrefixes: []string{suspension.SuspensionPrefix, suspension.ThrottlePrefix, suspension.ReroutePrefix},
+		FormatVersion: n.view.formatVersion,
+		Enabled:       n.fallbackGate.hasFallbackListener,
+		CheckEligible: n.fallbackGate.checkFallbackEligible,
+		HasQuorum:     n.fallbackGate.reachesQuorum,
 		Deliver: func(ctx context.Context, r *fallback.DeliveryRun) bool {
 			return n.delivery.DeliverFallback(ctx, r.Replica, r.Message, r.Recipients, r)
 		},
-		Log:   n.log,
-		Meter: n.telemetry.Meter("queue"),
+		OnSurvivalEnd: n.fallbackGate.recordSurvivalEnd,
+		Log:           n.log,
+		Meter:         n.telemetry.Meter("queue"),
 	})
 	if err != nil {
 		return err
 	}
+	n.fallbackGate.fallback = n.fallback
 	n.cluster.ReportKeys(n.fallback.KeysInUse)
 	n.telemetry.SetFallbackReady(n.checkFallbackReady)
 	return nil
@@ -61,34 +82,37 @@ func (n *node) dataFS() vfs.FS {
 	return n.machine.disk
 }
 
-// usesFallback reports whether any listener sets fallback_queue.
-func (n *node) usesFallback() bool {
-	return slices.ContainsFunc(n.listeners.Load().configured, func(l value.Listener) bool { return l.FallbackQueue != "" })
+// usesFallback reports whether any client may use the fallback queue.
+func (n *fallbackGate) usesFallback() bool {
+	return n.hasFallbackListener() || n.fallback.IsSurviving()
+}
+
+// hasFallbackListener reports whether any listener sets fallback_queue.
+func (n *fallbackGate) hasFallbackListener() bool {
+	return slices.ContainsFunc(n.listeners.Load().Configured, func(l value.Listener) bool { return l.FallbackQueue != "" })
 }
 
 // checkFallbackEligible returns why this node must not handle mail on its own, or nil.
-func (n *node) checkFallbackEligible() error {
+func (n *fallbackGate) checkFallbackEligible() error {
 	if err := n.cluster.StartupWaitReason(); err != nil {
 		return err
 	}
 	switch {
 	case n.cluster.Map().Version == 0:
 		return errors.New("this node has never reached a quorum")
-	case n.formatVersion() < formatversion.FallbackQueue:
-		return errors.New("fallback_queue is not active yet; run quorumta cluster upgrade finish once all nodes are upgraded")
-	case !n.isConfigured() && n.pushes.RunsUnconfirmed():
+	case !n.configGate.isConfigured() && n.pushes.RunsUnconfirmed():
 		return errors.New("this node has started with an unconfirmed configuration")
 	}
 	return nil
 }
 
 // reachesQuorum reports whether this node has the cluster's configuration, and would learn of changes.
-func (n *node) reachesQuorum() bool {
+func (n *fallbackGate) reachesQuorum() bool {
 	if n.queue.Ready() == nil {
-		return n.isConfigured()
+		return n.configGate.isConfigured()
 	}
 	reachable, members := n.cluster.Reachable()
-	return n.isConfigured() && reachable > members/2
+	return n.configGate.isConfigured() && reachable > members/2
 }
 
 // checkFallbackReady implements /readyz?fallback.
@@ -96,9 +120,9 @@ func (n *node) checkFallbackReady() error {
 	err := n.readiness.Err()
 	problem, unready := errors.AsType[*readiness.Problem](err)
 	switch {
-	case unready && !n.usesFallback():
+	case unready && !n.fallbackGate.usesFallback():
 		return n.annotateWaitingAllowed(problem)
-	case n.draining.Load(), !n.usesFallback(), unready && problem.Reason == readiness.SlowDisk:
+	case n.draining.Load(), !n.fallbackGate.usesFallback(), unready && problem.Reason == readiness.SlowDisk:
 		return err
 	case unready:
 		return cmp.Or(n.withdrawal.Err(), n.fallback.Ready(), n.fallback.CheckStorage())
@@ -122,7 +146,7 @@ func (n *node) annotateWaitingAllowed(p *readiness.Problem) error {
 }
 
 // fallbackProblem returns why a configured fallback queue would not accept mail, or "".
-func (n *node) fallbackProblem() string {
+func (n *fallbackGate) fallbackProblem() string {
 	err := cmp.Or(n.fallback.Ready(), n.fallback.CheckStorage())
 	if err == nil || !n.usesFallback() {
 		return ""
@@ -141,7 +165,7 @@ func (n *node) prepareToLeave(ctx context.Context) error {
 }
 
 // lingerForFallback gives the fallback queue of a stopping node a moment to deliver or hand over its mail.
-func (n *node) lingerForFallback(ctx context.Context) {
+func (n *fallbackGate) lingerForFallback(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, fallbackLinger)
 	defer cancel()
 	if !n.fallback.AwaitEmpty(ctx) {

@@ -81,7 +81,7 @@ func TestStalledDisksDuplicateOnlyMailInFlight(t *testing.T) {
 		"hung": (*deviceSim).hangPeerDisks,
 		"hung under all leaders": func(s *deviceSim) {
 			s.must(s.nodes["n1"].cluster.SetCordoned(s.t.Context(), "n1", true))
-			s.await("the leadership transfer", func() bool { return !s.nodes["n1"].leadsAnyShard() })
+			s.await("the leadership transfer", func() bool { return !s.nodes["n1"].view.leadsAnyShard() })
 			time.Sleep(time.Second)
 			s.hangPeerDisks()
 		},
@@ -152,7 +152,7 @@ func TestUnreachableShardDelaysNoOtherMail(t *testing.T) {
 	simulateDevices(t, func(s *deviceSim) {
 		n1 := s.nodes["n1"]
 		s.loseQuorum()
-		s.await("leaders on both other nodes", func() bool { return s.nodes["n2"].leadsAnyShard() && s.nodes["n3"].leadsAnyShard() })
+		s.await("leaders on both other nodes", func() bool { return s.nodes["n2"].view.leadsAnyShard() && s.nodes["n3"].view.leadsAnyShard() })
 		s.locked(func() { s.defers = true })
 		const count = 120
 		for i := range count {

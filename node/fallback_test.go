@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	gosmtp "github.com/emersion/go-smtp"
 
 	"quorumta/admin/api"
@@ -50,7 +51,7 @@ func (s *deviceSim) crashRound(subject string, crashAt func(step string) bool) b
 	s.isolate("n1")
 	s.locked(func() { s.defers = false })
 	s.start("n1")
-	time.Sleep(time.Second)
+	time.Sleep(3 * time.Second) // it first waits for the members that it cannot reach
 	return true
 }
 
@@ -284,5 +285,34 @@ func TestLoneNodeKeepsSuspensionsAndLimits(t *testing.T) {
 		s.start("n1")
 		s.must(s.send("n1", "unknown suspensions", 1, "pager"))
 		s.expectReceivers("unknown suspensions", "")
+	})
+}
+
+// A lone node without saved decisions sends nothing, unless an earlier version has left its list of suspensions.
+func TestLoneNodeObeysTheSuspensionsOfAnEarlierVersion(t *testing.T) {
+	simulateDevices(t, func(s *deviceSim) {
+		time.Sleep(time.Second)
+		for _, p := range s.nodes {
+			p.cutPower(0)
+		}
+		dir := s.nodes["n1"].startConfig.DataDir
+		s.must(s.disks["n1"].Remove(dir + "/decisions"))
+		s.start("n1")
+		s.must(s.send("n1", "waiting", 1, "pager"))
+		s.expectReceivers("waiting", "")
+
+		s.nodes["n1"].stop()
+		key := suspension.Key(suspension.SubjectDomain, "else.example")
+		out, err := s.disks["n1"].Create(dir+"/fallback/cluster.json", vfs.WriteCategoryUnspecified)
+		s.must(err)
+		_, err = fmt.Fprintf(out, `{"contact":%[1]q,"notes":[{"Key":%[2]q,"Value":"","At":%[1]q,"Until":"0001-01-01T00:00:00Z","By":"ann","Why":""}]}`,
+			time.Now().Format(time.RFC3339), key)
+		s.must(errors.Join(err, out.Close()))
+		s.start("n1")
+		s.expectReceivers("waiting", "")
+		if err := s.nodes["n1"].queue.DeleteEntry(s.t.Context(), key, "ann", ""); !errors.Is(err, kv.ErrLocalOnly) {
+			s.t.Fatalf("resuming returned %v", err)
+		}
+		s.expectReceivers("waiting", "pager")
 	})
 }

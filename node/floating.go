@@ -7,20 +7,22 @@ import (
 	"path/filepath"
 
 	"quorumta/config"
+	"quorumta/config/strict"
 	"quorumta/config/value"
 	"quorumta/internal/keepalived"
 	"quorumta/node/readiness"
+	"quorumta/toolchain/inbound"
 )
 
 // packagedConfig is the configuration file that the commands use by default.
-const packagedConfig = defaultConfigDir + "/quorumta.yaml"
+const packagedConfig = inbound.DefaultConfigDir + "/quorumta.yaml"
 
 // wireFloating creates the monitor of the floating address.
 func (n *node) wireFloating() {
 	o := readiness.FloatingOptions{
 		Path: cmp.Or(n.machine.keepalivedFile, keepalived.InstalledPath),
 		Node: func() readiness.FloatingNode {
-			return describeForKeepalived(n.startConfig, n.listeners.Load().configured)
+			return describeForKeepalived(n.startConfig, n.listeners.Load().Configured)
 		},
 		AcceptsMail: func() bool { return n.checkFallbackReady() == nil },
 		Stopping:    n.draining.Load,
@@ -37,6 +39,17 @@ func (n *node) wireFloating() {
 	}
 	n.floatingAddress = readiness.NewFloatingMonitor(o)
 	n.telemetry.OnFallbackCheck(n.floatingAddress.RecordCheck)
+	n.telemetry.SetVRRPRank(n.view.vrrpRank)
+}
+
+// vrrpRank returns the node's position among the full members, which differs from that of every other node.
+func (n *clusterView) vrrpRank() (rank int) {
+	for _, m := range n.cluster.Map().Members {
+		if !m.Witness && m.Name < n.cluster.Name() {
+			rank++
+		}
+	}
+	return rank
 }
 
 // describeForKeepalived returns the settings that decide whether a node can hold a floating address.
@@ -55,9 +68,9 @@ func describeForKeepalived(f *config.File, listeners []value.Listener) readiness
 }
 
 // floatingWarnings warns if this machine's keepalived could not check a node with the configuration f.
-func floatingWarnings(f *config.File) []string {
+func floatingWarnings(f *config.File) []strict.Finding {
 	if text := readiness.KeepalivedWarning(keepalived.InstalledPath, describeForKeepalived(f, f.Listeners)); text != "" {
-		return []string{text}
+		return strict.Warnings(text)
 	}
 	return nil
 }

@@ -67,7 +67,9 @@ func (f *floatingStage) equipMachine(name string, m *machine, file *config.File)
 	m.keepalivedFile = f.path(name)
 	m.addresses = func() (all []keepalived.LocalAddress, _ error) {
 		f.change(name, func(x *vrrpMachine) {
-			own := keepalived.LocalAddress{Prefix: netip.MustParsePrefix(x.subnet), Interface: x.device, Flags: net.FlagUp | net.FlagRunning | net.FlagMulticast}
+			own := keepalived.LocalAddress{
+				Prefix: netip.MustParsePrefix(x.subnet), Interface: x.device, Flags: net.FlagUp | net.FlagRunning | net.FlagMulticast,
+			}
 			all = append(all, own)
 			if x.holds {
 				own.Prefix = netip.MustParsePrefix(stageAddress + "/32")
@@ -147,7 +149,7 @@ func (f *floatingStage) check(name string) bool {
 
 // status returns the status as n2 reports it.
 func (f *floatingStage) status() *api.Status {
-	status, err := f.operator().Status(f.t.Context())
+	status, err := f.operator().Call(f.t.Context(), api.ProcClusterStatus, struct{}{})
 	f.must(err)
 	return status
 }

@@ -23,7 +23,7 @@ import (
 	"quorumta/internal/memo"
 	"quorumta/internal/testenv"
 	"quorumta/node/reload"
-	"quorumta/node/testsession"
+	"quorumta/toolchain/simulation"
 )
 
 // inboundSettings holds the sections that decide whose mail is accepted.
@@ -149,7 +149,9 @@ func (d *guardedDirectory) relaysFor(address, path string) bool {
 			return false
 		}
 		var out strings.Builder
-		s := TestSession{File: f, Listener: &l, ClientName: "far.example", Client: testsession.Client{Addr: netip.MustParseAddr(address), TLS: true, Written: true}}
+		s := simulation.TestSession{
+			File: f, Listener: &l, ClientName: "far.example", Client: simulation.Client{Addr: netip.MustParseAddr(address), TLS: true, Written: true},
+		}
 		d.must(s.Run(d.Context(), bufio.NewReader(strings.NewReader(script)), &out))
 		return strings.Contains(out.String(), "accepted: from") && !strings.Contains(out.String(), "on hold")
 	})
@@ -190,7 +192,8 @@ func (d *guardedDirectory) editTable(l map[string]any) {
 	d.must(err)
 	tag, _ := l["tag"].(string)
 	key := cmp.Or(map[any]string{"nets": "10.77.0.0/16", "patterns": `/^app@apps\.example$/`}[l["form"]], tag+"app@apps.example")
-	for i, action := range d.rotated("OK", "DUNNO", "RELAY", "REJECT no", "DEFER later", "550 5.7.1 no", "DISCARD", "HOLD", "REDIRECT a@corp.example", "BCC a@corp.example",
+	for i, action := range d.rotated("OK", "DUNNO", "RELAY", "REJECT no", "DEFER later",
+		"550 5.7.1 no", "DISCARD", "HOLD", "REDIRECT a@corp.example", "BCC a@corp.example",
 		"FILTER smtp:[far.example]", "PREPEND X-A: b", "INFO a", "WARN a", "DEFER_IF_PERMIT", "DEFER_IF_REJECT", "reject_non_fqdn_sender") {
 		d.write(name, string(original)+key+" "+action+strings.Repeat("\n", i%2))
 		d.apply(key + " " + action + " in " + name)
@@ -225,7 +228,9 @@ func TestGuardsRaiseNoFalseAlarms(t *testing.T) {
 	t.Setenv("RELAY_SENDERS", "corp.example")
 	block := regexp.MustCompile("(?ms)^```yaml\n(.*?)^```")
 	inbound := regexp.MustCompile(`(?m)^(listeners|lookups|  rcpt):`)
-	for _, pattern := range []string{"docs/recipes.md", "deploy/examples/*/quorumta.yaml", "migrate/postfix/testdata/*/quorumta.yaml", "migrate/exim/testdata/*.yaml"} {
+	for _, pattern := range []string{
+		"docs/recipes.md", "deploy/examples/*/quorumta.yaml", "migrate/postfix/testdata/*/quorumta.yaml", "migrate/exim/testdata/*.yaml",
+	} {
 		paths, _ := filepath.Glob("../" + pattern) // the pattern is valid
 		if len(paths) == 0 {
 			t.Errorf("nothing matches %s", pattern)

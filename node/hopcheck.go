@@ -3,14 +3,13 @@ package node
 import (
 	"context"
 
-	"quorumta/admin"
 	"quorumta/config"
 	"quorumta/delivery"
 	"quorumta/delivery/limit"
-	"quorumta/node/compile"
 	"quorumta/node/hopcheck"
-	"quorumta/node/simulation"
 	"quorumta/policy/rewrite"
+	"quorumta/toolchain/compile"
+	"quorumta/toolchain/simulation"
 )
 
 // wireHopCheck sets up "test delivery" and the periodic check of next hops, with delivery's first rules.
@@ -19,7 +18,7 @@ func (n *node) wireHopCheck(initialRules delivery.Rules) error {
 	if err != nil {
 		return err
 	}
-	n.loginBudget().Share(n.cluster, n.cluster.Call, n.deliveringPeers)
+	n.loginBudget().Share(n.cluster, n.cluster.Call, n.view.deliveringPeers)
 	_, _, suspensions := n.delivery.Sites()
 	n.hopCheck, err = hopcheck.New(hopcheck.Options{
 		Node: n.cluster, Queue: n.queue, Sites: n.delivery.CalloutOptions().Sites, Suspensions: suspensions, Schedule: n.delivery.Schedule,
@@ -29,14 +28,13 @@ func (n *node) wireHopCheck(initialRules delivery.Rules) error {
 		return err
 	}
 	n.setHopCheckRules(n.startConfig, initialRules, rewrites)
-	n.admin.SetDeliveryTests(admin.DeliveryTests{Validate: n.hopCheck.Validate, Run: n.hopCheck.Test})
 	return nil
 }
 
 // setHopCheckRules makes tests and checks use the rules that the node applies to mail.
 func (n *node) setHopCheckRules(f *config.File, r delivery.Rules, rewrites rewrite.Rules) {
 	accept := func(ctx context.Context, m *simulation.Mail) (*simulation.Acceptance, error) {
-		return SimulateAcceptance(ctx, f, r.Router, n.resolver, m)
+		return simulation.Accept(ctx, f, r.Router, n.resolver, m)
 	}
 	n.hopCheck.Configure(hopcheck.Settings{File: f, Router: r.Router, TLS: r.TLS, Outgoing: r.Outgoing, Rewrites: rewrites, Accept: accept})
 }
@@ -45,9 +43,9 @@ func (n *node) setHopCheckRules(f *config.File, r delivery.Rules, rewrites rewri
 func (n *node) loginBudget() *limit.LoginBudget { return n.delivery.CalloutOptions().Sites.Logins() }
 
 // deliveringPeers returns the names of the other running members that are not witnesses.
-func (n *node) deliveringPeers() (names []string) {
+func (n *clusterView) deliveringPeers() (names []string) {
 	for _, m := range n.cluster.Nodes() {
-		if m.Name != n.startConfig.Node && m.Alive && !m.Witness {
+		if m.Name != n.cluster.Name() && m.Alive && !m.Witness {
 			names = append(names, m.Name)
 		}
 	}

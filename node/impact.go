@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"quorumta/admin/api"
-	"quorumta/mail"
-	"quorumta/node/compile"
-	"quorumta/node/preview"
+	"quorumta/internal/errutil"
+	"quorumta/internal/timeutil"
 	"quorumta/node/rollout"
 	"quorumta/policy/lookup"
-	"quorumta/queue/query"
+	"quorumta/toolchain/compile"
+	"quorumta/toolchain/preview"
 )
 
 const (
@@ -22,58 +22,87 @@ const (
 	impactMessages = 1000
 	// impactQueries limits the SQL and LDAP queries of each configuration in that replay.
 	impactQueries = 20
+	// summaryPollInterval is how often that replay checks whether another one has ended.
+	summaryPollInterval = 50 * time.Millisecond
 )
 
 // summarizeImpact replays the latest mail through a configuration that is about to be applied.
-func (n *node) summarizeImpact(ctx context.Context, q api.ImpactRequest) (*api.ImpactResponse, error) {
+func (n *previewer) summarizeImpact(ctx context.Context, q api.ImpactRequest) (*api.ImpactResponse, error) {
 	deadline := time.Now().Add(time.Duration(q.TimeLimitMS) * time.Millisecond)
 	p, err := n.pushes.Propose(ctx, []byte(q.Text))
 	if err != nil {
 		return nil, err
 	}
+	isUnchanged := p.SameSettings && len(p.Local) == 0
+	if isUnchanged && p.Version != 0 {
+		return &api.ImpactResponse{}, nil
+	}
 	var gaps []string
-	if differing := n.pushes.DifferingNodes(ctx, p, time.Until(deadline)/8); len(differing) > 0 {
+	if differing := n.pushes.DifferingNodes(ctx, p, min(time.Until(deadline)/8, time.Second)); len(differing) > 0 {
 		gaps = []string{"other settings are in effect on " + strings.Join(differing, ", ") + ", so the effect there is unknown"}
 		if p.SameSettings && p.Version == 0 {
 			return nil, errors.New("these settings have already been loaded, and the previous ones are not stored")
 		}
 	}
-	if p.SameSettings && len(p.Local) == 0 {
+	if isUnchanged {
 		return &api.ImpactResponse{}, nil
 	}
-	if !n.pushes.summaryMu.TryLock() {
-		return nil, errors.New("the node is still previewing another change")
-	}
-	defer n.pushes.summaryMu.Unlock()
 	summary, err := n.replayLatest(ctx, p, deadline, gaps)
-	if err != nil {
+	if p.SameSettings && err != nil { // a change of tables or of the node's own settings needs no consent
+		summary = api.UnknownImpact(err, false)
+	} else if err != nil {
 		return nil, err
 	}
-	if p.SameSettings { // a change of tables alone needs no consent
+	if p.SameSettings {
 		summary.Losses = nil
+		summary.RejectedApplications = nil
+		summary.Unfinished = false
 	}
 	return &api.ImpactResponse{Impact: summary, Version: p.Version}, nil
 }
 
 // replayLatest returns the effects of p on as much of the latest mail as it can replay before the deadline. gaps
 // is as for preview.Summarize.
-func (n *node) replayLatest(ctx context.Context, p *rollout.Proposal, deadline time.Time, gaps []string) (*api.Impact, error) {
+func (n *previewer) replayLatest(ctx context.Context, p *rollout.Proposal, deadline time.Time, gaps []string) (*api.Impact, error) {
+	for !n.summaryMu.TryLock() {
+		if time.Now().After(deadline) || !timeutil.Sleep(ctx, summaryPollInterval) {
+			return nil, fmt.Errorf("%w while the node was previewing another change", api.ErrImpactTimeout)
+		}
+	}
+	defer n.summaryMu.Unlock()
+	n.summaryProgress.Store(&api.PreviewPart{})
+	defer n.summaryProgress.Store(nil)
 	o := preview.Options{
-		Queue: n.queue, Rejections: n.records.Rejections, Since: n.queue.HistoryStart(), Until: n.queue.Now(),
-		OnProgress: func(*api.PreviewPart) error { return nil }, Deadline: deadline, MaxRejections: impactMessages,
-	}
-	ids, err := n.queue.NewestIDs(ctx, o.Until, impactMessages)
-	if err != nil {
-		return nil, fmt.Errorf("cannot find the latest messages: %w", err)
-	}
-	// Start the replay at the oldest of these messages.
-	if len(ids) > 0 && (len(ids) == impactMessages || ids[0].Time().Before(o.Since)) {
-		o.Since = ids[0].Time()
-		o.Queue = historyFrom{n.queue, ids[0]}
+		Queue: n.queue, Rejections: n.rejections, Since: n.queue.HistoryStart(), Until: n.queue.Now(),
+		Deadline: deadline, MaxRejections: impactMessages,
+		OnProgress: func(part *api.PreviewPart) error {
+			n.summaryProgress.Store(part)
+			return nil
+		},
 	}
 	comparison, err := n.pushes.CompareProposal(p)
 	if err != nil {
 		return nil, err
+	}
+	ids, err := n.queue.NewestIDs(ctx, o.Until, impactMessages)
+	if err != nil {
+		return nil, errutil.Mark(fmt.Errorf("cannot find the latest messages: %w", err), api.ErrImpactTimeout)
+	}
+	latest := &latestHistory{Queue: n.queue}
+	// Start the replay at the oldest of these messages.
+	if len(ids) > 0 && (len(ids) == impactMessages || ids[0].Time().Before(o.Since)) {
+		o.Since = ids[0].Time()
+		latest.first = ids[0]
+		o.Queue = latest
+	}
+	if len(ids) == impactMessages && !p.SameSettings {
+		complete, err := latest.sampleApplications(ctx, comparison.Running.Applications, deadline)
+		if err != nil {
+			return nil, errutil.Mark(fmt.Errorf("cannot find the latest messages of each application: %w", err), api.ErrImpactTimeout)
+		}
+		if !complete {
+			gaps = append(gaps, "the earlier mail of some applications was not searched, so the effect on it is unknown")
+		}
 	}
 	o.Changes = slices.Concat(comparison.Changes, p.Local)
 	o.Current, err = n.newLimitedPreviewConfig(comparison.Running, lookup.NewBudget(impactQueries))
@@ -92,7 +121,7 @@ func (n *node) replayLatest(ctx context.Context, p *rollout.Proposal, deadline t
 	o.Earlier = n.earlierConfigs(p.Current.Digest, lookup.NewBudget(impactQueries))
 	result, err := preview.Replay(ctx, o)
 	if err != nil {
-		return nil, err
+		return nil, errutil.Mark(err, api.ErrImpactTimeout)
 	}
 	if result.TimedOut && result.Decisions == 0 {
 		return nil, api.ErrImpactTimeout
@@ -102,17 +131,7 @@ func (n *node) replayLatest(ctx context.Context, p *rollout.Proposal, deadline t
 	if compile.MayDiscard(comparison.Running) && slices.ContainsFunc(o.Changes, changesVerdicts) {
 		gaps = append(gaps, "mail that the current rules discard cannot be replayed, so the effect on it is unknown")
 	}
-	return preview.Summarize(result.Preview, gaps), nil
-}
-
-// historyFrom is the history from one message onward.
-type historyFrom struct {
-	preview.History
-	first mail.MessageID
-}
-
-// EachHistory implements preview.History.
-func (h historyFrom) EachHistory(ctx context.Context, s query.Span, f func(*query.History) error) ([]uint16, error) {
-	s.From = max(s.From, h.first)
-	return h.History.EachHistory(ctx, s, f)
+	summary := preview.Summarize(result.Preview, gaps)
+	summary.Unfinished = result.TimedOut
+	return summary, nil
 }

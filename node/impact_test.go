@@ -5,12 +5,13 @@ import (
 	"fmt"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
-	"quorumta/node/preview"
 	"quorumta/policy/lookup"
 	"quorumta/queue/event"
+	"quorumta/toolchain/preview"
 )
 
 // The summary starts with the worst effect, however rare, and calls only the loss or redirection of mail harmful.
@@ -166,7 +167,7 @@ func TestImpactLimitsDatabaseQueries(t *testing.T) {
 		`routers: [{name: x, if: 'lookups.db.get(rcpt.address) != ""', accept: drop}]`,
 	} {
 		result := f.preview(t, table, table+use, func(o *preview.Options) {
-			n := new(node)
+			n := &previewer{listeners: new(atomic.Pointer[listenerSet])}
 			n.listeners.Store(newListenerSet(o.Proposed.File))
 			if o.Proposed, err = n.newLimitedPreviewConfig(o.Proposed.File, lookup.NewBudget(10)); err != nil {
 				t.Fatal(err)

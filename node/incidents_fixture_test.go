@@ -22,6 +22,7 @@ import (
 
 	"quorumta/config"
 	"quorumta/config/value"
+	"quorumta/internal/timeutil"
 	"quorumta/node/setup"
 	"quorumta/smtp/smtptest"
 	"quorumta/test/sim"
@@ -60,12 +61,17 @@ type stage struct {
 	edits []string
 	// pause follows the first start of each node.
 	pause time.Duration
+	// quiet omits the application. stopSmarthost closes the smarthost's port and its connections.
+	quiet         bool
+	stopSmarthost func()
 	// equip, if set, completes the machine and the configuration of a node before each start.
 	equip func(name string, m *machine, f *config.File)
 
 	mu sync.Mutex // guards all below
 	// loginReply and rcptReply are the smarthost's replies, or nil if it works.
 	loginReply, rcptReply error
+	// dataDelay is how long the smarthost takes to answer the final dot.
+	dataDelay time.Duration
 	// alerts, titles and texts are what the webhook has received, and mails the bodies of the mail to the postmaster.
 	alerts               []stagedAlert
 	titles, texts, mails []string
@@ -99,6 +105,9 @@ func (s *stage) open(stalls *sim.StallResolver) {
 		Trust: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")},
 	}))
 	s.startAll(stalls, names)
+	if s.quiet {
+		return
+	}
 	var sending sync.WaitGroup
 	t.Cleanup(sending.Wait)
 	sending.Go(func() {
@@ -234,19 +243,24 @@ func (s *stage) submitFrom(ip, node, from string, to ...string) error {
 
 // startServers starts the smarthost and the webhook receiver, both on the host "outside".
 func (s *stage) startServers() {
-	mailPort, err := s.network.Host("outside").Listen("192.0.2.25:587")
-	s.must(err)
+	s.startSmarthost()
 	webPort, err := s.network.Host("outside").Listen("192.0.2.80:80")
 	s.must(err)
-	hop := &smtptest.NextHop{InsecureAuth: true, RequireAuth: true, OnLogin: s.checkLogin, OnRcpt: s.checkRecipient, OnData: s.recordMail, Discard: true}
-	stopHop := hop.Serve(s.t, mailPort)
 	web := &http.Server{Handler: s}
 	go func() { _ = web.Serve(webPort) }()
 	s.t.Cleanup(func() {
-		stopHop()
+		s.stopSmarthost()
 		_ = web.Close()
 		time.Sleep(2 * time.Minute) // lets the timers of closed connections expire
 	})
+}
+
+// startSmarthost opens the smarthost's port.
+func (s *stage) startSmarthost() {
+	port, err := s.network.Host("outside").Listen("192.0.2.25:587")
+	s.must(err)
+	hop := &smtptest.NextHop{InsecureAuth: true, RequireAuth: true, OnLogin: s.checkLogin, OnRcpt: s.checkRecipient, OnData: s.recordMail, Discard: true}
+	s.stopSmarthost = sync.OnceFunc(hop.Serve(s.t, port))
 }
 
 // ServeHTTP receives a notification or a heartbeat.
@@ -291,6 +305,9 @@ func (s *stage) checkRecipient(_ smtptest.Message, to string) error {
 
 // recordMail counts the bounces and stores the notifications that reach the smarthost.
 func (s *stage) recordMail(m smtptest.Message) error {
+	var delay time.Duration
+	s.locked(func() { delay = s.dataDelay })
+	timeutil.SleepOrWake(s.t.Context(), delay, nil)
 	_, encoded, _ := strings.Cut(m.Content, "\r\n\r\n")
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"quorumta/admin/api"
-	"quorumta/cluster/control"
 	"quorumta/smtp/smtptest"
 	"quorumta/test/sim"
 )
@@ -27,6 +26,8 @@ var stagedByDefault = []string{
 	"TestOfficeOutagesAreNotified/BusySmarthost0", "TestOfficeOutagesAreNotified/BusySmarthost3", "TestOfficeOutagesAreNotified/BusyMX0",
 	"TestMailDeferredForADayIsNotified", "TestDeviceThatKeepsFailingIsNotified", "TestUnspecificDeferralIsNotified/BusyMX",
 	"TestAddressFaultsAreNotified/StoppedEverywhere", "TestBackupRecordsTheFloatingAddress",
+	"TestReservationLastsUntilItsNodeHasCaughtUp",
+	"TestOnlyAHangingNextHopIsNotified", "TestSecondOutageHasItsOwnStart", "TestSuspensionAndRerouteDuringAnOutage",
 }
 
 // incident is a failure that must cause a notification.
@@ -44,15 +45,18 @@ type incident struct {
 }
 
 var incidents = []incident{
-	{name: "ExpiredPassword", alert: "QuorumtaNextHopRefuses", cause: "has expired", verdict: api.VerdictNotDeliveredTo, blocksMail: true, begin: func(s *stage) func() {
-		return s.setReply(&s.loginReply, "535 5.7.8 The password "+stageSecret+" has expired")
-	}},
-	{name: "SmarthostRejects", alert: "QuorumtaNextHopRefuses", cause: "Relay access denied", verdict: api.VerdictNotDeliveredTo, blocksMail: true, begin: func(s *stage) func() {
-		return s.setReply(&s.rcptReply, "554 5.7.1 Relay access denied")
-	}},
-	{name: "SmarthostDefers", alert: "QuorumtaNextHopDefers", cause: "Lookup failure", verdict: api.VerdictNotDeliveredTo, blocksMail: true, begin: func(s *stage) func() {
-		return s.setReply(&s.rcptReply, "451 4.3.0 Lookup failure")
-	}},
+	{name: "ExpiredPassword", alert: "QuorumtaNextHopRefuses", cause: "has expired",
+		verdict: api.VerdictNotDeliveredTo, blocksMail: true, begin: func(s *stage) func() {
+			return s.setReply(&s.loginReply, "535 5.7.8 The password "+stageSecret+" has expired")
+		}},
+	{name: "SmarthostRejects", alert: "QuorumtaNextHopRefuses", cause: "Relay access denied",
+		verdict: api.VerdictNotDeliveredTo, blocksMail: true, begin: func(s *stage) func() {
+			return s.setReply(&s.rcptReply, "554 5.7.1 Relay access denied")
+		}},
+	{name: "SmarthostDefers", alert: "QuorumtaNextHopDefers", cause: "Lookup failure",
+		verdict: api.VerdictNotDeliveredTo, blocksMail: true, begin: func(s *stage) func() {
+			return s.setReply(&s.rcptReply, "451 4.3.0 Lookup failure")
+		}},
 	{name: "FirewalledNode", alert: "QuorumtaNodeCannotDeliver", cause: "n1 cannot deliver", begin: func(s *stage) func() {
 		s.network.Partition("n1", "outside") // n1 is also the first to send notifications
 		return s.network.Heal
@@ -61,13 +65,14 @@ var incidents = []incident{
 		s.kill("n1")
 		return func() { s.start("n1") }
 	}},
-	{name: "LostQuorum", alert: "QuorumtaShardWithoutLeader", cause: "no leader", verdict: "The cluster is not accepting mail: n1 and n2 are down", stopsHeartbeat: true, begin: func(s *stage) func() {
-		s.kill("n1", "n2")
-		return func() {
-			s.start("n1")
-			s.start("n2")
-		}
-	}},
+	{name: "LostQuorum", alert: "QuorumtaShardWithoutLeader", cause: "no leader",
+		verdict: "The cluster is not accepting mail: n1 and n2 are down", stopsHeartbeat: true, begin: func(s *stage) func() {
+			s.kill("n1", "n2")
+			return func() {
+				s.start("n1")
+				s.start("n2")
+			}
+		}},
 	{name: "FullDisk", alert: "QuorumtaDisk", cause: "disk", begin: func(s *stage) func() {
 		s.disks["n1"].LimitFreeSpace(0)
 		return s.disks["n1"].RemoveSpaceLimit
@@ -75,7 +80,7 @@ var incidents = []incident{
 	{name: "DeadLetter", alert: "QuorumtaDeadLetters", cause: "dead letter", begin: func(s *stage) func() {
 		s.must(s.submit("n2", "shop@unknown.example", "unknown@else.example"))
 		return func() {
-			_, err := s.operator().Dismiss(s.t.Context(), api.DismissRequest{All: true, By: "ann"})
+			_, err := s.operator().Change(s.t.Context(), api.ProcDeadLetterDismiss, api.DismissRequest{All: true, By: "ann"})
 			s.must(err)
 		}
 	}},
@@ -103,7 +108,7 @@ var incidents = []incident{
 		return func() {
 			stopFlood()
 			time.Sleep(2 * time.Second)
-			_, err := s.operator().ResetRate(s.t.Context(), api.RateResetRequest{Key: "shop", By: "ann"})
+			_, err := s.operator().Change(s.t.Context(), api.ProcRateReset, api.RateResetRequest{Key: "shop", By: "ann"})
 			s.must(err)
 		}
 	}},
@@ -201,7 +206,7 @@ func TestRoutineEventsAreNotNotified(t *testing.T) {
 		}
 		time.Sleep(2 * time.Minute)
 		// The test notifications show that the channels work, and must be the only ones.
-		_, err := s.operator().TestAlert(s.t.Context(), api.AlertTestRequest{AllNodes: true})
+		_, err := s.operator().Call(s.t.Context(), api.ProcAlertTest, api.AlertTestRequest{AllNodes: true})
 		s.must(err)
 		s.locked(func() {
 			if len(s.received("QuorumtaTest", "", "test")) != 3 || len(s.alerts) != 3 || len(s.mails) != 3 {
@@ -288,7 +293,4 @@ func (s *stage) sendAsShop(interval time.Duration) (stop func()) {
 }
 
 // operator returns a client of n2's admin API.
-func (s *stage) operator() *api.Client {
-	synctest.Wait()
-	return s.nodes["n2"].admin.ClientFor("ann", api.Permissions{Role: string(control.RoleOperator)})
-}
+func (s *stage) operator() *api.Client { return s.operatorOn("n2") }

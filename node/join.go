@@ -5,34 +5,61 @@ import (
 	"context"
 	"encoding/pem"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
+	"quorumta/admin/audit"
+	"quorumta/cluster"
 	"quorumta/config"
 	"quorumta/internal/textfile"
+	"quorumta/node/pki"
+	"quorumta/node/rollout"
 	"quorumta/node/setup"
+	"quorumta/queue"
 )
 
 // preparedTTL is how long the result of a preparation waits for the joining node's next request.
 const preparedTTL = 5 * time.Second
 
-// joinPreparation connects join requests to runJoinPreparation. Storing large tables outlasts one request.
-type joinPreparation struct {
+// joinService admits new nodes, and gives them their configuration and files.
+type joinService struct {
+	cluster       *cluster.Node
+	queue         *queue.Queue
+	pushes        *rollout.Manager
+	caRotator     *pki.Rotator
+	audit         *audit.Trail
+	startConfig   *config.File
+	runningConfig *atomic.Pointer[config.File]
+	log           *slog.Logger
+	// server handles the join requests.
+	server *setup.JoinServer
+	// requests and results connect join requests to runJoinPreparation. Storing large tables outlasts one request.
 	requests chan struct{}
 	results  chan error
+}
+
+// wireJoins creates the joinService.
+func (n *node) wireJoins() {
+	n.joins = &joinService{
+		cluster: n.cluster, queue: n.queue, pushes: n.pushes.Manager, caRotator: n.caRotator, audit: n.records.Audit,
+		startConfig: n.startConfig, runningConfig: &n.runningConfig, log: n.log, requests: make(chan struct{}), results: make(chan error),
+	}
+	n.joins.server = n.joins.newRegistrar(n.credentials, n.floatingRouterIDs)
 }
 
 // prepareJoin implements setup.JoinServer.Prepare. It has runJoinPreparation store this node's configuration and files
 // for a joining node, and waits for the result. If ctx ends first, the work continues, and a later call can collect its
 // result.
-func (n *node) prepareJoin(ctx context.Context) error {
+func (n *joinService) prepareJoin(ctx context.Context) error {
 	for {
 		// Both channels are unbuffered. The send succeeds only while runJoinPreparation is idle, and starts it; the
 		// next iteration then waits for the result.
 		select {
-		case n.pushes.joins.requests <- struct{}{}:
-		case err := <-n.pushes.joins.results:
+		case n.requests <- struct{}{}:
+		case err := <-n.results:
 			return err
 		case <-ctx.Done():
 			return ctx.Err()
@@ -41,16 +68,16 @@ func (n *node) prepareJoin(ctx context.Context) error {
 }
 
 // runJoinPreparation serves prepareJoin until ctx ends.
-func (n *node) runJoinPreparation(ctx context.Context) error {
+func (n *joinService) runJoinPreparation(ctx context.Context) error {
 	for {
 		select {
-		case <-n.pushes.joins.requests:
+		case <-n.requests:
 		case <-ctx.Done():
 			return nil
 		}
 		err := n.storeForJoin(ctx)
 		select {
-		case n.pushes.joins.results <- err:
+		case n.results <- err:
 		case <-time.After(preparedTTL):
 		case <-ctx.Done():
 		}
@@ -59,7 +86,7 @@ func (n *node) runJoinPreparation(ctx context.Context) error {
 
 // storeForJoin stores a standalone node's files. If it has no stored files yet, a failure is harmless: the new node gets
 // the running settings, and the join names the files that it lacks.
-func (n *node) storeForJoin(ctx context.Context) error {
+func (n *joinService) storeForJoin(ctx context.Context) error {
 	err := n.pushes.StoreForJoin(ctx)
 	if err == nil {
 		return nil
@@ -82,7 +109,7 @@ func tlsForJoin(f *config.File) setup.TLSTemplate {
 }
 
 // clientCAsForJoin implements setup.JoinServer.ClientCAs. It returns nil if there is no usable file.
-func (n *node) clientCAsForJoin() []byte {
+func (n *joinService) clientCAsForJoin() []byte {
 	path := n.runningConfig.Load().TLS.Clients
 	if path == "" {
 		return nil

@@ -2,13 +2,13 @@ package node
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"quorumta/admin/api"
 	"quorumta/cluster/control"
 	"quorumta/cluster/identity"
 	"quorumta/config"
+	"quorumta/config/strict"
 	"quorumta/internal/encryption"
 	"quorumta/node/sandbox"
 )
@@ -64,7 +64,7 @@ func (n *node) reloadKeys(f *config.File, result *api.ReloadResponse) {
 
 // encryptionWarnings loads the keys as a node would. A failing command is only a warning, because it may depend on
 // the node's environment.
-func encryptionWarnings(ctx context.Context, f *config.File) []string {
+func encryptionWarnings(ctx context.Context, f *config.File) []strict.Finding {
 	ring, err := sandbox.KeySource(f).Load(ctx)
 	switch {
 	case err == nil:
@@ -72,11 +72,11 @@ func encryptionWarnings(ctx context.Context, f *config.File) []string {
 	case f.Encryption.KeyFile != "":
 		return nil // checkHostFiles reports the error
 	}
-	return []string{f.ErrorAt("encryption.key_command", err.Error()).Error()}
+	return []strict.Finding{f.FindingAt("encryption.key_command", err.Error())}
 }
 
 // missingKeyWarnings names the keys that ring lacks although the cluster map in the data directory needs them.
-func missingKeyWarnings(f *config.File, ring *encryption.Ring) (warnings []string) {
+func missingKeyWarnings(f *config.File, ring *encryption.Ring) (warnings []strict.Finding) {
 	text, _ := identity.ReadMap(f.DataDir) // a new node has none, and other users cannot read it
 	m, err := control.DecodeMap(text)
 	if err != nil || f.Cluster.Witness {
@@ -84,7 +84,7 @@ func missingKeyWarnings(f *config.File, ring *encryption.Ring) (warnings []strin
 	}
 	for _, id := range requiredKeys(m) {
 		if !slices.Contains(ring.IDs(), id) {
-			warnings = append(warnings, fmt.Sprintf("%s: %v", f.Path(), encryption.StillNeededError(id)))
+			warnings = append(warnings, strict.Warningf(f.Path(), "%v", encryption.StillNeededError(id)))
 		}
 	}
 	return warnings

@@ -3,8 +3,9 @@ package node
 import (
 	"quorumta/config"
 	"quorumta/config/strict"
-	"quorumta/node/compile"
-	"quorumta/node/lint"
+	"quorumta/toolchain/compile"
+	"quorumta/toolchain/inbound"
+	"quorumta/toolchain/lint"
 )
 
 // settingFindings returns the defects of a valid configuration, and the warnings about entries that cannot work as they
@@ -14,7 +15,7 @@ func settingFindings(f *config.File) []strict.Finding {
 		return nil
 	}
 	z := f.Env().NewAnalyzer()
-	o := lint.ConditionOptions{ImplicitListeners: []string{f.API.Listener().Name, sendmailListenerName}, HasPeers: hasPeers(f)}
+	o := lint.ConditionOptions{ImplicitListeners: []string{f.API.Listener().Name, inbound.SendmailListenerName}, HasPeers: hasPeers(f)}
 	return strict.DistinctFindings(append(lint.CheckConditions(f, z, o), lint.CheckSettings(f, z)...))
 }
 

@@ -67,8 +67,10 @@ func writeInitFiles(t *testing.T, p setup.Plan) string {
 func TestInitGetsNoAdvice(t *testing.T) {
 	trusted := []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}
 	for name, p := range map[string]setup.Plan{
-		"default":   {},
-		"smarthost": {Smarthost: "smtp.isp.example:587", Login: &setup.SmarthostLogin{User: "relay", Password: []byte("sesame\n")}, Postmaster: "ops@corp.example"},
+		"default": {},
+		"smarthost": {
+			Smarthost: "smtp.isp.example:587", Login: &setup.SmarthostLogin{User: "relay", Password: []byte("sesame\n")}, Postmaster: "ops@corp.example",
+		},
 		"all parts": {Trust: trusted, FallbackQueue: true, Signed: true, Submission: true, Web: true, Mailboxes: true},
 	} {
 		expectNoAdvice(t, name, writeInitFiles(t, p))

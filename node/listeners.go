@@ -13,23 +13,19 @@ import (
 	"quorumta/config/value"
 	"quorumta/internal/netutil"
 	"quorumta/smtp"
+	"quorumta/toolchain/inbound"
 )
 
 // listenerSet holds the SMTP listeners that a node runs.
 type listenerSet struct {
-	configured []value.Listener
-	// implicit holds the listener that the node adds for local programs, if any.
-	implicit []value.Listener
+	inbound.ListenerSet
 	// needsRestart is set if the configuration has other listeners, which need a restart.
 	needsRestart bool
 }
 
-// all returns the configured listeners, followed by the implicit one.
-func (s *listenerSet) all() []value.Listener { return slices.Concat(s.configured, s.implicit) }
-
 // newListenerSet returns the listeners that a node with the configuration f runs.
 func newListenerSet(f *config.File) *listenerSet {
-	return &listenerSet{configured: f.Listeners, implicit: implicitLocalListener(f)}
+	return &listenerSet{ListenerSet: inbound.NewListenerSet(f)}
 }
 
 // listenersAfterReload returns the listeners of f. If they depend on a setting that needs a restart, such as a
@@ -43,7 +39,7 @@ func (n *node) listenersAfterReload(f *config.File) (*listenerSet, error) {
 		return newListenerSet(f), nil
 	}
 	current := *n.listeners.Load()
-	for i, l := range current.configured {
+	for i, l := range current.Configured {
 		if l.Proxy != "" && f.Nets[l.Proxy] == nil {
 			return nil, fmt.Errorf("listener %d (%s) still uses the network %s for the PROXY protocol, but the new configuration removes that network; restart the node to apply this change", i+1, l.Name, l.Proxy)
 		}
@@ -54,15 +50,14 @@ func (n *node) listenersAfterReload(f *config.File) (*listenerSet, error) {
 
 // smtpListeners converts the listeners of set, and adds the one behind the HTTP API. f supplies the ACME
 // certificates.
-func (n *node) smtpListeners(f *config.File, set *listenerSet) (all []smtp.Listener) {
+func (n *node) smtpListeners(f *config.File, set *listenerSet) []smtp.Listener {
 	certs := n.listenerCerts.WithACME(f.ACME)
-	for _, l := range set.all() {
-		listener := toSMTPListener(n.startConfig, &l) // changing the host name needs a restart
-		listener.TLSConfig = certs.ListenerConfig(&l)
-		listener.ClientCAs = certs.ClientCAs
-		all = append(all, listener)
+	all := set.ForSMTP(n.startConfig) // changing the host name needs a restart
+	for i, l := range set.All() {
+		all[i].TLSConfig = certs.ListenerConfig(&l)
+		all[i].ClientCAs = certs.ClientCAs
 	}
-	return append(all, apiSMTPListeners(n.startConfig)...)
+	return all
 }
 
 // listenerOpener returns the function that opens the listeners of set. If the implicit local socket cannot be
@@ -71,15 +66,15 @@ func (n *node) listenerOpener(set *listenerSet) func(address string) (net.Listen
 	if n.machine.network != nil {
 		return n.machine.network.Listen
 	}
-	open := newSocketOpener(&config.File{Listeners: set.all()})
+	open := newSocketOpener(&config.File{Listeners: set.All()})
 	return func(address string) (net.Listener, error) {
 		l, err := open(address)
-		if err == nil || len(set.implicit) == 0 || address != set.implicit[0].Address {
+		if err == nil || len(set.Implicit) == 0 || address != set.Implicit[0].Address {
 			return l, err
 		}
 		n.log.Warn("cannot open the local submission socket; mail from local programs will go through the drop directory, with a delay of a few seconds",
 			"socket", address, "folder", value.DropDir, "error", err)
-		return open(inProcessPrefix)
+		return open(inbound.InProcessAddress)
 	}
 }
 
@@ -92,7 +87,8 @@ func (n *node) prepareListeners(f *config.File, set *listenerSet) (*smtp.Listene
 			return l, err
 		}
 		switch {
-		case errors.Is(err, syscall.EADDRINUSE) && slices.ContainsFunc(closing, func(own net.Listener) bool { return netutil.HasSamePort(own.Addr().String(), address) }):
+		case errors.Is(err, syscall.EADDRINUSE) &&
+			slices.ContainsFunc(closing, func(own net.Listener) bool { return netutil.HasSamePort(own.Addr().String(), address) }):
 			return listenOverlapping(address, closing)
 		case errors.Is(err, syscall.EACCES):
 			err = fmt.Errorf("%w; a node keeps the permission to open ports below 1024 only if it starts with one, so restart it", err)
@@ -104,8 +100,8 @@ func (n *node) prepareListeners(f *config.File, set *listenerSet) (*smtp.Listene
 // activateListeners records that the SMTP server runs the listeners of set, and updates the permissions of their
 // Unix sockets and the drop directories.
 func (n *node) activateListeners(set *listenerSet) {
-	before := n.listeners.Swap(set).all()
-	for _, l := range set.all() {
+	before := n.listeners.Swap(set).All()
+	for _, l := range set.All() {
 		modeChanged := func(old value.Listener) bool { return old.Address == l.Address && old.SocketMode() != l.SocketMode() }
 		if strings.HasPrefix(l.Address, "/") && slices.ContainsFunc(before, modeChanged) {
 			if err := os.Chmod(l.Address, l.SocketMode()); err != nil {

@@ -12,8 +12,10 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"quorumta/config/value"
+	"quorumta/sendmail"
 	"quorumta/sendmail/submit"
 	"quorumta/smtp"
+	"quorumta/toolchain/inbound"
 )
 
 // runInbound runs the SMTP server until ctx ends. It also forwards the mail that the sendmail command left in
@@ -21,11 +23,11 @@ import (
 func (n *node) runInbound(ctx context.Context) error {
 	deadline := time.Now().Add(catchUpTimeout)
 	n.awaitLeaders(ctx)
-	n.awaitConfiguration(ctx, deadline)
+	n.configGate.awaitConfiguration(ctx, deadline)
 	name := hostnamePublisher{Queue: n.queue, Hostname: n.startConfig.Hostname, Log: n.log}
 	name.Publish(ctx) // before any mail for this name is accepted
-	var drops dropDirectories
-	if err := registerDropWaitMetric(n.telemetry.Meter("smtp"), &drops); err != nil {
+	drops := n.drops.directories
+	if err := registerDropWaitMetric(n.telemetry.Meter("smtp"), drops); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -34,13 +36,10 @@ func (n *node) runInbound(ctx context.Context) error {
 	defer cancel()
 	following.Go(func() { name.Run(ctx) })
 	following.Go(func() {
-		defer n.forwardDropped(ctx, &drops, nil)
-		select {
-		case <-n.configured:
-		case <-ctx.Done():
-		}
+		defer n.forwardDropped(ctx, drops, nil)
+		n.fallbackGate.awaitConfiguredOrSurviving(ctx)
 		for ctx.Err() == nil {
-			n.forwardDropped(ctx, &drops, n.listeners.Load().all())
+			n.forwardDropped(ctx, drops, n.listeners.Load().All())
 			select {
 			case <-n.listenersChanged:
 			case <-ctx.Done():
@@ -61,6 +60,8 @@ type dropForwarder struct {
 	*submit.Forwarder
 	*component
 	listener string
+	// domain qualifies the listener's addresses.
+	domain string
 }
 
 // current returns the running forwarders.
@@ -74,23 +75,28 @@ func (d *dropDirectories) current() map[string]dropForwarder {
 // forwardDropped starts and stops forwarders, so that each drop directory feeds the first listener that names
 // it.
 func (n *node) forwardDropped(ctx context.Context, drops *dropDirectories, listeners []value.Listener) {
-	wanted := map[string]string{}
+	wanted := map[string]value.Listener{}
 	for _, l := range slices.Backward(listeners) {
-		wanted[l.DropDir()] = l.Name
+		wanted[l.DropDir()] = l
 	}
 	delete(wanted, "")
 	next := map[string]dropForwarder{}
 	for dir, f := range drops.current() {
-		if wanted[dir] != f.listener {
+		if wanted[dir].Name != f.listener {
 			f.stop()
 			continue
 		}
 		next[dir] = f
-		delete(wanted, dir)
 	}
-	for dir, name := range wanted {
-		f := &submit.Forwarder{Dir: submit.DropDir(dir), Sender: n.localSubmitter(name), Log: n.log.With("listener", name)}
-		next[dir] = dropForwarder{f, startComponent(ctx, nil, "drop directory", func(ctx context.Context) error { f.Run(ctx); return nil }), name}
+	for dir, l := range wanted {
+		forwarder, running := next[dir]
+		if !running {
+			f := &submit.Forwarder{Dir: submit.DropDir(dir), Sender: n.localSubmitter(l.Name), ReadCall: sendmail.ReadCall, Log: n.log.With("listener", l.Name)}
+			forwarder = dropForwarder{Forwarder: f, listener: l.Name}
+			forwarder.component = startComponent(ctx, nil, "drop directory", func(ctx context.Context) error { f.Run(ctx); return nil })
+		}
+		forwarder.domain = inbound.Submission(n.startConfig, l.Submission).Domain
+		next[dir] = forwarder
 	}
 	drops.running.Store(&next)
 }

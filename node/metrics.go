@@ -101,7 +101,8 @@ func registerExpiryMetrics(m metric.Meter, list func() []api.Certificate) error 
 		metric.WithDescription("How long before its expiry a listener or transport certificate raises an alert: a sixth of its lifetime, at most 14 days; by certificate"),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
 			for _, cert := range list() {
-				o.Observe(int64(certs.ExpiryWarningPeriod(cert.Issued.Time, cert.Expires.Time).Seconds()), metric.WithAttributes(attribute.String("certificate", cert.Name)))
+				o.Observe(int64(certs.ExpiryWarningPeriod(cert.Issued.Time, cert.Expires.Time).Seconds()),
+					metric.WithAttributes(attribute.String("certificate", cert.Name)))
 			}
 			return nil
 		}))

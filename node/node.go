@@ -19,7 +19,6 @@ import (
 	"quorumta/mail"
 	"quorumta/node/readiness"
 	"quorumta/node/reload"
-	"quorumta/node/setup"
 	"quorumta/queue/intake"
 	"quorumta/queue/state"
 	"quorumta/security/clientlimit"
@@ -41,11 +40,10 @@ const removalLinger = 2 * time.Second
 const leaderWaitTimeout = 3 * time.Second
 
 // runNode runs a node until ctx ends or a drain is requested, then drains it and returns nil. Each value from
-// reload reloads the configuration. It fails if the node cannot start or a component fails. n needs only its
-// file and version.
+// reloadSignals reloads the configuration. It fails if the node cannot start or a component fails. n needs only its
+// startConfig and version.
 func runNode(ctx context.Context, n *node, reloadSignals <-chan os.Signal) error {
 	f := n.startConfig
-	n.configured = make(chan struct{})
 	n.listeners.Store(newListenerSet(f))
 	n.listenersChanged = make(chan struct{}, 1)
 	n.drainRequested = make(chan struct{}, 1)
@@ -71,6 +69,9 @@ func runNode(ctx context.Context, n *node, reloadSignals <-chan os.Signal) error
 	if err := store.AwaitUnlocked(ctx, f.DataDir, n.log); err != nil {
 		return err
 	}
+	if mayStart, err := raiseFormat(ctx, n); !mayStart {
+		return err
+	}
 	err = n.wire()
 	if err == nil {
 		err = n.registerMetrics()
@@ -91,7 +92,6 @@ func runNode(ctx context.Context, n *node, reloadSignals <-chan os.Signal) error
 type component struct {
 	cancel context.CancelFunc
 	done   chan struct{}
-	err    error // valid once ended is closed
 }
 
 // startComponent runs f in a goroutine, whose context is canceled only by stopping the component. If f fails before
@@ -101,10 +101,9 @@ func startComponent(ctx context.Context, failures chan<- error, name string, f f
 	r := &component{cancel: cancel, done: make(chan struct{})}
 	go func() {
 		defer close(r.done)
-		r.err = f(ctx)
-		if r.err != nil && ctx.Err() == nil {
+		if err := f(ctx); err != nil && ctx.Err() == nil {
 			select {
-			case failures <- fmt.Errorf("the node's %s component failed: %w", name, r.err):
+			case failures <- fmt.Errorf("the node's %s component failed: %w", name, err):
 			default: // the first failure is enough
 			}
 		}
@@ -129,87 +128,65 @@ func (c *component) stop() {
 	<-c.done
 }
 
-// run starts the components in dependency order, waits for a shutdown or failure, and stops them, dependents
-// first.
+// runningComponents holds the components of each stop phase, in the order in which they started.
+type runningComponents map[stopPhase][]*component
+
+// startComponents starts the components in the given order.
+func startComponents(ctx context.Context, failures chan<- error, specs []componentSpec) runningComponents {
+	running := runningComponents{}
+	for _, s := range specs {
+		if s.beforeStart != nil {
+			s.beforeStart(ctx)
+		}
+		if s.serve != nil {
+			running[s.phase] = append(running[s.phase], startServer(ctx, failures, s.name, s.serve))
+		} else {
+			running[s.phase] = append(running[s.phase], startComponent(ctx, failures, s.name, s.run))
+		}
+	}
+	return running
+}
+
+// stop stops the components of a phase one by one, the last started first. It may be called again.
+func (r runningComponents) stop(phase stopPhase) {
+	for _, c := range slices.Backward(r[phase]) {
+		c.stop()
+	}
+}
+
+// stopAll stops the components phase by phase. It calls closeResolver once only the telemetry and the watchdog remain.
+func (r runningComponents) stopAll(closeResolver func()) {
+	for phase := range stopPhaseCount {
+		if phase == stopTelemetry {
+			closeResolver()
+		}
+		r.stop(phase)
+	}
+}
+
+// run starts the components, waits for a shutdown or failure, and stops them.
 func (n *node) run(ctx context.Context, reloadSignals <-chan os.Signal) error {
 	failures := make(chan error, 1)
 	metrics, err := n.listenMetrics()
 	if err != nil {
 		return err
 	}
-	logWriter := startComponent(ctx, failures, "log", n.logOutput.Run)
-	keys := startComponent(ctx, failures, "encryption keys", n.keySource.Run)
-	cluster := startComponent(ctx, failures, "cluster", n.cluster.Run)
-	queue := startComponent(ctx, failures, "queue", n.queue.Run)
-	n.awaitMembership(ctx)
-	readinessMonitor := startComponent(ctx, failures, "readiness", n.readiness.Run)
-	probes := startComponent(ctx, failures, "dependencies", n.withdrawal.Run)
-	stats := startComponent(ctx, failures, "stats", n.records.Stats.Run)
-	rejectLog := startComponent(ctx, failures, "refusals", n.records.Rejections.Run)
-	discardLog := startComponent(ctx, failures, "discards", n.records.Discards.Run)
-	auditLog := startComponent(ctx, failures, "audit", n.runAudit)
-	counterLoop := startComponent(ctx, failures, "counters", n.counters.Run)
-	catchUp := startComponent(ctx, failures, "catch-up", n.watchCatchUp)
-	deliverer := startComponent(ctx, failures, "delivery", n.delivery.Run)
-	fallback := startComponent(ctx, failures, "fallback queue", n.fallback.Run)
-	hopCheck := startComponent(ctx, failures, "next hop check", n.hopCheck.Run)
-	outboundTLS := startComponent(ctx, failures, "tls policies", n.outboundTLS.Run)
-	tableWatcher := startComponent(ctx, failures, "tables", func(ctx context.Context) error { return n.tables.Watch(ctx, n.log) })
-	fileWatcher := startComponent(ctx, failures, "edits", n.watchFiles)
-	carryover := setup.NewCarryover(n.cluster, n.startConfig.DataDir, n.log)
-	carryoverLoop := startComponent(ctx, failures, "inherited", carryover.Run)
-	acmeManager := startComponent(ctx, failures, "acme", carryover.RunAfter(n.acmeCerts.Run))
-	tokens := startComponent(ctx, failures, "oauth", carryover.RunAfter(n.oauthTokens.Run))
-	rolloutLoop := startComponent(ctx, failures, "configuration", carryover.RunAfter(n.pushes.Run))
-	joins := startComponent(ctx, failures, "joins", carryover.RunAfter(n.runJoinPreparation))
-	retentionManager := startComponent(ctx, failures, "retention", carryover.RunAfter(n.retention.Run))
-	driftMonitor := startComponent(ctx, failures, "drift", n.drift.Run)
-	domains := startComponent(ctx, failures, "domain check", n.domainCheck.Run)
-	certRenewal := startComponent(ctx, failures, "certificates", n.caRotator.RunRenewals)
-	adminServer := startServer(ctx, failures, "admin", n.serveAdmin)
-	mailq := startServer(ctx, failures, "mailq", n.serveMailq)
-	sweeper := startComponent(ctx, failures, "set aside", n.sweepSetAside)
-	floatingMonitor := startComponent(ctx, failures, "floating address", n.floatingAddress.Run)
-	webServer := startServer(ctx, failures, "view", n.webUI.Serve)
-	notifier := startComponent(ctx, failures, "notifications", n.notifier.Run)
-	inbound := startComponent(ctx, failures, "smtp", n.runInbound) // after admin and view, so that both are up once SMTP greets
-	sendAPI := startComponent(ctx, failures, "api", n.runSendAPI)
-	metricsLoop := startComponent(ctx, failures, "metrics", func(ctx context.Context) error {
-		if metrics == nil {
-			<-ctx.Done()
-			return nil
-		}
-		return n.telemetry.Serve(ctx, metrics, n.readiness.Err)
-	})
-	if len(failures) == 0 {
-		n.announceStart()
-	}
-	watchdog := startComponent(ctx, failures, "watchdog", n.runWatchdog)
+	running := startComponents(ctx, failures, n.listComponents(metrics, failures))
 	err = n.waitForShutdown(ctx, failures, reloadSignals)
 	if err == nil {
-		n.shutDownGracefully(ctx, deliverer)
+		n.shutDownGracefully(ctx, running)
 	}
-	hopCheck.stop()
-	notifier.stop()
-	sendAPI.stop()
-	inbound.stop()
-	deliverer.stop()
-	for _, c := range []*component{fallback, catchUp, outboundTLS, fileWatcher, tableWatcher, certRenewal, domains, driftMonitor, retentionManager, joins, rolloutLoop, acmeManager, tokens, carryoverLoop, sweeper, auditLog, rejectLog, discardLog, stats, probes, readinessMonitor, queue, counterLoop, cluster, keys, webServer, floatingMonitor, mailq, adminServer} {
-		c.stop()
-	}
-	n.resolver.Close()
-	metricsLoop.stop()
-	logWriter.stop()
-	watchdog.stop()
+	running.stopAll(n.resolver.Close)
 	n.log.Info("node stopped")
 	return err
 }
 
 // announceStart logs the start with the warnings about the configuration, and notifies systemd.
 func (n *node) announceStart() {
-	n.log.Info("node started", "version", n.version, "cluster", n.cluster.ClusterID(), "listeners", fmt.Sprint(n.smtp.Addresses()), "fips140", tlsutil.FIPSMode())
+	n.log.Info("node started", "version", n.version, "cluster", n.cluster.ClusterID(),
+		"listeners", fmt.Sprint(n.smtp.Addresses()), "fips140", tlsutil.FIPSMode())
 	for _, w := range append(n.startConfig.Warnings(), hostWarnings(n.startConfig)...) {
-		n.log.Warn(w)
+		n.log.Warn(w.String())
 	}
 	n.notifySystemd("READY=1")
 }
@@ -265,7 +242,7 @@ func (n *node) stopAcceptingMail(ctx context.Context) error {
 		return nil
 	}
 	n.draining.Store(true)
-	if !n.isSoleSurvivor() {
+	if !n.isSoleSurvivor() && n.cluster.StandDownReason() == nil {
 		time.Sleep(time.Duration(n.drainGraceNanos.Load()))
 	}
 
@@ -279,32 +256,32 @@ func (n *node) stopAcceptingMail(ctx context.Context) error {
 // isSoleSurvivor reports whether this node depends on its fallback queue, and no peer can take its clients. A grace
 // period would then only prolong the outage.
 func (n *node) isSoleSurvivor() bool {
-	return n.usesFallback() && len(n.servingPeers()) == 0 && errors.Is(n.queue.Ready(), intake.ErrUnavailable)
+	return n.fallbackGate.usesFallback() && len(n.view.servingPeers()) == 0 && errors.Is(n.queue.Ready(), intake.ErrUnavailable)
 }
 
 // shutDownGracefully transfers leadership, then lets sessions and deliveries finish. Leadership goes first, so
 // that killing the node later causes no failover.
-func (n *node) shutDownGracefully(ctx context.Context, deliverer *component) {
+func (n *node) shutDownGracefully(ctx context.Context, running runningComponents) {
 	ctx = context.WithoutCancel(ctx)
 	n.notifySystemd("STOPPING=1")
 	n.log.Info("draining", "grace", time.Duration(n.drainGraceNanos.Load()).String())
 	n.draining.Store(true)
 	n.transferLeadership(ctx)
 	var delivering sync.WaitGroup
-	if needsFallback := n.usesFallback() && !n.queue.CanCommit(0); !n.leadsAnyShard() && !needsFallback {
-		delivering.Go(deliverer.stop)
+	if needsFallback := n.fallbackGate.usesFallback() && !n.queue.CanCommit(0); !n.view.leadsAnyShard() && !needsFallback {
+		delivering.Go(func() { running.stop(stopDelivery) })
 	}
 	if err := n.stopAcceptingMail(ctx); err != nil {
 		n.log.Warn("closed SMTP sessions that did not finish before shutdown", "error", err)
 	}
-	n.lingerForFallback(ctx)
+	n.fallbackGate.lingerForFallback(ctx)
 	delivering.Wait()
-	deliverer.stop()
+	running.stop(stopDelivery)
 	n.transferLeadership(ctx) // shards that no other node could take earlier
 }
 
 // leadsAnyShard reports whether this node leads any shard.
-func (n *node) leadsAnyShard() bool {
+func (n *clusterView) leadsAnyShard() bool {
 	return slices.ContainsFunc(n.cluster.Nodes(), func(x health.NodeStatus) bool {
 		return x.Name == n.cluster.Name() && len(x.LedShards) > 0
 	})
@@ -329,12 +306,17 @@ func (n *node) beginDrain() {
 
 // observeReadiness returns the current state on which the node's readiness depends.
 func (n *node) observeReadiness() readiness.Observation {
-	o := readiness.Observation{Draining: n.draining.Load(), SlowDisk: !n.cluster.Healthy(), WaitingErr: n.cluster.StartupWaitReason(), QueueErr: n.queue.Ready(), KeysErr: n.cluster.MissingKey()}
+	o := readiness.Observation{
+		Draining: n.draining.Load(), SlowDisk: !n.cluster.Healthy(), WaitingErr: n.cluster.StartupWaitReason(),
+		QueueErr: n.queue.Ready(), KeysErr: n.cluster.MissingKey(),
+	}
+	o.StandDownErr = n.cluster.StandDownReason()
 	o.DependencyErr = n.withdrawal.Err()
+	o.ConfigErr = n.configGate.fetchingConfigErr()
 	o.MaxWait = time.Duration(n.runningConfig.Load().OutageWait)
 	if o.QueueErr != nil {
 		o.Reachable, o.Members = n.cluster.Reachable()
-		if n.checkResources() != nil {
+		if n.resources.checkResources() != nil || n.fallback.IsSurviving() {
 			o.MaxWait = 0
 		}
 	}
@@ -377,8 +359,7 @@ func (n *node) listenMetrics() (net.Listener, error) {
 	}
 	// Health checks must get a response while clients are refused, or a shortage on all nodes would remove them all
 	// from the load balancer. They may use a quarter of the reserved file descriptors.
-	guard := n.connectionGuard()
-	guard.Overloaded = nil
+	guard := clientlimit.Guard{Log: n.log, Meter: n.telemetry.Meter("clients")}
 	limit := pressure.FileLimit()
 	reserved := limit - pressure.ClientThreshold(limit)
 	return clientlimit.Listen(l, clientlimit.Options{Name: "metrics", MaxTotal: int(min(200, reserved/4)), MaxPerClient: 50, Guard: guard}), nil

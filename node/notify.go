@@ -28,6 +28,11 @@ func (n *node) notifySystemd(state string) {
 // runWatchdog pings the systemd watchdog (WatchdogSec=) until ctx ends, so that a deadlocked node is
 // restarted.
 func (n *node) runWatchdog(ctx context.Context) error {
+	return n.feedWatchdog(ctx, func() { n.readiness.Check() })
+}
+
+// feedWatchdog pings the watchdog whenever probe has returned, until ctx ends.
+func (n *node) feedWatchdog(ctx context.Context, probe func()) error {
 	intervalMicros, err := strconv.ParseInt(os.Getenv("WATCHDOG_USEC"), 10, 64)
 	if err != nil || intervalMicros < 3 {
 		return nil // no watchdog is configured
@@ -38,7 +43,7 @@ func (n *node) runWatchdog(ctx context.Context) error {
 	for {
 		select {
 		case <-tick.C:
-			n.readiness.Check() // only checks that the call returns
+			probe()
 			n.notifySystemd("WATCHDOG=1")
 		case <-ctx.Done():
 			return nil

@@ -180,7 +180,9 @@ func TestUnspecificDeferralIsNotified(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T, stalls *sim.StallResolver) {
 				o := newOffice(t, stalls, kind, []string{"n1"}, 0)
 				time.Sleep(time.Minute)
-				o.hop.SetFailure(smtptest.Failure{Scope: smtptest.OneDomain, Subject: "big.example", Step: smtptest.StepFinalDot, Reply: "451 4.7.1 Try again later"})
+				o.hop.SetFailure(smtptest.Failure{
+					Scope: smtptest.OneDomain, Subject: "big.example", Step: smtptest.StepFinalDot, Reply: "451 4.7.1 Try again later",
+				})
 				if kind.mx {
 					time.Sleep(3 * time.Minute)
 					o.expectNotifications(0)

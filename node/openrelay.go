@@ -12,9 +12,9 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"quorumta/config"
-	"quorumta/node/compile"
-	"quorumta/node/relaycheck"
 	"quorumta/smtp/rules"
+	"quorumta/toolchain/compile"
+	"quorumta/toolchain/relaycheck"
 )
 
 // relayExposure says which untrusted clients can relay through a listener.

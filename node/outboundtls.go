@@ -126,7 +126,7 @@ func (s *outboundTLS) submitReport(ctx context.Context, from, to string, content
 	_, err = upload.Commit(intake.Submission{
 		Envelope: mail.Envelope{
 			From: sender, Recipients: []mail.Recipient{{Address: recipient, Notify: mail.NotifyNever}},
-			TLSOptional: s.queue.SupportsExtendedParameters(),
+			TLSOptional: true,
 		},
 		Subject: "Report Domain",
 	})

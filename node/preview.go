@@ -7,22 +7,23 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"quorumta/admin/api"
+	"quorumta/admin/rejectlog"
 	"quorumta/config"
-	"quorumta/delivery/route"
-	"quorumta/mail"
-	"quorumta/node/compile"
 	"quorumta/node/counters"
-	"quorumta/node/preview"
 	"quorumta/node/rollout"
-	"quorumta/policy"
 	"quorumta/policy/lookup"
-	"quorumta/smtp"
+	"quorumta/queue"
+	"quorumta/toolchain/compile"
+	"quorumta/toolchain/inbound"
+	"quorumta/toolchain/preview"
 )
 
 // Before a push that needs confirmation, the mail of the last previewWindow is replayed for at most
@@ -32,13 +33,27 @@ const (
 	previewTimeLimit = 3 * time.Second
 )
 
+// previewer replays past mail through other configurations.
+type previewer struct {
+	pushes     *pushState
+	queue      *queue.Queue
+	rejections *rejectlog.Log
+	retention  *retentionLimits
+	listeners  *atomic.Pointer[listenerSet]
+	// previewMu is held during an operator's impact preview.
+	previewMu sync.Mutex
+	// summaryMu is held during the brief preview of a change, and summaryProgress is set meanwhile.
+	summaryMu       sync.Mutex
+	summaryProgress atomic.Pointer[api.PreviewPart]
+}
+
 // previewImpact replays recorded mail through the current and a proposed configuration. Only one such request
 // runs at a time.
-func (n *node) previewImpact(ctx context.Context, q api.PreviewRequest, emit func(*api.PreviewPart) error) (*api.Preview, error) {
-	if !n.pushes.previewMu.TryLock() {
+func (n *previewer) previewImpact(ctx context.Context, q api.PreviewRequest, emit func(*api.PreviewPart) error) (*api.Preview, error) {
+	if !n.previewMu.TryLock() {
 		return nil, errors.New("this node is already running an impact preview; wait for it to finish or use another node")
 	}
-	defer n.pushes.previewMu.Unlock()
+	defer n.previewMu.Unlock()
 	o := preview.Options{Since: q.Since.Time, Until: n.queue.Now(), OnProgress: emit, Details: q.Details}
 	if q.Until != nil && q.Until.Before(o.Until) {
 		o.Until = q.Until.Time
@@ -47,13 +62,16 @@ func (n *node) previewImpact(ctx context.Context, q api.PreviewRequest, emit fun
 	if err != nil {
 		return nil, err
 	}
+	result.Questions = preview.Summarize(result.Preview, nil).Questions()
 	return result.Preview, nil
 }
 
 // previewBeforePush runs a short impact preview of a configuration that is about to be pushed.
-func (n *node) previewBeforePush(ctx context.Context, text []byte) (f *api.Preview, newlyRejected float64, err error) {
+func (n *previewer) previewBeforePush(ctx context.Context, text []byte) (f *api.Preview, newlyRejected float64, err error) {
 	now := n.queue.Now()
-	result, err := n.runPreview(ctx, text, preview.Options{Since: now.Add(-previewWindow), Until: now, MaxDuration: previewTimeLimit, OnProgress: func(*api.PreviewPart) error { return nil }})
+	result, err := n.runPreview(ctx, text, preview.Options{
+		Since: now.Add(-previewWindow), Until: now, MaxDuration: previewTimeLimit, OnProgress: func(*api.PreviewPart) error { return nil },
+	})
 	if err != nil {
 		return nil, 0, err
 	}
@@ -61,7 +79,7 @@ func (n *node) previewBeforePush(ctx context.Context, text []byte) (f *api.Previ
 }
 
 // runPreview compares the results of the running configuration and the one with text as its shared part.
-func (n *node) runPreview(ctx context.Context, text []byte, o preview.Options) (*preview.Result, error) {
+func (n *previewer) runPreview(ctx context.Context, text []byte, o preview.Options) (*preview.Result, error) {
 	diff, omitted, err := n.pushes.Describe(text)
 	if err != nil {
 		return nil, err
@@ -73,7 +91,7 @@ func (n *node) runPreview(ctx context.Context, text []byte, o preview.Options) (
 	defer o.Current.Close()
 	defer o.Proposed.Close()
 	o.Queue = n.queue
-	o.Rejections = n.records.Rejections
+	o.Rejections = n.rejections
 	o.Earlier = n.earlierConfigs(n.pushes.LocalStatus().Digest, nil)
 	f, err := preview.Replay(ctx, o)
 	if err != nil {
@@ -86,7 +104,7 @@ func (n *node) runPreview(ctx context.Context, text []byte, o preview.Options) (
 
 // compileForReplay compiles the running configuration and the one with text as its shared part. The caller must
 // close both.
-func (n *node) compileForReplay(text []byte) (running, other *preview.Configuration, changes preview.Changes, err error) {
+func (n *previewer) compileForReplay(text []byte) (running, other *preview.Configuration, changes preview.Changes, err error) {
 	c, err := n.pushes.Compare(text)
 	if err != nil {
 		return nil, nil, nil, err
@@ -103,8 +121,9 @@ func (n *node) compileForReplay(text []byte) (running, other *preview.Configurat
 	return running, other, c.Changes, nil
 }
 
-// newAttribution returns the Attribution for the running configuration, which is on trial.
-func (n *node) newAttribution(lastGood []byte) (rollout.Attribution, error) {
+// newAttribution returns an Attribution, which tells whether the running configuration has caused a failure by replaying
+// the mail with lastGood. The running configuration is on trial, which means that its push is not yet confirmed.
+func (n *previewer) newAttribution(lastGood []byte) (rollout.Attribution, error) {
 	running, other, changes, err := n.compileForReplay(lastGood)
 	if err != nil {
 		return nil, err
@@ -123,7 +142,7 @@ func (n *node) newAttribution(lastGood []byte) (rollout.Attribution, error) {
 
 // earlierConfigs returns the retained configurations that differ from the one with the digest running, with the
 // periods in which they were in effect. They share the budget, which may be nil.
-func (n *node) earlierConfigs(running string, budget *lookup.Budget) (all []preview.EarlierConfig) {
+func (n *previewer) earlierConfigs(running string, budget *lookup.Budget) (all []preview.EarlierConfig) {
 	var previous api.StoredConfiguration // the zero value stands for the file that the first push replaced
 	// The extra entry ends the period of the newest configuration.
 	for _, next := range append(n.pushes.List(), api.StoredConfiguration{At: api.Time{Time: n.queue.Now()}}) {
@@ -134,13 +153,15 @@ func (n *node) earlierConfigs(running string, budget *lookup.Budget) (all []prev
 		// Both numbers are 0 only if nothing has ever been pushed.
 		if number := previous.Number; previous.Digest != running && number+next.Number > 0 {
 			rolledBack := strings.HasSuffix(next.By, api.RollbackAuthor("", number))
-			all = append(all, preview.EarlierConfig{From: previous.At.Time, Until: next.At.Time, RolledBack: rolledBack, Open: func(ctx context.Context) (*preview.Configuration, error) {
-				f, err := n.pushes.LoadEarlier(ctx, number)
-				if err != nil {
-					return nil, err
-				}
-				return n.newLimitedPreviewConfig(f, budget)
-			}})
+			all = append(all, preview.EarlierConfig{
+				From: previous.At.Time, Until: next.At.Time, RolledBack: rolledBack, Open: func(ctx context.Context) (*preview.Configuration, error) {
+					f, err := n.pushes.LoadEarlier(ctx, number)
+					if err != nil {
+						return nil, err
+					}
+					return n.newLimitedPreviewConfig(f, budget)
+				},
+			})
 		}
 		previous = next
 	}
@@ -148,7 +169,7 @@ func (n *node) earlierConfigs(running string, budget *lookup.Budget) (all []prev
 }
 
 // previewCaveats returns notes about the mail that an impact preview does not cover.
-func (n *node) previewCaveats(current *config.File, changes preview.Changes, since time.Time) (caveats []string) {
+func (n *previewer) previewCaveats(current *config.File, changes preview.Changes, since time.Time) (caveats []string) {
 	isRateLimit := func(s compile.Setting) bool {
 		return s.Section() == "rates" || s.Key == "applications.messages" || s.Key == "applications.recipients"
 	}
@@ -161,7 +182,7 @@ func (n *node) previewCaveats(current *config.File, changes preview.Changes, sin
 	if historyStart := n.queue.HistoryStart(); since.Before(historyStart) {
 		caveats = append(caveats, "The message history is complete only from "+historyStart.UTC().Format(time.RFC3339)+" onward.")
 	}
-	if retention, _ := n.rejectionRetention(); n.queue.Now().Sub(since) > retention {
+	if retention, _ := n.retention.rejectionRetention(); n.queue.Now().Sub(since) > retention {
 		caveats = append(caveats, "Records of rejected mail do not cover the whole period (see keep.refused).")
 	}
 	if n.pushes.LocalStatus().ReloadPending {
@@ -171,12 +192,12 @@ func (n *node) previewCaveats(current *config.File, changes preview.Changes, sin
 }
 
 // newPreviewConfig compiles f for a replay, with its own lookup tables. The caller must close the result.
-func (n *node) newPreviewConfig(f *config.File) (*preview.Configuration, error) {
+func (n *previewer) newPreviewConfig(f *config.File) (*preview.Configuration, error) {
 	return n.newLimitedPreviewConfig(f, nil)
 }
 
 // newLimitedPreviewConfig is like newPreviewConfig, with a budget for SQL and LDAP queries, which may be nil.
-func (n *node) newLimitedPreviewConfig(f *config.File, budget *lookup.Budget) (*preview.Configuration, error) {
+func (n *previewer) newLimitedPreviewConfig(f *config.File, budget *lookup.Budget) (*preview.Configuration, error) {
 	f.Env().BindHostnames(newHostnameSet(n.queue))
 	directories, err := compile.NewTableCache(noop.Meter{})
 	if err != nil {
@@ -192,33 +213,13 @@ func (n *node) newLimitedPreviewConfig(f *config.File, budget *lookup.Budget) (*
 	if err != nil {
 		return nil, err
 	}
-	p, err := compilePolicy(f)
-	if err == nil {
-		p.Inspection.Filters, err = compile.Filters(f, env.log)
-	}
-	if err != nil {
-		built.discard()
-		return nil, err
-	}
 	built.logins.ActivateTemporarily()
-	p.Logins = m.logins
-	o := smtp.Options{Hostname: f.Hostname, Limits: smtpLimits(f), Policy: p, Postmaster: mail.Address(f.Postmaster), Listeners: apiSMTPListeners(f)}
-	listeners := n.listeners.Load()
-	for _, l := range listeners.all() {
-		o.Listeners = append(o.Listeners, toSMTPListener(f, &l))
-	}
-	c := &preview.Configuration{File: f, SMTP: o, Tables: built.tables.Tables, Logins: m.logins.Logins, Outgoing: built.Outgoing, Close: built.discard}
-	c.Budget = budget
-	c.Sources = func(routers *route.Table) policy.Sources {
-		return newPolicySources(m.resolver, p.Rewrites, func() *route.Table { return routers }, &callouts{}, env.log)
-	}
-	c.AddLimits = func(p *smtp.Policy, now func() time.Time) error {
-		standalone, err := counters.NewStandalone(now)
-		if err == nil {
-			err = counters.AddLimits(p, f, standalone)
-		}
-		p.Rcpt = listeners.acceptLocalPrograms(p.Rcpt)
-		return err
-	}
-	return c, nil
+	return &preview.Configuration{
+		File: f, Listeners: n.listeners.Load().ListenerSet, Tables: built.tables.Tables, Budget: budget, Logins: m.logins, Outgoing: built.Outgoing,
+		Close: built.discard,
+		NewCounters: func(now func() time.Time) (*inbound.Counters, error) {
+			standalone, err := counters.NewStandalone(now)
+			return standalone.ForInbound(), err
+		},
+	}, nil
 }

@@ -3,6 +3,8 @@ package node
 import (
 	"strings"
 	"testing"
+
+	"quorumta/toolchain/preview"
 )
 
 func TestPreviewOfApplications(t *testing.T) {
@@ -40,8 +42,8 @@ func TestPreviewObjectsIfDroppedMailLeavesItsSandbox(t *testing.T) {
 		", sandbox: {to: qa@corp.example}":    false,
 	} {
 		got := f.preview(t, entry+", sandbox: {}}]", entry+keys+"}]", nil)
-		if got.LosesMail() != want {
-			t.Errorf("%q: needs consent = %t, want %t: %s", keys, got.LosesMail(), want, got.Summary)
+		if losesMail := len(preview.Summarize(got.Preview, nil).Losses) > 0; losesMail != want {
+			t.Errorf("%q: needs consent = %t, want %t: %s", keys, losesMail, want, got.Summary)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -22,12 +23,12 @@ import (
 	"quorumta/admin/rejectlog"
 	"quorumta/config"
 	"quorumta/mail"
-	"quorumta/node/compile"
-	"quorumta/node/preview"
 	"quorumta/policy"
 	"quorumta/queue/event"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
+	"quorumta/toolchain/compile"
+	"quorumta/toolchain/preview"
 )
 
 // previewBase is the configuration that the preview tests modify.
@@ -124,7 +125,7 @@ func (f *previewFixture) compile(t *testing.T, settings string) *preview.Configu
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := new(node)
+	n := &previewer{listeners: new(atomic.Pointer[listenerSet])}
 	n.listeners.Store(newListenerSet(file))
 	c, err := n.newPreviewConfig(file)
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 
 	"quorumta/config"
 	"quorumta/config/schema"
-	"quorumta/node/compile"
-	"quorumta/node/preview"
+	"quorumta/toolchain/compile"
+	"quorumta/toolchain/preview"
 )
 
 // For every documented key, a change is evaluated by the preview, is reported as not evaluated or as left out,

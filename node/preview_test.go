@@ -11,10 +11,10 @@ import (
 	"quorumta/admin/rejectlog"
 	"quorumta/delivery/route"
 	"quorumta/mail"
-	"quorumta/node/preview"
 	"quorumta/policy"
 	"quorumta/queue/event"
 	"quorumta/security/login"
+	"quorumta/toolchain/preview"
 )
 
 const (
@@ -34,7 +34,9 @@ func TestPreviewChecksItself(t *testing.T) {
 	f.history.add(t, "ann@corp.example", []string{"bob@dest.example"}, "", deliveredBy("smarthost"))
 	base := func(until time.Duration) func(*preview.Options) {
 		return func(o *preview.Options) {
-			o.Earlier = []preview.EarlierConfig{{Until: time.Now().Add(until), Open: func(context.Context) (*preview.Configuration, error) { return f.compile(t, ""), nil }}}
+			o.Earlier = []preview.EarlierConfig{
+				{Until: time.Now().Add(until), Open: func(context.Context) (*preview.Configuration, error) { return f.compile(t, ""), nil }},
+			}
 		}
 	}
 	for _, x := range []struct {
@@ -123,7 +125,8 @@ func TestPreviewWithoutContent(t *testing.T) {
 			{`limits: {received: 5}`, 0, 0, "limits.received"},
 		} {
 			got := f.preview(t, "", x.after, nil)
-			if listed := strings.Join(slices.Sorted(slices.Values(got.Unevaluated)), " "); got.Changed != x.changed || got.Unknown != x.unknown || listed != x.unevaluated {
+			if listed := strings.Join(slices.Sorted(slices.Values(got.Unevaluated)), " "); got.Changed != x.changed ||
+				got.Unknown != x.unknown || listed != x.unevaluated {
 				t.Errorf("inputs %q, %s: %s Not evaluated: %q. Want %+v", inputs, x.after, got.Summary, listed, x)
 			}
 			if said, want := strings.Count(strings.Join(got.Notes, ""), "logs in with the new password"), strings.Count(x.after, "other-hashes"); said != want {

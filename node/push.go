@@ -10,24 +10,23 @@ import (
 	"io/fs"
 	"os"
 	"slices"
-	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
-	"go.opentelemetry.io/otel/metric"
-
-	"quorumta/admin"
 	"quorumta/admin/audit"
 	"quorumta/config"
 	"quorumta/config/schema"
 	"quorumta/config/strict"
 	"quorumta/delivery/retry"
 	"quorumta/delivery/site"
+	"quorumta/internal/memo"
 	"quorumta/internal/textfile"
-	"quorumta/node/compile"
 	"quorumta/node/reload"
 	"quorumta/node/rollout"
 	"quorumta/queue/event"
+	"quorumta/toolchain/compile"
+	"quorumta/toolchain/lint"
 )
 
 // pushState holds the node's state for cluster-wide configuration pushes.
@@ -35,11 +34,6 @@ type pushState struct {
 	*rollout.Manager
 	// reloadRequests asks the main goroutine to reload.
 	reloadRequests chan reloadRequest
-	// previewMu is held during an operator's impact preview.
-	previewMu sync.Mutex
-	// summaryMu is held during the brief preview of an apply.
-	summaryMu sync.Mutex
-	joins     joinPreparation
 	// validator validates every change. selection is its choice at the start, or nil if the node was given a loaded file.
 	validator *reload.Validator
 	selection *reload.Selection
@@ -48,40 +42,31 @@ type pushState struct {
 // wirePushes sets up sending and receiving configuration pushes.
 func (n *node) wirePushes() (err error) {
 	n.pushes.reloadRequests = make(chan reloadRequest)
-	n.pushes.joins = joinPreparation{requests: make(chan struct{}), results: make(chan error)}
 	if err := n.wireValidator(); err != nil {
 		return err
 	}
+	n.previews = &previewer{pushes: &n.pushes, queue: n.queue, rejections: n.records.Rejections, retention: &n.retention, listeners: &n.listeners}
+	n.checker = &pushChecker{validator: n.pushes.validator, memo: &n.memo, startConfig: n.startConfig, runningConfig: &n.runningConfig, listeners: &n.listeners}
 	n.pushes.Manager, err = rollout.Open(rollout.Options{
-		Node: n.cluster, File: n.startConfig.Path(), DataDir: n.startConfig.DataDir, Hazards: n.pushes.validator.Hazards, Validator: rolloutValidator{n.pushes.validator, n}, Log: n.log,
+		Node: n.cluster, File: n.startConfig.Path(), DataDir: n.startConfig.DataDir,
+		Hazards: n.pushes.validator.Hazards, Validator: rolloutValidator{n.pushes.validator, n}, Log: n.log,
 		Memo:   &n.memo,
-		Check:  n.checkPushedFile,
+		Check:  n.checker.checkPushedFile,
 		Reload: func(ctx context.Context) error { return n.reloadNow(ctx, reload.TriggerPush, nil) },
-		Now:    n.queue.Now, Preview: n.previewBeforePush, Attribute: n.newAttribution, OnRollback: n.auditRollback, IsReloadable: isReloadable,
-		CountBlocked: n.countBlocked, CountUnreachable: n.countUnreachable, Inventory: n.listPushedFiles, Witness: n.startConfig.Cluster.Witness,
-		Loaded: func() *config.File { return cmp.Or(n.runningConfig.Load(), n.startConfig) }, AcceptedCopy: n.pushes.validator.AcceptedCopy, Admit: n.pushes.validator.Admit,
-		Mode: func() rollout.Mode { return rollout.Mode(n.runningConfig.Load().Cluster.ManagedBy) },
+		Now:    n.queue.Now, Preview: n.previews.previewBeforePush, Impact: n.previews.summarizeImpact, Attribute: n.previews.newAttribution,
+		OnRollback: n.auditRollback, IsReloadable: isReloadable,
+		CountBlocked: n.countBlocked, CountUnreachable: n.countUnreachable, Inventory: n.checker.listPushedFiles, Witness: n.startConfig.Cluster.Witness,
+		Loaded:       func() *config.File { return cmp.Or(n.runningConfig.Load(), n.startConfig) },
+		AcceptedCopy: n.pushes.validator.AcceptedCopy, Admit: n.pushes.validator.Admit,
+		CountCredentials: func() map[string]int { return n.appCredentials.CountUsable() },
+		Mode:             func() rollout.Mode { return rollout.Mode(n.runningConfig.Load().Cluster.ManagedBy) },
 	}, n.startConfig.Digest())
 	if err != nil {
 		return err
 	}
-	n.admin.SetLocalNode(admin.LocalNode{Reload: n.reloadAndReport, SyncMap: n.pushes.SyncMap, NewClientExaminer: n.newClientExaminer})
-	n.admin.SetConfigurations(admin.Configurations{
-		Outdated: n.pushes.IsOutdated, Push: n.pushes.Push, Show: n.pushes.Show, Diff: n.pushes.Diff, List: n.pushes.List, Preview: n.previewImpact, Confirm: n.pushes.Confirm, Unconfirmed: n.pushes.Unconfirmed,
-		Stage: n.pushes.Stage, Upload: n.pushes.Upload, Complete: n.pushes.CompleteCheckout, Impact: n.summarizeImpact,
-	})
 	n.backups.Attachment = n.pushes.BackUpFiles
-	_, err = n.telemetry.Meter("config").Int64ObservableGauge("quorumta_config_differs",
-		metric.WithDescription("1 if the node's configuration or files differ from the cluster's latest configuration, unless that is outdated or the node is managed by its files"),
-		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
-			differs := int64(0)
-			if n.pushes.DiffersFromLatest() || n.pushes.FilesDiffer() {
-				differs = 1
-			}
-			o.Observe(differs)
-			return nil
-		}))
-	return err
+	n.edits = editReporter{pushes: &n.pushes, cluster: n.cluster, runningConfig: &n.runningConfig}
+	return n.edits.registerMetrics(n.telemetry.Meter("config"))
 }
 
 // countBlocked implements rollout.Options.CountBlocked.
@@ -116,7 +101,9 @@ func (n *node) countWaiting(hosts []string, since time.Time, matches func(site.F
 
 // auditRollback records an automatic configuration rollback in the audit log.
 func (n *node) auditRollback(ctx context.Context, number uint64, failure string) {
-	n.admin.Audit(ctx, audit.Record{By: audit.SystemActor, Action: "cluster config back", Reason: failure, Affected: []string{fmt.Sprint("configuration ", number)}, Count: 1})
+	n.records.Audit.Add(ctx, audit.Record{
+		By: audit.SystemActor, Action: "cluster config back", Reason: failure, Affected: []string{fmt.Sprint("configuration ", number)}, Count: 1,
+	})
 }
 
 // explainUnreadableFiles writes a line for each file of the configuration at path that this process may not read. It keeps the
@@ -140,9 +127,18 @@ func explainUnreadableFiles(w io.Writer, path string) {
 	}
 }
 
+// pushChecker validates a pushed configuration against the running one and this host.
+type pushChecker struct {
+	validator     *reload.Validator
+	memo          *memo.Store
+	startConfig   *config.File
+	runningConfig *atomic.Pointer[config.File]
+	listeners     *atomic.Pointer[listenerSet]
+}
+
 // checkPushedFile validates a file as the check command does, but tolerates the errors that the node already has. It
 // also reports whether the file would stop all mail.
-func (n *node) checkPushedFile(ctx context.Context, q rollout.Candidate) rollout.Findings {
+func (n *pushChecker) checkPushedFile(ctx context.Context, q rollout.Candidate) rollout.Findings {
 	path := q.Path
 	var out bytes.Buffer
 	var defects rollout.Defects
@@ -151,11 +147,13 @@ func (n *node) checkPushedFile(ctx context.Context, q rollout.Candidate) rollout
 		next = f
 		return n.versionDefectSelector(q, &defects)(f, found)
 	}
-	_, err := checkFile(ctx, CheckOptions{Path: path, Node: n.startConfig.Node, Force: true, memo: &n.memo}, &out, n.pushes.validator.LoadRunning, judge)
+	result, err := checkFile(ctx, CheckOptions{Path: path, Node: n.startConfig.Node, Force: true, memo: n.memo}, n.validator.LoadRunning, judge)
 	if err == nil {
+		result.warn(lint.FindWidenedApplications(n.runningConfig.Load(), next)...)
 		err = n.checkHost(next)
 	}
-	if err != nil && !errors.Is(err, ErrPrinted) {
+	result.Print(&out)
+	if err != nil && !errors.Is(err, ErrCheckFailed) {
 		fmt.Fprintln(&out, err)
 	}
 	if err != nil {

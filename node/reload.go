@@ -7,12 +7,13 @@ import (
 	"slices"
 	"strings"
 
+	"quorumta/admin"
 	"quorumta/admin/api"
 	"quorumta/config"
 	"quorumta/config/schema"
-	"quorumta/node/compile"
 	"quorumta/node/reload"
 	"quorumta/node/retention"
+	"quorumta/toolchain/compile"
 )
 
 // reloadableKeys returns the configuration keys that a reload applies.
@@ -66,13 +67,13 @@ func (n *node) reload(trigger reload.Trigger, text []byte) error {
 	n.minLogLevel.Set(min(level, n.minLogLevel.Level())) // so that this reload is still logged
 	defer n.minLogLevel.Set(level)
 	for _, w := range append(f.Warnings(), hostWarnings(f)...) {
-		n.log.Warn(w)
+		n.log.Warn(w.String())
 	}
 	if len(needRestart) > 0 {
 		n.log.Warn("some configuration changes require a restart", "keys", strings.Join(needRestart, " "))
 	}
 	result := &api.ReloadResponse{Changed: len(reloadable), Keys: append([]string{}, reloadable...), Restart: append([]string{}, needRestart...)}
-	result.UselessLines = reload.DescribeFindings(n.pushes.validator.IneffectiveLines(), "")
+	result.UselessLines = reload.DescribeFindings(n.pushes.validator.IneffectiveLines())
 	for _, line := range result.UselessLines {
 		n.log.Warn("a table was loaded with a new line that has no effect", "error", line)
 	}
@@ -82,6 +83,9 @@ func (n *node) reload(trigger reload.Trigger, text []byte) error {
 	n.runningConfig.Store(f)
 	n.declareApplications(f)
 	n.pushes.RecordLoaded(f.Digest(), needRestart)
+	if trigger == reload.TriggerPush {
+		n.accounts.Reloaded("")
+	}
 	return nil
 }
 
@@ -107,6 +111,7 @@ func (n *node) reloadAndReport(ctx context.Context, q api.ReloadRequest) (*api.R
 	if err := n.reloadNow(ctx, trigger, nil); err != nil {
 		return nil, err
 	}
+	n.accounts.Reloaded(admin.Caller(ctx))
 	result := *n.lastReload.Load()
 	result.Edits = n.pushes.LocalStatus().Edits
 	result.AffectsOtherNodes = n.editsAffectOtherNodes(before, result.Unapplied)
@@ -140,10 +145,11 @@ func (n *node) applyConfig(f *config.File) error {
 		return err
 	}
 	defer sockets.Discard()
-	inboundPolicy, err := n.buildInboundPolicy(f, listeners)
+	inboundSide, err := n.buildInbound(f, listeners)
 	if err != nil {
 		return err
 	}
+	inboundPolicy := inboundSide.Policy
 	if f.StoredSetID() != n.loadedConfig.StoredSetID() {
 		n.ruleBuilder.keys = nil // for up to a second, the cache would return the keys of the previous version
 	}
@@ -163,9 +169,9 @@ func (n *node) applyConfig(f *config.File) error {
 	n.certificatesMatch = n.listenerCerts.SwitchFiles(f.Certificates)
 	sockets.Commit(inboundPolicy)
 	n.activateListeners(listeners)
-	n.smtp.SetLimits(smtpLimits(f))
+	n.smtp.SetLimits(inboundSide.Limits)
 	n.apiListener.SetLimits(f)
-	n.apiListener.SetKeyFile(f.API.Keys)
+	n.apiListener.SetKeyFile(f)
 	if err := n.webUI.SetUsers(f); err != nil {
 		n.log.Error("the users in web.passwords have no access until the file can be read", "error", err)
 	}
@@ -177,10 +183,10 @@ func (n *node) applyConfig(f *config.File) error {
 	return nil
 }
 
-// switchesFile reports whether the change to key only names another file of API keys, as every push of a directory
-// does. A reload applies that.
+// switchesFile reports whether the change to key only adds, removes or replaces the file of API keys, as every push of a
+// directory does. A reload applies that.
 func switchesFile(key string, before, after *config.File) bool {
-	return key == "api.keys" && before.API.Keys != "" && after.API.Keys != ""
+	return key == "api.keys" && before.API.Listen != "" && after.API.Listen != ""
 }
 
 // changedKeys returns the keys in which two configurations differ, such as "nets" or "keep.history".

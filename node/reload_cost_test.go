@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strings"
 	"testing"
@@ -30,14 +31,14 @@ func measureChange(s *stage, n *node, path string) map[string]int64 {
 	s.must(os.WriteFile(path, text, 0o600))
 	return map[string]int64{
 		"check": countAllocations(func() {
-			if found := n.checkPushedFile(s.t.Context(), rollout.Candidate{Path: path}); found.Invalid {
+			if found := n.checker.checkPushedFile(s.t.Context(), rollout.Candidate{Path: path}); found.Invalid {
 				s.t.Fatal(found.Output)
 			}
 		}),
-		"inventory": countAllocations(func() { n.listPushedFiles(path) }),
+		"inventory": countAllocations(func() { n.checker.listPushedFiles(path) }),
 		"hazards":   countAllocations(func() { n.pushes.validator.Hazards(nil, path) }),
 		"preview": countAllocations(func() {
-			running, other, _, err := n.compileForReplay(text)
+			running, other, _, err := n.previews.compileForReplay(text)
 			s.must(err)
 			running.Close()
 			other.Close()
@@ -53,6 +54,7 @@ func TestChangeDoesNotParseUnchangedTable(t *testing.T) {
 		path := n.startConfig.Path()
 		text, err := os.ReadFile(path)
 		s.must(err)
+		text = regexp.MustCompile(`(?m)^ *managed_by: push.*\n`).ReplaceAll(text, nil) // so that reloads load the edits
 		const next = "    - {name: shop,"
 		edited := strings.Replace(string(text), next, "    - {name: blocked, verdict: 'lookups.access.find(sender)'}\n"+next, 1)
 		s.must(os.WriteFile(path, []byte(edited+"lookups: [{name: access, file: access, form: patterns}]\n"), 0o600))

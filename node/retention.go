@@ -12,7 +12,7 @@ import (
 
 // wireRetention sets up the node's part in the cluster's retention limits.
 func (n *node) wireRetention() {
-	n.retention = retention.New(retention.Options{
+	manager := retention.New(retention.Options{
 		Node:      n.cluster,
 		Name:      n.startConfig.Node,
 		Call:      n.cluster.Call,
@@ -22,6 +22,7 @@ func (n *node) wireRetention() {
 		Now:       func() (time.Time, bool) { return n.queue.Now(), n.queue.IsClockTrusted() },
 		Log:       n.log,
 	}, retention.ConfiguredLimits(n.startConfig))
+	n.retention = retentionLimits{manager}
 }
 
 // configurationSyncState implements retention.Options.SyncState.
@@ -40,27 +41,32 @@ func (n *node) auditRetentionChange(c retention.Change) {
 	n.records.Audit.Submit(audit.Record{By: audit.SystemActor, Action: c.Action, Arguments: c.Details, Affected: []string{string(c.Key)}, Count: 1})
 }
 
+// retentionLimits gives each store the cluster's limits in the form that it takes.
+type retentionLimits struct {
+	*retention.Manager
+}
+
 // queueRetention implements queue.Options.Retention.
-func (n *node) queueRetention() queue.Retention {
+func (n *retentionLimits) queueRetention() queue.Retention {
 	return queue.Retention{
-		Provisional: !n.retention.IsKnown(),
-		History:     n.retention.Period(retention.History),
-		Content:     n.retention.Period(retention.Content),
-		Undelivered: n.retention.Period(retention.Undelivered),
-		Failed:      n.retention.Period(retention.Failed),
+		Provisional: !n.IsKnown(),
+		History:     n.Period(retention.History),
+		Content:     n.Period(retention.Content),
+		Undelivered: n.Period(retention.Undelivered),
+		Failed:      n.Period(retention.Failed),
 	}
 }
 
 // auditRetention returns the limits of the audit log.
-func (n *node) auditRetention() audit.Retention {
-	if !n.retention.IsKnown() {
+func (n *retentionLimits) auditRetention() audit.Retention {
+	if !n.IsKnown() {
 		return audit.Retention{Period: math.MaxInt64, ClassBytes: math.MaxUint64}
 	}
-	return audit.Retention{Period: n.retention.Period(retention.Audit), ClassBytes: uint64(n.retention.Limit(retention.AuditSize))}
+	return audit.Retention{Period: n.Period(retention.Audit), ClassBytes: uint64(n.Limit(retention.AuditSize))}
 }
 
 // rejectionRetention implements rejectlog.Options.Retention.
-func (n *node) rejectionRetention() (period time.Duration, known bool) {
-	known = n.retention.IsKnown()
-	return n.retention.Period(retention.Refused), known
+func (n *retentionLimits) rejectionRetention() (period time.Duration, known bool) {
+	known = n.IsKnown()
+	return n.Period(retention.Refused), known
 }

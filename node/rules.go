@@ -1,7 +1,6 @@
 package node
 
 import (
-	"fmt"
 	"log/slog"
 	"net/netip"
 	"slices"
@@ -17,12 +16,11 @@ import (
 	"quorumta/delivery/route/aliases"
 	"quorumta/dns"
 	"quorumta/mail"
-	"quorumta/node/compile"
 	"quorumta/node/counters"
 	"quorumta/node/domaincheck"
-	"quorumta/node/relaycheck"
-	"quorumta/policy"
 	"quorumta/smtp"
+	"quorumta/toolchain/compile"
+	"quorumta/toolchain/inbound"
 )
 
 // ruleBuilder compiles delivery rules and holds the resources that survive a reload: the resolver, signing
@@ -104,7 +102,9 @@ func (b *ruleBuilder) compileInto(x *builtRules, f *config.File, env buildEnv) (
 	if err != nil {
 		return err
 	}
-	x.Router, err = compile.Routers(f, route.Options{Resolver: b.resolver, MemberAt: env.memberAt, Files: b.aliases, TablesChangedSince: b.tables.MayHaveChangedSince}, x.tables.Tables, env.log)
+	x.Router, err = compile.Routers(f, route.Options{
+		Resolver: b.resolver, MemberAt: env.memberAt, Files: b.aliases, TablesChangedSince: b.tables.MayHaveChangedSince,
+	}, x.tables.Tables, env.log)
 	if err != nil {
 		return err
 	}
@@ -209,68 +209,12 @@ func freezeSettings(f *config.File) outcome.FreezeRules {
 	}
 }
 
-// smtpLimits returns the SMTP limits of f.
-func smtpLimits(f *config.File) smtp.Limits {
-	l := f.Limits
-	return smtp.Limits{
-		MaxMessageBytes: int64(l.MessageSize), Recipients: l.Recipients,
-		Connections: l.Connections, PerClient: l.PerClient, PerOwnClient: f.MaxConnectionsPerOwnClient(), MaxReceivedFields: l.ReceivedHeaders,
-	}
-}
-
-// compilePolicy compiles the policy stages, priorities, rewrites and return paths of f.
-func compilePolicy(f *config.File) (smtp.Policy, error) {
-	p := smtp.Policy{Env: f.Env(), Applications: f.ApplicationSet(), TrustedTraceNetwork: trustedNetwork(f)}
-	var err error
-	p.ReturnPaths, err = compile.ReturnPaths(f)
-	if err != nil {
-		return p, err
-	}
-	p.Rewrites, err = compile.Rewrites(f)
-	if err != nil {
-		return p, err
-	}
-	if f.Keep.Subjects != "" && !f.Cluster.Witness {
-		p.RecordSubjectIf, err = f.Env().Condition(f.Keep.Subjects, config.SubjectVariableGroups()...)
-		if err != nil {
-			return p, fmt.Errorf("keep.subjects: %w", err)
-		}
-	}
-	for _, r := range f.Priorities {
-		c, err := f.Env().Condition(r.If, config.PriorityVariableGroups()...)
-		if err != nil {
-			return p, fmt.Errorf("priority rule %s: %w", r.Name, err)
-		}
-		p.Priorities = append(p.Priorities, smtp.PriorityRule{Name: r.Name, If: c, Priority: mail.Priority(r.Priority)})
-	}
-	rcpt, err := compile.Stage(f, f.Policy.RCPT)
-	if err != nil {
-		return p, err
-	}
-	p.Rcpt = smtp.Rules(rcpt)
-	connect, err := compile.Stage(f, f.Policy.Connect, config.ConnectVariableGroups()...)
-	if err != nil {
-		return p, err
-	}
-	if len(connect) > 0 {
-		p.Connect = smtp.Rules(connect)
-	}
-	content, err := compile.Stage(f, f.Policy.Content, policy.ContentStageGroups()...)
-	if len(content) > 0 {
-		p.Content = smtp.ContentRules(content)
-	}
-	p.Clients = relaycheck.NewClients(f, connect, rcpt, content)
-	p.ExpectedApplications = f.ExpectedApplications()
-	return p, err
-}
-
-// trustedNetwork returns the network whose trace contexts are trusted: "trusted" unless it is undefined or
-// empty, otherwise "loopback" on the same condition, otherwise "".
-func trustedNetwork(f *config.File) string {
-	for _, name := range []string{"trusted", "loopback"} {
-		if n := f.Nets[name]; n != nil && (len(n.List)+len(n.Include) > 0 || n.File != "") {
-			return name
-		}
-	}
-	return ""
+// buildInbound returns the inbound side of f, with live answers from this node's counters, resolver and routers. It has no
+// logins, which depend on its rate limits.
+func (n *node) buildInbound(f *config.File, listeners *listenerSet) (smtp.Options, error) {
+	o, err := inbound.New(f, listeners.ListenerSet, inbound.Answers{
+		Routers: n.routers.Load, Counters: n.counters.ForInbound(), Resolver: n.resolver, Callouts: n.callouts, Now: n.queue.Now, Log: n.log,
+	})
+	o.Policy.Sources.TablesChangedSince = n.tables.MayHaveChangedSince
+	return o, err
 }

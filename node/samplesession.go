@@ -13,11 +13,11 @@ import (
 
 	"quorumta/mail"
 	"quorumta/node/readiness"
-	"quorumta/node/testsession"
 	"quorumta/policy"
 	"quorumta/policy/filter"
 	"quorumta/policy/providers"
 	"quorumta/smtp"
+	"quorumta/toolchain/simulation"
 )
 
 // The identity that filters and policy services see. They may count or record clients, so they must not take a test
@@ -32,9 +32,9 @@ const (
 // replyLine matches a reply in the transcript of a test session, and captures it.
 var replyLine = regexp.MustCompile(`(?m)^< (\d{3}.*)$`)
 
-// runSampleSession tries a sample in a test session, which stores nothing. o must have one listener, and neither rate
-// limits nor greylisting. replies recognizes the throttling replies of filters and policy services, which are not
-// failures of this node.
+// runSampleSession replays a client's recorded session (a sample) in a test session, which stores nothing, and returns how
+// this node would answer now. It uses the first listener of o, which has no rate limits or greylisting. replies recognizes the
+// throttling replies of filters and policy services, which are not failures of this node.
 func runSampleSession(ctx context.Context, o smtp.Options, replies *providers.Table, s readiness.Sample) readiness.SampleOutcome {
 	addr, err := netip.ParseAddr(s.IP)
 	if err != nil {
@@ -44,9 +44,9 @@ func runSampleSession(ctx context.Context, o smtp.Options, replies *providers.Ta
 		return readiness.SamplePassed
 	}
 	anonymizeClient(&o.Policy)
-	client := testsession.Client{Addr: addr, TLS: s.TLS || s.Login != "", Login: s.Login, Written: true}
+	client := simulation.Client{Addr: addr, TLS: s.TLS || s.Login != "", Login: s.Login, Written: true}
 	var transcript strings.Builder
-	_ = testsession.Play(ctx, o, client, bufio.NewReader(strings.NewReader(sampleScript(s))), &transcript) // the replies so far decide
+	_ = simulation.Play(ctx, o, client, bufio.NewReader(strings.NewReader(sampleScript(s))), &transcript) // the replies so far decide
 	inContent := false
 	for _, match := range replyLine.FindAllStringSubmatch(transcript.String(), -1) {
 		reply := match[1]
@@ -97,7 +97,9 @@ func isThrottling(replies *providers.Table, line string) bool {
 		return false
 	}
 	class := replies.Classify(providers.Source{Relay: true}, reply)
-	return slices.Contains([]providers.Meaning{"greylisted", providers.TooFast, providers.Quota, providers.TooManyConnections, providers.TooManyMessages}, class.Meaning)
+	return slices.Contains([]providers.Meaning{
+		"greylisted", providers.TooFast, providers.Quota, providers.TooManyConnections, providers.TooManyMessages,
+	}, class.Meaning)
 }
 
 // newProbeSender returns an address that no service has seen, so that greylisting treats it alike on all nodes.
@@ -114,9 +116,11 @@ func anonymizeClient(p *smtp.Policy) {
 	p.Inspection.Filters = chain
 	query := p.Sources.PolicyService
 	p.Sources.PolicyService = func(ctx context.Context, address string, f *policy.Input) (string, error) {
-		probe := policy.Input{ClientIP: netip.MustParseAddr(probeIP), ClientName: probeHost, Helo: probeHost, Sender: newProbeSender(), Recipients: f.Recipients}
-		probe.Queries = f.Queries
-		probe.Content = f.Content
+		probe := policy.Input{
+			ClientIP: netip.MustParseAddr(probeIP), ClientName: probeHost, Helo: probeHost, Sender: newProbeSender(), Recipients: f.Recipients,
+			Queries: f.Queries,
+			Content: f.Content,
+		}
 		if !f.Rcpt.IsNull() {
 			probe.Rcpt = mail.Address{Local: probeUser, Domain: probeDomain}
 		}

@@ -80,7 +80,9 @@ func TestOutcomeOfASampleSession(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				p := smtp.Policy{Env: new(policy.Env), Connect: tt.connect, Rcpt: tt.rcpt}
 				p.Inspection.Filters = filter.Chain{{Name: "scan", Modifies: true, Filter: tt.milter}}
-				o := smtp.Options{Hostname: "mx.example", Policy: p, Listeners: []smtp.Listener{{Name: "mx", TLS: smtp.TLSOff}}, Log: slog.New(slog.DiscardHandler)}
+				o := smtp.Options{
+					Hostname: "mx.example", Policy: p, Listeners: []smtp.Listener{{Name: "mx", TLS: smtp.TLSOff}}, Log: slog.New(slog.DiscardHandler),
+				}
 				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 				defer cancel()
 				s := readiness.Sample{IP: "192.0.2.1", Login: login, From: "ann@client.example", To: "bob@else.example", Reply: tt.original}

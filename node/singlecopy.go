@@ -9,7 +9,7 @@ import (
 
 // keepsSingleCopy reports whether some mail will be stored on only one node, even after the cluster has placed
 // replicas on the joining one.
-func (n *node) keepsSingleCopy(joining setup.JoiningMember) bool {
+func (n *joinService) keepsSingleCopy(joining setup.JoiningMember) bool {
 	m := n.cluster.Map()
 	members := slices.DeleteFunc(slices.Clone(m.Members), func(x control.Member) bool { return x.Leaving || x.Name == joining.Name })
 	members = append(members, toControlMember(joining))

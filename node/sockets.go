@@ -16,6 +16,7 @@ import (
 
 	"quorumta/admin"
 	"quorumta/config"
+	"quorumta/toolchain/inbound"
 )
 
 // newSocketOpener returns a function that opens a listener address, with the socket modes configured in f.
@@ -28,7 +29,7 @@ func newSocketOpener(f *config.File) func(address string) (net.Listener, error) 
 		if name, ok := strings.CutPrefix(address, config.SystemdPrefix); ok {
 			return systemdListener(name)
 		}
-		if address == inProcessPrefix {
+		if address == inbound.InProcessAddress {
 			ctx, close := context.WithCancel(context.Background())
 			return inProcessListener{ctx, close}, nil
 		}
@@ -38,9 +39,6 @@ func newSocketOpener(f *config.File) func(address string) (net.Listener, error) 
 		return net.Listen("tcp", address)
 	}
 }
-
-// inProcessPrefix is the address of a listener that accepts only in-process connections.
-const inProcessPrefix = "inside:"
 
 // inProcessListener is a placeholder listener whose Accept blocks until it is closed.
 type inProcessListener struct {
@@ -61,7 +59,9 @@ func (l inProcessListener) Close() error {
 }
 
 // Addr implements net.Listener.
-func (inProcessListener) Addr() net.Addr { return &net.UnixAddr{Name: inProcessPrefix, Net: "unix"} }
+func (inProcessListener) Addr() net.Addr {
+	return &net.UnixAddr{Name: inbound.InProcessAddress, Net: "unix"}
+}
 
 // listenUnix creates a Unix socket, replacing a stale one.
 func listenUnix(path string, mode fs.FileMode) (net.Listener, error) {

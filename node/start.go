@@ -9,15 +9,23 @@ import (
 	"os"
 	"runtime/debug"
 
+	"quorumta/config/strict"
 	"quorumta/internal/pressure"
 )
+
+// ErrPrinted reports a failure whose details have already been printed.
+var ErrPrinted = errors.New("printed")
 
 // Serve runs the node configured at path until ctx ends or a drain is requested, and then drains it. Each
 // value from reload reloads the file. Configuration errors are written to w, one per line.
 func Serve(ctx context.Context, path, name, version string, reload <-chan os.Signal, w io.Writer) error {
 	n := &node{version: version}
 	if err := n.selectConfiguration(ctx, path, name); err != nil {
-		return printErrors(w, err)
+		if errs, ok := errors.AsType[strict.ConfigErrors](err); ok {
+			fmt.Fprintln(w, errs)
+			return ErrPrinted
+		}
+		return err
 	}
 	n.memoryOptions = tuneMemory()
 	err := runNode(ctx, n, reload)

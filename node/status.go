@@ -18,13 +18,17 @@ func (n *node) localStatus() api.LocalStatus {
 	clusterCert := api.Certificate{Name: api.ClusterCertificate, Expires: api.Time{Time: n.clusterCert.Expires()}, Error: n.caRotator.LastError()}
 	out := api.LocalStatus{Certificates: []api.Certificate{clusterCert}, Tokens: n.oauthTokens.List(), Configuration: n.configurationStatus()}
 	out.Certificates = append(out.Certificates, n.mailCertificates()...)
+	out.Presented = n.presentedCertificates()
 	out.Configuration.TLSKeys = n.neededTLSKeys()
 	out.FallbackMessages = n.fallback.Len()
-	out.FallbackError = n.fallbackProblem()
+	out.FallbackError = n.fallbackGate.fallbackProblem()
+	out.Survival = n.fallbackGate.survivalStatus()
+	out.Silent = n.silence.IsActive()
+	out.AwaitsSecondZone = n.cluster.AwaitsSecondZone()
 	out.FloatingAddresses = n.floatingAddress.Status()
 	if p := n.readiness.Check(); p != nil {
 		out.NotReady = &api.NotReady{Reason: string(p.Reason), Detail: p.Detail}
-		out.FallbackReady = n.usesFallback() && n.checkFallbackReady() == nil
+		out.FallbackReady = n.fallbackGate.usesFallback() && n.checkFallbackReady() == nil
 	}
 	return out
 }
@@ -53,7 +57,10 @@ func (n *node) wireACME() error {
 	if err != nil {
 		return err
 	}
-	n.acmeCerts, err = certs.NewACMEManager(certs.ACMEOptions{Node: n.cluster, DataDir: n.startConfig.DataDir, Listen: n.startConfig.TLS.ACME, Log: n.log, Orders: orders, Commands: &certs.Commands{Start: n.startCommand}}, n.startConfig.ACME)
+	n.acmeCerts, err = certs.NewACMEManager(certs.ACMEOptions{
+		Node: n.cluster, IsSilent: n.isSilent, DataDir: n.startConfig.DataDir, Listen: n.startConfig.TLS.ACME,
+		Log: n.log, Orders: orders, Commands: &certs.Commands{Start: n.startCommand},
+	}, n.startConfig.ACME)
 	return err
 }
 

@@ -13,9 +13,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorumta/config"
+	"quorumta/config/strict"
 	"quorumta/internal/runas"
-	"quorumta/node/compile"
 	"quorumta/node/setup"
+	"quorumta/toolchain/compile"
 )
 
 // runsAsRootWarning applies if root starts a node with no user configured.
@@ -26,16 +27,17 @@ const runsAsRootWarning = "the key \"user\" is not set, so a node started by roo
 const noNewPrivsWarning = "allow_setuid has no effect because this process cannot gain privileges; restart the node and, under systemd, set NoNewPrivileges=no"
 
 // privilegeWarnings returns the warnings about running as root and about an ineffective allow_setuid.
-func privilegeWarnings(f *config.File) (warnings []string) {
+func privilegeWarnings(f *config.File) (warnings []strict.Finding) {
 	if noNewPrivs, err := unix.PrctlRetInt(unix.PR_GET_NO_NEW_PRIVS, 0, 0, 0, 0); err == nil && noNewPrivs == 1 && allowsSetUID(f) {
-		warnings = append(warnings, noNewPrivsWarning)
+		warnings = strict.Warnings(noNewPrivsWarning)
 	}
 	if f.User != "" || os.Geteuid() != 0 {
 		return warnings
 	}
-	warnings = append(warnings, runsAsRootWarning)
+	warnings = append(warnings, strict.Finding{Message: runsAsRootWarning})
 	if names := compile.RootMaildirTransports(f); len(names) > 0 {
-		warnings = append(warnings, "mailboxes are never written as root; these transports do not set \"user\" and will write as the owner of the mailbox or its parent directory (or as nobody if root owns it): "+strings.Join(names, ", "))
+		warnings = append(warnings, strict.Warningf("", "mailboxes are never written as root; these transports do not set \"user\" "+
+			"and will write as the owner of the mailbox or its parent directory (or as nobody if root owns it): %s", strings.Join(names, ", ")))
 	}
 	return warnings
 }

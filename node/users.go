@@ -15,40 +15,39 @@ const (
 	userLookupTimeout = 3 * time.Second
 )
 
-// registerUserLookup lets the admin server look for a name in the web UI of every node. Nodes can have different
-// login methods, and some have no web UI.
-func (r *webServices) registerUserLookup(o webOptions) {
-	local := func(name string) admin.WebUser {
-		web := &o.File.Web
-		user := admin.NoWebUser
-		if web.Listen != "" && (len(web.Logins) > 0 || web.OpenID != nil) {
-			user = admin.PossibleWebUser
-		}
-		if r.authenticator == nil {
-			return user
-		}
-		if passwords := r.authenticator.Passwords(); passwords != nil {
-			switch has, err := passwords.Has(name); {
-			case err != nil:
-				user = admin.PossibleWebUser
-			case has:
-				user = admin.KnownWebUser
-			}
-		}
+// lookupLocalUser reports whether a name can log in to this node's web UI.
+func (r *webServices) lookupLocalUser(name string) admin.WebUser {
+	web := r.settings
+	user := admin.NoWebUser
+	if web.Listen != "" && (len(web.Logins) > 0 || web.OpenID != nil) {
+		user = admin.PossibleWebUser
+	}
+	if r.authenticator == nil {
 		return user
 	}
-	callWebUser.Handle(o.Cluster, func(_ context.Context, name string) (admin.WebUser, error) { return local(name), nil })
-	o.Admin.SetWebUsers(func(ctx context.Context, name string) admin.WebUser {
-		ctx, cancel := context.WithTimeout(ctx, userLookupTimeout)
-		defer cancel()
-		user := local(name)
-		responses := callOthers(ctx, o.Cluster, callWebUser, name)
-		if len(responses) < len(o.Cluster.Nodes())-1 {
-			user = max(user, admin.PossibleWebUser)
+	if passwords := r.authenticator.Passwords(); passwords != nil {
+		switch has, err := passwords.Has(name); {
+		case err != nil:
+			user = admin.PossibleWebUser
+		case has:
+			user = admin.KnownWebUser
 		}
-		for _, remote := range responses {
-			user = max(user, remote)
-		}
-		return user
-	})
+	}
+	return user
+}
+
+// lookupUser looks for a name in the web UI of every node. Nodes can have different login methods, and some have no
+// web UI.
+func (r *webServices) lookupUser(ctx context.Context, name string) admin.WebUser {
+	ctx, cancel := context.WithTimeout(ctx, userLookupTimeout)
+	defer cancel()
+	user := r.lookupLocalUser(name)
+	responses := callOthers(ctx, r.cluster, callWebUser, name)
+	if len(responses) < len(r.cluster.Nodes())-1 {
+		user = max(user, admin.PossibleWebUser)
+	}
+	for _, remote := range responses {
+		user = max(user, remote)
+	}
+	return user
 }

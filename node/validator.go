@@ -16,10 +16,10 @@ import (
 	"quorumta/config/strict"
 	"quorumta/internal/memo"
 	"quorumta/internal/runas"
-	"quorumta/node/compile"
 	"quorumta/node/reload"
 	"quorumta/node/rollout"
 	"quorumta/node/setup"
+	"quorumta/toolchain/compile"
 )
 
 // newValidator returns the validation of the configuration at path. name overrides the node's name, or is "".
@@ -36,9 +36,12 @@ func newValidator(path, name string, store *memo.Store, examine func(*config.Fil
 		}
 		return f, examine(f), nil
 	}
-	return reload.NewValidator(reload.Options{Path: path, Node: name, Build: build, Compare: changeFindings, Examples: failedExamples, Load: load, Memo: store, BeforeTrial: func(text []byte) ([]byte, error) {
-		return rollout.LastConfirmedIfOnTrial(path, text)
-	}})
+	return reload.NewValidator(reload.Options{
+		Path: path, Node: name, Build: build, Compare: changeFindings, Examples: failedExamples,
+		Load: load, Memo: store, BeforeTrial: func(text []byte) ([]byte, error) {
+			return rollout.LastConfirmedIfOnTrial(path, text)
+		},
+	})
 }
 
 // selectConfiguration switches to the configured user, and sets the configuration with which the node starts.
@@ -64,7 +67,7 @@ func (n *node) selectConfiguration(ctx context.Context, path, name string) error
 // The files are validated afterward, with that user's permissions.
 func prepareStart(ctx context.Context, g *reload.Validator, path, name string, store *memo.Store) error {
 	f := g.Preselect(func(source reload.StartSource, text []byte) (*config.File, error) {
-		o := config.Options{Node: name, ReadFromStore: source == reload.SourceLastConfirmed, Memo: store}
+		o := config.Options{Node: name, ReadFromStore: source == reload.SourceLastConfirmed, IgnoreEdits: true, Memo: store}
 		f, err := config.Decode(text, path, o)
 		if err == nil && source == reload.SourceFile && !setup.LacksPushedFiles(f) {
 			f, err = loadText(text, path, o)
@@ -97,7 +100,9 @@ func prepareStart(ctx context.Context, g *reload.Validator, path, name string, s
 func inspectOnHost(f *config.File, tables *compile.TableCache) reload.Findings {
 	x := dryRun(f, tables)
 	x.checkHostFiles(f)
-	found := reload.Findings{Fatal: append(x.fatalErrors, emptyCertificates(f)...), Deferred: x.deferredErrors, OpenRelays: x.openRelays, OlderOpenings: x.olderOpenings, NoMailReason: compile.NoMailReason(f)}
+	found := reload.Findings{
+		Fatal: append(x.fatalErrors, emptyCertificates(f)...), Deferred: x.deferredErrors, OpenRelays: x.openRelays, NoMailReason: compile.NoMailReason(f),
+	}
 	found.Defects = func() []strict.Finding {
 		defects, _ := x.lint(f)
 		return defects
@@ -133,7 +138,8 @@ func (n *node) inspectConfig(f *config.File) reload.Findings {
 // emptyCertificates returns an error for each empty file among the certificates and keys that a start needs.
 func emptyCertificates(f *config.File) (configErrs strict.ConfigErrors) {
 	for _, n := range f.FileRefs() {
-		if !slices.Contains([]string{"tls.cert", "tls.key", "cluster.tls.ca", "cluster.tls.cert", "cluster.tls.key"}, n.Key) && !strings.HasPrefix(n.Key, "certificates[") {
+		if !slices.Contains([]string{"tls.cert", "tls.key", "cluster.tls.ca", "cluster.tls.cert", "cluster.tls.key"}, n.Key) &&
+			!strings.HasPrefix(n.Key, "certificates[") {
 			continue
 		}
 		if info, err := os.Stat(n.Path); err == nil && info.Size() == 0 {
@@ -171,6 +177,7 @@ func (n *node) wireValidator() (err error) {
 		n.pushes.validator.RecordStart(n.pushes.selection, n.log)
 	}
 	g := n.pushes.validator
+	g.SetVersionTest(func() bool { return rollout.LacksVersion(n.cluster.Map()) })
 	n.tables, err = compile.NewTableCache(n.telemetry.Meter("lookup"))
 	if err != nil {
 		return err
@@ -207,7 +214,8 @@ const maxRejectedEdits = 20
 
 // rejectedEdits returns the first of the rejected edits.
 func rejectedEdits(s reload.Status) []reload.Rejection {
-	return s.Rejected[:min(len(s.Rejected), maxRejectedEdits)]
+	all := slices.DeleteFunc(s.Rejected, func(x reload.Rejection) bool { return x.AwaitsApply })
+	return all[:min(len(all), maxRejectedEdits)]
 }
 
 // watchFiles validates edited files and checks whether the node could start again, until ctx ends.
@@ -222,6 +230,7 @@ func (n *node) watchFiles(ctx context.Context) error {
 func (n *node) configurationStatus() *api.Configuration {
 	c := n.pushes.LocalStatus()
 	g := n.pushes.validator
+	c.Unapplied = n.edits.withWaitingEdits(c.Unapplied)
 	s := g.Status()
 	for _, x := range rejectedEdits(s) {
 		c.Rejected = append(c.Rejected, api.RejectedEdit{File: g.RelativeName(x.Path), Reason: firstError(x.Reason)})
@@ -232,6 +241,8 @@ func (n *node) configurationStatus() *api.Configuration {
 	listDefects(c, g)
 	c.StartUnchecked = s.Unchecked && n.pushes.selection != nil
 	c.FailingHops, c.CheckingHops = n.hopCheck.Results()
+	c.HopAlterations = n.hopCheck.Alterations()
+	c.Preview = n.previews.summaryProgress.Load()
 	return c
 }
 

@@ -11,15 +11,13 @@ import (
 	"quorumta/node/setup"
 )
 
-// TestApplicationsWalkthrough edits the output of init as docs/applications.md says, and checks the result.
+// TestApplicationsWalkthrough edits the output of init as docs/company-relay.md says, and checks the result.
 func TestApplicationsWalkthrough(t *testing.T) {
 	machine := setup.Machine{
-		Hostname:    "mx1.corp.example",
-		InstallDirs: setup.InstallDirs{State: setup.StateDir, Run: setup.RunDir},
-		Plan: setup.Plan{
-			Dir: t.TempDir(), Nodes: setup.PlanMachineNode("10.0.0.1", 7900), Now: time.Now(), Postmaster: "ops@corp.example",
-			Trust: []netip.Prefix{netip.MustParsePrefix("10.20.9.0/24")}, FallbackQueue: true, Submission: true,
-		},
+		Hostname: "mx1.corp.example",
+		State:    setup.StateDir, Run: setup.RunDir,
+		Dir: t.TempDir(), Nodes: setup.PlanMachineNode("10.0.0.1", 7900), Now: time.Now(), Postmaster: "ops@corp.example",
+		Trust: []netip.Prefix{netip.MustParsePrefix("10.20.9.0/24")}, FallbackQueue: true, Submission: true,
 	}
 	path, err := machine.Write()
 	if err != nil {
@@ -29,7 +27,7 @@ func TestApplicationsWalkthrough(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile("../docs/applications.md")
+	page, err := os.ReadFile("../docs/company-relay.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +40,8 @@ func TestApplicationsWalkthrough(t *testing.T) {
 	}
 
 	var out strings.Builder
-	result, err := Check(t.Context(), CheckOptions{Path: path, NoSecrets: true}, &out)
+	result, err := Check(t.Context(), CheckOptions{Path: path, NoSecrets: true})
+	result.Print(&out)
 	if err != nil || result.Warnings > 0 || result.Examples != (ExampleCounts{Passed: 5}) {
 		t.Errorf("check returned %v and %+v:\n%s\n%s", err, result, &out, text)
 	}

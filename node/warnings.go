@@ -12,6 +12,7 @@ import (
 	"quorumta/cluster/control"
 	"quorumta/cluster/identity"
 	"quorumta/config"
+	"quorumta/config/strict"
 	"quorumta/config/value"
 	"quorumta/delivery/egress"
 	"quorumta/internal/textfile"
@@ -23,15 +24,17 @@ var passwordFileKey = regexp.MustCompile(`(password|token|secret)_file$`)
 
 // passwordWarnings warns about passwords for other servers that were probably damaged on their way into a file or
 // an environment variable. Other checks report those that cannot be read.
-func passwordWarnings(f *config.File) (out []string) {
+func passwordWarnings(f *config.File) (out []strict.Finding) {
 	warn := func(key, password string) {
 		if text := value.PasswordWarning(password); text != "" {
-			out = append(out, f.ErrorAt(key, key+": "+text).Error())
+			out = append(out, f.FindingAt(key, key+": "+text))
 		}
 	}
 	for _, n := range f.FileRefs() {
 		if (passwordFileKey.MatchString(n.Key) || strings.HasSuffix(n.Key, ".url_file")) && hasSeveralLines(n.Path) {
-			out = append(out, f.ErrorAt(n.Key, n.Key+": "+n.ConfiguredPath+" has more than one line, but must have only the secret, on its first line; remove comments, old values and line breaks").Error())
+			out = append(
+				out, f.FindingAt(n.Key, n.Key+": "+n.ConfiguredPath+" has more than one line, but must have only the secret, on its first line; remove comments, old values and line breaks"),
+			)
 		}
 		if !passwordFileKey.MatchString(n.Key) {
 			continue
@@ -68,7 +71,7 @@ func hasSeveralLines(path string) bool {
 }
 
 // nodeDependentRouters warns about routers whose result depends on which node of a cluster delivers the mail.
-func nodeDependentRouters(f *config.File) (warnings []string) {
+func nodeDependentRouters(f *config.File) (warnings []strict.Finding) {
 	if !hasPeers(f) {
 		return nil
 	}
@@ -76,7 +79,7 @@ func nodeDependentRouters(f *config.File) (warnings []string) {
 	for i := range f.Routers {
 		r := &f.Routers[i]
 		warn := func(key, problem string) {
-			warnings = append(warnings, f.ErrorAt(fmt.Sprintf("routers[%d].%s", i, key), "router "+r.Name+" "+problem).Error())
+			warnings = append(warnings, f.FindingAt(fmt.Sprintf("routers[%d].%s", i, key), "router "+r.Name+" "+problem))
 		}
 		if z.Analyze(r.If).Uses("hostname") {
 			warn("if", `tests hostname, the name of whichever node delivers the message, so it misses mail for the other nodes; `+

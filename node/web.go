@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
 	"net/netip"
@@ -32,15 +33,19 @@ import (
 	"quorumta/internal/textfile"
 	"quorumta/internal/tlsutil"
 	"quorumta/security/clientlimit"
+	"quorumta/security/credential"
 	"quorumta/security/login"
 	"quorumta/telemetry/mailflow"
 )
 
 // webOptions holds the dependencies of the web UI. Fields are required unless noted.
 type webOptions struct {
-	File    *config.File
-	Cluster *cluster.Node
-	Admin   *admin.Server
+	File         *config.File
+	Cluster      *cluster.Node
+	Sites        *admin.DeliverySites
+	Destinations *admin.Destinations
+	// Admin depends on the alert watcher, so only enableWebUI needs it.
+	Admin *admin.Server
 	// TLS is the listener's TLS configuration, or nil if there is no certificate.
 	TLS *tls.Config
 	// Logins holds the configured authentication backends.
@@ -60,14 +65,18 @@ type webOptions struct {
 	Floating             alert.Floating
 	Activity             *alert.Activity
 	ExpectedApplications func() map[string]time.Duration
+	ExpiringCredentials  func() []credential.Credential
 	Meter                metric.Meter
 	Log                  *slog.Logger
 }
 
 // webServices holds the alert watcher and, if configured, the web UI server.
 type webServices struct {
-	alerts *alert.Watcher
-	webUI  *webui.Server
+	cluster *cluster.Node
+	// settings are those with which the node has started.
+	settings *value.Web
+	alerts   *alert.Watcher
+	webUI    *webui.Server
 	// authenticator is nil if webUI is.
 	authenticator *auth.Authenticator
 }
@@ -104,30 +113,32 @@ func (r *webServices) Serve(ctx context.Context, listening func()) error {
 	return g.Wait()
 }
 
-// newWebServices creates the components and registers their RPCs. The cluster must not be running yet.
-func newWebServices(o webOptions) (*webServices, error) {
-	callSites.Handle(o.Cluster, func(_ context.Context, name string) (*api.Sites, error) { return o.Admin.LocalSites(name), nil })
-	o.Admin.SetSiteCollector(siteCollector(o))
-	r := &webServices{alerts: newAlertWatcher(o)}
-	r.registerUserLookup(o)
-	if o.File.Web.Listen == "" {
-		return r, nil
-	}
-	if err := r.createWebServer(o); err != nil {
-		return nil, err
-	}
-	if err := r.SetUsers(o.File); err != nil {
-		return nil, o.File.ErrorAt("web.passwords", err.Error())
-	}
-	return r, nil
+// newWebServices creates the alert watcher and registers its RPCs. The cluster must not be running yet.
+func newWebServices(o webOptions) *webServices {
+	r := &webServices{cluster: o.Cluster, settings: &o.File.Web, alerts: newAlertWatcher(o)}
+	callWebUser.Handle(o.Cluster, func(_ context.Context, name string) (admin.WebUser, error) { return r.lookupLocalUser(name), nil })
+	return r
 }
 
-// RPCs for a node's web UI URL, session keys, failed logins, destinations, operation progress and forms.
+// enableWebUI adds the web UI server, if one is configured. The cluster must not be running yet.
+func (r *webServices) enableWebUI(o webOptions) error {
+	if o.File.Web.Listen == "" {
+		return nil
+	}
+	if err := r.createWebServer(o); err != nil {
+		return err
+	}
+	if err := r.SetUsers(o.File); err != nil {
+		return o.File.ErrorAt("web.passwords", err.Error())
+	}
+	return nil
+}
+
+// RPCs for a node's web UI URL, session keys, failed logins, operation progress and forms.
 const (
 	callWebURL       rpc.Method[struct{}, string]                  = "view.where"
 	callSessionKeys  rpc.Method[[]auth.Key, []auth.Key]            = "view.keys"
 	callLoginFailure rpc.Method[string, struct{}]                  = "view.failure"
-	callSites        rpc.Method[string, *api.Sites]                = "view.sites"
 	callBulkProgress rpc.Method[string, *webui.BulkProgress]       = "view.work"
 	callForm         rpc.Method[webui.FormUpdate, webui.FormState] = "view.form"
 )
@@ -154,14 +165,14 @@ func (r *webServices) createWebServer(o webOptions) error {
 	if err != nil {
 		return err
 	}
-	o.Admin.SetLinkMaker(func(name, role string) string { return webURL(o.File) + authenticator.LoginLink(name, role) })
 	callLoginFailure.Handle(o.Cluster, func(_ context.Context, client string) (struct{}, error) {
 		authenticator.CountFailure(client)
 		return struct{}{}, nil
 	})
 	server, err := webui.New(webui.Options{
-		Node: o.File.Node, Listen: f.Listen, TLS: tlsConfig, Auth: authenticator, Keys: keys, Guard: o.ConnectionGuard, Log: o.Log, PeerURLs: urls.current, Preview: o.Admin.PreviewConfiguration,
-		Sites: siteCollector(o), SourcePositions: config.SourcePositionMapper, Records: o.Admin,
+		Node: o.File.Node, Listen: f.Listen, TLS: tlsConfig, Auth: authenticator, Keys: keys, Guard: o.ConnectionGuard,
+		Log: o.Log, PeerURLs: urls.current, Preview: o.Admin.Configs.PreviewConfiguration,
+		Sites: o.Destinations.CollectSites, SourcePositions: config.SourcePositionMapper, Records: o.Admin.Auditor, IsStale: o.Admin.IsStale,
 		UpdateForm: func(ctx context.Context, node string, u webui.FormUpdate) (webui.FormState, error) {
 			return callForm.Call(ctx, o.Cluster.Call, node, u)
 		},
@@ -178,21 +189,6 @@ func (r *webServices) createWebServer(o webOptions) error {
 	r.webUI = server
 	r.authenticator = authenticator
 	return nil
-}
-
-// siteCollector returns a function that queries every node for the destinations that match a name. The value
-// is nil for a node that does not respond.
-func siteCollector(o webOptions) func(context.Context, string) map[string]*api.Sites {
-	return func(ctx context.Context, name string) map[string]*api.Sites {
-		all := callOthers(ctx, o.Cluster, callSites, name)
-		for _, n := range o.Cluster.Nodes() {
-			if _, responded := all[n.Name]; !responded {
-				all[n.Name] = nil
-			}
-		}
-		all[o.Cluster.Name()] = o.Admin.LocalSites(name)
-		return all
-	}
 }
 
 // webURL returns the base webURL of a node's web UI.
@@ -245,7 +241,7 @@ func sessionOptions(o webOptions, keys *auth.Keys) auth.Options {
 	return auth.Options{
 		Keys: keys, Secure: strings.HasPrefix(webURL(o.File), "https:"), Log: o.Log, FailedLogins: o.Lockouts, Lockouts: o.LoginGuard,
 		PermissionsOf: func(cert *x509.Certificate) api.Permissions { return admin.PermissionsOf(o.Cluster.AccessOf(cert)) },
-		Revoked:       o.Admin.WebRevocation, Record: o.Admin.RecordLogin,
+		Revoked:       o.Admin.Access.WebRevocation, Record: o.Admin.Auditor.RecordLogin,
 		HasAccess: func(name string, since time.Time) bool { return hasAccessSince(o.Cluster.Map(), name, since) },
 	}
 }
@@ -331,9 +327,8 @@ func (p *peerURLs) current() map[string]string {
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			next := map[string]string{}
-			for name, url := range p.byNode {
-				next[name] = url // an unresponsive node may return
-			}
+			// an unresponsive node may return
+			maps.Copy(next, p.byNode)
 			for name, url := range found {
 				next[name] = cmp.Or(url, next[name])
 			}

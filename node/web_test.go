@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
+	"quorumta/admin"
 	"quorumta/admin/webui/auth"
 	"quorumta/config"
 	"quorumta/config/value"
@@ -22,7 +23,9 @@ func TestSessionCookieIsSecureWithHTTPS(t *testing.T) {
 		{value.Web{Listen: "127.0.0.1:8025", TLS: "off", URL: "https://mail.example"}, true},
 	} {
 		keys := auth.NewKeys(func(context.Context, []auth.Key) []auth.Key { return nil })
-		o := sessionOptions(webOptions{File: &config.File{Hostname: "n1.example", Web: x.Web}, Log: slog.New(slog.DiscardHandler)}, keys)
+		o := sessionOptions(webOptions{
+			Admin: new(admin.Server), File: &config.File{Hostname: "n1.example", Web: x.Web}, Log: slog.New(slog.DiscardHandler),
+		}, keys)
 		o.Revoked, o.Record, o.HasAccess = nil, nil, nil // they need a cluster
 		authenticator := auth.New(o)
 		w := httptest.NewRecorder()

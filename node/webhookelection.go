@@ -20,6 +20,7 @@ const (
 // webhookElection determines which node posts webhooks. One goroutine uses it.
 type webhookElection struct {
 	node      *cluster.Node
+	isSilent  func() bool // may be nil
 	checkedAt time.Time
 	isElected bool
 }
@@ -28,7 +29,7 @@ type webhookElection struct {
 // result of a substitute's election is cached for electionTTL.
 func (e *webhookElection) shouldPost() bool {
 	shards := e.node.Shards()
-	if len(shards) == 0 {
+	if len(shards) == 0 || (e.isSilent != nil && e.isSilent()) {
 		return false
 	}
 	first := slices.Min(shards)

@@ -34,7 +34,8 @@ type Action struct {
 // accessVerdicts maps the keywords of access tables and policy services to verdicts. OK does not permit relaying:
 // like DUNNO, it continues with the next rule.
 var accessVerdicts = map[string]string{
-	"ok": "", "dunno": "", "skip": "", "permit": "", "relay": "accept", "accept": "accept", "reject": "reject", "defer": "defer", "discard": "discard", "hold": "hold",
+	"ok": "", "dunno": "", "skip": "", "permit": "", "relay": "accept", "accept": "accept",
+	"reject": "reject", "defer": "defer", "discard": "discard", "hold": "hold",
 }
 
 // argumentActions maps the remaining keywords to functions that store their argument.

@@ -104,7 +104,8 @@ func addressVariables() []variable {
 	}
 	for _, v := range inputVariables {
 		group, _, _ := strings.Cut(v.name, ".")
-		if slices.Contains([]string{"client", "sender", "message", taint.VarsVariable}, group) && v.name != "message.recipients" && v.name != "message.rcpt_commands" {
+		if slices.Contains([]string{"client", "sender", "message", taint.VarsVariable}, group) &&
+			v.name != "message.recipients" && v.name != "message.rcpt_commands" {
 			list = append(list, v)
 		}
 	}

@@ -22,7 +22,8 @@ func (r conditions) one(of ...string) string { return of[r.IntN(len(of))] }
 
 func (r conditions) text() string {
 	return r.one(`client.helo`, `client.login`, `sender`, `sender.domain`, `sender.local`, `rcpt`, `rcpt.domain`, `rcpt.address`, `vars.team`, `rcpt.data`,
-		`"corp.example"`, `"Boss@CORP.example"`, `""`, `"app1"`, `client.name`, `rcpt.refusal`, `lookups.fast.find(sender)`, `lookups.slow.find(rcpt.domain, "x")`,
+		`"corp.example"`, `"Boss@CORP.example"`, `""`, `"app1"`, `client.name`, `rcpt.refusal`,
+		`lookups.fast.find(sender)`, `lookups.slow.find(rcpt.domain, "x")`,
 		`lookups.slow.get(sender)`, `lookups.fast.find(client.ip)`, `hostname`, `env.SITE`,
 		`header["Subject"]`, `header["none"]`, `header["X-Long"]`, `from`, `from.domain`, `header["subject"].lowerAscii()`, `sender.local.lowerAscii()`)
 }
@@ -55,14 +56,16 @@ func (r conditions) atom() string {
 	case 7:
 		return r.text() + ".matches(" + r.one(`"^[a-z]+1$"`, `"(?i)boss"`, `""`, `"ä"`, `client.login`) + ")"
 	case 0:
-		return r.one(`client.tls`, `message.report`, `client.ip in nets.office`, `client.ip in nets.away`, `rcpt.known`, `message.size > 4000`, `true`, `false`, `int(client.helo) == 1`,
+		return r.one(`client.tls`, `message.report`, `client.ip in nets.office`, `client.ip in nets.away`,
+			`rcpt.known`, `message.size > 4000`, `true`, `false`, `int(client.helo) == 1`,
 			`cidr("10.20.0.0/16").containsIP(client.ip)`, `cidr("2001:db8::/32").containsIP(client.ip)`, `cidr(client.helo).containsIP(client.ip)`)
 	case 1:
 		return r.text() + r.one(" == ", " != ") + r.text()
 	case 2:
 		return r.text() + r.one(".startsWith(", ".endsWith(", ".contains(") + r.text() + ")"
 	case 3:
-		return r.text() + " in " + r.one(`lists.ours`, `lists.away`, `lookups.fast`, `lookups.slow`, `lookups.away`, `["corp.example", "app1"]`, `["x", sender.domain]`)
+		return r.text() + " in " +
+			r.one(`lists.ours`, `lists.away`, `lookups.fast`, `lookups.slow`, `lookups.away`, `["corp.example", "app1"]`, `["x", sender.domain]`)
 	case 4:
 		return fmt.Sprintf("dnsbl(%q, %s) != \"\"", r.one("full", "empty", "bad"), r.one("client.ip", "sender.domain"))
 	}

@@ -23,7 +23,9 @@ func TestEnvsShareCheckedExpressionsButNotValues(t *testing.T) {
 		{"198.51.100.0/24", "x", false, 1},
 		{"192.0.2.0/24", "y", false, 2},
 	} {
-		e, err := New(Names{Memo: store, Nets: map[string][]netip.Prefix{"own": {netip.MustParsePrefix(c.network)}}, Environment: map[string]string{"SUFFIX": c.suffix}})
+		e, err := New(Names{
+			Memo: store, Nets: map[string][]netip.Prefix{"own": {netip.MustParsePrefix(c.network)}}, Environment: map[string]string{"SUFFIX": c.suffix},
+		})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -177,11 +177,11 @@ func (sizeEstimator) EstimateSize(element cost.AstNode) *cost.SizeEstimate {
 func (sizeEstimator) EstimateCallCost(function, overload string, _ *cost.AstNode, _ []cost.AstNode) *cost.CallEstimate {
 	switch {
 	case overload == "ip_in_net" || overload == "text_in_names":
-		return &cost.CallEstimate{CostEstimate: cost.Estimate{Min: 1, Max: 10}}
+		return &cost.CallEstimate{Min: 1, Max: 10}
 	case strings.HasSuffix(overload, "_in_table"):
-		return &cost.CallEstimate{CostEstimate: cost.Estimate{Min: 1, Max: 100}}
+		return &cost.CallEstimate{Min: 1, Max: 100}
 	case strings.HasPrefix(overload, "table_") || strings.HasPrefix(overload, "dnsbl_") || overload == "policy_service_text":
-		return &cost.CallEstimate{CostEstimate: cost.Estimate{Min: 1, Max: 100}, ResultSize: &cost.SizeEstimate{Max: assumedStringLen}}
+		return &cost.CallEstimate{Min: 1, Max: 100, ResultSize: &cost.SizeEstimate{Max: assumedStringLen}}
 	}
 	return nil
 }

@@ -134,7 +134,9 @@ func ContentStageGroups() []string {
 }
 
 // contentGroups lists the variables and groups that require the message content.
-var contentGroups = []string{"from", "header", queryFields, queryAttachedFields, queryParts, querySubject, queryLongestLine, queryValidAddresses, "filters", "dkim", "dmarc"}
+var contentGroups = []string{
+	"from", "header", queryFields, queryAttachedFields, queryParts, querySubject, queryLongestLine, queryValidAddresses, "filters", "dkim", "dmarc",
+}
 
 // partType is the CEL type of a MIME part.
 var partType = cel.ObjectType("parts.Part")

@@ -84,7 +84,10 @@ func TestContentIsReadOnceAndOnDemand(t *testing.T) {
 	for _, a := range f.Queries.Completed() {
 		completed = append(completed, a.Query+": "+a.Result)
 	}
-	for _, want := range []string{"rcpt.verified of Info@example.com: true", "rates.accounts.used: 8", `policy_service("127.0.0.1:1"): DEFER 127.0.0.1:1`, "dkim.domains: corp.example, list.example", "parts: 2"} {
+	for _, want := range []string{
+		"rcpt.verified of Info@example.com: true", "rates.accounts.used: 8",
+		`policy_service("127.0.0.1:1"): DEFER 127.0.0.1:1`, "dkim.domains: corp.example, list.example", "parts: 2",
+	} {
 		if !slices.Contains(completed, want) {
 			t.Errorf("Completed() lacks %s: got %q", want, completed)
 		}
@@ -161,7 +164,8 @@ func TestContentVariableErrorsSuggestAFix(t *testing.T) {
 			t.Errorf("Condition(%s) in a router: error = %v, want %s", expr, err, want)
 		}
 	}
-	if _, err := env.Condition(`spf.result == "fail"`, "client", "asked"); err == nil || !strings.Contains(err.Error(), "spf.result is not available here; you can use only client") {
+	if _, err := env.Condition(`spf.result == "fail"`, "client", "asked"); err == nil ||
+		!strings.Contains(err.Error(), "spf.result is not available here; you can use only client") {
 		t.Errorf("spf.result before MAIL: error = %v, want it to be unavailable", err)
 	}
 	for expr, want := range map[string]string{

@@ -1,6 +1,10 @@
 package policy
 
-import "quorumta/mail"
+import (
+	"time"
+
+	"quorumta/mail"
+)
 
 // Decision is the verdict of a policy stage and the rule that gave it. Either may be "".
 type Decision struct {
@@ -10,6 +14,8 @@ type Decision struct {
 	Reply mail.Reply
 	// RateLimited reports that Rule is a rate limit that has been reached.
 	RateLimited bool
+	// RetryAt is when that limit will admit the mail, or zero if that is unknown.
+	RetryAt time.Time
 }
 
 // HoldDeniesRelayNote follows the name of a holding rule in Decision.Rule if the mail is refused because no rule accepts it.

@@ -47,7 +47,8 @@ func checkDocumented(t *testing.T, defined, documented []string) {
 
 func TestVariablesAreDocumented(t *testing.T) {
 	e, err := New(Names{
-		Nets: map[string][]netip.Prefix{"NAME": nil}, Lists: map[string][]string{"NAME": nil}, Lookups: []string{"NAME"}, Environment: map[string]string{"NAME": ""},
+		Nets: map[string][]netip.Prefix{"NAME": nil}, Lists: map[string][]string{"NAME": nil},
+		Lookups: []string{"NAME"}, Environment: map[string]string{"NAME": ""},
 		Filters: []string{"NAME"}, Rates: []string{"NAME"},
 	})
 	if err != nil {

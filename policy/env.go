@@ -114,7 +114,8 @@ func New(n Names) (*Env, error) {
 		return nil, err
 	}
 	options := slices.Concat(named, taint.Declarations(), loginOptions(), tableFunctions(e.lookupType), taint.DeclareReplaceMatches(), []cel.EnvOption{
-		taint.DeclareStringMapper(foldFunction, mail.Fold), taint.DeclareStringMapper(lowerFunction, strings.ToLower), taint.DeclareStringMapper(senderKeyFunction, addressKey), presenceFunction(),
+		taint.DeclareStringMapper(foldFunction, mail.Fold), taint.DeclareStringMapper(lowerFunction, strings.ToLower),
+		taint.DeclareStringMapper(senderKeyFunction, addressKey), taint.DeclareStringMapper(subjectFunction, decodeTestedSubject), presenceFunction(),
 		ext.Strings(),
 		ext.Network(),
 		cel.Function(operators.In,
@@ -139,7 +140,8 @@ func New(n Names) (*Env, error) {
 		into      *scope
 		variables []variable
 	}{
-		{&e.conditions, slices.Concat(inputVariables, lazyVariables, filterAndRateVariables(n))}, {&e.messages, messageVariables}, {&e.reports, reportVariables},
+		{&e.conditions, slices.Concat(inputVariables, lazyVariables, filterAndRateVariables(n))},
+		{&e.messages, messageVariables}, {&e.reports, reportVariables},
 		{&e.sites, siteVariables}, {&e.addresses, addressVariables()},
 	} {
 		*s.into, err = e.newScope(base, names, s.variables)

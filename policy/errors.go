@@ -40,7 +40,10 @@ func compileErrorsOf(expr string, issues *cel.Issues) CompileErrors {
 // checkNames reports unknown and unavailable names. It runs before the type checker, which would mention only
 // the first component of a dotted name.
 func (s scope) checkNames(parsed *cel.Ast, groups []string) (errs CompileErrors) {
-	names := nameScope{Env: s.env, AllNames: s.names, ContentNames: s.contentGroups, AllowedGroups: groups, OtherScopeNames: s.allScopeNames, OtherScopeContentNames: contentGroups}
+	names := nameScope{
+		Env: s.env, AllNames: s.names, ContentNames: s.contentGroups, AllowedGroups: groups,
+		OtherScopeNames: s.allScopeNames, OtherScopeContentNames: contentGroups,
+	}
 	for _, m := range names.Check(parsed) {
 		errs = append(errs, CompileError(m))
 	}

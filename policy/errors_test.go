@@ -79,13 +79,15 @@ func TestErrorsSuggestAFix(t *testing.T) {
 			t.Errorf("%s\n got %v\nwant %s", expr, err, want)
 		}
 	}
-	if _, err := env.Condition(`rcpt.known && dnsbl("a", client.ip) == "" && dns.takes_mail("x")`, "rcpt", "client"); err == nil || strings.Count(err.Error(), "only in policy rules") != 3 {
+	if _, err := env.Condition(`rcpt.known && dnsbl("a", client.ip) == "" && dns.takes_mail("x")`,
+		"rcpt", "client"); err == nil || strings.Count(err.Error(), "only in policy rules") != 3 {
 		t.Errorf("Condition() for a router: error = %v, want three policy-only errors", err)
 	}
 	if _, err := env.Condition(`rcpt.known && dnsbl("a", client.ip) == "" && dns.takes_mail("x")`, "rcpt", "client", "asked"); err != nil {
 		t.Error(err)
 	}
-	if _, err := env.MessageCondition(`age > 3600`); err == nil || err.Error() != `1:5: ">" cannot be applied to a duration and an integer; write a duration as duration("3h")` {
+	if _, err := env.MessageCondition(`age > 3600`); err == nil ||
+		err.Error() != `1:5: ">" cannot be applied to a duration and an integer; write a duration as duration("3h")` {
 		t.Errorf("MessageCondition(age > 3600) error = %v, want the hint about durations", err)
 	}
 }

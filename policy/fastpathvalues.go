@@ -104,9 +104,11 @@ func (e *Env) compileFastNumber(x ast.Expr) func(*Input) (n int64, ok bool) {
 // compileFastCall compiles a call that returns a string, or returns nil if it is not supported.
 func (e *Env) compileFastCall(call ast.CallExpr) fastText {
 	switch name := call.FunctionName(); name {
-	case foldFunction, senderKeyFunction, lowerFunction:
+	case foldFunction, senderKeyFunction, lowerFunction, subjectFunction:
 		inner := e.compileFastText(call.Args()[0])
-		transform := map[string]func(string) string{foldFunction: mail.Fold, senderKeyFunction: addressKey, lowerFunction: strings.ToLower}[name]
+		transform := map[string]func(string) string{
+			foldFunction: mail.Fold, senderKeyFunction: addressKey, lowerFunction: strings.ToLower, subjectFunction: decodeTestedSubject,
+		}[name]
 		if inner != nil {
 			return func(f *Input) (string, bool) {
 				text, ok := inner(f)

@@ -13,10 +13,10 @@ import (
 func TestHeaderIgnoresCaseAndIsReadOnDemand(t *testing.T) {
 	env := testEnv(t)
 	completed := 0
-	f := &Input{Login: "x", Fields: Fields{Header: func() (map[string]string, error) {
+	f := &Input{Login: "x", Header: func() (map[string]string, error) {
 		completed++
 		return map[string]string{"x-team": "sales", "subject": "Hello"}, nil
-	}}}
+	}}
 	for expr, want := range map[string]bool{
 		`header["X-Team"] == "sales"`:                        true,
 		`header["x-team"].startsWith("sa")`:                  true,
@@ -70,11 +70,11 @@ func TestHasAgreesWithIn(t *testing.T) {
 	env := testEnv(t)
 	fields := map[string]string{"set": "yes", "empty": ""}
 	vars := mail.Vars{}.With("set", "yes").With("empty", "")
-	whole := &Input{Fields: Fields{Vars: vars, Header: func() (map[string]string, error) { return fields, nil }}}
-	lazy := &Input{Fields: Fields{Vars: vars, HeaderField: func(name string) (string, bool, error) {
+	whole := &Input{Vars: vars, Header: func() (map[string]string, error) { return fields, nil }}
+	lazy := &Input{Vars: vars, HeaderField: func(name string) (string, bool, error) {
 		text, exists := fields[name]
 		return text, exists, nil
-	}}}
+	}}
 	for _, form := range []string{
 		`has(vars.KEY)`, `has(.vars.KEY)`, `has(dyn(vars).KEY)`, `[vars].all(m, has(m.KEY))`, `has((client.tls ? header : vars).KEY)`,
 		`has([header][0].KEY)`, `has(dyn(header).KEY)`, `has({"set": 1, "empty": 0}.KEY)`, `!(!has(vars.KEY) || client.tls)`,

@@ -147,22 +147,3 @@ func (h *heloFinder) yieldsHelo(e ast.Expr) bool {
 
 // isHelo reports whether a parsed or checked expression is the variable client.helo.
 func isHelo(e ast.Expr) bool { return e.AsIdent() == "client.helo" || memberOf(e, "client") == "helo" }
-
-// DependsOnHeloCase reports whether a test in an expression could give another result if it did not ignore the case of the
-// HELO name.
-func (e *Env) DependsOnHeloCase(expr string) bool {
-	tree, ok := PartialEvaluator{Env: e}.parse(expr)
-	if !ok {
-		return false
-	}
-	return slices.ContainsFunc(findHeloTests(tree.Expr()), func(test heloTest) bool {
-		if test.pattern != nil {
-			pattern, _ := test.pattern.AsLiteral().(types.String)
-			return !strings.HasPrefix(string(pattern), ignoreCaseFlag) && !strings.HasPrefix(string(pattern), "(?-i)")
-		}
-		text, isLiteral := test.operands[1].AsLiteral().(types.String)
-		isLower := isLiteral && string(text) == strings.ToLower(string(text))
-		hasNoLetters := isLower && string(text) == strings.ToUpper(string(text))
-		return !hasNoLetters && !(isLower && test.operands[0].AsCall().FunctionName() == "lowerAscii")
-	})
-}

@@ -105,9 +105,7 @@ func (a *Analysis) expandTest(result bool) (cases []assumption) {
 	for _, m := range a.set.members {
 		c := assumption{{a, true, a.set.variable, m, isPlainName(m.text)}}
 		// A known address also determines its domain and local part.
-		if at := strings.LastIndexByte(m.text, '@'); at > 0 && !m.isSuffix && isWholeAddress(a.set.variable) {
-			local := m.text[:at]
-			domain := m.text[at+1:]
+		if local, domain, ok := strings.CutLast(m.text, "@"); ok && local != "" && !m.isSuffix && isWholeAddress(a.set.variable) {
 			c = append(c, premise{a, true, a.set.variable + ".domain", setMember{text: domain}, isPlainName(domain)})
 			if isPlainName(local) {
 				c = append(c, premise{a, true, a.set.variable + ".local", setMember{text: local}, true})

@@ -65,10 +65,12 @@ var randomTests = []string{
 	`cidr("10.0.0.0/9").containsIP(client.ip)`, `string(client.ip) != "10.1.2.3"`,
 	`client.login == ""`, `client.login != ""`, `client.login == "Bob"`, `client.login != "eve"`, `client.login in ["", "eve"]`, `client.login in lists.people`,
 	`client.listener == "mx"`, `client.listener in ["MX", "api"]`,
-	`sender == "X@a.example"`, `sender.address != "<>"`, `sender in lists.people`, `sender in lists.all`, `sender.endsWith("@a.example")`, `sender.startsWith("x")`,
+	`sender == "X@a.example"`, `sender.address != "<>"`, `sender in lists.people`,
+	`sender in lists.all`, `sender.endsWith("@a.example")`, `sender.startsWith("x")`,
 	`sender.local == "x"`, `sender.domain == "a.example"`, `sender.domain == ""`, `sender.domain.matches("^a")`,
 	`rcpt == "y@müller.example"`, `rcpt.domain == "A.example"`, `rcpt.domain in ["b.org", "x.a.example"]`, `rcpt.domain == "müller.example"`,
-	`rcpt.domain in lists.ours`, `rcpt.domain in lists.all`, `rcpt.domain in lists.none`, `rcpt.domain.endsWith(".example")`, `rcpt.domain.endsWith("a.example")`,
+	`rcpt.domain in lists.ours`, `rcpt.domain in lists.all`, `rcpt.domain in lists.none`,
+	`rcpt.domain.endsWith(".example")`, `rcpt.domain.endsWith("a.example")`,
 	`rcpt.domain.endsWith(".a.example")`, `rcpt.domain.contains("xn--")`, `rcpt.domain.endsWith("ller.example")`, `rcpt.domain.size() > 9`,
 }
 
@@ -88,7 +90,9 @@ func randomCondition(r *rand.Rand, depth int) string {
 func randomFacts(r *rand.Rand) *Input {
 	pick := func(values ...string) string { return values[r.IntN(len(values))] }
 	address := func() mail.Address {
-		return mail.Address{Local: pick("x", "X", "y"), Domain: pick("a.example", "x.a.example", "ba.example", "b.org", "müller.example", "xn--mller-kva.example")}
+		return mail.Address{
+			Local: pick("x", "X", "y"), Domain: pick("a.example", "x.a.example", "ba.example", "b.org", "müller.example", "xn--mller-kva.example"),
+		}
 	}
 	f := &Input{
 		ClientIP: netip.MustParseAddr(pick("10.1.2.3", "10.1.9.9", "10.2.0.1", "10.200.0.1", "192.0.2.1", "2001:db8::1")),

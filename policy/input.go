@@ -63,6 +63,8 @@ type Fields struct {
 	// Resubmitted says that the message was accepted before under its idempotency key. Rate limits
 	// counted it then, and ignore it now.
 	Resubmitted bool
+	// LaterRecipients is the number of recipients that follow Rcpt in a request of the HTTP API, which needs all accepted.
+	LaterRecipients int
 	// SkipHoldEntries makes lookups ignore the entries that say HOLD, so that a broader entry can match.
 	SkipHoldEntries bool
 	// Hosts lists the destination's host names, for site.hosts. Only transports set it.

@@ -49,12 +49,7 @@ type loginActivation Input
 
 // ResolveName implements interpreter.Activation.
 func (f *loginActivation) ResolveName(name string) (any, bool) {
-	local := f.Login
-	domain := ""
-	if at := strings.LastIndexByte(f.Login, '@'); at >= 0 {
-		local = f.Login[:at]
-		domain = f.Login[at+1:]
-	}
+	local, domain, _ := strings.CutLast(f.Login, "@")
 	switch name {
 	case "login":
 		return types.String(f.Login), true

@@ -33,7 +33,9 @@ func TestLoginText(t *testing.T) {
 			t.Errorf("%s: Eval() = %q, want %q", expr, text, want)
 		}
 	}
-	for expr, want := range map[string]string{"": "", "logni": "login", "sender.local": "login", "login == login": "a string is required", "client.login": "login"} {
+	for expr, want := range map[string]string{
+		"": "", "logni": "login", "sender.local": "login", "login == login": "a string is required", "client.login": "login",
+	} {
 		if _, err := env.LoginText(expr); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("LoginText(%s) error = %v, want %q", expr, err, want)
 		}
@@ -50,7 +52,7 @@ func TestLoginTextQueriesSlowTables(t *testing.T) {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	facts := Input{Login: "boss@corp.example", Fields: Fields{Queries: NewQueryCache(ctx, time.Minute, nil)}}
+	facts := Input{Login: "boss@corp.example", Queries: NewQueryCache(ctx, time.Minute, nil)}
 	if got, err := x.Eval(&facts); got != "yes" || err != nil {
 		t.Errorf("Eval() = %q, %v; want yes", got, err)
 	}

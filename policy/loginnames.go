@@ -26,7 +26,8 @@ const (
 func loginOptions() []cel.EnvOption {
 	return []cel.EnvOption{
 		cel.Variable(clientLoginsVariable, cel.ListType(cel.StringType)),
-		cel.Function(isLoginFunction, cel.Overload("is_login", []*cel.Type{cel.ListType(cel.StringType), cel.DynType}, cel.BoolType, cel.BinaryBinding(anyLogin))),
+		cel.Function(isLoginFunction,
+			cel.Overload("is_login", []*cel.Type{cel.ListType(cel.StringType), cel.DynType}, cel.BoolType, cel.BinaryBinding(anyLogin))),
 	}
 }
 

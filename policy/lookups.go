@@ -37,7 +37,8 @@ func tableFunctions(table *cel.Type) []cel.EnvOption {
 			three := []*cel.Type{table, key, cel.StringType}
 			id := "table_" + kind + "_" + name
 			plain = append(plain,
-				cel.MemberOverload(id, two, cel.StringType, cel.BinaryBinding(func(t, key ref.Val) ref.Val { return lookupOrEmpty(kind, taint.Unmark, t, key) })),
+				cel.MemberOverload(id, two, cel.StringType,
+					cel.BinaryBinding(func(t, key ref.Val) ref.Val { return lookupOrEmpty(kind, taint.Unmark, t, key) })),
 				cel.MemberOverload(id+"_or", three, cel.StringType, cel.OverloadIsNonStrict(),
 					cel.FunctionBinding(func(args ...ref.Val) ref.Val { return lookupOrDefault(kind, taint.Unmark, args) })))
 			marked = append(marked,

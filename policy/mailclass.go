@@ -67,7 +67,7 @@ func (a *Analysis) evalApplication(name string) Truth {
 		}
 		a.applicationTest = compiled
 	}
-	matches, err := a.applicationTest.Eval(&Input{Application: mail.NamedApplication(name), Fields: Fields{Queries: NewOfflineCache()}})
+	matches, err := a.applicationTest.Eval(&Input{Application: mail.NamedApplication(name), Queries: NewOfflineCache()})
 	if err != nil {
 		return Unknown
 	}

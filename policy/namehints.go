@@ -75,7 +75,9 @@ func suggestGroup(path, known, roots []string) string {
 }
 
 // groupSynonyms maps other programs' names for groups to ours.
-var groupSynonyms = map[string]string{"recipient": "rcpt", "from": "sender", "mail_from": "sender", "rcpt_to": "rcpt", "net": "nets", "list": "lists", "lookup": "lookups", "tables": "lookups"}
+var groupSynonyms = map[string]string{
+	"recipient": "rcpt", "from": "sender", "mail_from": "sender", "rcpt_to": "rcpt", "net": "nets", "list": "lists", "lookup": "lookups", "tables": "lookups",
+}
 
 // dashHint returns advice to use backticks if path is the start of a known name with a dash, since group.a-b
 // parses as a subtraction. Otherwise it returns "".

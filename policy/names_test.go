@@ -25,7 +25,8 @@ func TestNamesCanBeBoundAfterCompilation(t *testing.T) {
 		t.Error("In() or Lists() = true for an unbound name, want false")
 	}
 	for _, entry := range []string{"example.com", "other.example"} {
-		env.Bind(map[string]NetSet{"office": newStaticNetSet(prefixes("10.20.0.0/16"))}, map[string]NameSet{"ours": newStaticNameSet([]string{entry}), "others": nil}, nil)
+		env.Bind(map[string]NetSet{"office": newStaticNetSet(prefixes("10.20.0.0/16"))},
+			map[string]NameSet{"ours": newStaticNameSet([]string{entry}), "others": nil}, nil)
 		if in, err := inside.Eval(testFacts()); !in || err != nil {
 			t.Errorf("network condition: Eval() = %v, %v; want true", in, err)
 		}

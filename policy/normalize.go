@@ -23,6 +23,7 @@ type normalizer struct{}
 // Optimize implements cel.ASTOptimizer. It rewrites comparisons of addresses, host names and logins to use their
 // normalized forms, and prepares the keys of table lookups.
 func (normalizer) Optimize(ctx *cel.OptimizerContext, a *ast.AST) *ast.AST {
+	decodeTestedSubjects(ctx, a.Expr())
 	ignoreHeloCase(ctx, a.Expr())
 	ast.PostOrderVisit(a.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
 		if e.Kind() != ast.CallKind {
@@ -45,7 +46,8 @@ func (normalizer) Optimize(ctx *cel.OptimizerContext, a *ast.AST) *ast.AST {
 		}
 		left := call.Args()[0]
 		right := call.Args()[1]
-		if (!needsNormalizing(left) && !needsNormalizing(right)) || (call.FunctionName() == operators.In && !needsNormalizing(right) && right.Kind() != ast.ListKind) {
+		if (!needsNormalizing(left) && !needsNormalizing(right)) ||
+			(call.FunctionName() == operators.In && !needsNormalizing(right) && right.Kind() != ast.ListKind) {
 			return // named lists normalize their keys themselves
 		}
 		normalizeOperand(ctx, left)
@@ -62,7 +64,10 @@ func needsNormalizing(e ast.Expr) bool {
 	}
 	name := e.AsIdent()
 	return isWholeAddress(name) || strings.HasSuffix(name, ".domain") || strings.HasSuffix(name, ".local") ||
-		slices.Contains([]string{"recipients", "domains", "site.hosts", "client.name", "client.helo", "client.login", "client.certificate", "message.application", "login", "hostname"}, name)
+		slices.Contains([]string{
+			"recipients", "domains", "site.hosts", "client.name", "client.helo", "client.login",
+			"client.certificate", "message.application", "login", "hostname",
+		}, name)
 }
 
 // senderKeyFunction is the internal CEL function that maps the null sender to its table key.
@@ -123,7 +128,7 @@ func normalizeOperand(ctx *cel.OptimizerContext, e ast.Expr) {
 
 // normalizeComparisons applies normalizer to a checked expression.
 func (s scope) normalizeComparisons(expr string, checked *cel.Ast) (*cel.Ast, error) {
-	if !slices.ContainsFunc([]string{"==", "!=", "in", "lookups", "has", "helo"}, func(word string) bool { return strings.Contains(expr, word) }) {
+	if !slices.ContainsFunc([]string{"==", "!=", "in", "lookups", "has", "helo", "header"}, func(word string) bool { return strings.Contains(expr, word) }) {
 		return checked, nil
 	}
 	optimizer, err := cel.NewStaticOptimizer(normalizer{})

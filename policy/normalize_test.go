@@ -8,7 +8,10 @@ import (
 )
 
 func TestComparisonsNormalizeAddressesAndDomains(t *testing.T) {
-	env, err := New(Names{Lists: map[string][]string{"ours": {"corp.example\u00a0", "@Bücher.example.", "<Boss@other.example>"}}, Lookups: []string{"homes"}, Hostname: "corp.example"})
+	env, err := New(Names{
+		Lists:   map[string][]string{"ours": {"corp.example\u00a0", "@Bücher.example.", "<Boss@other.example>"}},
+		Lookups: []string{"homes"}, Hostname: "corp.example",
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -18,7 +21,7 @@ func TestComparisonsNormalizeAddressesAndDomains(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return &Input{Rcpt: a, Sender: a, Fields: Fields{Vars: mail.Vars{{Name: "home", Text: "corp.example"}}}}
+		return &Input{Rcpt: a, Sender: a, Vars: mail.Vars{{Name: "home", Text: "corp.example"}}}
 	}
 	for _, c := range []struct {
 		rcpt, expr string
@@ -95,7 +98,9 @@ func TestComparisonsNormalizeLogins(t *testing.T) {
 func TestComparisonsNormalizeRewrittenAddress(t *testing.T) {
 	env := testEnv(t)
 	f := &AddressInput{Input: &Input{}, Address: mail.Address{Local: "Ann", Domain: "corp.example"}}
-	for expr, want := range map[string]bool{`address == "ann@CORP.example"`: true, `address.domain == "@corp.example"`: true, `address == "bob@corp.example"`: false} {
+	for expr, want := range map[string]bool{
+		`address == "ann@CORP.example"`: true, `address.domain == "@corp.example"`: true, `address == "bob@corp.example"`: false,
+	} {
 		c, err := env.AddressCondition(expr)
 		if err != nil {
 			t.Fatal(err)

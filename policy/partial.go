@@ -194,7 +194,7 @@ func lookupTable(e ast.Expr) string {
 
 // ResultTables returns the names of the tables whose values a string expression can return unchanged.
 func (e *Env) ResultTables(expr string) (names []string) {
-	p := PartialEvaluator{Env: e, Input: &Input{Fields: Fields{Queries: NewOfflineCache()}}, Entries: func(table, _ string) []string {
+	p := PartialEvaluator{Env: e, Input: &Input{Queries: NewOfflineCache()}, Entries: func(table, _ string) []string {
 		names = append(names, table)
 		return nil
 	}}

@@ -13,7 +13,9 @@ func partialFor(t *testing.T) PartialEvaluator {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return PartialEvaluator{Env: env, Input: &Input{Sender: mail.Address{Local: "ann", Domain: "corp.example"}}, KnownVariables: []string{"sender.domain", "message"}}
+	return PartialEvaluator{
+		Env: env, Input: &Input{Sender: mail.Address{Local: "ann", Domain: "corp.example"}}, KnownVariables: []string{"sender.domain", "message"},
+	}
 }
 
 func TestPartialCondition(t *testing.T) {

@@ -143,10 +143,10 @@ func TestFromRequiresItsGroupAndIsReadOnDemand(t *testing.T) {
 		t.Fatal(err)
 	}
 	completed := 0
-	f := &Input{Sender: mail.Address{Local: "a", Domain: "x"}, Fields: Fields{Author: func() mail.Address {
+	f := &Input{Sender: mail.Address{Local: "a", Domain: "x"}, Author: func() mail.Address {
 		completed++
 		return mail.Address{Local: "b", Domain: "corp.example"}
-	}}}
+	}}
 	if ok, err := c.Eval(f); !ok || err != nil || completed != 1 {
 		t.Errorf("Eval() = %v, %v after %d reads of From; want true after 1", ok, err, completed)
 	}

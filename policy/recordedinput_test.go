@@ -21,7 +21,8 @@ func TestInputsRoundTripAnyString(t *testing.T) {
 		in := RecordedInput("").With(name, first).With("size", second)
 		a, _ := in.Get(name)
 		b, recorded := in.Get("size")
-		if _, other := in.Get("siz"); a != first || b != second || !recorded || other || !utf8.ValidString(string(in)) || strings.ContainsAny(string(in), "\t\n\x00") {
+		if _, other := in.Get("siz"); a != first || b != second || !recorded || other ||
+			!utf8.ValidString(string(in)) || strings.ContainsAny(string(in), "\t\n\x00") {
 			t.Fatalf("%q=%q and size=%q are encoded as %q, want valid UTF-8 that decodes to the same values", name, first, second, in)
 		}
 	}

@@ -15,10 +15,8 @@ func TestReportConditions(t *testing.T) {
 		t.Fatal(err)
 	}
 	f := &ReportInput{
-		Input: Input{
-			ClientIP: netip.MustParseAddr("10.1.2.3"), Login: "app", Sender: mail.Address{Local: "s", Domain: "corp.example"},
-			Rcpt: mail.Address{Local: "r", Domain: "far.example"}, Size: 7,
-		},
+		ClientIP: netip.MustParseAddr("10.1.2.3"), Login: "app", Sender: mail.Address{Local: "s", Domain: "corp.example"},
+		Rcpt: mail.Address{Local: "r", Domain: "far.example"}, Size: 7,
 		Age: 5 * time.Hour, Header: map[string]string{"precedence": "Bulk", "x-spam": "yes"},
 		Report: "failure", Error: "recipient", Code: 550, Text: "no such user",
 	}

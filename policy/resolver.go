@@ -142,7 +142,8 @@ func needsLookup(e ast.Expr) bool {
 		switch e.Kind() {
 		case ast.IdentKind:
 			name := e.AsIdent()
-			found = found || name == queryClientName || name == queryRcptKnown || name == queryRcptRejection || name == querySenderKnown || strings.HasPrefix(name, "lookups.") || isLazyVariable(name)
+			found = found || name == queryClientName || name == queryRcptKnown || name == queryRcptRejection ||
+				name == querySenderKnown || strings.HasPrefix(name, "lookups.") || isLazyVariable(name)
 		case ast.CallKind:
 			name := e.AsCall().FunctionName()
 			found = found || name == queryAcceptsMail || name == queryDNSBL || name == queryPolicyService
@@ -207,11 +208,12 @@ func (r *resolver) ResolveName(name string) (any, bool) {
 // recipientQuery returns the query whether the routers accept the recipient. The key includes the variables
 // that rules have set, because routers can read them.
 func (r *resolver) recipientQuery() query {
-	key := r.input.Rcpt.String()
+	var key strings.Builder
+	key.WriteString(r.input.Rcpt.String())
 	for _, v := range r.input.Vars {
-		key += "\x00" + v.Name + "=" + v.Text
+		key.WriteString("\x00" + v.Name + "=" + v.Text)
 	}
-	return query{kind: queryRcptRejection, key: key}
+	return query{kind: queryRcptRejection, key: key.String()}
 }
 
 // ResolveFunction implements interpreter.FunctionActivation.

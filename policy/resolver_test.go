@@ -177,13 +177,17 @@ func TestTableLookupKeysAndDefaults(t *testing.T) {
 		}
 	}
 	w.facts.Sender = mail.Address{}
-	for _, expr := range []string{`lookups.slow.find(sender) == "null"`, `[sender, "x"] in lookups.fast`, `sender.address in lookups.slow`, `lookups.fast.find(sender.domain) == ""`} {
+	for _, expr := range []string{
+		`lookups.slow.find(sender) == "null"`, `[sender, "x"] in lookups.fast`, `sender.address in lookups.slow`, `lookups.fast.find(sender.domain) == ""`,
+	} {
 		if matched, err := condition(t, w.env, expr).Eval(w.facts); !matched || err != nil {
 			t.Errorf("%s for the null sender: Eval() = %v, %v; want true", expr, matched, err)
 		}
 	}
 	w.fast.err = errors.New("broken")
-	for _, expr := range []string{`sender in lookups.fast`, `lookups.fast.find("x") == ""`, `lookups.away.find(sender) == ""`, `lookups.away.find(sender) == "" && client.login != ""`} {
+	for _, expr := range []string{
+		`sender in lookups.fast`, `lookups.fast.find("x") == ""`, `lookups.away.find(sender) == ""`, `lookups.away.find(sender) == "" && client.login != ""`,
+	} {
 		if _, err := condition(t, w.env, expr).Eval(w.facts); err == nil {
 			t.Errorf("%s: Eval() succeeded with a failing table, want an error", expr)
 		}

@@ -36,3 +36,14 @@ func subjectOf(h header.Header) string {
 	}
 	return strings.Join(subjects, ", ")
 }
+
+// subjectFunction is the internal CEL function for decodeTestedSubject.
+const subjectFunction = "@subject"
+
+// decodeTestedSubject is like DecodeSubject, but returns plain ASCII unchanged.
+func decodeTestedSubject(value string) string {
+	if !strings.Contains(value, "=?") && !strings.ContainsFunc(value, func(r rune) bool { return r > unicode.MaxASCII }) {
+		return value
+	}
+	return DecodeSubject(value)
+}

@@ -35,8 +35,45 @@ func TestSubjectIsDecoded(t *testing.T) {
 		"Subject: damaged body\r\nContent-Type: application/zip\r\n\r\nPK\x03\x04": "damaged body",
 	} {
 		content := ContentOf(func() (io.Reader, error) { return strings.NewReader(fields + "\r\n\r\nSubject: body\r\n"), nil })
-		if got, err := subject.Eval(&Input{Fields: Fields{Content: content}}); got != want || err != nil {
+		if got, err := subject.Eval(&Input{Content: content}); got != want || err != nil {
 			t.Errorf("%q: message.subject = %q, %v; want %q", fields, got, err, want)
 		}
+	}
+}
+
+func TestTestsOfTheSubjectHeaderDecodeIt(t *testing.T) {
+	env := testEnv(t)
+	const encoded = "=?UTF-8?B?W3NlY3VyZV0gZsO8cg==?=" // [secure] für
+	input := &Input{Header: func() (map[string]string, error) {
+		return map[string]string{"subject": encoded, "x-copy": encoded}, nil
+	}}
+	for source, want := range map[string]bool{
+		`header["Subject"].contains("[secure]")`:                                     true,
+		`header.subject.upperAscii().startsWith("[SECURE]")`:                         true,
+		`header["subject"].matches(r"^\[secure\] f[äöü]r$")`:                         true,
+		`header["Subject"] in ["[secure] für"]`:                                      true,
+		`["[secure]"].exists(tag, header["Subject"].contains(tag))`:                  true,
+		`header["Subject"] != "[secure] für"`:                                        false,
+		`header["Subject"].contains("=?UTF-8?") && header["Subject"].endsWith("ür")`: true,
+		`["=?UTF-8?"].exists(start, header["Subject"].startsWith(start))`:            true,
+		`header["Subject"].matches(r"(?i)=\?utf-8\?")`:                               true,
+		`header["Subject"].matches(r"[^\x00-\x7f]")`:                                 false,
+		`header["Subject"] == header["X-Copy"]`:                                      true,
+		`header["X-Copy"].contains("[secure]")`:                                      false,
+	} {
+		c, err := env.Condition(source, ContentStageGroups()...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := c.Eval(input); got != want || err != nil {
+			t.Errorf("%s = %t, %v; want %t", source, got, err, want)
+		}
+	}
+	copied, err := env.Template(`${header["Subject"].contains("für") ? header["Subject"] : ""}`, ContentStageGroups()...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := copied.Eval(input); got != encoded || err != nil {
+		t.Errorf("the copied subject is %q, %v; want it as it was sent", got, err)
 	}
 }

@@ -83,16 +83,20 @@ func (s *syntaxChecker) checkToken(m []int) string {
 // operatorHints maps operators from other languages to advice.
 var operatorHints = map[string]string{
 	"=": "use == to test for equality", "===": "use == to test for equality", "!==": `use != for "not equal"`, "<>": `use != for "not equal"`,
-	"=~": regexpHint, "~": regexpHint, "!~": regexpHint, "&": `use && for "and"`, "|": `use || for "or"`, "=>": `use >= for "at least"`, "=<": `use <= for "at most"`,
+	"=~": regexpHint, "~": regexpHint, "!~": regexpHint, "&": `use && for "and"`,
+	"|": `use || for "or"`, "=>": `use >= for "at least"`, "=<": `use <= for "at most"`,
 }
 
 const regexpHint = `use TEXT.matches("…") to match a regular expression`
 
 // keywordHints maps keywords from other languages to advice.
 var keywordHints = map[string]string{
-	"and": `use && for "and"`, "or": `use || for "or"`, "xor": `use != between two conditions for "exclusive or"`, "is": "use == to test for equality", "eq": "use == to test for equality", "ne": `use != for "not equal"`,
-	"like": regexpHint, "matches": regexpHint, "regex": regexpHint, "contains": `write TEXT.contains("…")`, "startswith": `write TEXT.startsWith("…")`, "endswith": `write TEXT.endsWith("…")`,
-	"if": `write the condition without the word "if"`, "then": "write a conditional value as CONDITION ? A : B", "else": "write a conditional value as CONDITION ? A : B",
+	"and": `use && for "and"`, "or": `use || for "or"`, "xor": `use != between two conditions for "exclusive or"`,
+	"is": "use == to test for equality", "eq": "use == to test for equality", "ne": `use != for "not equal"`,
+	"like": regexpHint, "matches": regexpHint, "regex": regexpHint, "contains": `write TEXT.contains("…")`,
+	"startswith": `write TEXT.startsWith("…")`, "endswith": `write TEXT.endsWith("…")`,
+	"if":   `write the condition without the word "if"`,
+	"then": "write a conditional value as CONDITION ? A : B", "else": "write a conditional value as CONDITION ? A : B",
 }
 
 // checkWord describes the error in the word that ends at offset end, or returns "".
@@ -181,7 +185,8 @@ func unitHint(number, unit string) string {
 var (
 	hoursByUnit   = map[string]float64{"d": 24, "day": 24, "days": 24, "w": 168, "week": 168, "weeks": 168}
 	durationUnits = map[string]string{
-		"ms": "ms", "s": "s", "sec": "s", "second": "s", "seconds": "s", "m": "m", "min": "m", "minute": "m", "minutes": "m", "h": "h", "hour": "h", "hours": "h",
+		"ms": "ms", "s": "s", "sec": "s", "second": "s", "seconds": "s", "m": "m",
+		"min": "m", "minute": "m", "minutes": "m", "h": "h", "hour": "h", "hours": "h",
 	}
 )
 
@@ -218,5 +223,7 @@ func byteOffset(expr string, line, column int) int {
 // diagnosticAt returns a diagnostic at the given byte offset.
 func (s *syntaxChecker) diagnosticAt(at int, message string) diagnostic {
 	before := s.expr[:at]
-	return diagnostic{Line: strings.Count(before, "\n") + 1, Column: utf8.RuneCountInString(before[strings.LastIndexByte(before, '\n')+1:]) + 1, Message: message}
+	return diagnostic{
+		Line: strings.Count(before, "\n") + 1, Column: utf8.RuneCountInString(before[strings.LastIndexByte(before, '\n')+1:]) + 1, Message: message,
+	}
 }

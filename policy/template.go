@@ -73,7 +73,8 @@ func (s scope) checkPrintable(expr string, groups []string) (*cel.Ast, error) {
 		return nil, err
 	}
 	switch t := checked.OutputType(); t.Kind() {
-	case types.StringKind, types.IntKind, types.UintKind, types.DoubleKind, types.BoolKind, types.DurationKind, types.TimestampKind, types.ListKind, types.DynKind: // printable
+	case types.StringKind, types.IntKind, types.UintKind, types.DoubleKind, types.BoolKind,
+		types.DurationKind, types.TimestampKind, types.ListKind, types.DynKind: // printable
 	default:
 		if !t.IsExactType(ext.IPType) {
 			return nil, CompileErrors{{Line: 1, Column: 1, Message: fmt.Sprintf("a value of type %s cannot be inserted into a string", cel.FormatCELType(t))}}
@@ -122,7 +123,8 @@ func (t *Template) EvalEscaped(f *Input, escape func(before, expr, value string)
 
 // EvalMarked is like Eval, but puts taint markers on untrusted input, like Text.EvalMarked.
 func (t *Template) EvalMarked(f *Input) (string, error) {
-	return t.expand(f, func(p templatePart) *program { return p.markingProgram }, func(_, _, value string) (string, error) { return taint.ToOneLine(value), nil })
+	return t.expand(f, func(p templatePart) *program { return p.markingProgram },
+		func(_, _, value string) (string, error) { return taint.ToOneLine(value), nil })
 }
 
 // expand expands the template, using program to select the plain or the marking program of each part.

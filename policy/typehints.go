@@ -14,9 +14,12 @@ var (
 
 // typeNameReplacer replaces CEL type names with the manual's terms, longest names first.
 var typeNameReplacer = strings.NewReplacer(
-	"list(parts.Part)", "a list of MIME parts", "parts.Part", "a MIME part", "list(string)", "a list of strings", "map(string, string)", "a map", "google.protobuf.Duration", "a duration", "google.protobuf.Timestamp", "a timestamp",
-	"net.IP", "an IP address", "net.CIDR", "a network", "duration", "a duration", "timestamp", "a timestamp", "string", "a string", "int", "an integer", "uint", "an integer",
-	"double", "a floating-point number", "bool", "a boolean", "names", "a named list", "null", "null", "net", "a named network", "lookup", "a lookup table", ", ", " and ",
+	"list(parts.Part)", "a list of MIME parts", "parts.Part", "a MIME part", "list(string)", "a list of strings",
+	"map(string, string)", "a map", "google.protobuf.Duration", "a duration", "google.protobuf.Timestamp", "a timestamp",
+	"net.IP", "an IP address", "net.CIDR", "a network", "duration", "a duration", "timestamp",
+	"a timestamp", "string", "a string", "int", "an integer", "uint", "an integer",
+	"double", "a floating-point number", "bool", "a boolean", "names", "a named list",
+	"null", "null", "net", "a named network", "lookup", "a lookup table", ", ", " and ",
 )
 
 // describeWrongResultType returns the message for an expression whose result has the wrong type.
@@ -75,7 +78,8 @@ func explainTypeError(message string) string {
 // explainRegexpError rewrites the error of an invalid regular expression, with a suggested fix.
 func explainRegexpError(reason string) string {
 	if _, sign, ok := strings.Cut(reason, "`(?"); ok {
-		return "regular expressions do not support (?" + strings.Trim(sign, "`") + `: replace lookahead or lookbehind with a separate condition, such as !TEXT.matches("…")`
+		return "regular expressions do not support (?" + strings.Trim(sign, "`") +
+			`: replace lookahead or lookbehind with a separate condition, such as !TEXT.matches("…")`
 	}
 	return "invalid regular expression: " + reason + `; to match a special character literally, escape it with a backslash in a raw string, r"…"`
 }

@@ -59,12 +59,12 @@ func (o *outageWarnings) wrapError(err error, source query, elapsed time.Duratio
 	case source.kind == queryRcptVerified:
 		source.source = "" // untrusted clients choose the domain
 	}
-	return &UnavailableError{Err: err, Duration: elapsed, warn: o.shouldWarn(source, time.Now())}
+	return &UnavailableError{Err: err, Duration: elapsed, warn: o.claimWarning(source, time.Now())}
 }
 
-// shouldWarn reports whether a warning about the source is due, and if so records it. The configuration names
+// claimWarning reports whether a warning about the source is due, and if so records it. The configuration names
 // the sources, so the map stays small.
-func (o *outageWarnings) shouldWarn(source query, now time.Time) bool {
+func (o *outageWarnings) claimWarning(source query, now time.Time) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if at, ok := o.warnedAt[source]; ok && now.Sub(at) < warnInterval {

@@ -37,6 +37,10 @@ func (v Verdict) Reply() mail.Reply {
 // overrides all routers.
 const FilterVar = "access_filter"
 
+// DoneVar names the variable that lists, separated by tabs, the addresses that got a message before it was taken from
+// Postfix's queue. Expansions omit them.
+const DoneVar = "postfix_done"
+
 // ParseAction parses an action from a table or a policy service, ignoring case: "REJECT text", "550 5.7.1
 // text", "ERROR:5.7.1:550 text", "DISCARD" and the rest of access(5). RELAY accepts, while OK and DUNNO decide
 // nothing. Missing parts of a reply default to those of Verdict.Reply. An error describes the expected syntax,

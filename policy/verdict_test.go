@@ -69,7 +69,10 @@ func TestParseAccessActions(t *testing.T) {
 			t.Errorf("%q: got %+v, %v; want %+v", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"REDIRECT", "BCC ", "FILTER", "PREPEND", "yes", "250 2.0.0 Ok", "5500 text", "55 text", "ERROR", "ERROR:", "ERROR:5.7.1:250 Ok", "REJECTED", "RELAYS", "smtp:[mail.example]", "no OK"} {
+	for _, text := range []string{
+		"REDIRECT", "BCC ", "FILTER", "PREPEND", "yes", "250 2.0.0 Ok", "5500 text", "55 text", "ERROR",
+		"ERROR:", "ERROR:5.7.1:250 Ok", "REJECTED", "RELAYS", "smtp:[mail.example]", "no OK",
+	} {
 		if do, reply, err := ParseVerdict(text); err == nil || do != "" || reply != (mail.Reply{}) || !strings.Contains(err.Error(), ": expected ") {
 			t.Errorf("%q: got %q %+v, %v; want an error that says what is expected", text, do, reply, err)
 		}

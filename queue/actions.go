@@ -3,7 +3,6 @@ package queue
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"quorumta/cluster/group"
@@ -36,26 +35,35 @@ func (q *Queue) CountSelected(ctx context.Context, s query.Selection, groupBy st
 	return q.queries.CountSelected(ctx, s, groupBy)
 }
 
-// Show returns a message and its history. The message is nil if it has completed. The error is ErrNotFound if
-// neither exists.
-func (q *Queue) Show(ctx context.Context, id mail.MessageID) (*state.Message, []state.Record, error) {
-	if err := q.checkShardExists(id); err != nil {
-		return nil, nil, err
-	}
-	m, history, err := q.queries.Show(ctx, id)
+// Lookup returns a message and its history. The message is nil if it has completed. stale is set if they come from a
+// replica that may be out of date. If such a replica lacks the message, Lookup waits briefly for a leader, and then
+// returns ErrUnavailable. It returns ErrNotFound only if the leader has neither the message nor its history.
+func (q *Queue) Lookup(ctx context.Context, id mail.MessageID) (m *state.Message, history []state.Record, stale bool, err error) {
+	err = q.retryWhileMessageStale(ctx, id, func() (bool, error) {
+		var err error
+		m, history, stale, err = q.queries.Show(ctx, id)
+		return stale && m == nil && len(history) == 0, err
+	})
 	if err == nil && m == nil && len(history) == 0 {
-		err = fmt.Errorf("%w: %s", leader.ErrNotFound, id)
+		err = NotFoundError(id, stale)
 	}
 	q.decryptPrivateFields(m, history)
+	return m, history, stale, err
+}
+
+// Show is Lookup for callers that can use an outdated result, for example because they need only the envelope.
+func (q *Queue) Show(ctx context.Context, id mail.MessageID) (*state.Message, []state.Record, error) {
+	m, history, _, err := q.Lookup(ctx, id)
 	return m, history, err
 }
 
-// checkShardExists returns ErrNotFound if the ID belongs to a shard that the cluster does not have.
-func (q *Queue) checkShardExists(id mail.MessageID) error {
-	if !slices.Contains(q.members.Shards(), id.Shard()) {
-		return fmt.Errorf("%w: %s: the cluster has no shard %d", leader.ErrNotFound, id, id.Shard())
-	}
-	return nil
+// showCurrent is Lookup for callers that act on the message's state. It returns ErrUnavailable instead of a stale result.
+func (q *Queue) showCurrent(ctx context.Context, id mail.MessageID) (m *state.Message, history []state.Record, err error) {
+	err = q.retryWhileMessageStale(ctx, id, func() (stale bool, err error) {
+		m, history, stale, err = q.Lookup(ctx, id)
+		return stale, err
+	})
+	return m, history, err
 }
 
 // EachRecord calls f for each history record of one message, or of all messages if id is "". Within each shard,
@@ -166,8 +174,7 @@ func (q *Queue) commitChange(ctx context.Context, g event.Group, alreadyProposed
 	if err := q.checkFormatVersion(g); err != nil {
 		return false, err
 	}
-	shard := g.ID.Shard()
-	result, outcomeUnknown, err := q.proposeUntilDefinite(ctx, shard, func(ctx context.Context) batch.Verdict { return q.shards.Propose(ctx, shard, g) })
+	result, outcomeUnknown, err := q.proposeOperation(ctx, g)
 	outcomeUnknown = outcomeUnknown || alreadyProposed
 	switch {
 	case err != nil:
@@ -192,9 +199,20 @@ func markOutcomeUnknown(err error, outcomeUnknown bool) error {
 	return errutil.Mark(err, group.ErrUnknownOutcome)
 }
 
+// proposeOperation is proposeUntilDefinite for a group about a message.
+func (q *Queue) proposeOperation(ctx context.Context, g event.Group) (result state.Result, outcomeUnknown bool, err error) {
+	if err := checkSize(g); err != nil {
+		return 0, false, err
+	}
+	shard := g.ID.Shard()
+	return q.proposeUntilDefinite(ctx, shard, func(ctx context.Context) batch.Verdict { return q.shards.Propose(ctx, shard, g) })
+}
+
 // proposeUntilDefinite calls propose, with backoff, until it returns a definite result, operationTimeout
 // passes or the shard stays without a leader. outcomeUnknown is true if an earlier try may also have been committed.
-func (q *Queue) proposeUntilDefinite(ctx context.Context, shard uint16, propose func(context.Context) batch.Verdict) (result state.Result, outcomeUnknown bool, err error) {
+func (q *Queue) proposeUntilDefinite(
+	ctx context.Context, shard uint16, propose func(context.Context) batch.Verdict,
+) (result state.Result, outcomeUnknown bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
 	backoff := batch.RetryBackoff()

@@ -12,7 +12,9 @@ import (
 // after. Each event is returned once, and those of one message are in order. Days before that of since are
 // skipped, and so is a shard that does not respond. If the history after a cursor is gone, it removes that
 // cursor and returns ErrCursorExpired.
-func (q *Queue) ApplicationEvents(ctx context.Context, application string, after map[uint16]state.ApplicationCursor, since time.Time, limit int) ([]query.ApplicationEvent, error) {
+func (q *Queue) ApplicationEvents(
+	ctx context.Context, application string, after map[uint16]state.ApplicationCursor, since time.Time, limit int,
+) ([]query.ApplicationEvent, error) {
 	return q.queries.ApplicationEvents(ctx, application, after, since, limit)
 }
 

@@ -6,7 +6,6 @@ import (
 	"hash/fnv"
 	"time"
 
-	"quorumta/internal/formatversion"
 	"quorumta/internal/rpc"
 	"quorumta/queue/event"
 	"quorumta/queue/query"
@@ -20,9 +19,6 @@ const (
 	// auditReadTimeout is how long one node may take to return a page.
 	auditReadTimeout = 2 * time.Second
 )
-
-// AuditLogEnabled reports whether the cluster's format version has the numbered audit log.
-func (q *Queue) AuditLogEnabled() bool { return q.o.FormatVersion() >= formatversion.Audit }
 
 // AuditEpoch returns the epoch of the records that this cluster appends.
 func (q *Queue) AuditEpoch() uint32 {
@@ -48,9 +44,6 @@ func (q *Queue) AppendAudit(ctx context.Context, records []event.AuditRecord, dr
 		return err
 	}
 	g := event.Group{ID: q.newMessageID(shard), Events: []event.Event{&event.Audited{Epoch: q.AuditEpoch(), Records: records, Drop: drop}}}
-	if err := q.checkFormatVersion(g); err != nil {
-		return err
-	}
 	v := q.shards.Propose(ctx, shard, g)
 	if v.Err == nil && !v.Result.OK() {
 		return fmt.Errorf("shard %d has rejected a change to the audit log (%s)", shard, v.Result)

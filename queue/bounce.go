@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"quorumta/mail"
-	"quorumta/queue/batch"
 	"quorumta/queue/event"
 	"quorumta/queue/leader"
 	"quorumta/queue/state"
@@ -27,7 +26,7 @@ func (q *Queue) Bounce(ctx context.Context, id mail.MessageID, e *event.Bounced,
 		return err
 	}
 	start := q.clock.Now()
-	result, outcomeUnknown, err := q.proposeUntilDefinite(ctx, id.Shard(), func(ctx context.Context) batch.Verdict { return q.shards.Propose(ctx, id.Shard(), g) })
+	result, outcomeUnknown, err := q.proposeOperation(ctx, g)
 	switch {
 	case err != nil:
 		return markOutcomeUnknown(err, outcomeUnknown)

@@ -2,13 +2,11 @@ package queue
 
 import (
 	"strings"
-	"time"
 
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/search"
-	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
+	"quorumta/queue/summary"
 )
 
 // bounceState says whether a bounce has reached its addressee.
@@ -29,6 +27,8 @@ type bounceResult struct {
 	ID    mail.MessageID
 	To    mail.Address
 	State bounceState
+	// Withheld means that the configuration has dropped the bounce. It counts as bounceDelivered, so it makes no dead letter.
+	Withheld bool
 	// Reply is the last reply for the addressee.
 	Reply mail.Reply
 }
@@ -95,42 +95,34 @@ func UnreportedRecipients(r state.Reader, id mail.MessageID) (failedBounces, que
 // summarizeBounce returns the best result among a bounce's addressee and the recipients that replaced it. The copy
 // that a postmaster may get does not count.
 func summarizeBounce(history []state.Record) bounceResult {
-	a := history[0].Event.(*event.Accepted)
-	bounce := bounceResult{ID: a.ID, To: a.Envelope.Recipients[0].Address, State: bounceUnknown}
-	recipients := search.Recipients(history, nil, time.Time{})
-	isAddressee := make([]bool, len(recipients))
-	replaced := make([]bool, len(recipients))
-	isAddressee[0] = true
-	for n := range recipients {
-		if parent := recipients[n].Parent; parent > 0 { // Parent is 1 + the index of the replaced recipient
-			isAddressee[n] = isAddressee[parent-1]
-			replaced[parent-1] = true
-		}
-	}
+	m := summary.New(history)
+	bounce := bounceResult{ID: m.Accepted.ID, To: m.Recipients[0].Address, State: bounceUnknown}
 	rank := map[bounceState]int{bounceRemoved: 1, bounceFailed: 2, bounceQueued: 3, bounceDelivered: 4}
-	for n := range recipients {
-		r := &recipients[n]
-		if !isAddressee[n] || (replaced[n] && r.State == search.Expanded) {
+	reached := false
+	for n := range uint32(len(m.Recipients)) {
+		r := &m.Recipients[n]
+		if m.Origin(n) != 0 || len(r.Children) > 0 {
 			continue
 		}
+		reached = reached || (!r.Caught && (r.State == summary.Delivered || r.IsRedundant()))
 		if result := bounceStateOf(r.State); rank[result] > rank[bounce.State] {
 			bounce.State = result
-			bounce.Reply = r.Last.Reply
+			bounce.Reply, _ = r.Last.Quote()
 		}
 	}
+	bounce.Withheld = bounce.State == bounceDelivered && !reached
 	return bounce
 }
 
-// bounceStateOf converts the state of a recipient that nobody has replaced. An alias that discards mail has
-// received it.
-func bounceStateOf(recipient string) bounceState {
-	switch recipient {
-	case syntax.Delivered, search.Expanded:
-		return bounceDelivered
-	case syntax.Failed, syntax.Expired, syntax.Bounced:
+// bounceStateOf converts the state of a recipient that nobody has replaced.
+func bounceStateOf(s summary.State) bounceState {
+	switch {
+	case s.IsQueued():
+		return bounceQueued
+	case s.HasFailed():
 		return bounceFailed
-	case syntax.Removed:
+	case s == summary.Removed:
 		return bounceRemoved
 	}
-	return bounceQueued
+	return bounceDelivered
 }

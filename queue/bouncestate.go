@@ -9,6 +9,7 @@ import (
 	"quorumta/queue/event"
 	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
+	"quorumta/queue/summary"
 )
 
 // Bounces follows up to maxBounces bounces of a message, and searches for those of up to maxBounceSearches
@@ -19,7 +20,7 @@ const maxBounces, maxBounceSearches, maxBounceCandidates = 100, 5, 5
 type BounceStatus struct {
 	ID mail.MessageID
 	To mail.Address
-	// State is "queued", "delivered", "failed", "removed" or "unknown".
+	// State is "queued", "delivered", "dropped", "failed", "removed" or "unknown".
 	State string
 	// Reply is the last reply for the addressee.
 	Reply mail.Reply
@@ -56,7 +57,11 @@ func (q *Queue) Bounces(ctx context.Context, history []state.Record) (list []Bou
 			return histories[id]
 		})
 		if !slices.ContainsFunc(list, func(other BounceStatus) bool { return other.ID == b.ID }) {
-			list = append(list, BounceStatus{ID: b.ID, To: b.To, State: string(b.State), Reply: b.Reply})
+			status := BounceStatus{ID: b.ID, To: b.To, State: string(b.State), Reply: b.Reply}
+			if b.Withheld {
+				status.State = string(summary.Dropped)
+			}
+			list = append(list, status)
 		}
 	}
 	return list, complete && len(ids) <= maxBounces

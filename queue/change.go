@@ -10,7 +10,6 @@ import (
 
 	"quorumta/cluster/group"
 	"quorumta/internal/goroutine"
-	"quorumta/internal/timeutil"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
@@ -55,10 +54,6 @@ const (
 // SkippedQuarantined is the reason for skipping a message that has only the holds that Change.KeepQuarantine keeps.
 const SkippedQuarantined = "held by a policy rule or rate limit, which you may not override"
 
-// SkippedUntilUpgrade is the reason for skipping a message if the format version cannot restrict the change to some
-// of its recipients.
-const SkippedUntilUpgrade = "has other recipients, which can be left unchanged only after quorumta cluster upgrade finish"
-
 // SkippedUnmatched is the reason for skipping a message in which no queued recipient passes all filters.
 const SkippedUnmatched = "no queued recipient matches the selection"
 
@@ -86,7 +81,7 @@ func (q *Queue) ChangeOne(ctx context.Context, c Change, id mail.MessageID, s qu
 	e := Effect{ID: id}
 	events, err := c.events()
 	if err == nil {
-		err = errors.Join(q.checkShardExists(id), q.checkFormatVersion(event.Group{ID: id, Events: events}))
+		err = q.checkShardExists(id)
 	}
 	if err != nil {
 		return c.effectOf(e, false, err), err
@@ -183,42 +178,14 @@ func queuedSuccessors(m *state.Message, recipients []uint32) (queued []uint32) {
 // QueuedMessage returns a queued message as its shard's leader has it. It returns ErrNotFound if the message is not
 // queued, and ErrUnavailable if no leader responds.
 func (q *Queue) QueuedMessage(ctx context.Context, id mail.MessageID) (m *state.Message, err error) {
-	if err := q.checkShardExists(id); err != nil {
-		return nil, err
-	}
-	err = q.retryWhileStale(ctx, func() (staleShards []uint16, err error) {
-		var isStale bool
-		m, isStale, err = q.queries.QueuedMessage(ctx, id)
-		if isStale {
-			staleShards = []uint16{id.Shard()}
-		}
-		return staleShards, err
+	err = q.retryWhileMessageStale(ctx, id, func() (stale bool, err error) {
+		m, stale, err = q.queries.QueuedMessage(ctx, id)
+		return stale, err
 	})
 	if err == nil && m == nil {
 		err = fmt.Errorf("%w in the queue: %s", leader.ErrNotFound, id)
 	}
 	return m, err
-}
-
-// retryWhileStale repeats read while it reports shards whose leaders did not respond, which is long enough for an
-// election. It returns ErrUnavailable if some remain.
-func (q *Queue) retryWhileStale(ctx context.Context, read func() (staleShards []uint16, err error)) error {
-	waitCtx, cancel := context.WithTimeout(ctx, leaderTimeout)
-	defer cancel()
-	for {
-		staleShards, err := read()
-		if err != nil || len(staleShards) == 0 {
-			return err
-		}
-		if !timeutil.Sleep(waitCtx, leaderTimeout/25) {
-			return noLeaderError(staleShards[0])
-		}
-	}
-}
-
-// noLeaderError returns the ErrUnavailable of a shard without a reachable leader.
-func noLeaderError(shard uint16) error {
-	return fmt.Errorf("%w: shard %d has no leader; start the nodes that are down", intake.ErrUnavailable, shard)
 }
 
 // EachSelected calls f with the selected messages, a page of one shard at a time. The calls for different shards
@@ -278,11 +245,7 @@ func (q *Queue) currentPages(ctx context.Context, s query.Selection, after map[u
 // ChangeAll applies a change to all selected recipients, and calls report for each message, one call at a time. If a shard
 // fails, ChangeAll continues with the others and returns the error, which is one of ApplyAction's or EachTarget's.
 func (q *Queue) ChangeAll(ctx context.Context, c Change, s query.Selection, report func(Effect)) error {
-	events, err := c.events()
-	if err == nil {
-		err = q.checkFormatVersion(event.Group{Events: events})
-	}
-	if err != nil {
+	if _, err := c.events(); err != nil {
 		return err
 	}
 	var reportMu sync.Mutex

@@ -20,7 +20,7 @@ const maxLeaderSkew = time.Minute
 // gives ErrNotFound.
 func (q *Queue) confirmFromHistory(ctx context.Context, id mail.MessageID, action event.Event, start time.Time) error {
 	if _, hold := action.(*event.Held); !hold {
-		_, history, err := q.Show(ctx, id)
+		_, history, err := q.showCurrent(ctx, id)
 		if err != nil {
 			return markOutcomeUnknown(err, true)
 		}

@@ -7,9 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/internal/formatversion"
 	"quorumta/mail"
-	"quorumta/queue/batch"
 	"quorumta/queue/event"
 	"quorumta/queue/leader"
 	"quorumta/queue/query"
@@ -46,10 +44,11 @@ func (q *Queue) newLeaderTask() func(context.Context, *leader.Leader) {
 	}
 }
 
-// IsOwnMail reports whether a message comes from one of our clients or from the relay itself. Older format versions do
-// not record that, so the client's address counts too.
+// IsOwnMail reports whether a message comes from one of our clients or from the relay itself. Messages from before format
+// version 13 do not record that, so the client's address counts too.
 func (q *Queue) IsOwnMail(accepted *event.Accepted) bool {
-	return accepted.OwnClient || accepted.Client.Login != "" || accepted.Client.IP == "" || q.o.IsTrustedClient == nil || q.o.IsTrustedClient(accepted.Client.IP)
+	return accepted.OwnClient || accepted.Client.Login != "" || accepted.Client.IP == "" ||
+		q.o.IsTrustedClient == nil || q.o.IsTrustedClient(accepted.Client.IP)
 }
 
 // DeadLetterExpiry returns when a dead letter is deleted, or the zero time while one of its bounces is queued.
@@ -63,9 +62,6 @@ func (q *Queue) DeadLetterExpiry(u *state.Undelivered) time.Time {
 // Undelivered returns the record of a message that is retained because its sender has not been told about a
 // failure, or nil if it has none.
 func (q *Queue) Undelivered(ctx context.Context, id mail.MessageID) (*state.Undelivered, error) {
-	if q.o.FormatVersion() < formatversion.DeadLetters {
-		return nil, nil
-	}
 	page, _, err := q.queries.Retained(ctx, id.Shard(), query.RetainedQuery{ID: id, Only: query.FailedRecipients}, query.RetainedCursor{})
 	if err != nil || len(page.Messages) == 0 {
 		return nil, err
@@ -74,14 +70,11 @@ func (q *Queue) Undelivered(ctx context.Context, id mail.MessageID) (*state.Unde
 }
 
 // EachRetained calls f with the selected messages, a page of one shard at a time. A shard is abandoned if f fails
-// or the shard has no leader; the other shards continue. It returns ErrTooNew until the upgrade is finished.
+// or the shard has no leader; the other shards continue.
 func (q *Queue) EachRetained(ctx context.Context, s query.RetainedQuery, f func(page []query.Retained) error) error {
 	shards := q.members.Shards()
-	switch {
-	case len(shards) == 0:
+	if len(shards) == 0 {
 		return query.ErrNoMap
-	case q.o.FormatVersion() < formatversion.DeadLetters:
-		return leader.ErrTooNew
 	}
 	var errs []error
 	for _, shard := range shards {
@@ -123,7 +116,7 @@ func (q *Queue) Dismiss(ctx context.Context, id mail.MessageID, recipients []uin
 	if err := errors.Join(q.checkShardExists(id), q.checkFormatVersion(g)); err != nil {
 		return err
 	}
-	result, outcomeUnknown, err := q.proposeUntilDefinite(ctx, id.Shard(), func(ctx context.Context) batch.Verdict { return q.shards.Propose(ctx, id.Shard(), g) })
+	result, outcomeUnknown, err := q.proposeOperation(ctx, g)
 	if err != nil {
 		return markOutcomeUnknown(err, outcomeUnknown)
 	}

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"quorumta/internal/encryption"
-	"quorumta/internal/formatversion"
 	"quorumta/internal/testenv"
 	"quorumta/mail"
 	"quorumta/queue/event"
@@ -117,9 +116,7 @@ func (h failingQueue) expect(id mail.MessageID, want string) {
 // resendAll resends in bulk and returns the copies.
 func (h failingQueue) resendAll(only query.RecipientFilter) (copies []mail.MessageID) {
 	err := h.ResendAll(h.t.Context(), BulkResend{Query: query.RetainedQuery{Only: only}, By: "op"}, nil, func(e ResendEffect) {
-		if e.Copy != "" {
-			copies = append(copies, e.Copy)
-		}
+		copies = append(copies, e.Copies...)
 	})
 	if err != nil {
 		h.t.Error(err)
@@ -186,19 +183,17 @@ func TestMergedBounceDecidesForAllThatItReplaces(t *testing.T) {
 	})
 }
 
-func TestNoDeadLettersWithoutRetentionOrBeforeTheUpgrade(t *testing.T) {
-	for _, o := range []Options{{}, {Retention: retain(Retention{Undelivered: time.Hour}), FormatVersion: func() int { return formatversion.DeadLetters - 1 }}} {
-		withFailures(t, o, func(t *testing.T, h failingQueue) {
-			id := h.accept(10, "a@b.example")
-			report := newBounce()
-			report.Envelope.Recipients[0].Address = submission("a@b.example").Envelope.From
-			h.must(h.Bounce(t.Context(), id, &event.Bounced{By: "op"}, []*event.Accepted{report}))
-			bounces, complete := h.Bounces(t.Context(), h.LocalHistory(id))
-			if h.hasContent(id) || !complete || len(bounces) != 1 || bounces[0].State != "queued" {
-				t.Errorf("content %t, Bounces() = %v, %t; want no content and one queued bounce", h.hasContent(id), bounces, complete)
-			}
-		})
-	}
+func TestNoDeadLettersWithoutRetention(t *testing.T) {
+	withFailures(t, Options{}, func(t *testing.T, h failingQueue) {
+		id := h.accept(10, "a@b.example")
+		report := newBounce()
+		report.Envelope.Recipients[0].Address = submission("a@b.example").Envelope.From
+		h.must(h.Bounce(t.Context(), id, &event.Bounced{By: "op"}, []*event.Accepted{report}))
+		bounces, complete := h.Bounces(t.Context(), h.LocalHistory(id))
+		if h.hasContent(id) || !complete || len(bounces) != 1 || bounces[0].State != "queued" {
+			t.Errorf("content %t, Bounces() = %v, %t; want no content and one queued bounce", h.hasContent(id), bounces, complete)
+		}
+	})
 }
 
 // A dead letter outlives keep.content, needs its key for as long, and is resent intact.
@@ -220,13 +215,13 @@ func TestEncryptedDeadLetter(t *testing.T) {
 			}))
 		}
 		expectKeys(state.KeyUse{Key: key, Retained: 1})
-		resent, err := h.Resend(t.Context(), id, nil, "op", "")
+		resent, err := h.resend(id)
 		h.must(err)
 		if got, _, err := h.ContentPrefix(t.Context(), resent, 3*event.MaxPartBytes); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("the copy has %d bytes, error %v; want the original's %d", len(got), err, len(want))
 		}
 		expectKeys(state.KeyUse{Key: key, Queued: 1})
-		if _, err := h.Resend(t.Context(), id, nil, "op", ""); !errors.Is(err, ErrNotResent) {
+		if _, err := h.resend(id); !errors.Is(err, ErrNotResent) {
 			t.Errorf("Resend() of a resent dead letter = %v, want ErrNotResent", err)
 		}
 	})
@@ -318,7 +313,10 @@ func (l *evictionLog) Write(line []byte) (int, error) {
 func TestFloodOfFailuresIsEvictedAndReported(t *testing.T) {
 	testenv.SkipIfShort(t, "fails 20,000 messages")
 	evictions := new(evictionLog)
-	o := Options{Retention: retain(Retention{Undelivered: time.Hour}), IsTrustedClient: func(string) bool { return false }, Log: slog.New(slog.NewTextHandler(evictions, nil))}
+	o := Options{
+		Retention: retain(Retention{Undelivered: time.Hour}), IsTrustedClient: func(string) bool { return false },
+		Log: slog.New(slog.NewTextHandler(evictions, nil)),
+	}
 	withFailures(t, o, func(t *testing.T, h failingQueue) {
 		var flood []event.Group
 		for n := range 2 * 10_002 {

@@ -17,8 +17,8 @@ import (
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
 	"quorumta/queue/search"
-	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
+	"quorumta/queue/summary"
 )
 
 const (
@@ -105,11 +105,9 @@ func (own *ownerShards) MayHaveFailed(ctx context.Context, id mail.MessageID) (b
 	if own := search.NewView(history, nil, true).History; len(own) > 0 {
 		history = own // the client cannot know what became of a blind copy
 	}
-	recipients := search.Recipients(history, nil, time.Time{})
-	hasFailed := func(r search.Recipient) bool {
-		return r.State == syntax.Removed || syntax.MatchesState(r.State, syntax.Failed)
-	}
-	return len(recipients) == 0 || slices.ContainsFunc(recipients, hasFailed), nil
+	m := summary.New(history)
+	hasFailed := func(r summary.Recipient) bool { return r.State == summary.Removed || r.State.HasFailed() }
+	return m == nil || slices.ContainsFunc(m.Recipients, hasFailed), nil
 }
 
 // clearOutage records that the shard is available again.
@@ -119,8 +117,8 @@ func (own *ownerShards) clearOutage(shard uint16) {
 	delete(own.outages, shard)
 }
 
-// shouldWait reports whether to keep waiting for an unavailable shard. While no shard accepts mail the timeout
-// does not run: all of them get a leader at about the same time, and another may be slightly earlier.
+// shouldWait records that a shard is unavailable, and reports whether to keep waiting for it. While no shard accepts mail
+// the timeout does not run: all of them get a leader at about the same time, and another may be slightly earlier.
 func (own *ownerShards) shouldWait(shard uint16) bool {
 	othersReady := own.q.Ready() == nil
 	own.mu.Lock()

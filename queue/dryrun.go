@@ -30,7 +30,8 @@ func (r *dryRunRows) Get(key []byte) ([]byte, bool) {
 	return r.base.Get(key)
 }
 
-// Scan implements state.Reader.
+// Scan implements state.Reader. It merges the rows that the dry run has written with the stored rows that they do not hide,
+// in key order.
 func (r *dryRunRows) Scan(lo, hi []byte, f func(key, value []byte) bool) {
 	more := true
 	visit := func(key, value []byte) bool {

@@ -15,9 +15,6 @@ import (
 
 // CheckEdit returns the message that Edit would change, or the error that it would return.
 func (q *Queue) CheckEdit(ctx context.Context, id mail.MessageID, request RecipientEdit) (*state.Message, error) {
-	if err := q.checkFormatVersion(event.Group{ID: id, Events: []event.Event{&event.Edited{}}}); err != nil {
-		return nil, err
-	}
 	m, err := q.QueuedMessage(ctx, id)
 	if err == nil {
 		_, err = planEdit(m, &request, 0)
@@ -29,9 +26,6 @@ func (q *Queue) CheckEdit(ctx context.Context, id mail.MessageID, request Recipi
 // the edit does not apply to the message, ErrNotFound if the message is not queued, and ErrUnavailable if the
 // shard does not respond.
 func (q *Queue) Edit(ctx context.Context, id mail.MessageID, request RecipientEdit, by, reason string) error {
-	if err := q.checkFormatVersion(event.Group{ID: id, Events: []event.Event{&event.Edited{}}}); err != nil {
-		return err
-	}
 	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
 	countBefore := 0 // the recipient count before a proposal that may have been committed
@@ -39,7 +33,7 @@ func (q *Queue) Edit(ctx context.Context, id mail.MessageID, request RecipientEd
 	start := q.clock.Now()
 	backoff := batch.RetryBackoff()
 	for wait := backoff.Min; ; wait = backoff.Next(wait) {
-		m, _, err := q.Show(ctx, id)
+		m, _, err := q.showCurrent(ctx, id)
 		switch {
 		case err != nil:
 			return markOutcomeUnknown(err, countBefore > 0)
@@ -54,7 +48,11 @@ func (q *Queue) Edit(ctx context.Context, id mail.MessageID, request RecipientEd
 		}
 		edited.By = by
 		edited.Reason = reason
-		v := q.shards.Propose(ctx, id.Shard(), event.Group{ID: id, Events: []event.Event{edited}})
+		g := event.Group{ID: id, Events: withHold(m, edited)}
+		if err := checkSize(g); err != nil {
+			return err
+		}
+		v := q.shards.Propose(ctx, id.Shard(), g)
 		switch {
 		case v.IsDefinite() && v.Result.OK():
 			return nil

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -12,8 +13,10 @@ import (
 	"quorumta/cluster/group"
 	"quorumta/mail"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 	"quorumta/queue/leader"
 	"quorumta/queue/query"
+	"quorumta/queue/state"
 )
 
 func recipient(local string) mail.Address { return mail.Address{Local: local, Domain: "b.example"} }
@@ -82,18 +85,51 @@ func TestRecipientsAreEditedOnce(t *testing.T) {
 	}
 }
 
-// Editing fails until the upgrade is finalized. Rerouting works without a reason, which older members support.
-func TestEditRequiresFinalizedUpgrade(t *testing.T) {
-	h := open(t, 1, Options{FormatVersion: func() int { return 2 }})
-	h.awaitLeader()
-	id := h.submit([]byte("x\r\n"), "a@b.example")
-	if err := h.Edit(t.Context(), id, RecipientEdit{Drop: []mail.Address{recipient("a")}}, "op", ""); !errors.Is(err, leader.ErrTooNew) {
-		t.Errorf("Edit() = %v, want ErrTooNew", err)
-	}
-	if err := h.Reroute(t.Context(), id, []string{"h"}, "op", "a reason"); !errors.Is(err, leader.ErrTooNew) {
-		t.Errorf("Reroute() with a reason = %v, want ErrTooNew", err)
-	}
-	if n, err := h.countChanged(t.Context(), Change{Action: ActionReroute, Hosts: []string{"h"}, By: "op"}, query.Selection{Domain: "b.example"}); err != nil || n != 1 {
-		t.Errorf("countChanged(reroute) = %d, %v, want 1", n, err)
-	}
+func TestAddedRecipientSharesTheHold(t *testing.T) {
+	withFailures(t, Options{}, func(t *testing.T, h failingQueue) {
+		add := func(id mail.MessageID, want string) {
+			t.Helper()
+			h.must(h.Edit(t.Context(), id, *parseRequest("+new@c.example"), "op", ""))
+			if got := h.describeRecipients(id); got != want {
+				t.Errorf("the recipients are %q, want %q", got, want)
+			}
+		}
+		release := func(id mail.MessageID, privileged bool, want string) {
+			t.Helper()
+			c := Change{Action: ActionRelease, By: "op", KeepQuarantine: func(*state.Message) bool { return !privileged }}
+			_, err := h.ChangeOne(t.Context(), c, id, query.Selection{})
+			h.must(err)
+			if got := h.describeRecipients(id); got != want {
+				t.Errorf("after the release, the recipients are %q, want %q", got, want)
+			}
+		}
+		quarantined, err := h.commit(treatedSubmission())
+		h.must(err)
+		add(quarantined, "pending held held")
+		release(quarantined, false, "pending held held")
+		release(quarantined, true, "pending pending pending")
+
+		each, one := h.deferTwo(), h.deferTwo()
+		h.must(h.Hold(t.Context(), each, []uint32{0, 1}, "op", ""))
+		add(each, "held held held")
+		release(each, false, "deferred deferred pending")
+		h.must(h.Hold(t.Context(), one, []uint32{0}, "op", ""))
+		add(one, "held deferred pending")
+	})
+}
+
+func TestOversizedChangeIsRefusedAtOnce(t *testing.T) {
+	withFailures(t, Options{}, func(t *testing.T, h failingQueue) {
+		id := h.deferTwo()
+		reason := strings.Repeat("x", group.MaxEntry)
+		for _, err := range []error{
+			h.ApplyAction(t.Context(), ActionHold, id, "op", reason),
+			h.Edit(t.Context(), id, *parseRequest("+new@c.example"), "op", reason),
+			h.Bounce(t.Context(), id, &event.Bounced{By: "op", Reason: reason}, nil),
+		} {
+			if !errors.Is(err, ErrRefused) || errors.Is(err, intake.ErrUnavailable) {
+				t.Errorf("got %v, want ErrRefused", err)
+			}
+		}
+	})
 }

@@ -3,6 +3,7 @@ package queue
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"quorumta/mail"
 	"quorumta/queue/event"
@@ -50,18 +51,26 @@ func planEdit(m *state.Message, req *RecipientEdit, countBefore int) (*event.Edi
 		return nil, fmt.Errorf("%w: a message can have at most %d recipients", ErrRefused, maxRecipientsAfterEdit)
 	}
 	p := editPlanner{
-		m: m, countBefore: countBefore, queued: map[string][]uint32{}, used: map[uint32]bool{},
-		edited: event.Edited{ExpectedCount: uint32(len(m.Recipients))},
+		m: m, countBefore: countBefore, queued: map[string][]uint32{}, used: map[uint32]bool{}, leaving: map[string]bool{},
+		delivered: map[string]bool{}, edited: event.Edited{ExpectedCount: uint32(len(m.Recipients))},
 	}
 	for i := range m.Recipients {
-		if r := &m.Recipients[i]; r.Phase.IsQueued() && r.Item == "" && (!r.Copy || !req.WithoutCopies) {
+		switch r := &m.Recipients[i]; {
+		case r.Item != "", r.Copy && req.WithoutCopies:
+		case r.Phase.IsQueued():
 			p.queued[r.Address.Key()] = append(p.queued[r.Address.Key()], uint32(i))
+		case r.Phase == state.Delivered:
+			p.delivered[r.Address.Key()] = true
 		}
 	}
 	if len(p.queued) == 0 && req.WithoutCopies && countBefore == 0 {
 		return nil, fmt.Errorf("%w: the message has no queued recipient", ErrRefused)
 	}
+	for _, r := range req.Replace {
+		p.leaving[r.Old.Key()] = true
+	}
 	for _, a := range req.Drop {
+		p.leaving[a.Key()] = true
 		if err := p.drop(a); err != nil {
 			return nil, err
 		}
@@ -80,6 +89,39 @@ func planEdit(m *state.Message, req *RecipientEdit, countBefore int) (*event.Edi
 	return &p.edited, nil
 }
 
+// AddedToQuarantine is the reason for the hold of a recipient that was added while a policy rule held others. Its
+// release needs the same privilege as theirs.
+const AddedToQuarantine = "added to a message that a policy rule holds"
+
+// withHold returns an edit of m, followed by a hold of the recipients that it adds if a policy rule holds any of the
+// others, or an operator holds each of them. A hold of the whole message needs no such event, and a replacement
+// inherits its hold.
+func withHold(m *state.Message, e *event.Edited) []event.Event {
+	hold := &event.Held{By: e.By}
+	for i := range e.Add {
+		if e.Add[i].Replaces == 0 {
+			hold.Recipients = append(hold.Recipients, e.ExpectedCount+uint32(i))
+		}
+	}
+	isHeld := func(r state.Recipient) bool { return r.Phase.IsQueued() && r.Hold != nil }
+	isFree := func(r state.Recipient) bool { return !r.Copy && isQueuedWithoutHold(&r) }
+	switch {
+	case slices.ContainsFunc(m.Recipients, func(r state.Recipient) bool { return isQuarantined(&r) }):
+		hold.Reason = AddedToQuarantine
+	case slices.ContainsFunc(m.Recipients, isHeld) && !slices.ContainsFunc(m.Recipients, isFree):
+		hold.Reason = "added to a held message"
+	}
+	if len(hold.Recipients) == 0 || hold.Reason == "" {
+		return []event.Event{e}
+	}
+	return []event.Event{e, hold}
+}
+
+// isQuarantined reports whether a policy rule holds the recipient, or held others when it was added.
+func isQuarantined(r *state.Recipient) bool {
+	return r.IsQuarantined() || (r.Phase == state.Held && r.Hold.Reason == AddedToQuarantine)
+}
+
 // editPlanner builds an Edited event.
 type editPlanner struct {
 	m           *state.Message
@@ -87,10 +129,15 @@ type editPlanner struct {
 	// queued indexes the queued recipients by address, which aliases can repeat. used marks those already named.
 	queued map[string][]uint32
 	used   map[uint32]bool
-	edited event.Edited
+	// leaving holds the addresses that the edit drops or replaces.
+	leaving map[string]bool
+	// delivered holds the addresses that already have the message.
+	delivered map[string]bool
+	edited    event.Edited
 }
 
-// find returns the queued recipients with an address. Finding none is an error, except on a retry.
+// find returns the queued recipients with an address, and marks them as used so that an edit cannot name them twice.
+// Finding none is an error, except on a retry.
 func (p *editPlanner) find(a mail.Address) ([]uint32, error) {
 	found := p.queued[a.Key()]
 	if len(found) == 0 && p.countBefore == 0 {
@@ -113,7 +160,7 @@ func (p *editPlanner) drop(a mail.Address) error {
 }
 
 // replace substitutes an address, keeping the DSN parameters and the original recipient (RFC 3461, section
-// 5.2.1).
+// 5.2.1). If the new address has the message or gets it anyway, the old one is merely dropped.
 func (p *editPlanner) replace(r Replacement) error {
 	found, err := p.find(r.Old)
 	if err != nil {
@@ -124,6 +171,10 @@ func (p *editPlanner) replace(r Replacement) error {
 		if p.m.Recipients[n].Phase == state.InFlight {
 			return fmt.Errorf("%w: delivery to <%s> is in progress; hold the message, wait for the attempt to finish, then try again", ErrRefused, r.Old)
 		}
+		if p.receives(r.New) || p.delivered[r.New.Key()] {
+			p.edited.Drop = append(p.edited.Drop, n)
+			continue
+		}
 		if of.Original == "" && of.Address.IsASCII() {
 			of.Original = "rfc822;" + of.Address.String()
 		}
@@ -133,23 +184,22 @@ func (p *editPlanner) replace(r Replacement) error {
 	return nil
 }
 
+// receives reports whether an address stays queued, or has been added by the edit.
+func (p *editPlanner) receives(a mail.Address) bool {
+	return (len(p.queued[a.Key()]) > 0 && !p.leaving[a.Key()]) ||
+		slices.ContainsFunc(p.edited.Add, func(added event.Addition) bool { return added.Address.Key() == a.Key() })
+}
+
 // add adds a recipient unless it is already queued. A completed recipient gets another copy, as requested.
 func (p *editPlanner) add(a mail.Address) {
-	for _, n := range p.queued[a.Key()] {
-		if !p.used[n] {
-			return
-		}
+	if p.receives(a) {
+		return
 	}
 	for i := p.countBefore; p.countBefore > 0 && i < len(p.m.Recipients); i++ {
 		if p.m.Recipients[i].Address.Key() == a.Key() {
 			return
 		}
 	}
-	for i := range p.edited.Add {
-		if p.edited.Add[i].Address.Key() == a.Key() {
-			return
-		}
-	}
 	// The sender did not name this recipient and gets no DSN about it.
-	p.edited.Add = append(p.edited.Add, event.Addition{Recipient: mail.Recipient{Address: a, Notify: mail.NotifyNever}})
+	p.edited.Add = append(p.edited.Add, event.Addition{Address: a, Notify: mail.NotifyNever})
 }

@@ -50,11 +50,11 @@ func format(e *event.Edited) string {
 // command.
 func TestPlan(t *testing.T) {
 	m := &state.Message{Recipients: []state.Recipient{
-		{Recipient: mail.Recipient{Address: editAddress("a@x")}, Phase: state.InFlight},
-		{Recipient: mail.Recipient{Address: editAddress("b@x"), Notify: mail.NotifySuccess}},
-		{Recipient: mail.Recipient{Address: editAddress("c@x")}, Phase: state.Delivered},
-		{Recipient: mail.Recipient{Address: editAddress("d@x")}},
-		{Recipient: mail.Recipient{Address: editAddress("d@x")}, Origin: state.Origin{Parent: 3, Item: "|cat"}},
+		{Address: editAddress("a@x"), Phase: state.InFlight},
+		{Address: editAddress("b@x"), Notify: mail.NotifySuccess},
+		{Address: editAddress("c@x"), Phase: state.Delivered},
+		{Address: editAddress("d@x")},
+		{Address: editAddress("d@x"), Parent: 3, Item: "|cat"},
 	}}
 	never, success := mail.NotifyNever, mail.NotifySuccess
 	for _, test := range []struct {
@@ -68,6 +68,10 @@ func TestPlan(t *testing.T) {
 		{"+c@x", 0, fmt.Sprintf("of 5: drop [], <c@x> for 0  %d", never)},
 		{"b@x=e@x", 0, fmt.Sprintf("of 5: drop [], <e@x> for 2 rfc822;b@x %d", success)},
 		{"-b@x +b@x", 0, fmt.Sprintf("of 5: drop [1], <b@x> for 0  %d", never)},
+		{"b@x=d@x", 0, "of 5: drop [1]"},
+		{"b@x=c@x", 0, "of 5: drop [1]"},
+		{"b@x=e@x d@x=e@x", 0, fmt.Sprintf("of 5: drop [3], <e@x> for 2 rfc822;b@x %d", success)},
+		{"b@x=d@x d@x=b@x", 0, fmt.Sprintf("of 5: drop [], <d@x> for 2 rfc822;b@x %d, <b@x> for 4 rfc822;d@x 0", success)},
 		{"-c@x", 0, "the recipients were not changed: <c@x> is not a queued recipient of this message"},
 		{"a@x=e@x", 0, "the recipients were not changed: delivery to <a@x> is in progress; hold the message, wait for the attempt to finish, then try again"},
 		{"-b@x b@x=e@x", 0, "the recipients were not changed: <b@x> was specified twice"},

@@ -84,14 +84,14 @@ func TestEncryptedContent(t *testing.T) {
 		s.Header, s.Inputs = []mail.HeaderEdit{{Insert: "X-Rule: secret\r\n"}}, "h:Subject=secret"
 		s.Journal = &intake.Journal{Envelope: s.Envelope, Frame: func(_, _ mail.MessageID) intake.Frame { return intake.Frame{Before: []byte("secret")} }}
 		edited := h.submitAndBounce(s)
-		resent, err := h.Resend(t.Context(), edited, nil, "op", "")
+		resent, err := h.resend(edited)
 		if err == nil {
 			err = h.Bounce(t.Context(), large, &event.Bounced{By: "op"}, []*event.Accepted{{Envelope: s.Envelope, Content: smallSecret}})
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		resentLarge, err := h.Resend(t.Context(), large, nil, "op", "")
+		resentLarge, err := h.resend(large)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -104,7 +104,8 @@ func TestEncryptedContent(t *testing.T) {
 		})
 		expectContent(t, o, old, smallSecret)
 		expectContent(t, o, resentLarge, largeSecret)
-		if m, _ := o.Message(resent); !slices.Equal(m.Accepted.Header, []mail.HeaderEdit{{Offset: uint32(len(received(edited))), Insert: "X-Rule: secret\r\n"}}) {
+		if m, _ := o.Message(resent); !slices.Equal(m.Accepted.Header,
+			[]mail.HeaderEdit{{Offset: uint32(len(received(edited))), Insert: "X-Rule: secret\r\n"}}) {
 			t.Errorf("the leader sees the header edits %+v", m.Accepted.Header)
 		}
 		if text, _, err := h.ContentPrefix(t.Context(), resent, 1000); err != nil || !bytes.Contains(text, []byte("X-Rule: secret\r\nSubject: x")) {

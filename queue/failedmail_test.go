@@ -66,16 +66,14 @@ func TestAllFailedMailOfOwnClientsIsRetained(t *testing.T) {
 	})
 }
 
-func TestNoFailedMailWithoutRetentionOrBeforeTheUpgrade(t *testing.T) {
-	for _, o := range []Options{{}, {Retention: retain(Retention{Failed: time.Hour}), FormatVersion: func() int { return 12 }}} {
-		withFailures(t, o, func(t *testing.T, h failingQueue) {
-			id := h.acceptOwn("a@b.example")
-			h.reject(id, 0)
-			if h.hasContent(id) {
-				t.Errorf("the content is retained with the periods %+v", h.retention())
-			}
-		})
-	}
+func TestNoFailedMailWithoutRetention(t *testing.T) {
+	withFailures(t, Options{}, func(t *testing.T, h failingQueue) {
+		id := h.acceptOwn("a@b.example")
+		h.reject(id, 0)
+		if h.hasContent(id) {
+			t.Errorf("the content is retained with the periods %+v", h.retention())
+		}
+	})
 }
 
 func TestFailedMailOfSeveralPagesSurvivesARestart(t *testing.T) {

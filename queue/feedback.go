@@ -15,6 +15,7 @@ import (
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
 	"quorumta/queue/state"
+	"quorumta/queue/summary"
 )
 
 // feedbackTimeout limits RecordFeedback, because the client that submitted the report is waiting.
@@ -22,13 +23,9 @@ const feedbackTimeout = 10 * time.Second
 
 // RecordFeedback adds a bounce or complaint to the history of the message that it refers to: the first of
 // r.IDs that has one of its recipients (PROTOCOL 54). ip is the client that submitted it. RecordFeedback
-// returns that message ("" if there is none) and the number of new events. It returns ErrTooNew until the
-// upgrade is finished, and another error if a shard does not respond. It is idempotent and safe for concurrent
-// use.
+// returns that message ("" if there is none) and the number of new events. It fails if a shard does not respond.
+// It is idempotent and safe for concurrent use.
 func (q *Queue) RecordFeedback(ctx context.Context, r *feedback.Report, ip string) (id mail.MessageID, added int, err error) {
-	if err := q.checkFormatVersion(event.Group{Events: []event.Event{&event.BounceReceived{}}}); err != nil {
-		return "", 0, err
-	}
 	ctx, cancel := context.WithTimeout(ctx, feedbackTimeout)
 	defer cancel()
 	for _, id := range r.IDs {
@@ -89,20 +86,9 @@ type recipientIndex struct {
 
 // indexRecipients builds the address index of the reached recipients from a message's history.
 func indexRecipients(history []state.Record, reached []uint32) recipientIndex {
-	var all []event.Child
-	for _, r := range history {
-		switch e := r.Event.(type) {
-		case *event.Accepted:
-			for _, to := range e.Envelope.Recipients {
-				all = append(all, event.Child{Recipient: to})
-			}
-		case *event.Expanded:
-			all = append(all, e.Children...)
-		case *event.Edited:
-			for _, to := range e.Add {
-				all = append(all, event.Child{Recipient: to.Recipient})
-			}
-		}
+	var all []summary.Recipient
+	if m := summary.New(history); m != nil {
+		all = m.Recipients
 	}
 	x := recipientIndex{byAddress: map[string]uint32{}, byOriginal: map[string][]uint32{}}
 	for _, n := range reached {

@@ -79,7 +79,8 @@ func TestNewsReturnsEachRecordOnce(t *testing.T) {
 		slices.Sort(ids)
 		missing := slices.DeleteFunc(ids, func(id mail.MessageID) bool { _, present := slices.BinarySearch(listed, id); return present })
 		if err != nil || len(stale)+len(missing) > 0 || !slices.IsSorted(listed) || records != len(got) || records < len(listed)+6 {
-			t.Errorf("RecordsAfter() returned %d records, Histories() %d in %d histories; missing %v, stale %v, error %v; want equal, complete and sorted results", len(got), records, len(listed), missing, stale, err)
+			t.Errorf("RecordsAfter() returned %d records, Histories() %d in %d histories; missing %v, stale %v, error %v; want equal, complete and sorted results",
+				len(got), records, len(listed), missing, stale, err)
 		}
 	})
 }

@@ -9,7 +9,6 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/mail"
-	"quorumta/queue/batch"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
 	"quorumta/queue/query"
@@ -140,11 +139,10 @@ func (q *Queue) proposeImport(ctx context.Context, g event.Group) (state.Result,
 	if err := errors.Join(q.checkShardExists(g.ID), q.checkFormatVersion(g)); err != nil {
 		return 0, err
 	}
-	shard := g.ID.Shard()
-	if err := q.members.CheckAccepting(shard); errors.Is(err, cluster.ErrDiskFull) {
+	if err := q.members.CheckAccepting(g.ID.Shard()); errors.Is(err, cluster.ErrDiskFull) {
 		return 0, fmt.Errorf("%w: %w", intake.ErrDiskFull, err)
 	}
-	result, outcomeUnknown, err := q.proposeUntilDefinite(ctx, shard, func(ctx context.Context) batch.Verdict { return q.shards.Propose(ctx, shard, g) })
+	result, outcomeUnknown, err := q.proposeOperation(ctx, g)
 	return result, markOutcomeUnknown(err, outcomeUnknown)
 }
 

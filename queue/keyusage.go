@@ -21,9 +21,6 @@ type KeyUsage struct {
 // KeyUsage returns the usage of each application that has idempotency keys, sorted by name. complete is false if
 // some shard has neither a local replica nor a leader that responds.
 func (q *Queue) KeyUsage(ctx context.Context) (list []KeyUsage, complete bool) {
-	if !q.EntryBudgetsApply() {
-		return nil, true
-	}
 	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
 	all := map[string]KeyUsage{}

@@ -4,27 +4,45 @@ import (
 	"context"
 	"time"
 
-	"quorumta/internal/formatversion"
+	"quorumta/cluster/control"
 	"quorumta/queue/kv"
 	"quorumta/queue/state"
 )
 
 // newKVStore creates the shared key-value store.
-func (q *Queue) newKVStore() *kv.Store {
+func newKVStore(q *Queue) *kv.Store {
 	return kv.New(kv.Options{
-		Members:            q.members,
-		Leaders:            q.members,
-		Shards:             &q.shards,
-		Replicas:           &q.shards,
-		NewID:              q.newMessageID,
-		CheckFormatVersion: q.checkFormatVersion,
-		Clock:              q.clock,
-		LeaderChecksum:     q.node.LeaderChecksum,
+		Members:        q.members,
+		Leaders:        q.members,
+		Shards:         &q.shards,
+		Replicas:       &q.shards,
+		NewID:          q.newMessageID,
+		Clock:          q.clock,
+		LeaderChecksum: q.node.LeaderChecksum,
+		ReachesQuorum:  q.reachesQuorumOf,
+		FS:             q.o.DecisionsFS,
+		File:           q.o.DecisionsFile,
+		Log:            q.o.Log,
 	})
 }
 
+// Entries returns the store of the shared entries.
+func (q *Queue) Entries() *kv.Store { return q.kv }
+
+// reachesQuorumOf reports whether most replicas of a shard respond.
+func (q *Queue) reachesQuorumOf(shard uint16) bool {
+	s, _ := q.node.Map().Shard(shard)
+	responsive := 0
+	for _, replica := range s.Replicas {
+		if name := control.NameOf(replica); name == q.self.Node || q.members.Alive(name) {
+			responsive++
+		}
+	}
+	return responsive > len(s.Replicas)/2
+}
+
 // SetEntry stores a shared key-value entry, replacing any other with the same key. It expires at until, or never
-// if that is zero. SetEntry waits up to ten seconds for the commit. After kv.ErrLocalOnly or ErrTooNew the entry is in
+// if that is zero. SetEntry waits up to ten seconds for the commit. After kv.ErrLocalOnly the entry is in
 // effect on this node only, which keeps trying to commit it. After any other error it has no effect.
 func (q *Queue) SetEntry(ctx context.Context, key, value string, until time.Time) error {
 	return q.kv.Set(ctx, state.Entry{Key: key, Value: value, Until: until})
@@ -52,12 +70,6 @@ func (q *Queue) EachEntry(prefix string, f func(key, value string, until time.Ti
 // EntryUsage returns how much of its budget each class of shared entries uses, and each application within it.
 func (q *Queue) EntryUsage() []kv.Usage { return q.kv.Usage() }
 
-// EntryBudgetsApply reports whether the cluster's format version has budgets for shared entries.
-func (q *Queue) EntryBudgetsApply() bool { return q.o.FormatVersion() >= formatversion.Applications }
-
-// EntryCapacity returns the maximum number of shared entries that the cluster can store until EntryBudgetsApply.
-func (q *Queue) EntryCapacity() int { return len(q.members.Shards()) * state.MaxEntries }
-
 // GetEntry returns the shared entry with the key from this node's cache.
 func (q *Queue) GetEntry(key string) (state.Entry, bool) { return q.kv.Get(key) }
 
@@ -68,3 +80,7 @@ func (q *Queue) EntriesChanged() <-chan struct{} { return q.kv.Changed() }
 // EntriesLoaded reports whether this node has loaded, from the leaders of all shards, the shared entries that
 // were committed when it started.
 func (q *Queue) EntriesLoaded() bool { return q.kv.IsLoaded() }
+
+// EntriesSaved reports whether this node has saved the decisions of all shards, so that it knows them after a restart
+// without a quorum.
+func (q *Queue) EntriesSaved() bool { return q.kv.IsSaved() }

@@ -108,8 +108,12 @@ func TestSharedEntryWaitsForOwnerShard(t *testing.T) {
 		w.net.Partition("n1", "n3")
 		time.Sleep(5 * time.Second) // virtual time: let the others take over
 		m := w.nodes["n1"]
+		start := time.Now()
 		if err := m.queue.SetEntry(t.Context(), "new", "y", time.Now().Add(time.Hour)); !errors.Is(err, kv.ErrLocalOnly) {
 			t.Errorf("Note() while partitioned = %v, want ErrNoteHere", err)
+		}
+		if waited := time.Since(start); waited > 2*time.Second {
+			t.Errorf("the node took %s to report that it has no quorum", waited)
 		}
 		if err := m.queue.DeleteEntry(t.Context(), "old", "op", ""); !errors.Is(err, kv.ErrLocalOnly) {
 			t.Errorf("Unnote() while partitioned = %v, want ErrNoteHere", err)

@@ -300,7 +300,8 @@ func TestAttemptStatesAreReportedToNewLeader(t *testing.T) {
 	h.attempts.RecordFinalDot(sent.Key())
 	req := leader.AttemptsRequest{Boot: h.self.Boot, Attempts: []leader.AttemptRef{{ID: "a", Number: 1}, {ID: "a", Number: 2}, {ID: "b", Number: 1}}}
 	k, err := h.serveAttempts(t.Context(), req)
-	if want := []leader.AttemptStatus{leader.AttemptAwaitingOutcome, leader.AttemptUnsent, leader.AttemptUnsent}; err != nil || !slices.Equal(k.Statuses, want) {
+	if want := []leader.AttemptStatus{leader.AttemptAwaitingOutcome, leader.AttemptUnsent, leader.AttemptUnsent}; err != nil ||
+		!slices.Equal(k.Statuses, want) {
 		t.Errorf("serveAttempts() = %v, %v, want %v", k.Statuses, err, want)
 	}
 	req.Boot++

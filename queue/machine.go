@@ -8,6 +8,7 @@ import (
 	"quorumta/cluster/group"
 	"quorumta/queue/event"
 	"quorumta/queue/feed"
+	"quorumta/queue/kv"
 	"quorumta/queue/state"
 	"quorumta/queue/state/rowcache"
 )
@@ -45,7 +46,7 @@ func (s *shard) Apply(view group.View, batch group.Batch, e group.Entry) []group
 	results := s.applier.Apply(rows, rows, e.Index, e.Term, entry)
 	rows.End()
 	s.changes.record(s.id, e.Index, entry.Groups)
-	records := s.publish(e.Term, entry.Groups, results)
+	records := s.publish(e, entry.Groups, results)
 	timeline := s.loadTimeline(view)
 	records = timeline.ConvertRecords(records)
 	if s.q.o.OnLeaderRecords != nil && len(records) > 0 {
@@ -73,23 +74,28 @@ func clusterResults(results []state.Result) []group.Result {
 // publish passes the events of the applied groups to the timeline cache, the shared key-value store and the
 // history feed, and returns their history records. It strips the content from the events, which is safe
 // because the groups are not used afterward.
-func (s *shard) publish(term uint64, groups []event.Group, results []state.Result) []state.Record {
+func (s *shard) publish(e group.Entry, groups []event.Group, results []state.Result) []state.Record {
+	var changes []kv.Change
 	records := make([]state.Record, 0, len(groups))
 	for i, g := range groups {
 		if results[i] != state.Applied {
 			continue
+		}
+		if s.q.o.OnReleased != nil && releasesMail(g) {
+			s.q.o.OnReleased()
 		}
 		for _, ev := range g.Events {
 			s.updateTimeline(ev)
 			if state.IsImportHold(ev) {
 				s.imports.hasImported.Store(true)
 			}
-			s.q.kv.Apply(s.id, g.At, ev)
-			if r, ok := historyRecord(g, term, ev); ok {
+			changes = kv.AppendChange(changes, g.At, ev)
+			if r, ok := historyRecord(g, e.Term, ev); ok {
 				records = append(records, r)
 			}
 		}
 	}
+	s.q.kv.Apply(s.id, e.Index, changes)
 	if len(records) > 0 {
 		s.feed.Publish(records)
 	}
@@ -148,7 +154,7 @@ func (s *shard) Skipped(view group.View, batch group.Batch, e group.Entry) []gro
 	for i := range applied {
 		applied[i] = state.Applied
 	}
-	s.publish(e.Term, held, applied)
+	s.publish(e, held, applied)
 	return clusterResults(results)
 }
 

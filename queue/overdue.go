@@ -36,7 +36,8 @@ type plannedWaitRange struct {
 	expires time.Time
 }
 
-// find returns the row of the oldest message whose wait is not planned.
+// find returns the row of the oldest message whose wait is not planned. If it has to skip more than a page of planned
+// waits, it caches how far it got, and later calls continue from there until that expires.
 func (f *overdueFinder) find(shard uint16, index dueIndex) (row state.DueRow, found bool) {
 	start := time.Now()
 	var last state.DueRow

@@ -48,14 +48,11 @@ func (q *Queue) planChange(c Change, t query.Target) (Effect, event.Group) {
 		e.SkipReason = SkippedUnmatched
 		return e, g
 	}
-	p := changePlanner{Change: c, Target: t, isWholeMessage: t.IsWhole(), canRestrict: q.AllowsRecipientActions(), now: q.clock.Now()}
+	p := changePlanner{Change: c, Target: t, isWholeMessage: t.IsWhole(), now: q.clock.Now()}
 	step := p.plan()
 	e.SkipReason = step.skipReason
 	if t.Partial {
 		e.Recipients = step.changed
-	}
-	if q.checkFormatVersion(event.Group{Events: step.events}) != nil {
-		e.SkipReason = SkippedUntilUpgrade
 	}
 	if e.SkipReason == "" {
 		g.Events = step.events
@@ -64,13 +61,13 @@ func (q *Queue) planChange(c Change, t query.Target) (Effect, event.Group) {
 }
 
 // changePlanner decides which events apply a change to the recipients of a target, and to no others. It prefers the events
-// for a whole message, which every format version has.
+// for a whole message.
 type changePlanner struct {
 	Change
 	query.Target
-	// isWholeMessage is the result of Target.IsWhole, and canRestrict that of Queue.AllowsRecipientActions.
-	isWholeMessage, canRestrict bool
-	now                         time.Time
+	// isWholeMessage is the result of Target.IsWhole.
+	isWholeMessage bool
+	now            time.Time
 }
 
 // plannedChange is a planned change of one message, or the reason for skipping it.
@@ -149,15 +146,16 @@ func (p *changePlanner) planHold() plannedChange {
 func (p *changePlanner) planRelease() plannedChange {
 	heldAsWhole := p.Message.IsHeldAsWhole()
 	keepsQuarantine := p.KeepQuarantine != nil && p.KeepQuarantine(p.Message)
-	staysHeld := func(r *state.Recipient) bool { return state.IsPaused(r) || (keepsQuarantine && r.IsQuarantined()) }
+	staysHeld := func(r *state.Recipient) bool { return state.IsPaused(r) || (keepsQuarantine && isQuarantined(r)) }
 	stillHeld := p.selectedRecipients(staysHeld)
 	released := p.selectedRecipients(func(r *state.Recipient) bool { return !staysHeld(r) && (heldAsWhole || !isQueuedWithoutHold(r)) })
 	switch {
 	case p.isWholeMessage && heldAsWhole && len(stillHeld) > 0 && len(released) == len(p.selectedRecipients(isQueuedWithoutHold)):
 		return plannedChange{events: []event.Event{&event.Released{By: p.By, Reason: p.Reason, KeepRecipientHolds: true}}, changed: released}
 	case len(released) > 0:
-		return p.changeFor(released, p.isWholeMessage && len(stillHeld) == 0, &event.Released{By: p.By, Reason: p.Reason, Recipients: released, Exempt: heldAsWhole})
-	case len(p.selectedRecipients((*state.Recipient).IsQuarantined)) > 0:
+		return p.changeFor(released, p.isWholeMessage && len(stillHeld) == 0,
+			&event.Released{By: p.By, Reason: p.Reason, Recipients: released, Exempt: heldAsWhole})
+	case len(p.selectedRecipients(isQuarantined)) > 0:
 		return plannedChange{skipReason: SkippedQuarantined}
 	case p.Message.Suspended || len(stillHeld) > 0:
 		return plannedChange{skipReason: "restored from a backup; use quorumta queue release --restored"}
@@ -174,9 +172,7 @@ func (p *changePlanner) planRetry() plannedChange {
 		return plannedChange{skipReason: "scheduled for later by its sender"}
 	}
 	list := p.selectedRecipients(isPending)
-	// Until the format version allows actions on recipients, selecting all pending ones counts as the whole message.
-	whole := p.isWholeMessage || (!p.canRestrict && len(p.unselectedRecipients(isPending)) == 0)
-	return p.changeFor(list, whole, &event.Retried{By: p.By, Recipients: list})
+	return p.changeFor(list, p.isWholeMessage, &event.Retried{By: p.By, Recipients: list})
 }
 
 // planRemoval plans a removal. That of a whole message also deletes the content that is retained for its completed
@@ -187,7 +183,7 @@ func (p *changePlanner) planRemoval() plannedChange {
 		return failed || (r.Phase == state.Delivered && p.Message.Accepted.RetainContent)
 	}
 	whole := p.isWholeMessage && (!p.Filtered || len(p.unselectedRecipients(mayBeResent)) == 0)
-	drop := &event.Edited{By: p.By, Reason: p.Reason, Drop: p.Recipients, ExpectedCount: uint32(len(p.Message.Recipients)), Removal: p.canRestrict}
+	drop := &event.Edited{By: p.By, Reason: p.Reason, Drop: p.Recipients, ExpectedCount: uint32(len(p.Message.Recipients)), Removal: true}
 	return p.changeFor(p.Recipients, whole, drop)
 }
 
@@ -208,6 +204,9 @@ func (p *changePlanner) planResume() plannedChange {
 
 // planReroute plans a routing override, or its end.
 func (p *changePlanner) planReroute() plannedChange {
+	if len(p.Hosts) > 0 && len(p.selectedRecipients(func(r *state.Recipient) bool { return r.Item == "" })) == 0 {
+		return plannedChange{skipReason: "only a command, a file or a router's own copy is queued, which cannot be rerouted"}
+	}
 	list := slices.DeleteFunc(slices.Clone(p.Recipients), func(n uint32) bool { return slices.Equal(p.Message.HostsOf(n), p.Hosts) })
 	if len(list) == 0 && len(p.Hosts) == 0 {
 		return plannedChange{skipReason: "not rerouted"}

@@ -67,7 +67,7 @@ func (h *testQueue) changeAll(c Change, s query.Selection) (effects []Effect) {
 
 func TestChangeIsRestrictedToSelectedRecipients(t *testing.T) {
 	reroute := Change{Action: ActionReroute, Hosts: []string{"new"}}
-	for _, level := range []int{13, formatversion.Newest} {
+	for _, level := range []int{formatversion.Released, formatversion.Newest} {
 		h := open(t, 1, Options{FormatVersion: func() int { return level }})
 		h.awaitLeader()
 		for _, c := range []struct {
@@ -92,13 +92,10 @@ func TestChangeIsRestrictedToSelectedRecipients(t *testing.T) {
 				if c.whole.Action != "" {
 					h.changeAll(c.whole, query.Selection{})
 				}
-				want, skipped := c.after, ""
-				if level < formatversion.RecipientActions && c.before != "" {
-					want, skipped = c.before, SkippedUntilUpgrade
-				}
 				effects := h.changeAll(c.change, s)
-				if got := h.describeRecipients(id); got != want || len(effects) != 1 || effects[0].SkipReason != skipped || fmt.Sprint(effects[0].Recipients) != "[0]" {
-					t.Errorf("version %d, %+v for %q: recipients are %q with %+v, want %q", level, c.change, selection, got, effects, want)
+				if got := h.describeRecipients(id); got != c.after || len(effects) != 1 ||
+					effects[0].SkipReason != "" || fmt.Sprint(effects[0].Recipients) != "[0]" {
+					t.Errorf("version %d, %+v for %q: recipients are %q with %+v, want %q", level, c.change, selection, got, effects, c.after)
 				}
 				h.changeAll(Change{Action: ActionRemove}, query.Selection{Sender: effects[0].Message.Accepted.Envelope.From.String()})
 				if _, err := h.QueuedMessage(t.Context(), id); err == nil {

@@ -33,19 +33,12 @@ func (h *testQueue) commit(s intake.Submission) (mail.MessageID, error) {
 	return u.Commit(s)
 }
 
-// Per-recipient policy actions are deferred until the upgrade is finalized. Messages from before and after the
-// upgrade survive a restart.
-func TestTreatmentsAfterUpgradeAndRestart(t *testing.T) {
+// Messages with and without per-recipient policy actions survive a restart.
+func TestTreatmentsSurviveARestart(t *testing.T) {
 	fs := vfs.NewMem()
-	h := openOn(t, fs, 1, Options{FormatVersion: func() int { return 6 }})
+	h := openOn(t, fs, 1, Options{})
 	h.awaitLeader()
 	old := h.submit([]byte("x\r\n"), "a@b.example")
-	if _, err := h.commit(treatedSubmission()); !errors.Is(err, intake.ErrPolicyActions) {
-		t.Errorf("commit() at format version 6 = %v, want ErrTreatments", err)
-	}
-	h.close()
-	h = openOn(t, fs, 1, Options{})
-	h.awaitLeader()
 	id, err := h.commit(treatedSubmission())
 	if err != nil {
 		t.Fatal(err)
@@ -54,7 +47,7 @@ func TestTreatmentsAfterUpgradeAndRestart(t *testing.T) {
 	h = openOn(t, fs, 1, Options{})
 	o := h.awaitLeader()
 	if m, ok := o.Message(old); !ok || m.Recipients[0].Phase != state.Pending || !m.Handling(0).IsZero() {
-		t.Errorf("message from before the upgrade = %+v, want pending with no handling", m)
+		t.Errorf("message without actions = %+v, want pending with no handling", m)
 	}
 	m, ok := o.Message(id)
 	if !ok || m.Held || m.Handling(0).Vars.Get("folder") != "junk" || m.Recipients[1].Phase != state.Held || m.RecipientHoldReason(1) != "held by rule ask" {

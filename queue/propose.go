@@ -10,6 +10,7 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/group"
+	"quorumta/internal/errutil"
 	"quorumta/internal/rpc"
 	"quorumta/queue/batch"
 	"quorumta/queue/event"
@@ -22,6 +23,19 @@ const (
 	// rpcTimeout is how long a request to a leader may take before the leader is looked up again.
 	rpcTimeout = 3 * time.Second
 )
+
+// maxGroupBytes limits an operator's event group. It leaves room for the rest of the entry, and for encryption.
+const maxGroupBytes = group.MaxEntry - 4<<10
+
+// checkSize returns ErrRefused if a group fits in no log entry. The leader's verdict cannot tell that from a lack of
+// quorum, and a retry would not help.
+func checkSize(g event.Group) error {
+	if size := len(event.Encode(event.Entry{Groups: []event.Group{g}})); size > maxGroupBytes {
+		err := fmt.Errorf("the change to %s is too large to record (%d bytes; the limit is %d); select fewer recipients at a time", g.ID, size, maxGroupBytes)
+		return errutil.Mark(err, ErrRefused)
+	}
+	return nil
+}
 
 // classifyProposeError wraps an error of cluster.Node.Propose in batch.ErrNotProposed if nothing was proposed.
 func classifyProposeError(err error) error {
@@ -126,7 +140,7 @@ const (
 	respNotProposed = 0xf0
 	respUnknown     = 0xf1
 	respDiskFull    = 0xf2
-	respDuplicate   = 0xf3 // an older version treats this as a rejection and replies 451
+	respDuplicate   = 0xf3
 )
 
 // servePropose proposes the event groups that another node forwarded and returns one result byte per group.

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.opentelemetry.io/otel/metric"
 	metricnoop "go.opentelemetry.io/otel/metric/noop"
 	"go.opentelemetry.io/otel/trace"
@@ -50,6 +51,10 @@ type Options struct {
 	// UnconfirmedFile is the file that lists messages that may be committed although their clients received 451. If
 	// it is "", the list is lost on restart.
 	UnconfirmedFile string
+	// DecisionsFile is the file in DecisionsFS that keeps the suspensions, routing overrides and suppressions across
+	// restarts. If it is "", a restarted node knows only what its replicas have kept until it reaches the leaders.
+	DecisionsFS   vfs.FS
+	DecisionsFile string
 	// IndexDir holds this node's search index. If it is "", searches scan the history.
 	IndexDir string
 	// CompileFilter compiles the expression of a Selection. If it is nil, expressions are rejected.
@@ -70,6 +75,8 @@ type Options struct {
 	// OnApplied, if set, receives the records of every entry that is applied to a local replica, and its changes to the
 	// counts of mail. Entries may be repeated after a restart. The rules for OnLeaderRecords apply.
 	OnApplied func(shard uint16, index uint64, records []state.Record, changes []state.Change)
+	// OnReleased, if set, is called when a local replica applies the release of held or restored mail. It must not block.
+	OnReleased func()
 	// A nil Log means slog.Default. A nil Tracer or Meter records nothing.
 	Log    *slog.Logger
 	Tracer trace.Tracer
@@ -131,7 +138,7 @@ func newQueue(node *cluster.Node, transport clusterTransport, o Options) *Queue 
 	q.leaderOptions = q.newLeaderOptions()
 	q.intake = q.newIntake()
 	q.queries = q.newQueries()
-	q.kv = q.newKVStore()
+	q.kv = newKVStore(q)
 	q.permits = q.newPermits()
 	q.owners = ownerShards{q: q}
 	node.Host(func(id cluster.ShardID) cluster.Machine { return q.shards.ensureShard(id) })
@@ -150,7 +157,6 @@ func (q *Queue) newIntake() *intake.Intake {
 		Replies:        q.unconfirmed,
 		OwnerShards:    &q.owners,
 		Digests:        &q.digests,
-		FormatVersion:  q.o.FormatVersion,
 		ActiveKey:      q.activeKey,
 		SubmitTimeout:  q.o.SubmitTimeout,
 		UploadTimeout:  q.o.UploadTimeout,
@@ -301,13 +307,6 @@ func (q *Queue) IsClockTrusted() bool { return q.clock.IsTrusted() }
 // an outage for as long as w waits.
 func (q *Queue) Begin(ctx context.Context, f *intake.Fingerprint, w intake.OutageWaiter, prefix func(mail.MessageID) []byte) (*intake.Upload, error) {
 	return q.intake.Begin(ctx, f, w, prefix)
-}
-
-// SupportsExtendedParameters reports whether the cluster's format version allows REQUIRETLS (RFC 8689) and priorities (RFC 6710)
-// in an envelope.
-func (q *Queue) SupportsExtendedParameters() bool {
-	probe := &event.Accepted{Envelope: mail.Envelope{RequireTLS: true}}
-	return q.checkFormatVersion(event.Group{Events: []event.Event{probe}}) == nil
 }
 
 // newMessageID generates an ID for a message of the shard.

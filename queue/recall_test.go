@@ -9,7 +9,6 @@ import (
 
 	"quorumta/internal/testenv"
 	"quorumta/mail"
-	"quorumta/queue/event"
 	"quorumta/queue/intake"
 	"quorumta/queue/leader"
 	"quorumta/queue/state"
@@ -29,7 +28,7 @@ func (m *member) deliver(stop <-chan struct{}, sent func(mail.MessageID)) {
 		m.mu.Unlock()
 		for _, o := range leaders {
 			for _, row := range o.Due(state.DueRow{}, time.Now(), 1000) {
-				if c, err := o.BeginClaim(row.ID, []uint32{0}, event.Delegation{}); err == nil {
+				if c, err := o.BeginClaim(row.ID, []uint32{0}, leader.ClaimOptions{}); err == nil {
 					if c, err := c.Wait(o.Context(), 0); err == nil && o.CheckFence(c) == nil {
 						sent(row.ID)
 					}

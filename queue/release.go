@@ -24,10 +24,7 @@ func (q *Queue) Hold(ctx context.Context, id mail.MessageID, recipients []uint32
 // ReleaseRecipients releases recipients that are held individually and returns their number. It returns
 // ErrRefused if an address matches no held recipient; the other errors are those of ApplyAction.
 func (q *Queue) ReleaseRecipients(ctx context.Context, id mail.MessageID, to []mail.Address, by, reason string) (int, error) {
-	if err := q.checkShardExists(id); err != nil {
-		return 0, err
-	}
-	m, _, err := q.Show(ctx, id)
+	m, _, err := q.showCurrent(ctx, id)
 	switch {
 	case err != nil:
 		return 0, err

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/formatversion"
 	"quorumta/internal/testenv"
 	"quorumta/mail"
 	"quorumta/queue/event"
@@ -19,6 +18,19 @@ import (
 func (h *testQueue) hasContent(id mail.MessageID) (has bool) {
 	_ = h.shards.View(id.Shard(), func(r state.Reader) { _, has = state.Content(r, id, 0) })
 	return has
+}
+
+// resend resends a message to the given addresses or to its own, and returns the first copy.
+func (h *testQueue) resend(id mail.MessageID, to ...string) (mail.MessageID, error) {
+	request := ResendRequest{ID: id, By: "op"}
+	for _, r := range submission(to...).Envelope.Recipients {
+		request.To = append(request.To, r.Address)
+	}
+	done, err := h.Resend(h.t.Context(), request)
+	if len(done.Copies) == 0 {
+		return "", err
+	}
+	return done.Copies[0], err
 }
 
 // submitAndBounce submits a message and bounces it as an operator would.
@@ -69,20 +81,12 @@ func (h *testQueue) awaitSweep() {
 // PROTOCOL 55.
 func TestRetainedContentExpires(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
-	for name, level := range map[string]int{"in time": formatversion.Newest, "at once before the upgrade is finished": formatversion.RetainedContent - 1} {
-		t.Run(name, func(t *testing.T) {
-			keep := time.Second
-			if level < formatversion.RetainedContent {
-				keep = time.Hour
-			}
-			h := open(t, 1, Options{Retention: retain(Retention{Content: keep}), UploadTimeout: 400 * time.Millisecond, FormatVersion: func() int { return level }})
-			h.awaitLeader()
-			id := h.submitAndBounce(submission("a@b.example"))
-			eventually(t, "the content to be gone", func() bool { return !h.hasContent(id) })
-			if _, err := h.Resend(t.Context(), id, nil, "op", ""); !errors.Is(err, ErrNotResent) {
-				t.Errorf("Resend() = %v, want ErrNotResent", err)
-			}
-		})
+	h := open(t, 1, Options{Retention: retain(Retention{Content: time.Second}), UploadTimeout: 400 * time.Millisecond})
+	h.awaitLeader()
+	id := h.submitAndBounce(submission("a@b.example"))
+	eventually(t, "the content to be gone", func() bool { return !h.hasContent(id) })
+	if _, err := h.resend(id); !errors.Is(err, ErrNotResent) {
+		t.Errorf("Resend() = %v, want ErrNotResent", err)
 	}
 }
 
@@ -94,18 +98,23 @@ func TestResend(t *testing.T) {
 	s.Header = []mail.HeaderEdit{{Insert: "X-Rule: yes\r\n"}}
 	id := h.submitAndBounce(s)
 	h.awaitSweep() // which must keep the content
-	for want, to := range map[string][]mail.Address{
-		"a@b.example [{folder junk}] false;b@b.example [] false;": nil,
-		"c@b.example [] false;a@b.example [{folder junk}] false;": {{Local: "c", Domain: "b.example"}, {Local: "a", Domain: "b.example"}},
+	for _, c := range []struct {
+		want string
+		to   []mail.Address
+	}{
+		{"a@b.example [{folder junk}] false;b@b.example [] false;", nil},
+		{"c@b.example [] false;a@b.example [{folder junk}] false;", []mail.Address{{Local: "c", Domain: "b.example"}, {Local: "a", Domain: "b.example"}}},
 	} {
-		predicted, err := h.CheckResend(t.Context(), id, to)
-		if err != nil || len(predicted) != 2 || !strings.HasPrefix(want, predicted[0].Address.String()) {
-			t.Errorf("CheckResend() = %v, %v, want the recipients of %s", predicted, err, want)
+		want, to := c.want, c.to
+		predicted, err := h.Resend(t.Context(), ResendRequest{ID: id, To: to, DryRun: true})
+		if err != nil || len(predicted.Copies) > 0 || len(predicted.To) != 2 || !strings.HasPrefix(want, predicted.To[0].String()) {
+			t.Errorf("the dry run returned %v, %v, want the recipients of %s", predicted, err, want)
 		}
-		created, err := h.Resend(t.Context(), id, to, "op", "asked for")
+		done, err := h.Resend(t.Context(), ResendRequest{ID: id, To: to, By: "op", Reason: "asked for"})
 		if err != nil {
 			t.Fatal(err)
 		}
+		created := done.Copies[0]
 		m, _, err := h.Show(t.Context(), created)
 		text, _, unread := h.ContentPrefix(t.Context(), created, 1000)
 		if err != nil || unread != nil {
@@ -115,10 +124,11 @@ func TestResend(t *testing.T) {
 		for i, r := range m.Recipients {
 			got += fmt.Sprintf("%s %v %t;", r.Address, m.Handling(uint32(i)).Vars, r.Phase == state.Held)
 		}
-		if got != want || string(text) != string(received(id))+"X-Rule: yes\r\nSubject: x\r\n\r\nx\r\n" || m.Accepted.Resent != (event.ResendOrigin{OriginalID: id, By: "op", Reason: "asked for"}) {
+		if got != want || string(text) != string(received(id))+"X-Rule: yes\r\nSubject: x\r\n\r\nx\r\n" ||
+			m.Accepted.Resent != (event.ResendOrigin{OriginalID: id, By: "op", Reason: "asked for"}) {
 			t.Errorf("resent recipients = %s, want %s; content %q; Resent %+v", got, want, text, m.Accepted.Resent)
 		}
-		if _, err := h.Resend(t.Context(), created, nil, "op", ""); !errors.Is(err, ErrNotResent) {
+		if _, err := h.resend(created); !errors.Is(err, ErrNotResent) {
 			t.Errorf("Resend() of a queued message = %v, want ErrNotResent", err)
 		}
 	}
@@ -130,7 +140,7 @@ func TestResendKeepsTheReleaseTime(t *testing.T) {
 	h.awaitLeader()
 	s := submission("a@b.example")
 	s.ReleaseAt, s.Envelope.RequireTLS = time.Now().Add(time.Hour).Truncate(time.Millisecond), true
-	id, err := h.Resend(t.Context(), h.submitAndBounce(s), nil, "op", "")
+	id, err := h.resend(h.submitAndBounce(s))
 	if err != nil {
 		t.Fatal(err)
 	}

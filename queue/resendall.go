@@ -9,10 +9,9 @@ import (
 	"quorumta/cluster/group"
 	"quorumta/internal/goroutine"
 	"quorumta/mail"
-	"quorumta/queue/event"
 	"quorumta/queue/leader"
 	"quorumta/queue/query"
-	"quorumta/queue/state"
+	"quorumta/queue/summary"
 )
 
 // maxConcurrentResends is the number of messages that ResendAll copies at a time.
@@ -23,6 +22,7 @@ const (
 	skippedResent            = "already resent"
 	skippedRedirected        = "already resent to another address; to send it again, resend it on its own, by its ID and without --failed or --dead-letters"
 	skippedOptedOut          = "the recipient has unsubscribed or complained"
+	skippedDismissed         = "dismissed by an operator; resend it on its own, by its ID and without --failed or --dead-letters"
 	skippedHeld              = "on hold"
 	skippedBouncedByOperator = "bounced by an operator; resend it on its own, by its ID and without --failed or --dead-letters"
 )
@@ -36,34 +36,23 @@ type BulkResend struct {
 	Excludes func(mail.MessageID) bool
 }
 
-// OptOuts returns a test for the recipients that must not get a copy of the message with the given history. It is
-// called concurrently.
-type OptOuts func(history []state.Record) (func(mail.Recipient) bool, error)
-
-// noOptOuts is the OptOuts that excludes nobody.
-func noOptOuts([]state.Record) (func(mail.Recipient) bool, error) {
-	return func(mail.Recipient) bool { return false }, nil
-}
-
 // ResendEffect is the result of a BulkResend for one message. Effect.Message is nil.
 type ResendEffect struct {
 	Effect
 	// Original has only the recipients that are resent.
 	Original query.Retained
-	// Copy is the new message, if there is one.
-	Copy mail.MessageID
-	// OptedOut lists the selected recipients that ResendAll has excluded.
-	OptedOut []mail.Address
+	// Copies are the new messages, of which a large list needs several.
+	Copies []mail.MessageID
+	// OptedOut lists the selected recipients that ResendAll has excluded. InDoubt lists the resent ones that have
+	// failed, but that an earlier attempt may have reached.
+	OptedOut, InDoubt []mail.Address
 }
 
 // ResendAll resends the selected messages, and calls report for each, one call at a time. It skips recipients that
-// have been resent before, so it can be repeated, even concurrently, and messages that have been resent to another
-// address. A message or shard that fails does not stop the others; the error is one of Resend's.
+// have been resent before, so it can be repeated, even concurrently. A message or shard that fails does not stop the
+// others; the error is one of Resend's.
 // It also skips the recipients who have opted out, unless optOuts is nil.
 func (q *Queue) ResendAll(ctx context.Context, r BulkResend, optOuts OptOuts, report func(ResendEffect)) error {
-	if optOuts == nil {
-		optOuts = noOptOuts
-	}
 	start := query.FirstID(q.clock.Now())
 	var readErr error
 	err := q.EachRetained(ctx, r.Query, func(page []query.Retained) error {
@@ -87,7 +76,7 @@ func (q *Queue) ResendAll(ctx context.Context, r BulkResend, optOuts OptOuts, re
 			for i, err := range errs {
 				report(effects[i])
 				switch {
-				case errors.Is(err, ErrNotResent), errors.Is(err, leader.ErrDamaged):
+				case errors.Is(err, ErrNotResent), errors.Is(err, ErrRefused), errors.Is(err, leader.ErrDamaged):
 					readErr = err
 				case err != nil && !errors.Is(failure, group.ErrUnknownOutcome):
 					failure = err
@@ -105,84 +94,64 @@ func (q *Queue) ResendAll(ctx context.Context, r BulkResend, optOuts OptOuts, re
 // resendSelected resends one message of a BulkResend.
 func (q *Queue) resendSelected(ctx context.Context, r BulkResend, optOuts OptOuts, m query.Retained) (ResendEffect, error) {
 	q.decryptPrivateFields(nil, m.History.Records)
-	original := query.ParseOriginal(m.History.Records)
-	e := ResendEffect{Effect: Effect{ID: original.Accepted.ID}, Original: m}
+	e := ResendEffect{ID: m.History.Accepted().ID, Original: m}
 	e.Original.Recipients = nil
 	if m.Inseparable {
 		e.SkipReason = SkippedInseparable
 		return e, nil
 	}
-	optedOut, err := optOuts(m.History.Records)
+	family, selection, err := q.loadFamily(ctx, m.History.Records, optOuts)
 	if err != nil {
 		e.SkipReason = SkippedFailed
 		return e, err
 	}
+	original := family.Original.Message
+	redirected := family.IsRedirected()
 	reason := skippedResent
 	for _, n := range m.Recipients {
-		to := &original.Recipients[n]
-		if to.Resent {
-			continue
-		}
-		switch {
+		switch to := &original.Recipients[n]; {
+		case family.IsSuperseded(n):
 		case m.Held:
 			reason = skippedHeld
-		case to.IsBouncedByOperator(): // it may have been in quarantine, or stopped on purpose
+		case to.State == summary.Bounced && !to.AfterDelivery: // it may have been in quarantine, or stopped on purpose
 			reason = skippedBouncedByOperator
-		case slices.ContainsFunc(original.WithAliases(n), optedOut):
-			reason = skippedOptedOut
-			e.OptedOut = append(e.OptedOut, to.Address)
+		case to.Dismissed:
+			reason = skippedDismissed
+		case redirected && to.State.HasFailed():
+			reason = skippedRedirected
 		default:
-			e.Original.Recipients = append(e.Original.Recipients, n)
+			selection.Add(n)
 		}
 	}
-	if len(e.Original.Recipients) == 0 {
+	e.OptedOut = selection.OptedOut
+	e.Original.Recipients = selection.Recipients
+	switch {
+	case len(selection.Recipients) == 0 && len(e.OptedOut) > 0:
+		e.SkipReason = skippedOptedOut
+	case len(selection.Recipients) == 0:
 		e.SkipReason = reason
-		return e, nil
-	}
-	switch redirected, err := q.wasRedirected(ctx, original, m.History.Records); {
-	case err != nil:
-		e.SkipReason = SkippedFailed
-		return e, err
-	case redirected:
-		e.SkipReason = skippedRedirected
-		return e, nil
-	}
-	if r.DryRun {
+	case r.DryRun:
 		err = q.checkContent(ctx, original.Accepted)
-	} else {
-		plan := original.PlanRecipients(e.Original.Recipients)
-		e.Copy, err = q.queueCopy(ctx, original.Accepted, plan, event.Resent{RejectIfResent: true, By: r.By, Reason: r.Reason})
+	default:
+		e.Copies, err = q.queueCopies(ctx, original, selection.Plans(), r.By, r.Reason)
 	}
 	switch {
-	case errors.Is(err, errAlreadyResent):
+	case errors.Is(err, errAlreadyResent) && len(e.Copies) == 0:
 		e.SkipReason = skippedResent
 		return e, nil
+	case errors.Is(err, errAlreadyResent):
+		e.SkipReason = SkippedFailed
+		err = fmt.Errorf("%w: another command is resending %s at the same time; repeat the command to reach the rest", ErrNotResent, e.ID)
 	case errors.Is(err, group.ErrUnknownOutcome):
 		e.OutcomeUnknown = true
 	case err != nil:
 		e.SkipReason = SkippedFailed
+	default:
+		for _, n := range selection.Recipients {
+			if to := &original.Recipients[n]; to.MayBeDelivered() {
+				e.InDoubt = append(e.InDoubt, to.Address)
+			}
+		}
 	}
 	return e, err
-}
-
-// wasRedirected reports whether a message has been resent to an address that is not among its recipients. The history
-// does not say which recipient that address replaces, so it may be any of them.
-func (q *Queue) wasRedirected(ctx context.Context, original *query.ResendOriginal, history []state.Record) (bool, error) {
-	for _, record := range history {
-		e, ok := record.Event.(*event.Resent)
-		if !ok || e.RejectIfResent { // a bulk resend adds no address
-			continue
-		}
-		if len(e.Recipients) == 0 {
-			return true, nil
-		}
-		_, records, err := q.Show(ctx, e.CopyID)
-		if err != nil || len(records) == 0 {
-			return false, fmt.Errorf("%w: %s was already resent as %s, whose recipients cannot be read; resend it on its own, by its ID", ErrNotResent, e.OriginalID, e.CopyID)
-		}
-		if !original.HasAll(query.ParseOriginal(records).Accepted.Envelope.Recipients) {
-			return true, nil
-		}
-	}
-	return false, nil
 }

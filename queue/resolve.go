@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/internal/formatversion"
 	"quorumta/internal/timeutil"
 	"quorumta/mail"
 	"quorumta/queue/batch"
@@ -108,7 +107,7 @@ func (q *Queue) recordInterruption(ctx context.Context, g event.Group) {
 			late.Recipients = append(late.Recipients, recipients...)
 		}
 	}
-	if late.Number == 0 || q.o.FormatVersion() < formatversion.RecipientActions {
+	if late.Number == 0 {
 		return
 	}
 	possible := true // also without a replica
@@ -136,12 +135,8 @@ func (q *Queue) outcomeGroup(outcome Outcome) (event.Group, error) {
 	}
 	g := event.Group{ID: outcome.ID}
 	for _, ev := range outcome.Events {
-		if d, ok := ev.(*event.InDoubt); ok && q.o.HoldInDoubt && !d.Hold {
-			held := *d
-			held.Hold = true
-			ev = &held
-		}
-		if d, ok := ev.(*event.Delivered); ok && q.o.FormatVersion() >= formatversion.RecipientActions {
+		ev = withDoubtHeld(ev, q.o.HoldInDoubt)
+		if d, ok := ev.(*event.Delivered); ok {
 			prevailing := *d
 			prevailing.OverridesRemoval = true
 			ev = &prevailing
@@ -156,6 +151,20 @@ func (q *Queue) outcomeGroup(outcome Outcome) (event.Group, error) {
 		g.Events = append(g.Events, q.completeDSN(outcome))
 	}
 	return g, nil
+}
+
+// withDoubtHeld applies Options.HoldInDoubt to an event, which it does not modify. The hold replaces the wait after a doubt,
+// so that a release repeats it at once.
+func withDoubtHeld(ev event.Event, hold bool) event.Event {
+	if d, ok := ev.(*event.InDoubt); ok && hold {
+		held := *d
+		held.Hold = true
+		return &held
+	}
+	if d, ok := ev.(*event.Deferred); ok && hold && d.Firm {
+		return &event.Deferred{Recipients: d.Recipients, Attempt: d.Attempt, Error: d.Error}
+	}
+	return ev
 }
 
 // completeDSN returns a copy of the outcome's DSN with an ID on the same shard, and with its submitter, size,

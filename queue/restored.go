@@ -3,6 +3,7 @@ package queue
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"quorumta/internal/rpc"
 	"quorumta/queue/batch"
@@ -28,14 +29,13 @@ type resumeResponse struct {
 // Resume releases all messages that were suspended by a restore or an import. Held messages stay held. If a shard does not
 // respond, Resume still resumes the others and returns ErrUnavailable.
 func (q *Queue) Resume(ctx context.Context, by string) error {
-	if err := q.checkFormatVersion(event.Group{Events: []event.Event{&event.Resumed{By: by}}}); err != nil {
-		return err
-	}
 	shards := q.members.Shards()
 	errs := make(chan error, len(shards))
 	for _, shard := range shards {
 		go func() {
-			_, outcomeUnknown, err := q.proposeUntilDefinite(ctx, shard, func(ctx context.Context) batch.Verdict { return q.resumeShard(ctx, resumeRequest{shard, by}) })
+			_, outcomeUnknown, err := q.proposeUntilDefinite(ctx, shard, func(ctx context.Context) batch.Verdict {
+				return q.resumeShard(ctx, resumeRequest{shard, by})
+			})
 			errs <- markOutcomeUnknown(err, outcomeUnknown)
 		}()
 	}
@@ -82,6 +82,18 @@ func (q *Queue) serveResume(ctx context.Context, r resumeRequest) (resumeRespons
 		return resumeResponse{}, nil
 	}
 	return resumeResponse{v.Result}, v.Err
+}
+
+// releasesMail reports whether a group releases held or restored mail. Imported mail that the same group suspends keeps
+// waiting.
+func releasesMail(g event.Group) (released bool) {
+	for _, e := range g.Events {
+		switch e.(type) {
+		case *event.Resumed, *event.Released:
+			released = true
+		}
+	}
+	return released && !slices.ContainsFunc(g.Events, state.IsImportHold)
 }
 
 // checkFormatVersion returns ErrTooNew if the cluster's format version does not allow the group's events.

@@ -3,7 +3,6 @@ package queue
 import (
 	"errors"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -75,22 +74,9 @@ func TestRestoredMailWaitsUntilItIsResumed(t *testing.T) {
 
 // An event that a member may not know is not proposed.
 func TestEventsAboveFormatVersionAreNotProposed(t *testing.T) {
-	h := open(t, 1, Options{FormatVersion: func() int { return 1 }})
+	h := open(t, 1, Options{FormatVersion: func() int { return formatversion.Released - 1 }})
 	o := h.awaitLeader()
-	id := h.submit([]byte("x\r\n"), "a@b.example")
-	if err := h.ApplyAction(t.Context(), ActionResume, id, "op", ""); !errors.Is(err, leader.ErrTooNew) {
-		t.Errorf("Operate() = %v, want ErrTooNew", err)
-	}
-	if _, err := h.ApplyActionToAll(t.Context(), ActionResume, query.Selection{}, "op", ""); !errors.Is(err, leader.ErrTooNew) {
-		t.Errorf("OperateAll() = %v, want ErrTooNew", err)
-	}
-	if err := h.Resume(t.Context(), "op"); !errors.Is(err, leader.ErrTooNew) {
-		t.Errorf("Resume() = %v, want ErrTooNew", err)
-	}
-	expanded := Outcome{ID: id, Events: []event.Event{&event.Expanded{Children: make([]event.Child, 1), ExpectedCount: 1}}}
-	if err := h.CommitOutcome(t.Context(), expanded); !errors.Is(err, leader.ErrTooNew) {
-		t.Errorf("Resolve() = %v, want ErrTooNew", err)
-	}
+	id := h.newMessageID(1)
 	v := o.Propose(t.Context(), []event.Group{{ID: id, Events: []event.Event{&event.Resumed{}}}})[0]
 	if !v.NotProposed() || !errors.Is(v.Err, leader.ErrTooNew) {
 		t.Errorf("Propose() = %+v, want not proposed with ErrTooNew", v)
@@ -98,7 +84,7 @@ func TestEventsAboveFormatVersionAreNotProposed(t *testing.T) {
 	h.faults.set(func() {
 		for _, e := range h.faults.entries {
 			if has(e, event.KindResumed) {
-				t.Error("a Resumed event was proposed at format version 1")
+				t.Error("a Resumed event was proposed")
 			}
 		}
 	})
@@ -116,24 +102,14 @@ func TestLeaderServesResumeRequests(t *testing.T) {
 	waitDue(t, o, 1)
 }
 
-// Shared entries are not committed until all members support them. Until then they apply locally.
-func TestSharedEntriesRequireFinalizedUpgrade(t *testing.T) {
-	var level atomic.Int64
-	level.Store(2)
-	h := open(t, 1, Options{FormatVersion: func() int { return int(level.Load()) }})
+func TestSharedEntriesNeedValidKeys(t *testing.T) {
+	h := open(t, 1, Options{})
 	h.awaitLeader()
-	if err := h.SetEntry(t.Context(), "key", "value", time.Time{}); !errors.Is(err, leader.ErrTooNew) {
-		t.Errorf("Note() = %v, want ErrTooNew", err)
-	}
-	if n, ok := h.GetEntry("key"); !ok || n.Value != "value" {
-		t.Errorf("LookupNote() = %+v, %v, want the local value", n, ok)
-	}
 	for _, key := range []string{"", strings.Repeat("k", event.MaxEntryKeyBytes+1)} {
 		if err := h.SetEntry(t.Context(), key, "", time.Time{}); !errors.Is(err, kv.ErrTooLong) {
 			t.Errorf("Note() with an invalid key = %v, want ErrTooLong", err)
 		}
 	}
-	level.Store(formatversion.Newest)
 	if err := h.SetEntry(t.Context(), "key", "other", time.Time{}); err != nil {
 		t.Error(err)
 	}

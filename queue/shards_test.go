@@ -164,6 +164,8 @@ func TestResumingThroughAnyNode(t *testing.T) {
 		if n, err = m.queue.Count(t.Context()); err != nil || n.Restored != 0 || len(n.Suspended) != 0 || n.Due != n.Total {
 			t.Errorf("Count() = %+v, %v, want all messages resumed and due", n, err)
 		}
+		// Until then, the node cannot know that its list of shards is current.
+		w.within(30*time.Second, "the control group has a leader", func() bool { return m.node.Leader(0) != "" })
 		foreign := mail.NewMessageID(time.Now(), 9, [5]byte{})
 		if err := m.queue.ApplyAction(t.Context(), queue.ActionHold, foreign, "op", ""); !errors.Is(err, leader.ErrNotFound) {
 			t.Errorf("Operate() for a nonexistent shard = %v, want ErrNotFound", err)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"quorumta/internal/formatversion"
 	"quorumta/mail"
 	"quorumta/queue/leader"
 	"quorumta/queue/query"
@@ -15,11 +14,6 @@ import (
 // ErrUnlocated means that an action on the mail for a next hop has finished, but could not test all recipients.
 var ErrUnlocated = errors.New("the command may have missed mail, because routing or DNS lookups have failed or taken too long " +
 	"for some recipients; repeat it later, or select the mail by domain")
-
-// AllowsRecipientActions reports whether the format version can restrict any action to some recipients of a message.
-func (q *Queue) AllowsRecipientActions() bool {
-	return q.o.FormatVersion() >= formatversion.RecipientActions
-}
 
 // TargetOf returns the recipients of a message that pass the filters and the scope of s. Its errors are those of
 // Queued.
@@ -77,13 +71,9 @@ func (q *Queue) EachTarget(ctx context.Context, s query.Selection, f func(shard 
 
 // currentHistory returns a message's history, which is never nil, as its shard's leader has it.
 func (q *Queue) currentHistory(ctx context.Context, id mail.MessageID) (history []state.Record, err error) {
-	err = q.retryWhileStale(ctx, func() (staleShards []uint16, err error) {
-		var isStale bool
-		history, isStale, err = q.queries.History(ctx, id)
-		if isStale {
-			staleShards = []uint16{id.Shard()}
-		}
-		return staleShards, err
+	err = q.retryWhileMessageStale(ctx, id, func() (stale bool, err error) {
+		history, stale, err = q.queries.History(ctx, id)
+		return stale, err
 	})
 	return append([]state.Record{}, history...), err
 }

@@ -5,10 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"quorumta/internal/formatversion"
 	"quorumta/internal/timeutil"
 	"quorumta/queue/event"
-	"quorumta/queue/leader"
 	"quorumta/queue/state"
 	"quorumta/queue/totals"
 )
@@ -16,11 +14,8 @@ import (
 // archiveInterval is how often a leader checks whether its shard is retiring and has totals to copy.
 const archiveInterval = 5 * time.Second
 
-// MonthlyTotals returns the cluster's totals of one month. It returns ErrTooNew until the upgrade is finished.
+// MonthlyTotals returns the cluster's totals of one month.
 func (q *Queue) MonthlyTotals(ctx context.Context, query totals.Query) (totals.Summary, error) {
-	if len(q.members.Shards()) > 0 && q.o.FormatVersion() < formatversion.Totals {
-		return totals.Summary{}, leader.ErrTooNew
-	}
 	return q.queries.MonthlyTotals(ctx, query)
 }
 

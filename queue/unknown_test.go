@@ -9,6 +9,8 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
+	"quorumta/queue/leader"
 	"quorumta/queue/query"
 )
 
@@ -53,4 +55,46 @@ func TestOperationWithUnknownOutcomeSaysSo(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Only a leader can say that a message does not exist.
+func TestLookupWithoutQuorumDeniesNothing(t *testing.T) {
+	inWorldOf(t, []string{"n1", "n2", "n3"}, 1, func(t *testing.T, w *world) {
+		time.Sleep(5 * time.Second) // virtual time: let leadership settle
+		_, lone := w.awaitLeader(1)
+		known := w.submit(lone, 1)
+		if _, _, err := lone.queue.Show(t.Context(), known[:len(known)-6]+"000000"); !errors.Is(err, leader.ErrNotFound) {
+			t.Errorf("Show() of a missing message with a quorum = %v, want ErrNotFound", err)
+		}
+		for _, name := range w.names {
+			if name != lone.name {
+				w.net.Partition(lone.name, name)
+			}
+		}
+		time.Sleep(10 * time.Second) // virtual time: let the others elect a leader
+		_, other := w.awaitLeader(1, lone.name)
+		missed := w.submit(other, 1)
+		if m, _, stale, err := lone.queue.Lookup(t.Context(), known); m == nil || !stale || err != nil {
+			t.Errorf("Lookup() of a replicated message = %v, %t, %v, want it marked as stale", m, stale, err)
+		}
+		_, _, showErr := lone.queue.Show(t.Context(), missed)
+		_, _, contentErr := lone.queue.ContentPrefix(t.Context(), missed, 100)
+		_, resendErr := lone.queue.Resend(t.Context(), queue.ResendRequest{ID: known, DryRun: true})
+		_, cursorErr := lone.queue.LatestApplicationCursors(t.Context(), "shop")
+		editErr := lone.queue.Edit(t.Context(), missed, queue.RecipientEdit{Add: []mail.Address{{Local: "x", Domain: "b.example"}}}, "op", "")
+		for name, err := range map[string]error{"Show": showErr, "ContentPrefix": contentErr, "Resend": resendErr, "Edit": editErr} {
+			if !errors.Is(err, intake.ErrUnavailable) {
+				t.Errorf("%s() = %v, want ErrUnavailable", name, err)
+			}
+		}
+		if !errors.Is(cursorErr, query.ErrIncomplete) {
+			t.Errorf("LatestApplicationCursors() = %v, want ErrIncomplete", cursorErr)
+		}
+		if stale, err := lone.queue.StaleEntryShards(); len(stale) != 1 || err != nil {
+			t.Errorf("StaleEntryShards() = %v, %v on the lone node, want the shard", stale, err)
+		}
+		if stale, err := other.queue.StaleEntryShards(); len(stale) != 0 || err != nil {
+			t.Errorf("StaleEntryShards() = %v, %v with a quorum, want none", stale, err)
+		}
+	})
 }

@@ -16,9 +16,14 @@ import (
 // HasReplica reports whether this node has a replica of a shard. It implements kv.Replicas.
 func (ss *shards) HasReplica(shard uint16) bool { return ss.shard(shard) != nil }
 
-// View calls f with a snapshot of the local replica of a shard. It implements kv.Replicas and
-// query.Replicas.
+// View calls f with a snapshot of the local replica of a shard. It implements query.Replicas.
 func (ss *shards) View(shard uint16, f func(state.Reader)) error {
+	return ss.ViewApplied(shard, func(r state.Reader, _ uint64) { f(r) })
+}
+
+// ViewApplied is like View, and also passes the index of the last entry that the snapshot reflects. It implements
+// kv.Replicas.
+func (ss *shards) ViewApplied(shard uint16, f func(r state.Reader, index uint64)) error {
 	v, done, err := ss.q.node.View(shard)
 	if err != nil {
 		return err
@@ -29,7 +34,7 @@ func (ss *shards) View(shard uint16, f func(state.Reader)) error {
 	if s := ss.shard(shard); s != nil {
 		view.changes = &s.changes
 	}
-	f(view)
+	f(view, applied)
 	return nil
 }
 

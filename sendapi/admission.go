@@ -10,9 +10,10 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 	"golang.org/x/sync/semaphore"
 
+	"quorumta/admin/api"
 	"quorumta/queue/content"
 )
 
@@ -53,7 +54,10 @@ type appQuota struct {
 
 // newAdmission returns an admission that spools to dir and accepts requests of up to maxRequestBytes bytes.
 func newAdmission(dir string, maxRequest int64) *admission {
-	return &admission{spool: content.NewSpoolPool(dir), totalMemory: semaphore.NewWeighted(max(memoryBudget, maxRequest)), maxRequestBytes: maxRequest, apps: map[string]*appQuota{}}
+	return &admission{
+		spool: content.NewSpoolPool(dir), totalMemory: semaphore.NewWeighted(max(memoryBudget, maxRequest)),
+		maxRequestBytes: maxRequest, apps: map[string]*appQuota{},
+	}
 }
 
 // acquireQuota returns an application's quotas, which remain valid until cleanup is called.
@@ -62,7 +66,9 @@ func (a *admission) acquireQuota(application string) (s *appQuota, cleanup func(
 	defer a.mu.Unlock()
 	s = a.apps[application]
 	if s == nil {
-		s = &appQuota{memory: semaphore.NewWeighted(max(memoryBudget/2, a.maxRequestBytes)), disk: semaphore.NewWeighted(maxSpooledRequests * a.maxRequestBytes)}
+		s = &appQuota{
+			memory: semaphore.NewWeighted(max(memoryBudget/2, a.maxRequestBytes)), disk: semaphore.NewWeighted(maxSpooledRequests * a.maxRequestBytes),
+		}
 		a.apps[application] = s
 	}
 	s.refCount++
@@ -136,7 +142,7 @@ func (a *admission) reserve(ctx context.Context, application string, size int64)
 		s.memory.Release(size)
 	}
 	cleanup()
-	return nil, connect.NewError(connect.CodeResourceExhausted, errBusy)
+	return nil, api.NewError(connect.CodeResourceExhausted, errBusy)
 }
 
 // isCompressed reports whether the request has a Content-Encoding other than identity.
@@ -159,7 +165,7 @@ func (a *admission) spoolBody(from io.Reader, s *appQuota, to *content.SpoolFile
 			return size, invalidArgumentf("the request is too large; the limit is %d bytes", a.maxRequestBytes)
 		}
 		if !s.disk.TryAcquire(int64(n)) {
-			return size, connect.NewError(connect.CodeResourceExhausted, errBusy)
+			return size, api.NewError(connect.CodeResourceExhausted, errBusy)
 		}
 		size += int64(n)
 		if err := to.Add(part[:n]); err != nil {
@@ -169,7 +175,7 @@ func (a *admission) spoolBody(from io.Reader, s *appQuota, to *content.SpoolFile
 			return size, nil
 		}
 		if err != nil {
-			return size, connect.NewError(connect.CodeCanceled, err)
+			return size, api.NewError(connect.CodeCanceled, err)
 		}
 		n = 0
 		if !to.IsOnDisk() { // the spool has retained the buffer

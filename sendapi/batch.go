@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"connectrpc.com/connect"
 	"golang.org/x/sync/errgroup"
 
 	"quorumta/internal/goroutine"
@@ -223,19 +222,19 @@ func (s *Server) sendOne(ctx context.Context, batch *parsedBatch, i int) BatchRe
 	var sent *Sent
 	var err error
 	if panicErr := goroutine.CatchPanic(s.o.Log, "a message of a batch", func() {
-		switch {
-		case ctx.Err() != nil:
-			err = ctx.Err()
-		case !callerOf(ctx).keyValid():
-			err = unknownKeyError()
-		default:
-			q := batch.message(i)
-			build := q.buildSubmission
-			if batch.largestBytes > smallRequestBytes {
-				build = q.buildLazySubmission
-			}
-			sent, err = s.submit(ctx, q, build)
+		err = ctx.Err()
+		if err == nil {
+			err = callerOf(ctx).checkKey()
 		}
+		if err != nil {
+			return
+		}
+		q := batch.message(i)
+		build := q.buildSubmission
+		if batch.largestBytes > smallRequestBytes {
+			build = q.buildLazySubmission
+		}
+		sent, err = s.submit(ctx, q, build)
 	}); panicErr != nil {
 		err = panicErr
 	}
@@ -244,6 +243,7 @@ func (s *Server) sendOne(ctx context.Context, batch *parsedBatch, i int) BatchRe
 		r.Suppressed = true
 	case err != nil:
 		r.Error = toFailure(err)
+		r.RetryAfter = retryAfter(toAPIError(err))
 	default:
 		r.ID = sent.ID
 		r.Repeated = sent.Repeated
@@ -253,7 +253,6 @@ func (s *Server) sendOne(ctx context.Context, batch *parsedBatch, i int) BatchRe
 
 // toFailure converts an error to the code and message that applications receive.
 func toFailure(err error) *Failure {
-	var e *connect.Error
-	errors.As(toAPIError(err), &e) // toAPIError always returns one
+	e := toAPIError(err)
 	return &Failure{Code: e.Code().String(), Message: e.Message()}
 }

@@ -3,15 +3,16 @@ package sendapi
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 
+	"quorumta/admin/api"
 	"quorumta/queue"
 	"quorumta/queue/leader"
 	"quorumta/queue/query"
 	"quorumta/queue/search/syntax"
+	"quorumta/queue/summary"
 )
 
 // cancelMessage handles MessageCancel: it removes a queued message. It is idempotent.
@@ -38,24 +39,18 @@ func (s *Server) cancelMessage(ctx context.Context, q *Cancel) (*Cancelled, erro
 	case !slices.ContainsFunc(response.History, func(e Event) bool { return e.Event.Event == "removed" }):
 		return nil, apiErrorf(connect.CodeFailedPrecondition, "the message cannot be cancelled because it has already left the queue; call MessageShow to see the outcome")
 	}
-	return &Cancelled{TooLate: possiblyDelivered(response.History)}, nil
+	return &Cancelled{TooLate: possiblyDelivered(response.Recipients)}, nil
 }
 
 // possiblyDelivered returns the sorted recipients that received the message or may have, because an attempt is
 // in doubt or unfinished.
-func possiblyDelivered(history []Event) []string {
-	received := map[string]bool{}
-	inDoubt := map[string]bool{}
-	for _, e := range history {
-		switch e.Event.Event {
-		case "claimed", "delivered":
-			received[e.Recipient] = true
-		case "in_doubt":
-			inDoubt[e.Recipient] = true
-		case "returned", "deferred", "failed", "expired":
-			delete(received, e.Recipient)
+func possiblyDelivered(recipients []api.RecipientState) []string {
+	received := []string{}
+	for _, r := range recipients {
+		if r.State == summary.Delivered || r.AfterDelivery || r.MayBeDelivered {
+			received = append(received, r.Address)
 		}
 	}
-	maps.Copy(received, inDoubt)
-	return append([]string{}, slices.Sorted(maps.Keys(received))...)
+	slices.Sort(received)
+	return slices.Compact(received)
 }

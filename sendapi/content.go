@@ -38,7 +38,8 @@ func Raw(message []byte) *Content {
 // Size returns the number of bytes that WriteTo writes.
 func (c *Content) Size() int64 { return c.size }
 
-// WriteTo implements io.WriterTo.
+// WriteTo implements io.WriterTo. It encodes base64 segments piece by piece, so that their encoded form is never in memory
+// as a whole.
 func (c *Content) WriteTo(w io.Writer) (total int64, err error) {
 	var lines []byte
 	for _, s := range c.segments {

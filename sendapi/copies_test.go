@@ -37,7 +37,7 @@ func TestApplicationNeitherSeesNorCancelsACopy(t *testing.T) {
 	if err := errors.Join(err, deferred(0), deferred(0, 1)); err != nil {
 		t.Fatal(err)
 	}
-	ctx := context.WithValue(t.Context(), callerKey{}, caller{application: "shop", keyValid: func() bool { return true }})
+	ctx := context.WithValue(t.Context(), callerKey{}, caller{application: "shop", checkKey: func() error { return nil }})
 	if _, err := s.cancelMessage(ctx, &Cancel{ID: id}); err != nil {
 		t.Fatal(err)
 	}

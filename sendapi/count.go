@@ -32,7 +32,7 @@ func (s *Server) countMessages(ctx context.Context, q *Count) (*Counted, error) 
 				g = Group{Text: m.Tags[q.ByTag], States: map[string]int{}}
 			}
 			g.Messages++
-			g.States[m.State]++
+			g.States[string(m.State)]++
 			groups[g.Text] = g
 		}
 		out.Missing = slices.Compact(slices.Sorted(slices.Values(append(out.Missing, found.Missing...))))

@@ -21,7 +21,9 @@ func DescribeApplication(q *queue.Queue, application string) api.Application {
 		out.Webhooks = []api.ApplicationWebhook{}
 	}
 	for _, w := range webhooks {
-		webhook := api.ApplicationWebhook{Name: w.Name, Events: w.Events, LastResponse: w.LastResponse, At: w.At, Accepted: strings.HasPrefix(w.LastResponse, "2")}
+		webhook := api.ApplicationWebhook{
+			Name: w.Name, Events: w.Events, LastResponse: w.LastResponse, At: w.At, Accepted: strings.HasPrefix(w.LastResponse, "2"),
+		}
 		webhook.Waiting = w.Waiting
 		webhook.Failure = w.Failure
 		if u, err := url.Parse(w.URL); err == nil {

@@ -25,7 +25,8 @@ func TestLargeRequestIsReadOnce(t *testing.T) {
 	r.readDetached(detachBody(post))
 	_, err = r.q.contentHash()
 	runtime.ReadMemStats(&after)
-	if err != nil || r.err != nil || r.q.Subject != want.Subject || len(r.q.Attachments) != 1 || !bytes.Equal(r.q.Attachments[0].Data, want.Attachments[0].Data) {
+	if err != nil || r.err != nil || r.q.Subject != want.Subject || len(r.q.Attachments) != 1 ||
+		!bytes.Equal(r.q.Attachments[0].Data, want.Attachments[0].Data) {
 		t.Fatalf("the request has changed: %v, %v", r.err, err)
 	}
 	if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 3*uint64(len(text)) {

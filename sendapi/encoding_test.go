@@ -20,6 +20,25 @@ func TestRequestMustBeUTF8(t *testing.T) {
 	}
 }
 
+// A syntax error is reported wherever it is, even after a field that is wrong.
+func TestSyntaxErrorTakesPrecedence(t *testing.T) {
+	for text, want := range map[string]string{
+		`{"to":1}`:                             "to: expected an array",
+		`{"to":1`:                              "it is empty or truncated",
+		`{"to":["a",]}`:                        "not valid JSON",
+		`{"to":["a"]} x`:                       "not valid JSON",
+		`{"attachments":[{"x":1,"name":"a"}]}`: `(in "a")`,
+		`{"attachments":[{"x":1,"name":"a`:     "it is empty or truncated",
+		`{"attachments":[{"x":1,"na`:           "it is empty or truncated",
+	} {
+		var r request[Send]
+		r.ReadJSON([]byte(text))
+		if r.err == nil || !strings.Contains(r.err.Error(), want) {
+			t.Errorf("%s: error = %v, want %q", text, r.err, want)
+		}
+	}
+}
+
 func TestValuesInLinksAreEscaped(t *testing.T) {
 	values := map[string]string{"name": "Jü & <b>#1+50%", "url": "https://x.example/ü?a=1&b=%20#c", "coded": "a%40b"}
 	const name = "J%C3%BC%20%26%20%3Cb%3E%231%2B50%25"
@@ -30,7 +49,8 @@ func TestValuesInLinksAreEscaped(t *testing.T) {
 		"<https://x.example/zurück> ({{coded}})":             "<https://x.example/zur%C3%BCck> (a%40b)",
 	} {
 		m, err := parseBatch(&Batch{
-			From: "a@x.example", Text: "x", Headers: map[string]string{"list-unsubscribe": text}, Recipients: []BatchRecipient{{To: "b@x.example", Values: values}},
+			From: "a@x.example", Text: "x",
+			Headers: map[string]string{"list-unsubscribe": text}, Recipients: []BatchRecipient{{To: "b@x.example", Values: values}},
 		}, "x.example", 1<<20, time.Now())
 		if err != nil {
 			t.Fatal(err)

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 )
 
 const (
@@ -22,7 +22,8 @@ const (
 var httpStatuses = map[connect.Code]int{
 	connect.CodeInvalidArgument: http.StatusBadRequest, connect.CodeUnauthenticated: http.StatusUnauthorized,
 	connect.CodeResourceExhausted: http.StatusTooManyRequests, connect.CodeUnavailable: http.StatusServiceUnavailable,
-	connect.CodeCanceled: 499, // as Connect has it
+	connect.CodePermissionDenied: http.StatusForbidden,
+	connect.CodeCanceled:         499, // as Connect has it
 }
 
 // rejectRequest sends an error response without reading the whole request. It then discards up to maxDrainBytes of the
@@ -31,16 +32,13 @@ var httpStatuses = map[connect.Code]int{
 func (s *Server) rejectRequest(w http.ResponseWriter, r *http.Request, err error, maxDrainBytes int64) {
 	err = toAPIError(err)
 	s.countRequest(r.Context(), "", err)
-	code := connect.CodeOf(err)
-	if code == connect.CodeUnavailable || code == connect.CodeResourceExhausted {
-		w.Header().Set("Retry-After", "1")
-	}
+	setRetryAfter(w.Header(), err)
 	c := http.NewResponseController(w)
 	_ = c.EnableFullDuplex() // HTTP/2 is always full duplex
 	if r.ProtoMajor == 1 && r.ContentLength != 0 {
 		w.Header().Set("Connection", "close")
 	}
-	writeFailure(w, httpStatuses[code], toFailure(err))
+	writeFailure(w, httpStatuses[connect.CodeOf(err)], toFailure(err))
 	if c.Flush() == nil && r.Header.Get("Expect") == "" && c.SetReadDeadline(time.Now().Add(lingerTime)) == nil {
 		_, _ = io.CopyN(io.Discard, r.Body, maxDrainBytes)
 	}

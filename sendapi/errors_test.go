@@ -15,13 +15,15 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"quorumta/admin/api"
+	"quorumta/queue/summary"
 )
 
 // Every error is in the API's JSON format, and reaches a client that reads only after sending its whole
 // request.
 func TestErrorsAreJSONAndReachTheClient(t *testing.T) {
 	s, err := New(Options{
-		Application: func(string) string { return "shop" }, MaxMessageBytes: 3 << 20, SpoolDir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
+		Application: func(string) string { return "shop" }, MaxMessageBytes: 3 << 20,
+		SpoolDir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -35,7 +37,10 @@ func TestErrorsAreJSONAndReachTheClient(t *testing.T) {
 		{send, plain, "", "it is empty"}, {send, plain, `{"to":[}`, "at byte 8"}, {send, plain, `[]`, "the request: expected an object"},
 		{send, plain, `{"to":"a@x.example"}`, "to: expected an array"}, {send, plain, `{"to":["a",1]}`, "to[1]: expected a string"},
 		{send, plain, `{"tags":{"order":77}}`, "tags.order: expected a string"}, {send, plain, `{"send_at":"noon"}`, "send_at: expected an RFC 3339"},
-		{send, plain, `{"attachments":[{},{"name":"a.pdf","content":""}]}`, `attachments[1].content: unknown field; valid fields are name, type, data, content_id (in "a.pdf")`},
+		{
+			send, plain, `{"attachments":[{},{"name":"a.pdf","content":""}]}`,
+			`attachments[1].content: unknown field; valid fields are name, type, data, content_id (in "a.pdf")`,
+		},
 		{send, plain, strings.Repeat(" ", 30<<20), "the limit is 5242880"}, {"POST /v1/MessageShow", plain, strings.Repeat(" ", 1<<20), "the limit is 65536"},
 	} {
 		conn, err := net.Dial("tcp", server.Listener.Addr().String())
@@ -44,7 +49,8 @@ func TestErrorsAreJSONAndReachTheClient(t *testing.T) {
 		}
 		var f Failure
 		var r *http.Response
-		if _, err = fmt.Fprintf(conn, "%s HTTP/1.1\r\nHost: x\r\nContent-Type: %s\r\nContent-Length: %d\r\n\r\n%s", x.call, x.kind, len(x.body), x.body); err == nil {
+		if _, err = fmt.Fprintf(conn, "%s HTTP/1.1\r\nHost: x\r\nContent-Type: %s\r\nContent-Length: %d\r\n\r\n%s",
+			x.call, x.kind, len(x.body), x.body); err == nil {
 			r, err = http.ReadResponse(bufio.NewReader(conn), nil)
 		}
 		if err == nil {
@@ -58,12 +64,11 @@ func TestErrorsAreJSONAndReachTheClient(t *testing.T) {
 }
 
 func TestPossiblyDeliveredRecipients(t *testing.T) {
-	var history []Event
-	for e := range strings.SplitSeq("claimed a,deferred a,claimed b,delivered b,claimed c,in_doubt c,claimed c,deferred c,claimed d,removed ", ",") {
-		name, mailbox, _ := strings.Cut(e, " ")
-		history = append(history, Event{Event: api.Event{Event: name, Recipient: mailbox}})
+	recipients := []api.RecipientState{
+		{Address: "a", State: summary.Removed}, {Address: "d", State: summary.Removed, MayBeDelivered: true}, {Address: "b", State: summary.Delivered},
+		{Address: "c", State: summary.Bounced, AfterDelivery: true}, {Address: "e", State: summary.Dropped},
 	}
-	if got := possiblyDelivered(history); !slices.Equal(got, []string{"b", "c", "d"}) {
+	if got := possiblyDelivered(recipients); !slices.Equal(got, []string{"b", "c", "d"}) {
 		t.Errorf("possiblyDelivered() = %v, want [b c d]", got)
 	}
 }

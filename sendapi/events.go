@@ -14,11 +14,12 @@ import (
 	"quorumta/admin/api"
 	"quorumta/internal/timeutil"
 	"quorumta/mail"
+	"quorumta/queue"
 	"quorumta/queue/event"
-	"quorumta/queue/leader"
 	"quorumta/queue/query"
 	"quorumta/queue/search"
 	"quorumta/queue/state"
+	"quorumta/queue/summary"
 )
 
 const (
@@ -94,18 +95,21 @@ func (s *Server) listEvents(ctx context.Context, q *Follow) (*Events, error) {
 			return nil, err
 		}
 		// The key may have been revoked during the wait.
-		if !callerOf(ctx).keyValid() {
-			return nil, unknownKeyError()
+		if err := callerOf(ctx).checkKey(); err != nil {
+			return nil, err
 		}
 		events := toEventList(appEvents)
 		if len(events) == 0 && len(appEvents) > 0 { // they were all about blind copies
 			continue
 		}
 		if len(events) > 0 || !time.Now().Before(until) || !s.waitToPoll(ctx) {
-			return &Events{Events: events, Cursor: at.String()}, nil
+			return &Events{Events: events, Cursor: at.String(), Stale: s.isStale()}, nil
 		}
 	}
 }
+
+// isStale reports whether a response that covers all shards may be out of date.
+func (s *Server) isStale() bool { return len(s.o.Queue.LeaderlessShards()) > 0 }
 
 // waitToPoll sleeps for eventPollInterval. It returns false if the request is canceled or the server closes.
 func (s *Server) waitToPoll(ctx context.Context) bool {
@@ -154,7 +158,7 @@ func (s *Server) showMessage(ctx context.Context, q *Show) (*Shown, error) {
 	if err != nil {
 		return nil, invalidArgumentf("id: %q: %v", q.ID, err)
 	}
-	queued, history, err := s.o.Queue.Show(ctx, id)
+	queued, history, stale, err := s.o.Queue.Lookup(ctx, id)
 	if err != nil {
 		return nil, err
 	}
@@ -162,17 +166,17 @@ func (s *Server) showMessage(ctx context.Context, q *Show) (*Shown, error) {
 	queued = view.Message
 	history = view.History
 	if len(history) == 0 || !isSentBy(history, callerOf(ctx).application) {
-		return nil, fmt.Errorf("%w: %s", leader.ErrNotFound, id)
+		return nil, queue.NotFoundError(id, stale)
 	}
-	response := &Shown{History: []Event{}}
-	to := admin.HistoryRecipients(history)
+	response := &Shown{History: []Event{}, Recipients: admin.RecipientStates(history, queued, s.now()), Stale: stale}
+	to := summary.Names(history)
 	for _, r := range history {
 		response.History = append(response.History, recordEvents("", r, history, to)...)
 	}
 	if queued != nil {
 		response.Message = admin.ToAPIMessage(queued, s.now())
 	} else {
-		response.Message = completedMessage(response.History, admin.RecipientStates(history, nil, s.now()))
+		response.Message = completedMessage(response.History, response.Recipients)
 	}
 	return response, nil
 }
@@ -200,7 +204,9 @@ func completedMessage(history []Event, recipients []api.RecipientState) api.Mess
 		m.Attempts = max(m.Attempts, e.Attempt)
 	}
 	for _, r := range recipients {
-		m.Recipients = append(m.Recipients, api.Recipient{Address: r.Address, State: r.State, Host: r.Host, Reply: r.Reply, Error: r.Error})
+		m.Recipients = append(m.Recipients, api.Recipient{
+			Address: r.Address, State: string(r.State), Host: r.Host, Reply: r.Reply, Remark: r.Remark, Error: r.Error,
+		})
 	}
 	return m
 }

@@ -51,7 +51,9 @@ type follower struct {
 	// handle processes an event and returns the endpoint's response, if any.
 	handle func(context.Context, appEvent) (response string, err error)
 	// readEvents is Queue.ApplicationEvents.
-	readEvents func(ctx context.Context, application string, after map[uint16]state.ApplicationCursor, since time.Time, limit int) ([]query.ApplicationEvent, error)
+	readEvents func(
+		ctx context.Context, application string, after map[uint16]state.ApplicationCursor, since time.Time, limit int,
+	) ([]query.ApplicationEvent, error)
 	// show is Queue.Show.
 	show func(ctx context.Context, id mail.MessageID) (*state.Message, []state.Record, error)
 	// readErr is the error of the last read, or nil.
@@ -144,7 +146,8 @@ func (f *follower) read(ctx context.Context) bool {
 	}
 	events, err := f.readPage(ctx, since)
 	if errors.Is(err, query.ErrCursorExpired) {
-		f.server.o.Log.WarnContext(ctx, "skipping webhook events: they expired from the history before they could be delivered", "application", f.application, "webhook", f.name, "error", err)
+		f.server.o.Log.WarnContext(ctx, "skipping webhook events: they expired from the history before they could be delivered", "application", f.application,
+			"webhook", f.name, "error", err)
 		return true
 	}
 	f.logReadState(ctx, err)
@@ -218,6 +221,7 @@ func (s *Server) Run(ctx context.Context) error {
 	}()
 	for {
 		changed := s.o.Queue.EntriesChanged()
+		s.attempts.prune(s.hasWebhook)
 		wanted := s.wantedFollowers()
 		for key, r := range all {
 			if f := wanted[key]; f == nil || f.value != r.value {
@@ -266,7 +270,9 @@ func (s *Server) wantedFollowers() map[string]*followerSpec {
 			handle := func(ctx context.Context, t appEvent) (string, error) {
 				return s.autoSuppress(ctx, application, t)
 			}
-			all[application] = &followerSpec{&follower{server: s, application: application, handle: handle, readEvents: s.o.Queue.ApplicationEvents, show: s.o.Queue.Show}, ""}
+			all[application] = &followerSpec{
+				&follower{server: s, application: application, handle: handle, readEvents: s.o.Queue.ApplicationEvents, show: s.o.Queue.Show}, "",
+			}
 		}
 	}
 	return all
@@ -309,7 +315,8 @@ func (s *Server) autoSuppress(ctx context.Context, application string, t appEven
 		}
 		_, err = s.suppress(ctx, application, a, entry, e.EventID)
 		if errors.Is(err, kv.ErrFull) { // the only cost is another rejection later
-			s.o.Log.WarnContext(ctx, "cannot suppress a recipient because the suppression list is full", "application", application, "id", t.Event().ID, "error", err)
+			s.o.Log.WarnContext(ctx, "cannot suppress a recipient because the suppression list is full", "application", application,
+				"id", t.Event().ID, "error", err)
 			continue
 		}
 		if err != nil {

@@ -37,18 +37,14 @@ func TestReadFailureIsLoggedOnce(t *testing.T) {
 			t.Error("read() = true, want false")
 		}
 	}
-	if lines := strings.Split(strings.TrimSpace(log.String()), "\n"); len(lines) != 2 || !strings.Contains(lines[0], "no shard answers") || !strings.Contains(lines[0], "webhook=orders") || !strings.Contains(lines[1], "can be read again") {
+	if lines := strings.Split(strings.TrimSpace(log.String()), "\n"); len(lines) != 2 || !strings.Contains(lines[0], "no shard answers") ||
+		!strings.Contains(lines[0], "webhook=orders") || !strings.Contains(lines[1], "can be read again") {
 		t.Errorf("log = %s, want one failure and one recovery", log.String())
 	}
 }
 
 // newQueue starts a queue on a single in-memory node.
-func newQueue(t *testing.T) *queue.Queue { return newQueueAt(t, nil) }
-
-// newQueueAt is like newQueue, at the format version that level returns.
-func newQueueAt(t *testing.T, level func() int) *queue.Queue {
-	return newQueueWith(t, queue.Options{FormatVersion: level})
-}
+func newQueue(t *testing.T) *queue.Queue { return newQueueWith(t, queue.Options{}) }
 
 // newQueueWith is like newQueue, with further options.
 func newQueueWith(t *testing.T, o queue.Options) *queue.Queue {

@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"sync"
 
-	"quorumta/admin"
 	"quorumta/queue/event"
 	"quorumta/queue/query"
 	"quorumta/queue/search"
 	"quorumta/queue/state"
+	"quorumta/queue/summary"
 )
 
 // visibleHistory is a message's history as its application sees it. The events of one history share it, because each
@@ -31,7 +31,7 @@ func newVisibleHistory(stored []state.Record) *visibleHistory {
 		view := search.NewView(stored, nil, true)
 		return &view
 	})
-	h.recipients = sync.OnceValue(func() []string { return admin.HistoryRecipients(h.view().History) })
+	h.recipients = sync.OnceValue(func() []string { return summary.Names(h.view().History) })
 	h.repeated = sync.OnceValue(func() map[deferral]bool { return findRepeatedDeferrals(h.view().History) })
 	return h
 }

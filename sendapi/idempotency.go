@@ -13,7 +13,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 
 	"quorumta/internal/timeutil"
 	"quorumta/mail"
@@ -27,12 +27,53 @@ const (
 	lookupPause   = 50 * time.Millisecond
 )
 
-// findOriginal returns the message that was accepted under the client's idempotency key, or nil.
-// It fails with already_exists if that message has different content.
-func (s *Server) findOriginal(ctx context.Context, c *Client) (*event.Accepted, error) {
-	if c.Fingerprint == nil {
-		return nil, nil
+// isSurviving reports whether the node is in survival mode.
+func (s *Server) isSurviving() bool { return s.o.Fallback != nil && s.o.Fallback.IsSurviving() }
+
+// lockKey makes requests with the same idempotency key take turns in survival mode, where no log decides between them.
+func (s *Server) lockKey(ctx context.Context, c *Client) (unlock func(), err error) {
+	if c.Fingerprint == nil || !s.isSurviving() {
+		return func() {}, nil
 	}
+	key := c.Fingerprint.Key()
+	unlocked := make(chan struct{})
+	for {
+		holder, busy := s.busyKeys.LoadOrStore(key, unlocked)
+		if !busy {
+			return func() {
+				s.busyKeys.Delete(key)
+				close(unlocked)
+			}, nil
+		}
+		select {
+		case <-holder.(chan struct{}):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// findOriginal returns the message that was accepted under the client's idempotency key, or nil. isFinal means that this
+// node knows that it cannot be withdrawn. It fails with already_exists if that message has different content.
+func (s *Server) findOriginal(ctx context.Context, c *Client) (original *event.Accepted, isFinal bool, err error) {
+	if c.Fingerprint == nil {
+		return nil, false, nil
+	}
+	if s.o.Fallback != nil {
+		if stored := s.o.Fallback.FindByIdempotencyKey(c.Fingerprint); stored != nil {
+			return stored, true, c.checkSameRequest(stored)
+		}
+	}
+	original, err = s.findInCluster(ctx, c)
+	if err == nil || connect.CodeOf(err) == connect.CodeAlreadyExists || !s.isSurviving() {
+		return original, false, err
+	}
+	original = s.o.Queue.FindCompletedLocally(c.Fingerprint)
+	return original, original != nil, c.checkSameRequest(original)
+}
+
+// findInCluster is findOriginal for the messages that the shards' leaders know.
+func (s *Server) findInCluster(ctx context.Context, c *Client) (*event.Accepted, error) {
 	for deadline := time.Now().Add(lookupTimeout); ; {
 		id, err := s.o.Queue.FindByIdempotencyKey(ctx, c.Fingerprint)
 		if err == nil {
@@ -57,12 +98,17 @@ func (s *Server) checkSameContent(ctx context.Context, c *Client, id mail.Messag
 	if err != nil {
 		return nil, err
 	}
-	original, ok := history[0].Event.(*event.Accepted)
+	original, _ := history[0].Event.(*event.Accepted)
+	return original, c.checkSameRequest(original)
+}
+
+// checkSameRequest fails with already_exists if original, which may be nil, came from a different request.
+func (c *Client) checkSameRequest(original *event.Accepted) error {
 	// The hash of the request is unreadable once its encryption key has been retired. The key then decides alone.
-	if ok && !original.HasEncryptedPrivateFields() && original.Application.RequestHash != c.RequestHash {
-		return nil, apiErrorf(connect.CodeAlreadyExists, "this idempotency key was already used for a different message (%s); use a new key", id)
+	if original == nil || original.Application.RequestHash == (event.DedupKey{}) || original.Application.RequestHash == c.RequestHash {
+		return nil
 	}
-	return original, nil
+	return apiErrorf(connect.CodeAlreadyExists, "this idempotency key was already used for a different message (%s); use a new key", original.ID)
 }
 
 // markRepeated turns the response into that of the original message: recipients who were suppressed only after

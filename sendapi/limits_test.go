@@ -25,15 +25,16 @@ func TestLimitsApplyBeforeWork(t *testing.T) {
 	all := `"recipients":[` + strings.Join(recipients, ",") + `]`
 	many := func(text string, n int) string { return strings.Repeat(text+",", n-1) + text }
 	for want, fields := range map[string]string{
-		"recipients: too many entries":           `"recipients":[` + many("{}", 1e6) + `]`,
-		"attachments: too many entries":          `"ATTACH\u006dENTS":[` + many("{}", 1e6) + `]`,
-		"reply_to: too many entries":             `"reply_to":[` + many(`""`, 1e6) + `]`,
-		"more than 250000 values":                many(`"attachments":[`+many("{}", 1000)+`]`, 1000),
-		"more than 10000 placeholders":           all + `,"text":"` + strings.Repeat("{{a}}", 1e6) + `"`,
-		"messages total more than 1073741824":    all + `,"html":"` + strings.Repeat("{{a}}", maxPlaceholders) + `"`,
-		"the headers of the first":               all + `,"text":"x","reply_to":[` + many(`"a@x.example"`, 1000) + `]`,
-		"tags.a: expected a string":              `"tags":{"a":` + strings.Repeat("[", 5000) + strings.Repeat("]", 5000) + `}`,
-		`recipients[999].values: "a" is missing`: strings.Replace(all, `u999@x.example","values":{"a"`, `u999@x.example","values":{"b"`, 1) + `,"text":"` + strings.Repeat("{{a}}", 5000) + `"`,
+		"recipients: too many entries":        `"recipients":[` + many("{}", 1e6) + `]`,
+		"attachments: too many entries":       `"ATTACH\u006dENTS":[` + many("{}", 1e6) + `]`,
+		"reply_to: too many entries":          `"reply_to":[` + many(`""`, 1e6) + `]`,
+		"more than 250000 values":             many(`"attachments":[`+many("{}", 1000)+`]`, 1000),
+		"more than 10000 placeholders":        all + `,"text":"` + strings.Repeat("{{a}}", 1e6) + `"`,
+		"messages total more than 1073741824": all + `,"html":"` + strings.Repeat("{{a}}", maxPlaceholders) + `"`,
+		"the headers of the first":            all + `,"text":"x","reply_to":[` + many(`"a@x.example"`, 1000) + `]`,
+		"tags.a: expected a string":           `"tags":{"a":` + strings.Repeat("[", 5000) + strings.Repeat("]", 5000) + `}`,
+		`recipients[999].values: "a" is missing`: strings.Replace(all, `u999@x.example","values":{"a"`, `u999@x.example","values":{"b"`, 1) +
+			`,"text":"` + strings.Repeat("{{a}}", 5000) + `"`,
 		"recipients[999].to: an earlier":         strings.Replace(all, "u999@", "u0@", 1) + `,"text":"` + strings.Repeat("{{a}}", 5000) + `"`,
 		"recipients[0].to: the address is too l": `"text":"x","recipients":[{"to":"` + strings.Repeat("(", 1e6) + `"}]`,
 	} {
@@ -78,11 +79,13 @@ func TestTemplates(t *testing.T) {
 func TestContentHashMatchesRequestJSON(t *testing.T) {
 	long := strings.Repeat("é<\u2028€", smallRequestBytes)
 	for _, q := range []Send{
-		{}, {From: "a", To: []string{"b"}, Text: long}, {Raw: []byte("raw")}, {Raw: []byte(long), Headers: map[string]string{"g": "}"}, Tags: map[string]string{"i": "j"}},
+		{}, {From: "a", To: []string{"b"}, Text: long}, {Raw: []byte("raw")},
+		{Raw: []byte(long), Headers: map[string]string{"g": "}"}, Tags: map[string]string{"i": "j"}},
 		{Attachments: []Attachment{{Name: `"data":null`, Type: "a/b", Data: []byte(long), ContentID: "c"}, {Data: []byte{}}, {Data: []byte{1}}}},
 		{
 			From: "a", To: []string{"b"}, Cc: []string{"c"}, Bcc: []string{"d"}, ReplyTo: []string{"e"}, Subject: "s", Text: "\"\n", HTML: long,
-			Attachments: []Attachment{{Name: "f"}}, Headers: map[string]string{"g": "h"}, Tags: map[string]string{"i": "j"}, SendAt: &api.Time{Time: time.Unix(1e9, 0)},
+			Attachments: []Attachment{{Name: "f"}}, Headers: map[string]string{"g": "h"},
+			Tags: map[string]string{"i": "j"}, SendAt: &api.Time{Time: time.Unix(1e9, 0)},
 		},
 	} {
 		text, _ := json.Marshal(q)

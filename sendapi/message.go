@@ -148,7 +148,8 @@ func (a *MIMEAttachment) Check() error {
 	if kind, _, err := mime.ParseMediaType(a.Type); a.Type != "" && (err != nil || !strings.Contains(kind, "/")) {
 		return errors.New("type: expected a media type, such as application/pdf")
 	}
-	if len(a.ContentID) > maxContentIDLen || strings.ContainsFunc(a.ContentID, func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(`<>()"\`, r) }) {
+	if len(a.ContentID) > maxContentIDLen ||
+		strings.ContainsFunc(a.ContentID, func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(`<>()"\`, r) }) {
 		return fmt.Errorf("content_id: expected up to %d printable ASCII characters without spaces, quotes or brackets, such as logo", maxContentIDLen)
 	}
 	return nil

@@ -59,7 +59,8 @@ func read(t *testing.T, message []byte, l *MIMEMessage) {
 	to, _ := r.Header.AddressList("To")
 	id, _ := r.Header.MessageID()
 	link := r.Header.Get("List-Unsubscribe")
-	if subject != l.Subject || len(from) != 1 || from[0].Name != l.From.Name || len(to) != 40 || to[39].Name != "Jürgen" || id != l.ID || link != l.Fields[0].Value {
+	if subject != l.Subject || len(from) != 1 || from[0].Name != l.From.Name ||
+		len(to) != 40 || to[39].Name != "Jürgen" || id != l.ID || link != l.Fields[0].Value {
 		t.Errorf("parsed header: subject %q, from %v, %d recipients, ID %s, link %s; want the letter's values", subject, from, len(to), id, link)
 	}
 	texts, files := map[string]string{}, [][]byte{}
@@ -113,8 +114,10 @@ func TestFieldsThatCannotBeAdded(t *testing.T) {
 
 func TestTypesOfFiles(t *testing.T) {
 	for kind, want := range map[string]string{
-		"": "application/octet-stream", "application/pdf": "application/pdf", "Text/CSV; charset=UTF-8; header=present": "text/csv; charset=UTF-8; header=present",
-		"text/csv; charset=iso-8859-1": "text/csv", "message/rfc822": "application/octet-stream", "pdf": "-", "text/": "-", "text/x\r\nBcc: a@x.example": "-",
+		"": "application/octet-stream", "application/pdf": "application/pdf",
+		"Text/CSV; charset=UTF-8; header=present": "text/csv; charset=UTF-8; header=present",
+		"text/csv; charset=iso-8859-1":            "text/csv", "message/rfc822": "application/octet-stream",
+		"pdf": "-", "text/": "-", "text/x\r\nBcc: a@x.example": "-",
 	} {
 		a := MIMEAttachment{Type: kind, Data: []byte("a;b")}
 		if err := a.Check(); (err != nil) != (want == "-") {

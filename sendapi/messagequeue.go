@@ -101,7 +101,7 @@ func (f *follower) processQueues(ctx context.Context, queues []*messageQueue, fu
 			defer mu.Unlock()
 			if response != "" {
 				f.LastResponse = response
-				f.At = time.Now().UTC().Truncate(time.Second)
+				f.At = time.Now().UTC().Truncate(time.Millisecond)
 			}
 		})
 	}

@@ -31,7 +31,9 @@ func (s *fakeHistory) add(id string) {
 	s.all = append(s.all, state.Record{ID: mail.MessageID(id), At: time.Now(), Event: &event.Accepted{ID: mail.MessageID(id)}})
 }
 
-func (s *fakeHistory) events(_ context.Context, _ string, after map[uint16]state.ApplicationCursor, _ time.Time, limit int) (events []query.ApplicationEvent, err error) {
+func (s *fakeHistory) events(
+	_ context.Context, _ string, after map[uint16]state.ApplicationCursor, _ time.Time, limit int,
+) (events []query.ApplicationEvent, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for len(events) < limit && int(after[1].Index) < len(s.all) {
@@ -61,7 +63,8 @@ func TestRejectedEventsDoNotBlockOthers(t *testing.T) {
 		var mu sync.Mutex
 		accepted, rejecting := map[mail.MessageID]bool{}, true
 		f := &follower{
-			server: &Server{o: Options{Log: slog.New(slog.DiscardHandler), HistoryRetention: func() time.Duration { return 24 * time.Hour }}}, application: "shop", name: "orders",
+			server:      &Server{o: Options{Log: slog.New(slog.DiscardHandler), HistoryRetention: func() time.Duration { return 24 * time.Hour }}},
+			application: "shop", name: "orders",
 			readPosition: positions{}, queues: map[mail.MessageID]*messageQueue{}, readEvents: s.events, show: s.show,
 			handle: func(_ context.Context, e appEvent) (string, error) {
 				time.Sleep(10 * time.Millisecond)
@@ -111,7 +114,9 @@ func TestReadingPausesWhileEndpointIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var s fakeHistory
 		f := &follower{
-			server: &Server{o: Options{Log: slog.New(slog.DiscardHandler), HistoryRetention: func() time.Duration { return 24 * time.Hour }}}, application: "shop",
+			server: &Server{
+				o: Options{Log: slog.New(slog.DiscardHandler), HistoryRetention: func() time.Duration { return 24 * time.Hour }},
+			}, application: "shop",
 			readPosition: positions{}, queues: map[mail.MessageID]*messageQueue{}, readEvents: s.events, show: s.show,
 			handle: func(context.Context, appEvent) (string, error) {
 				return "", errors.New("connection refused")

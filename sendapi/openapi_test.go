@@ -146,8 +146,8 @@ func (s *schemas) schemaOf(t reflect.Type) object {
 
 // fields adds the properties of a struct, including embedded ones.
 func (s *schemas) fields(t reflect.Type, properties object, needed *[]string) {
-	for i := range t.NumField() {
-		f := t.Field(i)
+	for f := range t.Fields() {
+		f := f
 		tag, options, _ := strings.Cut(f.Tag.Get("json"), ",")
 		if f.Anonymous && tag == "" {
 			continue
@@ -162,8 +162,8 @@ func (s *schemas) fields(t reflect.Type, properties object, needed *[]string) {
 			*needed = append(*needed, tag)
 		}
 	}
-	for i := range t.NumField() {
-		if f := t.Field(i); f.Anonymous && f.Tag.Get("json") == "" {
+	for f := range t.Fields() {
+		if f := f; f.Anonymous && f.Tag.Get("json") == "" {
 			inner, ignored := object{}, []string{}
 			of := f.Type
 			to := needed
@@ -195,7 +195,10 @@ func openAPI(t *testing.T) []byte {
 			"message": object{"type": "string"},
 		},
 	}
-	failure := object{"description": "The request failed. If the response has a Retry-After header, you can retry it.", "content": object{"application/json": object{"schema": object{"$ref": "#/components/schemas/Error"}}}}
+	failure := object{
+		"description": "The request failed. If the response has a Retry-After header, you can retry it.",
+		"content":     object{"application/json": object{"schema": object{"$ref": "#/components/schemas/Error"}}},
+	}
 	for _, m := range methods() {
 		paths["/v1/"+m.name] = object{"post": object{
 			"operationId": m.name, "summary": m.summary,

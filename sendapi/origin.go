@@ -5,12 +5,23 @@ import (
 	"net/http"
 	"net/netip"
 	"strings"
+
+	"quorumta/security/clientlimit"
 )
 
 // peerAddr returns the address of the other end of a request's connection, which may be a proxy.
 func peerAddr(r *http.Request) netip.Addr {
 	at, _ := netip.ParseAddrPort(r.RemoteAddr) // the zero value if it is not an IP address
 	return at.Addr().Unmap().WithZone("")
+}
+
+// requireClientAddr returns an error for a request that submits mail from an unknown address, if that may be in a sandbox.
+func (s *Server) requireClientAddr(r *http.Request) error {
+	if !isSendPath(r.URL.Path) || clientlimit.RequestAddr(r).IsValid() || s.o.HidesSandbox == nil || !s.o.HidesSandbox(peerAddr(r)) {
+		return nil
+	}
+	return invalidArgumentf("the request has no valid X-Forwarded-For header, which the relay needs because a network has a sandbox; " +
+		"make the proxy set it to the client's IP address")
 }
 
 // requestTLS returns the parameters of the TLS session by which a request left its client, or nil if there was none.

@@ -15,7 +15,6 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,6 +24,8 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
+	"quorumta/admin/api"
+	"quorumta/internal/netutil"
 	"quorumta/internal/tlsutil"
 	"quorumta/mail"
 )
@@ -69,7 +70,7 @@ func (o *WebhookOptions) checkAddress(_, address string, _ syscall.RawConn) erro
 const (
 	// postTimeout limits an entire webhook request.
 	postTimeout = 15 * time.Second
-	// maxResponseText limits the stored status line or error, in bytes.
+	// maxResponseText limits the stored error, in bytes.
 	maxResponseText = 200
 )
 
@@ -90,6 +91,7 @@ func (o *WebhookOptions) client() *http.Client {
 // webhookSender posts events to one webhook.
 type webhookSender struct {
 	server *Server
+	id     webhookID
 	webhookConfig
 }
 
@@ -111,8 +113,17 @@ func (w *webhookSender) postRecord(ctx context.Context, t appEvent) (response st
 // send posts one signed event and returns the response status. Any 2xx status is success.
 func (w *webhookSender) send(ctx context.Context, e *Event) (response string, err error) {
 	result := "failed"
+	now := w.server.now()
+	start := time.Now()
 	defer func() {
 		w.server.posts.Add(ctx, 1, metric.WithAttributes(attribute.String("result", result)))
+		if err != nil && ctx.Err() != nil { // this node has interrupted it, which says nothing about the endpoint
+			return
+		}
+		w.server.attempts.add(w.id.application, api.WebhookAttempt{
+			Webhook: w.id.name, At: api.Time{Time: now}, Event: e.Event.Event, Message: e.ID,
+			Response: response, Accepted: err == nil, DurationMS: time.Since(start).Milliseconds(),
+		})
 	}()
 	body, err := json.Marshal(e)
 	if err != nil {
@@ -122,7 +133,6 @@ func (w *webhookSender) send(ctx context.Context, e *Event) (response string, er
 	if err != nil {
 		return "", err
 	}
-	now := w.server.now()
 	timestamp := strconv.FormatInt(now.Unix(), 10)
 	r.Header = http.Header{
 		"Content-Type": {"application/json"}, "User-Agent": {"quorumta"},
@@ -130,15 +140,14 @@ func (w *webhookSender) send(ctx context.Context, e *Event) (response string, er
 	}
 	reply, err := w.server.client.Do(r)
 	if err != nil {
-		if urlErr, ok := errors.AsType[*url.Error](err); ok { // url.Error includes the URL, which may contain a secret
-			err = urlErr.Err
-		}
-		response = "no answer: " + err.Error()
-		return mail.Printable(response[:min(len(response), maxResponseText)]), err
+		reason := netutil.RedactTarget(netutil.WithoutURL(err).Error(), r.URL)
+		response = "no answer: " + reason
+		return mail.Printable(response[:min(len(response), maxResponseText)]), errors.New(reason)
 	}
 	_, _ = io.CopyN(io.Discard, reply.Body, 64<<10) // so that the connection can be reused
 	_ = reply.Body.Close()
-	response = mail.Printable(reply.Status[:min(len(reply.Status), maxResponseText)])
+	// The endpoint's own reason phrase could quote a secret from the URL.
+	response = strings.TrimSpace(strconv.Itoa(reply.StatusCode) + " " + http.StatusText(reply.StatusCode))
 	if reply.StatusCode/100 != 2 {
 		result = "refused"
 		return response, fmt.Errorf("%w with HTTP status %s", errEventRejected, response)

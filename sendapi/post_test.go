@@ -46,7 +46,7 @@ func TestWebhooksRejectNonPublicAddresses(t *testing.T) {
 // The signature is that of the example in the specification of Standard Webhooks.
 func TestSignature(t *testing.T) {
 	const secret = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"
-	p := webhookSender{webhookConfig: webhookConfig{Secret: secret}}
+	p := webhookSender{Secret: secret}
 	now := time.Unix(1614265330, 0)
 	const want = "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE="
 	if got := p.sign(now, "msg_p5jXN8AQM9LWM0D4loKWxJek.1614265330.", []byte(`{"test": 2432232314}`)); got != want {
@@ -84,7 +84,9 @@ func TestRepeatedDeferralIsPostedOnce(t *testing.T) {
 // An application without a key gets no events.
 func TestRevokedApplicationGetsNoWebhooks(t *testing.T) {
 	hooks := []state.Entry{{Key: "webhook/crm/a"}, {Key: "webhook/shop/a"}, {Key: "webhook/shop/b"}, {Key: "webhook/shop.eu/a"}}
-	for want, applications := range map[string][]string{"": nil, "webhook/shop/a webhook/shop/b": {"shop", "new"}, "webhook/crm/a webhook/shop.eu/a": {"crm", "shop.eu"}} {
+	for want, applications := range map[string][]string{
+		"": nil, "webhook/shop/a webhook/shop/b": {"shop", "new"}, "webhook/crm/a webhook/shop.eu/a": {"crm", "shop.eu"},
+	} {
 		var keys []string
 		for _, n := range activeWebhooks(applications, hooks) {
 			keys = append(keys, n.Key)
@@ -110,7 +112,7 @@ func TestWebhookErrorIsTruncated(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.client.Transport = failingTransport("certificate is valid for \x1b[2J" + strings.Repeat("shop.example, ", 10_000))
-	response, err := (&webhookSender{server: s, webhookConfig: webhookConfig{URL: "https://shop.example/"}}).send(t.Context(), &Event{})
+	response, err := (&webhookSender{server: s, URL: "https://shop.example/"}).send(t.Context(), &Event{})
 	if err == nil || !strings.HasPrefix(response, "no answer: certificate") || strings.Contains(response, "\x1b") || len(response) > 2*maxResponseText {
 		t.Errorf("send() = %q, %v, want an error and a short, escaped \"no answer\" text", response, err)
 	}
@@ -132,9 +134,10 @@ func TestWebhookResponseIsSanitized(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p := &webhookSender{server: s, webhookConfig: webhookConfig{URL: server.URL + "/hook?token=hidden"}}
+		p := &webhookSender{server: s, URL: server.URL + "/hook?token=hidden"}
 		response, err := p.send(t.Context(), &Event{})
-		if err == nil || !strings.HasPrefix(response, want) || strings.Contains(response+err.Error(), "hidden") || strings.Contains(response, "\x1b") || len(response) > 2*maxResponseText {
+		if err == nil || !strings.HasPrefix(response, want) || strings.Contains(response+err.Error(), "hidden") ||
+			strings.Contains(response, "\x1b") || len(response) > 2*maxResponseText {
 			t.Errorf("send() = %q, %v, want an error and a short, escaped text that starts with %q, without the token", response, err, want)
 		}
 	}

@@ -2,7 +2,9 @@ package sendapi
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"reflect"
@@ -31,35 +33,33 @@ type request[Q any] struct {
 
 var _ api.JSONReader = (*request[struct{}])(nil)
 
-// ReadJSON implements admin.JSONReader. Time and memory are proportional to the size of the text.
+// ReadJSON implements api.JSONReader. Time and memory are proportional to the size of the text.
 func (r *request[Q]) ReadJSON(text []byte) {
 	text = bytes.TrimPrefix(text, []byte("\ufeff"))
 	if err := api.CheckUTF8(text); err != nil {
 		r.err = InvalidArgument(err)
 		return
 	}
-	if !json.Valid(text) {
-		r.err = syntaxError(text)
-		return
-	}
-	err := (&jsonChecker{text: text}).checkValue(reflect.TypeFor[Q]())
+	err := newJSONChecker(text, false).checkValue(reflect.TypeFor[Q]())
 	if err == nil {
 		err = json.Unmarshal(text, &r.q)
 		if err != nil { // a second pass finds the value that is at fault
-			if fieldErr := (&jsonChecker{text: text, decodeLeaves: true}).checkValue(reflect.TypeFor[Q]()); fieldErr != nil {
-				err = fieldErr
-			}
+			err = cmp.Or(newJSONChecker(text, true).checkValue(reflect.TypeFor[Q]()), err)
 		}
 	}
-	if err != nil {
+	switch {
+	case err == nil:
+	case !json.Valid(text): // a syntax error anywhere takes precedence
+		r.err = syntaxError(text)
+	default:
 		r.err = InvalidArgument(err)
 	}
 }
 
 // syntaxError describes why the text is not valid JSON.
 func syntaxError(text []byte) error {
-	var syntax *json.SyntaxError
-	if errors.As(json.Unmarshal(text, new(struct{})), &syntax) && !strings.HasPrefix(syntax.Error(), "unexpected end") {
+	syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(text, new(struct{})))
+	if ok && !strings.HasPrefix(syntax.Error(), "unexpected end") {
 		return invalidArgumentf("the request is not valid JSON: %v at byte %d", syntax, syntax.Offset)
 	}
 	return invalidArgumentf("the request is not valid JSON: it is empty or truncated")
@@ -76,14 +76,19 @@ func (e *fieldError) Error() string {
 	return strings.TrimPrefix(e.path, ".") + ": " + e.problem
 }
 
-// jsonChecker compares valid JSON with a Go type in one pass, without building any values. It rejects
+// jsonChecker compares JSON with a Go type in one pass, without building any values. It rejects
 // unknown fields, wrong types and too many values. It never descends deeper than the type does.
 type jsonChecker struct {
+	*jsontext.Decoder
 	text   []byte
-	pos    int
 	values int
 	// decodeLeaves also checks the content of timestamps, base64 strings and numbers.
 	decodeLeaves bool
+}
+
+// newJSONChecker returns a checker at the start of text. Its decoder reads a bytes.Buffer without copying it.
+func newJSONChecker(text []byte, decodeLeaves bool) *jsonChecker {
+	return &jsonChecker{Decoder: jsontext.NewDecoder(bytes.NewBuffer(text), jsontext.AllowDuplicateNames(true)), text: text, decodeLeaves: decodeLeaves}
 }
 
 // checkValue checks the next value against t and moves past it.
@@ -95,20 +100,20 @@ func (c *jsonChecker) checkValue(t reflect.Type) error {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
-	first := c.peek()
-	starts, description := expectedJSON(t)
+	kind := c.PeekKind()
+	kinds, description := expectedJSON(t)
 	switch {
-	case first == 'n': // null is valid for every type
-		c.readScalar()
-		return nil
-	case strings.IndexByte(starts, first) < 0: // the wrong type, which is reported below
-	case first == '[':
+	case kind == 'n': // null is valid for every type
+		return c.SkipValue()
+	case strings.IndexByte(kinds, byte(kind)) < 0: // the wrong type, which is reported below
+	case kind == '[':
 		return c.checkList(t.Elem())
-	case first == '{':
+	case kind == '{':
 		return c.checkObject(t)
 	default:
-		if leaf := c.readScalar(); !c.decodeLeaves || t.Kind() == reflect.String || json.Unmarshal(leaf, reflect.New(t).Interface()) == nil {
-			return nil
+		leaf, err := c.ReadValue()
+		if err != nil || !c.decodeLeaves || t.Kind() == reflect.String || json.Unmarshal(leaf, reflect.New(t).Interface()) == nil {
+			return err
 		}
 	}
 	return &fieldError{problem: "expected " + description}
@@ -120,8 +125,8 @@ func (c *jsonChecker) checkList(element reflect.Type) error {
 	if element.Kind() == reflect.Struct {
 		limit = maxObjects
 	}
-	c.pos++
-	for i := 0; c.peek() != ']'; i++ {
+	_, _ = c.ReadToken() // the bracket that checkValue has seen
+	for i := 0; c.PeekKind() != ']'; i++ {
 		if i == limit {
 			return &fieldError{problem: fmt.Sprintf("too many entries; the limit is %d", limit)}
 		}
@@ -129,96 +134,78 @@ func (c *jsonChecker) checkList(element reflect.Type) error {
 			return prefixPath(fmt.Sprintf("[%d]", i), err)
 		}
 	}
-	c.pos++
-	return nil
+	_, err := c.ReadToken()
+	return err
 }
 
 // checkObject checks the keys and values of the object at the current position against t.
 func (c *jsonChecker) checkObject(t reflect.Type) error {
-	start := c.pos
-	for c.pos++; c.peek() != '}'; {
-		quoted := c.readScalar()
-		field, err := fieldType(t, quoted)
+	_, _ = c.ReadToken() // the brace that checkValue has seen
+	object := c.text[c.InputOffset()-1:]
+	for c.PeekKind() != '}' {
+		key, err := c.readString()
+		if err != nil {
+			return err
+		}
+		field, err := fieldType(t, key)
 		if err == nil {
 			err = c.checkValue(field)
 		}
 		if err != nil {
-			err = prefixPath(fmt.Sprintf(".%.100s", mail.Printable(unquoteKey(quoted))), err)
-			if t == reflect.TypeFor[Attachment]() {
-				err.(*fieldError).problem += attachmentSuffix(attachmentName(c.text[start:]))
+			if e, ok := errors.AsType[*fieldError](err); ok && t == reflect.TypeFor[Attachment]() {
+				e.problem += attachmentSuffix(attachmentName(object))
 			}
-			return err
+			return prefixPath(fmt.Sprintf(".%.100s", mail.Printable(key)), err)
 		}
 	}
-	c.pos++
-	return nil
+	_, err := c.ReadToken()
+	return err
 }
 
-// peek skips white space and separators, and returns the first byte of the next token.
-func (c *jsonChecker) peek() byte {
-	for strings.IndexByte(" \t\r\n,:", c.text[c.pos]) >= 0 {
-		c.pos++
-	}
-	return c.text[c.pos]
-}
-
-// readScalar returns the string, number or literal at the current position and moves past it.
-func (c *jsonChecker) readScalar() []byte {
-	start := c.pos
-	if c.text[start] != '"' {
-		for c.pos < len(c.text) && strings.IndexByte(" \t\r\n,]}", c.text[c.pos]) < 0 {
-			c.pos++
-		}
-		return c.text[start:c.pos]
-	}
-	for c.pos++; ; {
-		rest := c.text[c.pos:]
-		end := bytes.IndexByte(rest, '"')
-		c.pos += end + 1
-		if backslashes := end - len(bytes.TrimRight(rest[:end], `\`)); backslashes%2 == 0 {
-			return c.text[start:c.pos]
-		}
-	}
-}
-
-// prefixPath prepends path to the path of a fieldError.
-func prefixPath(path string, err error) error {
-	e := err.(*fieldError)
-	e.path = path + e.path
-	return e
-}
-
-// unquoteKey decodes an object key. A key that is too long to be a field name is only shortened.
-func unquoteKey(quoted []byte) (key string) {
+// readString reads a key or a value that is known to be a string. One that is too long to be a field name is only
+// shortened, not decoded.
+func (c *jsonChecker) readString() (string, error) {
 	const longest = 1000
-	if len(quoted) > longest || bytes.IndexByte(quoted, '\\') < 0 {
-		return string(quoted[1:min(len(quoted)-1, longest)])
+	quoted, err := c.ReadValue()
+	if len(quoted) > longest {
+		return string(quoted[1:min(len(quoted)-1, longest)]), nil
 	}
-	_ = json.Unmarshal(quoted, &key) // the JSON is valid
-	return key
+	if err == nil {
+		quoted, err = jsontext.AppendUnquote(nil, quoted)
+	}
+	return string(quoted), err
+}
+
+// prefixPath prepends path to the path of err, if that is a fieldError.
+func prefixPath(path string, err error) error {
+	if e, ok := errors.AsType[*fieldError](err); ok {
+		e.path = path + e.path
+	}
+	return err
 }
 
 // attachmentName returns the name in the attachment object at the start of text, or "".
 func attachmentName(text []byte) (name string) {
-	c := jsonChecker{text: text, pos: 1}
-	for c.peek() != '}' {
-		key := unquoteKey(c.readScalar())
-		if first := c.peek(); first == '{' || first == '[' {
+	c := newJSONChecker(text, false)
+	for _, err := c.ReadToken(); err == nil && c.PeekKind() == '"'; err = c.SkipValue() {
+		key, _ := c.readString() // SkipValue fails too
+		kind := c.PeekKind()
+		if kind == '{' || kind == '[' {
 			return ""
 		}
-		if value := c.readScalar(); strings.EqualFold(key, "name") && value[0] == '"' {
-			return unquoteKey(value)
+		if kind == '"' && strings.EqualFold(key, "name") {
+			name, _ = c.readString()
+			return name
 		}
 	}
 	return ""
 }
 
 // fieldType returns the type of the value under a key of a map or struct.
-func fieldType(t reflect.Type, quoted []byte) (reflect.Type, error) {
+func fieldType(t reflect.Type, key string) (reflect.Type, error) {
 	if t.Kind() == reflect.Map {
 		return t.Elem(), nil
 	}
-	key := unquoteKey(quoted)
 	var names []string
 	for f := range t.Fields() {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
@@ -230,8 +217,8 @@ func fieldType(t reflect.Type, quoted []byte) (reflect.Type, error) {
 	return nil, &fieldError{problem: "unknown field; valid fields are " + strings.Join(names, ", ")}
 }
 
-// expectedJSON returns the bytes with which the JSON of a type can start, and a description for errors.
-func expectedJSON(t reflect.Type) (starts, description string) {
+// expectedJSON returns the values of jsontext.Kind that a type accepts, and a description for errors.
+func expectedJSON(t reflect.Type) (kinds, description string) {
 	switch {
 	case t == reflect.TypeFor[api.Time]():
 		return `"`, "an RFC 3339 timestamp, such as 2026-12-24T18:00:00Z"
@@ -246,5 +233,5 @@ func expectedJSON(t reflect.Type) (starts, description string) {
 	case t.Kind() == reflect.Bool:
 		return "tf", "true or false"
 	}
-	return "-0123456789", "an integer"
+	return "0", "an integer"
 }

@@ -29,8 +29,12 @@ func TestApplicationFollowsItsResentMail(t *testing.T) {
 	if err := errors.Join(err, q.Bounce(t.Context(), original, &event.Bounced{By: "op"}, nil)); err != nil {
 		t.Fatal(err)
 	}
-	resent, err := q.Resend(t.Context(), original, nil, "op", "")
-	if err := errors.Join(err, q.Bounce(t.Context(), resent, &event.Bounced{By: "op"}, nil)); err != nil {
+	done, err := q.Resend(t.Context(), queue.ResendRequest{ID: original, By: "op"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	resent := done.Copies[0]
+	if err := q.Bounce(t.Context(), resent, &event.Bounced{By: "op"}, nil); err != nil {
 		t.Fatal(err)
 	}
 	history := q.LocalHistory(resent)

@@ -12,12 +12,11 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 	"go.opentelemetry.io/otel/trace"
 
 	"quorumta/admin"
 	"quorumta/mail"
-	"quorumta/queue/event"
 	"quorumta/queue/intake"
 )
 
@@ -47,19 +46,21 @@ func (s *Server) sendMessage(ctx context.Context, q *Send) (*Sent, error) {
 // submit builds q's message with build, checks the idempotency key, removes suppressed recipients and queues
 // the message.
 func (s *Server) submit(ctx context.Context, q *Send, build func(hostname string, maxSize int64, now time.Time) (*submission, error)) (*Sent, error) {
-	if err := s.o.Queue.CheckHeaderEdits(); err != nil {
-		return nil, apiErrorf(connect.CodeUnavailable, "the API cannot accept messages until all nodes run a version that supports it: %w", err)
-	}
 	client := callerOf(ctx)
 	p, err := build(s.o.Hostname, s.limits.Load().admission.maxRequestBytes, s.now())
 	if err != nil {
 		return nil, err
 	}
-	c := Client{Addr: client.addr, TLS: client.tls, Application: event.Application{Name: client.application, KeyRetention: s.o.HistoryRetention()}}
+	c := Client{Addr: client.addr, TLS: client.tls, Name: client.application, Credential: client.credential, KeyRetention: s.o.HistoryRetention()}
 	if err := q.setMetadata(&c); err != nil {
 		return nil, err
 	}
-	original, err := s.findOriginal(ctx, &c)
+	unlock, err := s.lockKey(ctx, &c)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	original, isFinal, err := s.findOriginal(ctx, &c)
 	if err != nil {
 		return nil, err
 	}
@@ -68,13 +69,17 @@ func (s *Server) submit(ctx context.Context, q *Send, build func(hostname string
 		none := IsSuppressed(s.o.Queue, client.application, r.Address)
 		if none {
 			sent.Suppressed = append(sent.Suppressed, r.Address.String())
+			c.Suppressed = append(c.Suppressed, r.Address)
 		}
 		return none
 	})
 	if len(p.to) == 0 && original == nil {
+		if s.o.OnSuppressed != nil {
+			s.o.OnSuppressed(c, p.from)
+		}
 		return nil, apiErrorf(connect.CodeFailedPrecondition, "%w: %s", errSuppressed, strings.Join(sent.Suppressed, ", "))
 	}
-	if len(p.to) == 0 {
+	if len(p.to) == 0 || isFinal {
 		sent.ID = original.ID
 		sent.markRepeated(original)
 		return sent, nil
@@ -82,7 +87,11 @@ func (s *Server) submit(ctx context.Context, q *Send, build func(hostname string
 	// A repeated request still goes through the log. The original may be about to be withdrawn
 	// because its client got an error, and only the log can decide between the two (PROTOCOL 36).
 	c.Resubmitted = original != nil
+	if c.Resubmitted { // the first request has recorded them
+		c.Suppressed = nil
+	}
 	c.Span = trace.SpanContextFromContext(ctx)
+	p.checkKey = callerOf(ctx).checkKey
 	sent.ID, err = s.submitSMTP(c, p)
 	if err != nil || !c.Fingerprint.IsDuplicate() {
 		return sent, err
@@ -205,7 +214,8 @@ func (q *Send) prepare(hostname string, now time.Time) (*submission, *MIMEMessag
 	if len(envelope.to) == 0 {
 		return nil, nil, invalidArgumentf("to: at least one recipient is required")
 	}
-	envelope.utf8 = slices.ContainsFunc(append([]recipient{from.recipient}, envelope.to...), func(r recipient) bool { return !r.IsASCII() }) || !allASCII(message.ReplyTo)
+	envelope.utf8 = slices.ContainsFunc(append([]recipient{from.recipient}, envelope.to...), func(r recipient) bool { return !r.IsASCII() }) ||
+		!allASCII(message.ReplyTo)
 	if len(q.Raw) > 0 {
 		envelope.content = Raw(q.Raw)
 		return envelope, message, q.checkRawOnly()

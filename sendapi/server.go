@@ -1,7 +1,6 @@
 package sendapi
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
@@ -15,25 +14,31 @@ import (
 	"net/http"
 	"net/netip"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
 	"quorumta/admin/api"
+	"quorumta/internal/connectutil"
 	"quorumta/internal/tracing"
+	"quorumta/mail"
+	"quorumta/policy/applications"
 	"quorumta/policy/providers"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/fallback"
 	"quorumta/queue/intake"
 	"quorumta/queue/kv"
 	"quorumta/queue/leader"
 	"quorumta/queue/query"
 	"quorumta/security/clientlimit"
+	"quorumta/security/credential"
 	"quorumta/security/login"
 )
 
@@ -41,10 +46,15 @@ import (
 // The functions are called concurrently.
 type Options struct {
 	Queue *queue.Queue
+	// Fallback is the node's fallback queue, or nil.
+	Fallback *fallback.Queue
 	// Now returns the cluster's wall-clock time; nil means time.Now.
 	Now func() time.Time
-	// Application returns the application that owns key, or "".
+	// Application returns the application that owns a key from the key file, or "".
 	Application func(key string) string
+	// Credentials verifies the applications' credentials, and Entries returns their current entries. Both may be nil.
+	Credentials *credential.Store
+	Entries     func() *applications.Set
 	// Acquire counts a request against a client (an address or an application) until leave is called. It returns
 	// false if the client has too many in progress. If it is nil, there is no limit.
 	Acquire func(client string) (release func(), ok bool)
@@ -54,10 +64,17 @@ type Options struct {
 	KeyRefused func(client netip.Addr, application, reason string)
 	// SpoolDir is the directory for incoming requests. If it is empty, the system's temporary directory is used.
 	SpoolDir string
+	// AwaitPolicy, if not nil, is called before a key is checked, and may wait for a newer configuration. If it returns
+	// false, the request fails temporarily.
+	AwaitPolicy func() bool
 	// KeyChecked, if not nil, is told whether the key that a client address has presented is valid.
 	KeyChecked func(client string, valid bool)
 	// Connect opens an SMTP session with the relay's internal listener for applications.
 	Connect func(Client) (net.Conn, error)
+	// HidesSandbox, if not nil, reports whether mail is refused if a proxy does not give its client's address.
+	HidesSandbox func(proxy netip.Addr) bool
+	// OnSuppressed, if not nil, is told about a message that is not submitted, because all recipients are suppressed.
+	OnSuppressed func(c Client, from mail.Address)
 	// Search searches one application's messages.
 	Search func(ctx context.Context, application string, q api.SearchRequest) (*api.Search, error)
 	// DeliversWebhooks reports whether this node is the one that delivers webhooks.
@@ -73,7 +90,7 @@ type Options struct {
 	// ProviderProfiles returns the provider profiles, which classify rejections. It is required if SuppressionTime is set.
 	ProviderProfiles func() *providers.Table
 	Webhooks         WebhookOptions
-	// Applications returns the applications that have keys.
+	// Applications returns the applications that have keys or credentials.
 	Applications func() []string
 	Log          *slog.Logger
 	Meter        metric.Meter
@@ -86,10 +103,18 @@ type Options struct {
 type Client struct {
 	Addr netip.Addr
 	event.Application
+	// Credential is zero if the client has a key from the key file.
+	Credential credential.Ref
 	// Fingerprint identifies the message's idempotency key. It is nil if there is none.
 	Fingerprint *intake.Fingerprint
 	// Resubmitted says that a message with this key was accepted before, so rate limits do not apply.
 	Resubmitted bool
+	// Suppressed lists the recipients of the request that are left out, because they are suppressed.
+	Suppressed []mail.Address
+	// Recipients lists the message's recipients.
+	Recipients []string
+	// OnLimited is called if a rate limit refuses the message. retryAt is when it will fit, or zero if that is unknown.
+	OnLimited func(retryAt time.Time)
 	// Span is the span of the request. It is invalid if the request has no trace context.
 	Span trace.SpanContext
 	// TLS describes the HTTPS connection. It is nil for plain HTTP.
@@ -109,8 +134,11 @@ type Server struct {
 	posts    metric.Int64Counter
 	// limits is replaced when the message size limit changes.
 	limits atomic.Pointer[sizeLimits]
-	// client sends webhook requests.
-	client *http.Client
+	// busyKeys maps each idempotency key that lockKey has locked to a channel, which is closed when it is unlocked.
+	busyKeys sync.Map
+	// client sends webhook requests, and attempts records them.
+	client   *http.Client
+	attempts attemptLog
 	// lifetime is canceled by Close.
 	lifetime context.Context
 	cancel   context.CancelFunc
@@ -197,28 +225,26 @@ func registerUnary[Q, A any](s *Server, mux *http.ServeMux, maxBytes int64, meth
 	if !isSendPath(procedure) {
 		maxBytes = smallRequestBytes
 	}
-	mux.Handle(procedure, api.LimitBodyTo(maxBytes, connect.NewUnaryHandler(procedure,
-		func(ctx context.Context, q *connect.Request[request[Q]]) (*connect.Response[A], error) {
-			ctx, span := s.startSpan(ctx, method, q.Header())
-			var a *A
-			err := unknownKeyError() // the key may have been revoked during a slow upload
-			if callerOf(ctx).keyValid() {
-				q.Msg.readDetached(callerOf(ctx).body)
-				err = q.Msg.err
-				if err == nil {
-					a, err = f(ctx, &q.Msg.q)
-				}
+	mux.Handle(procedure, api.LimitBodyTo(maxBytes, api.UnaryHandler(procedure, maxBytes, func(ctx context.Context, q *request[Q]) (*A, error) {
+		call, _ := connect.CallInfoForServerContext(ctx) // every handler has one
+		ctx, span := s.startSpan(ctx, method, connectutil.HTTPHeader(call.RequestHeader()))
+		var a *A
+		err := callerOf(ctx).checkKey() // the key may have been revoked during a slow upload
+		if err == nil {
+			q.readDetached(callerOf(ctx).body)
+			err = q.err
+			if err == nil {
+				a, err = f(ctx, &q.q)
 			}
-			if err != nil {
-				err = toAPIError(err)
-			}
-			s.countRequest(ctx, method, err)
-			tracing.End(span, err)
-			if err != nil {
-				return nil, err
-			}
-			return connect.NewResponse(a), nil
-		}, api.ServerOptionsWithLimit(maxBytes)...)))
+		}
+		if err != nil {
+			err = toAPIError(err)
+			setRetryAfter(call.ResponseHeader(), err)
+		}
+		s.countRequest(ctx, method, err)
+		tracing.End(span, err)
+		return a, err
+	})))
 }
 
 // countRequest records a request and its result code in the metrics.
@@ -230,35 +256,28 @@ func (s *Server) countRequest(ctx context.Context, method string, err error) {
 	s.requests.Add(ctx, 1, metric.WithAttributes(attribute.String("method", method), attribute.String("code", code)))
 }
 
-// toAPIError converts err to a Connect error with a suitable code, and adds Retry-After if a retry may
-// succeed.
-func toAPIError(err error) error {
-	var apiErr *connect.Error
-	if !errors.As(err, &apiErr) {
-		code := connect.CodeInternal
-		switch {
-		case errors.Is(err, leader.ErrNotFound):
-			code = connect.CodeNotFound
-		case errors.Is(err, query.ErrCursorExpired):
-			code = connect.CodeOutOfRange
-		case errors.Is(err, kv.ErrFull):
-			code = connect.CodeResourceExhausted
-		case errors.Is(err, kv.ErrTooLong):
-			code = connect.CodeInvalidArgument
-		default: // our own failures are temporary, so the request can be retried
-			code = connect.CodeUnavailable
-		}
-		apiErr = connect.NewError(code, err)
+// toAPIError converts err to a Connect error with a suitable code.
+func toAPIError(err error) *connect.Error {
+	if apiErr, ok := errors.AsType[*connect.Error](err); ok {
+		return apiErr
 	}
-	if code := apiErr.Code(); code == connect.CodeUnavailable || code == connect.CodeResourceExhausted {
-		apiErr.Meta().Set("Retry-After", "1")
+	code := connect.CodeUnavailable // our own failures are temporary, so the request can be retried
+	switch {
+	case errors.Is(err, leader.ErrNotFound):
+		code = connect.CodeNotFound
+	case errors.Is(err, query.ErrCursorExpired):
+		code = connect.CodeOutOfRange
+	case errors.Is(err, kv.ErrFull):
+		code = connect.CodeResourceExhausted
+	case errors.Is(err, kv.ErrTooLong):
+		code = connect.CodeInvalidArgument
 	}
-	return apiErr
+	return api.NewError(code, err)
 }
 
 // apiErrorf returns a Connect error with the given code and formatted message.
 func apiErrorf(code connect.Code, format string, args ...any) error {
-	return connect.NewError(code, fmt.Errorf(format, args...))
+	return api.NewError(code, fmt.Errorf(format, args...))
 }
 
 // invalidArgumentf returns an invalid_argument error with a formatted message.
@@ -269,14 +288,15 @@ func invalidArgumentf(format string, args ...any) error {
 // caller is the authenticated origin of a request.
 type caller struct {
 	application string
+	credential  credential.Ref
 	addr        netip.Addr
 	tls         *tls.ConnectionState
 	// reservedBytes is the memory that was reserved for the request, in bytes.
 	reservedBytes int64
 	// body is the result of detachBody.
 	body *io.LimitedReader
-	// keyValid reports whether the API key is still valid.
-	keyValid func() bool
+	// checkKey returns an error unless the API key is still valid.
+	checkKey func() error
 }
 
 // callerKey is the context key of a request's caller.
@@ -290,25 +310,30 @@ func callerOf(ctx context.Context) caller {
 
 // unknownKeyError returns the error for a missing, unknown or revoked API key.
 func unknownKeyError() error {
-	return apiErrorf(connect.CodeUnauthenticated, "missing or unknown API key; send the header Authorization: Bearer KEY, with a key from 'quorumta api key'")
+	return apiErrorf(connect.CodeUnauthenticated, "missing or unknown API key; send the header Authorization: Bearer KEY, with a secret from 'quorumta app credential add'")
 }
 
 // authenticate is middleware that checks the API key, and enforces the lockout, concurrency, size and memory
 // limits.
 func (s *Server) authenticate(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if s.o.AwaitPolicy != nil && !s.o.AwaitPolicy() {
+			s.rejectRequest(w, r, apiErrorf(connect.CodeUnavailable, "this node is fetching the cluster's configuration; retry the request, or use another node"),
+				s.limits.Load().admission.maxRequestBytes)
+			return
+		}
 		key, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 		key = strings.TrimSpace(key)
-		origin := caller{application: s.o.Application(key)}
 		admitter := s.limits.Load().admission
 		rest := lingerFactor * admitter.maxRequestBytes
-		origin.keyValid = func() bool { return s.o.Application(key) == origin.application }
-		peer := peerAddr(r)
-		origin.addr = cmp.Or(clientlimit.RequestAddr(r), peer)
-		origin.tls = requestTLS(r, peer)
+		origin, err := s.identifyCaller(r, key)
+		if err != nil {
+			s.rejectRequest(w, r, err, admitter.maxRequestBytes)
+			return
+		}
 		if s.checkLockout(clientlimit.RequestAddr(r), key, origin.application) {
 			s.reportRefusedKey(r, &origin, true)
-			s.rejectRequest(w, r, apiErrorf(connect.CodeResourceExhausted, "too many requests with invalid API keys came from your IP address; try again in a few minutes"), 0)
+			s.rejectRequest(w, r, lockedOutError(), 0)
 			return
 		}
 		if key != "" && s.o.KeyChecked != nil {
@@ -320,7 +345,8 @@ func (s *Server) authenticate(next http.Handler) http.Handler {
 			}
 			release, ok := s.o.Acquire(client)
 			if !ok {
-				s.rejectRequest(w, r, apiErrorf(connect.CodeResourceExhausted, "too many concurrent requests; wait for earlier requests to finish, then try again"), 0)
+				s.rejectRequest(w, r, apiErrorf(connect.CodeResourceExhausted,
+					"too many concurrent requests; wait for earlier requests to finish, then try again"), 0)
 				return
 			}
 			defer release()
@@ -329,6 +355,10 @@ func (s *Server) authenticate(next http.Handler) http.Handler {
 			s.o.Log.InfoContext(r.Context(), "rejected an API request with a missing or unknown key", "client", origin.addr, "path", r.URL.Path)
 			s.reportRefusedKey(r, &origin, false)
 			s.rejectRequest(w, r, unknownKeyError(), admitter.maxRequestBytes)
+			return
+		}
+		if err := s.requireClientAddr(r); err != nil {
+			s.rejectRequest(w, r, err, rest)
 			return
 		}
 		maxBytes := int64(smallRequestBytes)
@@ -387,4 +417,4 @@ func limitKeys(r *http.Request, application string) (all []string) {
 }
 
 // InvalidArgument wraps err as an invalid_argument API error.
-func InvalidArgument(err error) error { return connect.NewError(connect.CodeInvalidArgument, err) }
+func InvalidArgument(err error) error { return api.NewError(connect.CodeInvalidArgument, err) }

@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"quorumta/mail"
@@ -24,7 +24,9 @@ import (
 // Only large or compressed send requests reserve memory, so a long poll for events does not block other
 // applications' messages.
 func TestOnlyLargeRequestsReserveMemory(t *testing.T) {
-	s, err := New(Options{Application: func(string) string { return "shop" }, MaxMessageBytes: 3 << 20, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{}})
+	s, err := New(Options{
+		Application: func(string) string { return "shop" }, MaxMessageBytes: 3 << 20, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +35,8 @@ func TestOnlyLargeRequestsReserveMemory(t *testing.T) {
 		size              int
 		declared, accepts bool
 	}{
-		{path: "MessageEvents", size: 100}, {path: "MessageEvents", size: 100, declared: true}, {path: "MessageSend", size: 100}, {path: "MessageSend", size: 100, declared: true},
+		{path: "MessageEvents", size: 100}, {path: "MessageEvents", size: 100, declared: true},
+		{path: "MessageSend", size: 100}, {path: "MessageSend", size: 100, declared: true},
 		{path: "MessageSend", size: smallRequestBytes + 1, accepts: true}, {path: "MessageSend", size: smallRequestBytes + 1, declared: true, accepts: true},
 		{path: "MessageSend", size: 100, declared: true, encoding: "gzip", accepts: true}, {path: "MessageSend", size: 100, encoding: "gzip", accepts: true},
 	} {
@@ -65,7 +68,10 @@ func TestOnlyLargeRequestsReserveMemory(t *testing.T) {
 
 // Neither stalled uploads nor requests that wait for memory block another application.
 func TestStalledUploadsDoNotBlockOthers(t *testing.T) {
-	s, err := New(Options{Application: func(key string) string { return key }, MaxMessageBytes: 30 << 20, SpoolDir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{}})
+	s, err := New(Options{
+		Application: func(key string) string { return key }, MaxMessageBytes: 30 << 20,
+		SpoolDir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -212,7 +218,8 @@ func TestRevokingKeyEndsLongPoll(t *testing.T) {
 func TestInvalidKeysCauseLockout(t *testing.T) {
 	owners := map[string]string{"right": "shop", "other": "crm"}
 	s, err := New(Options{
-		Application: func(key string) string { return owners[key] }, FailedLogins: new(login.Lockout), MaxMessageBytes: 1 << 20, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
+		Application: func(key string) string { return owners[key] }, FailedLogins: new(login.Lockout),
+		MaxMessageBytes: 1 << 20, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -251,7 +258,10 @@ func TestInvalidKeysCauseLockout(t *testing.T) {
 
 // Raising the size limit takes effect for later requests.
 func TestLongerMessagesAfterAReload(t *testing.T) {
-	s, err := New(Options{Application: func(string) string { return "shop" }, MaxMessageBytes: 1 << 20, SpoolDir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{}})
+	s, err := New(Options{
+		Application: func(string) string { return "shop" }, MaxMessageBytes: 1 << 20,
+		SpoolDir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,10 +6,12 @@ import (
 	"net/textproto"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 
+	"quorumta/admin/api"
 	"quorumta/internal/crlf"
 	"quorumta/mail"
 )
@@ -33,6 +35,16 @@ type submission struct {
 	utf8    bool
 	// sendAt is the scheduled send time, or zero to send immediately.
 	sendAt time.Time
+	// checkKey, if set, returns an error unless the caller's API key is still valid.
+	checkKey func() error
+}
+
+// recheckKey returns the result of p.checkKey, if that is set.
+func (p *submission) recheckKey() error {
+	if p.checkKey == nil {
+		return nil
+	}
+	return p.checkKey()
 }
 
 // recipient is an envelope recipient and its path in the request, such as "to[1]", for error messages.
@@ -71,6 +83,20 @@ func (r rejection) code() connect.Code {
 		return connect.CodePermissionDenied
 	}
 	return connect.CodeInvalidArgument
+}
+
+// apiError converts the rejection. retryAt is the argument of Client.OnLimited, or nil if that was not called.
+func (r rejection) apiError(retryAt *time.Time, now time.Time) error {
+	if retryAt != nil && r.path == "from" { // limits are checked with the sender, who is not at fault
+		r.path = ""
+	}
+	switch {
+	case retryAt != nil && !retryAt.IsZero() && r.Code/100 == 4:
+		return newLimitError(r, retryAt.Sub(now))
+	case r.code() == connect.CodeResourceExhausted:
+		return newLimitError(r, unknownDelay)
+	}
+	return api.NewError(r.code(), r)
 }
 
 // smtpClient is the client side of an internal SMTP session with the relay.
@@ -113,9 +139,14 @@ func (c smtpClient) exchange(path string, class int, format string, args ...any)
 // submitSMTP submits a message through an internal SMTP session, for all recipients or, on error, for none.
 // The ID is empty if a rule discarded the message.
 func (s *Server) submitSMTP(c Client, p *submission) (id mail.MessageID, err error) {
+	for _, r := range p.to {
+		c.Recipients = append(c.Recipients, r.Address.String())
+	}
+	var retryAt atomic.Pointer[time.Time]
+	c.OnLimited = func(at time.Time) { retryAt.Store(&at) }
 	conn, err := s.o.Connect(c)
 	if err != nil {
-		return "", connect.NewError(connect.CodeUnavailable, err)
+		return "", api.NewError(connect.CodeUnavailable, err)
 	}
 	d := smtpClient{textproto.NewConn(conn)}
 	defer d.Close()
@@ -124,7 +155,10 @@ func (s *Server) submitSMTP(c Client, p *submission) (id mail.MessageID, err err
 	}
 	text, err := d.transact(c.Name, p)
 	if rejected, ok := errors.AsType[rejection](err); ok {
-		return "", connect.NewError(rejected.code(), rejected)
+		if err := p.recheckKey(); err != nil { // the session has refused a credential that was revoked meanwhile
+			return "", err
+		}
+		return "", rejected.apiError(retryAt.Load(), s.now())
 	}
 	if err != nil {
 		return "", err
@@ -155,6 +189,9 @@ func (c smtpClient) transact(name string, p *submission) (string, error) {
 		parameters += " HOLDUNTIL=" + p.sendAt.UTC().Format(time.RFC3339Nano)
 	}
 	if _, err := c.exchange("from", 2, "MAIL FROM:<%s>%s", p.from, parameters); err != nil {
+		return "", err
+	}
+	if err := p.recheckKey(); err != nil { // MAIL may have waited for a configuration that revokes the key
 		return "", err
 	}
 	for _, r := range p.to {

@@ -18,11 +18,8 @@ import (
 )
 
 const (
-	// maxSuppressed limits the number of one application's suppressions; the queue limits their size. Before
-	// format version 11, applications together may use 1/suppressedShare of all entries, because operators need
-	// some too.
-	maxSuppressed   = 10_000
-	suppressedShare = 2
+	// maxSuppressed limits the number of one application's suppressions; the queue limits their size.
+	maxSuppressed = 10_000
 	// maxReasonLen limits the stored text of a host's reply, in bytes.
 	maxReasonLen = 200
 )
@@ -54,8 +51,11 @@ func (s *Server) listSuppressions(ctx context.Context, q *SuppressionList) (*Sup
 	if err != nil {
 		return nil, err
 	}
+	if err := s.o.Queue.AwaitEntries(ctx); err != nil {
+		return nil, err
+	}
 	prefix := suppressionPrefix(callerOf(ctx).application)
-	out := &Suppressions{Suppressions: []Suppression{}}
+	out := &Suppressions{Suppressions: []Suppression{}, Stale: s.isStale()}
 	last := ""
 	for _, n := range s.o.Queue.ListEntries(prefix) {
 		address := strings.TrimPrefix(n.Key, prefix)
@@ -112,12 +112,8 @@ func (s *Server) suppress(ctx context.Context, application string, a mail.Addres
 
 // checkSuppressionCount returns an error that wraps kv.ErrFull if the application may not add another suppression.
 func (s *Server) checkSuppressionCount(application string) error {
-	q := s.o.Queue
-	switch {
-	case len(q.ListEntries(suppressionPrefix(application))) >= maxSuppressed:
+	if len(s.o.Queue.ListEntries(suppressionPrefix(application))) >= maxSuppressed {
 		return fmt.Errorf("%w: application %s has the maximum of %d suppressions; remove some with SuppressionEnd", kv.ErrFull, application, maxSuppressed)
-	case !q.EntryBudgetsApply() && len(q.ListEntries(admin.SuppressionKeyPrefix)) >= q.EntryCapacity()/suppressedShare:
-		return fmt.Errorf("%w: all applications share one limit until the cluster's upgrade is finished", kv.ErrFull)
 	}
 	return nil
 }

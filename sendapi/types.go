@@ -82,6 +82,8 @@ type BatchResult struct {
 	Suppressed bool `json:"suppressed,omitempty"`
 	// Error is the error that MessageSend would have returned.
 	Error *Failure `json:"error,omitempty"`
+	// RetryAfter is the Retry-After of that error, in seconds. It is absent if a retry cannot succeed.
+	RetryAfter int `json:"retry_after,omitempty"`
 }
 
 // Failure is an error code and its description.
@@ -159,6 +161,10 @@ type Show struct {
 type Shown struct {
 	Message api.Message `json:"message"`
 	History []Event     `json:"history"`
+	// Recipients has the state of each recipient, why it has got no mail, and whether it may have a duplicate.
+	Recipients []api.RecipientState `json:"recipients"`
+	// Stale is set if the message's shard has no quorum, so that its latest state is unknown.
+	Stale bool `json:"stale,omitempty"`
 }
 
 // Search is a request to find messages using the relay's search syntax, such as "maria@campus.example
@@ -188,6 +194,8 @@ type Events struct {
 	Events []Event `json:"events"`
 	// Cursor is the cursor for the next request.
 	Cursor string `json:"cursor"`
+	// Stale is set if a shard has no quorum, so that its latest events are unknown. The cursor does not skip them.
+	Stale bool `json:"stale,omitempty"`
 }
 
 // Event describes something that happened to a message, or to one of its recipients. Event types and fields
@@ -226,6 +234,8 @@ type Suppressions struct {
 	Suppressions []Suppression `json:"suppressions"`
 	// Cursor requests the next page. It is absent on the last page.
 	Cursor string `json:"cursor,omitempty"`
+	// Stale is set if a shard has no quorum, so that the latest changes are unknown.
+	Stale bool `json:"stale,omitempty"`
 }
 
 // SuppressionAdd is a request to stop sending the application's mail to an address.
@@ -275,6 +285,8 @@ type WebhookList struct{}
 // Webhooks lists the application's webhooks.
 type Webhooks struct {
 	Webhooks []Webhook `json:"webhooks"`
+	// Stale is set if a shard has no quorum, so that the latest changes are unknown.
+	Stale bool `json:"stale,omitempty"`
 }
 
 // WebhookEnd is a request to delete a webhook.

@@ -5,14 +5,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/internal/formatversion"
 	"quorumta/mail"
 	"quorumta/queue/state"
 )
 
 func TestOnlyARecentBounceIsAMistakenSuppression(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := newQueueAt(t, func() int { return formatversion.Newest })
+		q := newQueue(t)
 		const automatic = `{"event_id":"1"}`
 		for name, c := range map[string]struct {
 			value, reason string

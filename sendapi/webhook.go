@@ -12,13 +12,14 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 
 	"quorumta/admin/api"
 	"quorumta/internal/encryption"
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
+	"quorumta/queue/summary"
 )
 
 // A webhook and its progress are shared key-value entries, so that any node can take over delivery. Their keys
@@ -42,6 +43,8 @@ type webhookConfig struct {
 	URL    string   `json:"url"`
 	Events []string `json:"events"`
 	Secret string   `json:"secret"`
+	// URLChanged is when URL last changed. An earlier response says nothing about the current endpoint.
+	URLChanged time.Time `json:"url_changed,omitzero"`
 	// PreviousSecret is the previous secret, which is used until Until.
 	PreviousSecret string    `json:"before,omitempty"`
 	Until          time.Time `json:"until,omitzero"`
@@ -69,7 +72,9 @@ type backlog struct {
 var (
 	webhookNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$`)
 	// defaultEvents are posted if a webhook specifies none.
-	defaultEvents = []string{"delivered", "deferred", "failed", "expired", "bounced", "in_doubt", "bounce_received", "complaint_received"}
+	defaultEvents = []string{
+		"delivered", "deferred", "failed", "expired", "bounced", "dropped", "sandboxed", "in_doubt", "bounce_received", "complaint_received",
+	}
 )
 
 // eventKinds returns the names of the event types that a message can have.
@@ -82,7 +87,7 @@ func eventKinds() []string {
 			all = append(all, k.String())
 		}
 	}
-	return append(all, event.KindResent.String())
+	return append(all, event.KindResent.String(), string(summary.Dropped), string(summary.Sandboxed))
 }
 
 // check validates the webhook's name, URL and event types.
@@ -107,6 +112,9 @@ func (s *Server) setWebhook(ctx context.Context, q *WebhookSet) (*Webhook, error
 	if err := q.check(); err != nil {
 		return nil, err
 	}
+	if err := s.o.Queue.AwaitEntries(ctx); err != nil { // or an existing webhook would get a new secret
+		return nil, err
+	}
 	application := callerOf(ctx).application
 	now := s.now().UTC().Truncate(time.Millisecond)
 	h, known, err := loadHook(s.o.Queue, application, q.Name)
@@ -127,6 +135,9 @@ func (s *Server) setWebhook(ctx context.Context, q *WebhookSet) (*Webhook, error
 		h.Until = now.Add(secretOverlap)
 		h.Secret = secretPrefix + base64.StdEncoding.EncodeToString(secret)
 	}
+	if known && h.URL != q.URL {
+		h.URLChanged = now
+	}
 	h.URL = q.URL
 	h.Events = q.Events
 	if len(h.Events) == 0 {
@@ -146,7 +157,8 @@ func (s *Server) initCheckpoint(ctx context.Context, application, name string, n
 		err = s.storeJSON(ctx, checkpointPrefix+application+"/"+name, checkpoint{Since: now, Cursor: positions(at).String()})
 	}
 	if err != nil {
-		s.o.Log.InfoContext(ctx, "cannot record the starting position of a new webhook; its first events are delayed while today's history is scanned", "application", application, "webhook", name, "error", err)
+		s.o.Log.InfoContext(ctx, "cannot record the starting position of a new webhook; its first events are delayed while today's history is scanned", "application", application,
+			"webhook", name, "error", err)
 	}
 }
 
@@ -192,11 +204,14 @@ func errNoKey() error {
 
 // listWebhooks handles WebhookList: it returns the caller's webhooks.
 func (s *Server) listWebhooks(ctx context.Context, _ *WebhookList) (*Webhooks, error) {
+	if err := s.o.Queue.AwaitEntries(ctx); err != nil {
+		return nil, err
+	}
 	all, complete := webhooksOf(s.o.Queue, callerOf(ctx).application)
 	if !complete {
 		return nil, errNoKey()
 	}
-	return &Webhooks{Webhooks: all}, nil
+	return &Webhooks{Webhooks: all, Stale: s.isStale()}, nil
 }
 
 // webhooksOf returns an application's webhooks, without their secrets. complete is false if one cannot be decrypted.
@@ -213,7 +228,7 @@ func webhooksOf(q *queue.Queue, application string) (all []Webhook, complete boo
 		}
 		p := loadCheckpoint(q, application, name)
 		webhook := Webhook{Name: name, URL: h.URL, Events: h.Events, Waiting: p.Waiting, Failure: p.Failure}
-		if !p.At.IsZero() {
+		if p.At.After(h.URLChanged) {
 			webhook.LastResponse = p.LastResponse
 			webhook.At = &api.Time{Time: p.At}
 		}
@@ -233,8 +248,8 @@ func loadCheckpoint(q *queue.Queue, application, name string) (p checkpoint) {
 // deleteWebhook handles WebhookEnd: it deletes a webhook and its checkpoint.
 func (s *Server) deleteWebhook(ctx context.Context, q *WebhookEnd) (*Done, error) {
 	application := callerOf(ctx).application
-	if _, ok := s.o.Queue.GetEntry(webhookPrefix + application + "/" + q.Name); !ok { // needs no key
-		return nil, errNoWebhook(q.Name)
+	if !s.hasWebhook(webhookID{application, q.Name}) {
+		return nil, s.noWebhookError(q.Name)
 	}
 	if err := s.o.Queue.DeleteEntry(ctx, webhookPrefix+application+"/"+q.Name, "", ""); err != nil {
 		return nil, err
@@ -242,8 +257,12 @@ func (s *Server) deleteWebhook(ctx context.Context, q *WebhookEnd) (*Done, error
 	return &Done{}, s.o.Queue.DeleteEntry(ctx, checkpointPrefix+application+"/"+q.Name, "", "")
 }
 
-// errNoWebhook returns the not_found error for an unknown webhook.
-func errNoWebhook(name string) error {
+// noWebhookError returns the error for a webhook that this node does not have. It is not_found unless the node may have
+// missed it.
+func (s *Server) noWebhookError(name string) error {
+	if !s.o.Queue.EntriesLoaded() || s.isStale() {
+		return queue.ErrEntriesUnknown
+	}
 	return apiErrorf(connect.CodeNotFound, "name: no webhook is named %q", name)
 }
 
@@ -255,7 +274,7 @@ func (s *Server) replayWebhook(ctx context.Context, q *WebhookReplay) (*Done, er
 		return nil, err
 	}
 	if !ok {
-		return nil, errNoWebhook(q.Name)
+		return nil, s.noWebhookError(q.Name)
 	}
 	if q.Since.IsZero() || q.Since.After(s.now()) {
 		return nil, invalidArgumentf("since: must be a time in the past, such as 2026-12-21T12:00:00Z")
@@ -273,6 +292,8 @@ func (s *Server) replayWebhook(ctx context.Context, q *WebhookReplay) (*Done, er
 func (s *Server) webhookFollower(n state.Entry) (*follower, bool) {
 	application, name, _ := strings.Cut(strings.TrimPrefix(n.Key, webhookPrefix), "/")
 	h, ok, _ := loadHook(s.o.Queue, application, name) // a node without the key hands over its shards, and so the posting
-	p := &webhookSender{server: s, webhookConfig: h}
-	return &follower{server: s, application: application, name: name, since: h.Since, handle: p.postRecord, readEvents: s.o.Queue.ApplicationEvents, show: s.o.Queue.Show}, ok
+	p := &webhookSender{server: s, id: webhookID{application, name}, webhookConfig: h}
+	return &follower{
+		server: s, application: application, name: name, since: h.Since, handle: p.postRecord, readEvents: s.o.Queue.ApplicationEvents, show: s.o.Queue.Show,
+	}, ok
 }

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"quorumta/internal/encryption"
@@ -49,7 +49,8 @@ func TestWebhookSecretIsEncrypted(t *testing.T) {
 			time.Sleep(10 * time.Second)
 			n, _ := q.GetEntry(webhookPrefix + "shop/orders")
 			h, _, err := loadHook(s.o.Queue, "shop", "orders")
-			if id, _ := encryption.SealingKeyID([]byte(n.Value)); id != ring.Newest().ID() || strings.Contains(n.Value, first.Secret) || h.Secret != first.Secret {
+			if id, _ := encryption.SealingKeyID([]byte(n.Value)); id != ring.Newest().ID() ||
+				strings.Contains(n.Value, first.Secret) || h.Secret != first.Secret {
 				t.Fatalf("the webhook is stored as %q and read as %+v, %v; want the same secret under the newest key", n.Value, h, err)
 			}
 		}

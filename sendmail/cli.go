@@ -130,14 +130,17 @@ func (p *program) dispatch(ctx context.Context, name string, args []string) (err
 }
 
 // currentAccount returns the login name and full name of the user who started the program.
-func currentAccount() Account {
-	uid := strconv.Itoa(os.Getuid())
+func currentAccount() Account { return lookupAccount(os.Getuid()) }
+
+// lookupAccount returns the login name and full name of a user, or only the number if the user is unknown.
+func lookupAccount(number int) Account {
+	uid := strconv.Itoa(number)
 	u, err := user.LookupId(uid)
-	if err != nil {
+	if err != nil && number == os.Getuid() {
 		u, err = user.Current()
-		if err != nil {
-			return Account{Name: uid}
-		}
+	}
+	if err != nil {
+		return Account{Name: uid}
 	}
 	name, _, _ := strings.Cut(u.Name, ",")
 	name = strings.ReplaceAll(name, "&", strings.ToUpper(u.Username[:1])+u.Username[1:]) // see BSD passwd(5)
@@ -152,7 +155,7 @@ func (p *program) forward(ctx context.Context) error {
 	}
 	f := submit.Forwarder{
 		Dir: submit.DropDir(p.conf.DropDir), Sender: func(uint32) *submit.Sender { return s },
-		Log: slog.New(slog.NewTextHandler(p.stderr, nil)),
+		ReadCall: ReadCall, Log: slog.New(slog.NewTextHandler(p.stderr, nil)),
 	}
 	f.Run(ctx)
 	return nil

@@ -79,7 +79,8 @@ func TestCommandLine(t *testing.T) {
 		{"sendmail -bs", "EHLO x\r\nMAIL FROM:<a@x>\r\nRCPT TO:<c@x.example>\r\nDATA\r\nSubject: x\r\n\r\n..\r\n.\r\nQUIT\r\n", 0, "\r\n221 ", ""},
 	} {
 		status, out, response := h.call(x.line, x.in)
-		if status != x.status || !strings.Contains(out, x.out) || !strings.Contains(response, x.err) || x.out == "" && out != "" || x.err == "" && response != "" {
+		if status != x.status || !strings.Contains(out, x.out) || !strings.Contains(response, x.err) ||
+			x.out == "" && out != "" || x.err == "" && response != "" {
 			t.Errorf("%s: exit %d, stdout %q, stderr %q; want %d, %q, %q", x.line, status, out, response, x.status, x.out, x.err)
 		}
 	}

@@ -42,6 +42,8 @@ type CommandLine struct {
 	Verbose                    bool
 
 	exim, uucp bool
+	// tempDir is where a large message is buffered, or "" for the default directory.
+	tempDir string
 }
 
 // isExim reports whether the program was invoked as exim and should imitate its output.
@@ -143,12 +145,15 @@ func (c *CommandLine) setFlag(option byte) {
 
 // eximOptionsWithArgument lists the values of Exim's -o that consume the next argument. -oB is handled
 // separately, because its numeric argument is optional.
-var eximOptionsWithArgument = map[string]bool{"A": true, "r": true, "s": true, "Ma": true, "Mai": true, "Mas": true, "Mi": true, "Mm": true, "Mr": true, "Ms": true, "Mt": true, "P": true, "X": true}
+var eximOptionsWithArgument = map[string]bool{
+	"A": true, "r": true, "s": true, "Ma": true, "Mai": true, "Mas": true, "Mi": true, "Mm": true, "Mr": true, "Ms": true, "Mt": true, "P": true, "X": true,
+}
 
 // setAttachedOption applies an option whose value is in the same argument, and returns the remaining
 // arguments.
 func (c *CommandLine) setAttachedOption(option byte, value string, args []string) ([]string, error) {
-	if c.exim && option == 'o' && len(args) > 0 && (eximOptionsWithArgument[value] || (value == "B" && args[0] != "" && strings.Trim(args[0], "0123456789") == "")) {
+	if c.exim && option == 'o' && len(args) > 0 &&
+		(eximOptionsWithArgument[value] || (value == "B" && args[0] != "" && strings.Trim(args[0], "0123456789") == "")) {
 		args = args[1:]
 	}
 	return args, c.setOption(option, value)

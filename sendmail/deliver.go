@@ -16,13 +16,18 @@ import (
 	"quorumta/sendmail/submit"
 )
 
-// deliver reads a message from standard input and submits it to a node. Recipients that fail temporarily are
-// spooled on this host. If only some recipients are rejected, the sender gets a bounce.
+// deliver reads a message from standard input and submits it to a node.
 func (p *program) deliver(ctx context.Context, c *CommandLine) error {
 	m, err := c.ReadMessage(p.stdin, currentAccount(), time.Now())
 	if err != nil {
 		return err
 	}
+	return p.send(ctx, m, c.Verbose)
+}
+
+// send submits a message to a node. Recipients that fail temporarily are spooled on this host. If only some recipients are
+// rejected, the sender gets a bounce.
+func (p *program) send(ctx context.Context, m *submit.Message, verbose bool) error {
 	s, err := p.conf.newSender()
 	if err != nil {
 		return &exitError{Status: exitConfig, Err: err}
@@ -31,13 +36,13 @@ func (p *program) deliver(ctx context.Context, c *CommandLine) error {
 	if err != nil {
 		return err
 	}
-	if r.Removed == len(m.To) {
+	if len(r.Removed) == len(m.To) {
 		return exitErrorf(exitDataErr, "no recipients remain, because -t removes the addresses given as arguments")
 	}
-	if len(r.Rejected)+r.Removed == len(m.To) {
+	if len(r.Rejected)+len(r.Removed) == len(m.To) {
 		return rejectionError(r.Rejected)
 	}
-	if c.Verbose {
+	if verbose {
 		fmt.Fprintf(p.stdout, "%d recipients accepted by a node, %d rejected, %d spooled on this host\n", len(r.Accepted), len(r.Rejected), len(r.Remaining))
 	}
 	if len(r.Rejected) == 0 {
@@ -74,7 +79,7 @@ func (p *program) submitOrSpool(ctx context.Context, s submit.Sender, m *submit.
 	}
 	retryResult.Accepted = append(r.Accepted, retryResult.Accepted...)
 	retryResult.Rejected = append(r.Rejected, retryResult.Rejected...)
-	retryResult.Removed += r.Removed
+	retryResult.Removed = append(r.Removed, retryResult.Removed...)
 	return retryResult, p.spoolRemaining(m, retryResult)
 }
 

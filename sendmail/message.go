@@ -55,7 +55,7 @@ func (c *CommandLine) ReadMessage(r io.Reader, caller Account, now time.Time) (*
 	if len(m.To) == 0 {
 		return nil, exitErrorf(exitDataErr, "no recipients found in the message header")
 	}
-	var s spillBuffer
+	s := spillBuffer{dir: c.tempDir}
 	defer s.discard()
 	if err := in.copyMessage(&s, h); err != nil {
 		return nil, wrapReadError(err)
@@ -167,6 +167,7 @@ const maxInMemory = 4 << 20
 
 // spillBuffer buffers a message in memory, or in a temporary file if it is large.
 type spillBuffer struct {
+	dir    string
 	memory bytes.Buffer
 	file   *tempfile.File
 	kept   bool
@@ -178,7 +179,7 @@ func (s *spillBuffer) Write(p []byte) (int, error) {
 		return s.memory.Write(p)
 	}
 	if s.file == nil {
-		f, err := tempfile.Create("", "sendmail-")
+		f, err := tempfile.Create(s.dir, "sendmail-")
 		if err != nil {
 			return 0, err
 		}
@@ -190,7 +191,7 @@ func (s *spillBuffer) Write(p []byte) (int, error) {
 	return s.file.Write(p)
 }
 
-// content returns a reader for everything written. It remains valid until the process exits.
+// content returns a reader for everything written. It remains valid until Message.CloseContent.
 func (s *spillBuffer) content() *io.SectionReader {
 	s.kept = true
 	if s.file != nil {

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 )
 
 // postfixQueueDir is Postfix's default queue directory.
@@ -95,17 +96,25 @@ func (p *program) submitQueueFile(ctx context.Context, path string) error {
 	}
 	defer func() { _ = f.Close() }()
 	l := &queueFile{file: f}
-	from, to, err := l.readEnvelope()
-	if err != nil || len(to) == 0 { // no recipients remain if to is empty
+	envelope, err := l.readEnvelope()
+	if err != nil || len(envelope.pending) == 0 {
 		return err
 	}
-	c, err := ParseCommandLine("sendmail", append([]string{"-i", "-G", "-f", from, "--"}, to...))
+	to, routing, essential := envelope.route()
+	canRoute := os.Geteuid() == 0 && slices.ContainsFunc(p.conf.Nodes, filepath.IsAbs)
+	if essential != "" && !canRoute {
+		return fmt.Errorf("%s, which only root can pass on, and only to a local node; run the command as root on a node's host", essential)
+	}
+	c := &CommandLine{IgnoreDots: true, Sender: &envelope.from, Arguments: to}
+	m, err := c.ReadMessage(l, currentAccount(), time.Now())
 	if err != nil {
 		return err
 	}
-	fileProgram := *p
-	fileProgram.stdin = l
-	return fileProgram.deliver(ctx, c)
+	defer m.CloseContent()
+	if canRoute {
+		m.QueueFile = routing
+	}
+	return p.send(ctx, m, false)
 }
 
 // queueFile reads a Postfix queue file. Each record consists of a type byte, a length in 7-bit groups with the
@@ -121,7 +130,11 @@ type queueFile struct {
 
 const (
 	recordFrom      = 'S'
+	recordOriginal  = 'O' // the next recipient as the client gave it
 	recordRecipient = 'R'
+	recordDone      = 'D' // a recipient that was delivered or bounced
+	recordRedirect  = '>'
+	recordFilter    = 'L' // outside the content
 	recordContent   = 'M'
 	recordLine      = 'N'
 	recordPart      = 'L' // part of a long line
@@ -186,25 +199,23 @@ func (f *queueFile) seek(at int64) error {
 	return nil
 }
 
-// readEnvelope reads the whole file to find the sender and the undelivered recipients, then rewinds it.
-func (f *queueFile) readEnvelope() (from string, to []string, err error) {
+// readEnvelope reads the envelope records before and after the content, then rewinds the file.
+func (f *queueFile) readEnvelope() (*postfixEnvelope, error) {
 	if err := f.seek(0); err != nil {
-		return "", nil, err
+		return nil, err
 	}
-	for {
+	e := new(postfixEnvelope)
+	for inContent := false; ; {
 		switch kind, text, err := f.nextRecord(); {
 		case err != nil:
-			return "", nil, err
-		case kind == recordFrom:
-			from = string(text)
-			if from == "" {
-				from = "<>"
-			}
-		case kind == recordRecipient:
-			to = append(to, string(text))
+			return nil, err
 		case kind == recordEnd:
 			f.jumps = 0
-			return from, to, f.seek(0)
+			return e, f.seek(0)
+		case kind == recordContent || kind == recordExtracted:
+			inContent = kind == recordContent
+		case !inContent:
+			e.add(kind, string(text))
 		}
 	}
 }

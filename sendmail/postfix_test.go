@@ -22,7 +22,8 @@ func TestPostfixQueueIsImported(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	s := smtptest.StartPostfix(t, "", "queue_directory = "+queue, "defer_transports = smtp relay local virtual lmtp error", "mydestination =", "relay_domains = elsewhere.example")
+	s := smtptest.StartPostfix(t, "", "queue_directory = "+queue,
+		"defer_transports = smtp relay local virtual lmtp error", "mydestination =", "relay_domains = elsewhere.example")
 	long := strings.Repeat("0123456789", 500)
 	send := func(from, subject string, to ...string) {
 		t.Helper()
@@ -84,7 +85,8 @@ func TestPostfixImportReportsWhatItLeaves(t *testing.T) {
 	h, dir := newHost(t), t.TempDir()
 	for _, name := range []string{"exim/input/1abc-H", "postfix/hold/A/A1", "postfix/incoming/partial"} {
 		path := filepath.Join(dir, name)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte("x"), 0o600), os.MkdirAll(dir+"/postfix/deferred", 0o700)); err != nil {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte("x"), 0o600),
+			os.MkdirAll(dir+"/postfix/deferred", 0o700)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -93,5 +95,35 @@ func TestPostfixImportReportsWhatItLeaves(t *testing.T) {
 		if (status == 0) != (name == "postfix") || !strings.Contains(out+errs, want) {
 			t.Errorf("%s: exit %d: %s%s; want %q", name, status, out, errs, want)
 		}
+	}
+}
+
+// A message stays in place if only a local node could route it as Postfix would.
+func TestPostfixImportKeepsWhatRemoteNodesCannotRoute(t *testing.T) {
+	h, dir := newHost(t), t.TempDir()
+	node := &smtptest.FakeNode{MaxRecipients: 9}
+	address, _ := node.Start(t, "tcp", "127.0.0.1:0")
+	h.configure("nodes: ['" + address + "']\ntls: 'off'\ndrop: drop\n")
+	for name, envelope := range map[string]string{
+		"filter":   "Lsmtp:[192.0.2.1] Rbob@x.example",
+		"alias":    "Oann@x.example Rann@x.example Oann@x.example Ddeputy@x.example",
+		"partial":  "Obob@x.example Rbob@x.example Oeve@x.example Deve@x.example",
+		"redirect": "Lsmtp:[192.0.2.1] >old@x.example >qa@x.example Rbob@x.example",
+	} {
+		var file []byte
+		for record := range strings.FieldsSeq("Sshop@x.example " + envelope + " M NSubject:x N Llong Nline X E") {
+			file = append(append(file, record[0], byte(len(record)-1)), record[1:]...)
+		}
+		if err := os.WriteFile(filepath.Join(dir, name), file, 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	status, _, errs := h.call("quorumta-client postfix "+dir, "")
+	left, _ := filepath.Glob(dir + "/*")
+	if status != 75 || len(left) != 2 || !strings.Contains(errs, "alias was not sent") || !strings.Contains(errs, "filter was not sent") {
+		t.Errorf("exit %d with %q left: %s", status, left, errs)
+	}
+	if sent := node.Messages(); len(sent) != 2 || !strings.Contains(sent[0].To[0], "bob@") || !strings.Contains(sent[1].To[0], "qa@") {
+		t.Errorf("the node received %+v, want messages for bob and qa", sent)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"quorumta/internal/timeutil"
 	"quorumta/mail"
 	"quorumta/sendmail/submit"
 )
@@ -51,9 +52,11 @@ func callAPI(ctx context.Context, socket, method string, request, response any) 
 	if err != nil {
 		return err
 	}
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, DisableCompression: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "unix", socket)
-	}}}
+	client := http.Client{
+		Transport: &http.Transport{DisableKeepAlives: true, DisableCompression: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "unix", socket)
+		}},
+	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://node/v1/"+method, bytes.NewReader(text))
 	if err != nil {
 		return err
@@ -74,26 +77,40 @@ func callAPI(ctx context.Context, socket, method string, request, response any) 
 	return json.NewDecoder(httpResponse.Body).Decode(response)
 }
 
-// forEachQueued calls f for each message in the cluster's queue.
+// errStaleQueue means that a part of the listing came from a replica that may be out of date.
+var errStaleQueue = errors.New("the listing may be incomplete and the size of the queue is unknown, because the cluster has no quorum or is electing a leader; try again later")
+
+// failoverWait is how long a listing waits for shards to elect a new leader.
+const failoverWait = 3 * time.Second
+
+// forEachQueued calls f for each message in the cluster's queue. It then returns errStaleQueue if a shard had no leader.
 func (p *program) forEachQueued(ctx context.Context, f func(*queuedMessage)) error {
 	q := struct {
 		Cursor string `json:"cursor,omitempty"`
 		Limit  int    `json:"limit"`
 	}{Limit: 1000}
-	for {
+	var staleErr error
+	for retryUntil := time.Now().Add(failoverWait); ; {
 		var page struct {
 			Messages []queuedMessage `json:"messages"`
 			Cursor   string          `json:"cursor"`
+			Stale    []uint16        `json:"stale"`
 		}
 		if err := callAPI(ctx, p.conf.QueueSocket, "QueueList", q, &page); err != nil {
 			return err
+		}
+		if len(page.Stale) > 0 {
+			if time.Now().Before(retryUntil) && timeutil.Sleep(ctx, failoverWait/10) {
+				continue
+			}
+			staleErr = errStaleQueue
 		}
 		for i := range page.Messages {
 			f(&page.Messages[i])
 		}
 		q.Cursor = page.Cursor
 		if q.Cursor == "" {
-			return nil
+			return staleErr
 		}
 	}
 }
@@ -116,12 +133,19 @@ func (p *program) listQueue(ctx context.Context, c *CommandLine) error {
 		}
 	}
 	queryErr := p.forEachQueued(ctx, show)
-	if err := p.forEachSpooled(show); queryErr != nil && (err != nil || p.conf.expectsLocalNode()) {
+	isStale := errors.Is(queryErr, errStaleQueue)
+	if err := p.forEachSpooled(show); queryErr != nil && (isStale || err != nil || p.conf.expectsLocalNode()) {
 		// -bpc prints only the number of messages.
 		if c.Detail != "c" { // print no total, which monitoring would take for the size of the queue
 			_, _ = b.WriteTo(p.stdout)
 		}
-		return &exitError{Status: exitUnavailable, Err: fmt.Errorf("cannot reach a node at %s; check that it is running and that admin.queue is set in its configuration: %w", p.conf.QueueSocket, queryErr)}
+		if isStale {
+			return &exitError{Status: exitTempFail, Err: queryErr}
+		}
+		return &exitError{
+			Status: exitUnavailable,
+			Err:    fmt.Errorf("cannot reach a node at %s; check that it is running and that admin.queue is set in its configuration: %w", p.conf.QueueSocket, queryErr),
+		}
 	}
 	if queryErr != nil {
 		fmt.Fprintln(p.stderr, "cannot reach a node; showing only the mail spooled on this host")
@@ -149,7 +173,7 @@ func (p *program) forEachSpooled(f func(*queuedMessage)) error {
 		return err
 	}
 	for _, name := range names {
-		m, err := dir.Open(name)
+		m, err := dir.Open(name, ReadCall)
 		if err != nil {
 			continue // already forwarded, or not a message
 		}
@@ -167,7 +191,8 @@ func (p *program) forEachSpooled(f func(*queuedMessage)) error {
 // programs that parse the listing expect that.
 func (m *queuedMessage) writePostfixEntry(b *bytes.Buffer, to, reason []string) {
 	marker := map[string]string{"held": "!", "in_flight": "*"}[m.State]
-	fmt.Fprintf(b, "%-11s %8d %s  %s\n", cmp.Or(mail.MessageID(m.ID).Hex(), fmt.Sprintf("%X", m.ID[:min(6, len(m.ID))]))+marker, m.Size, m.At.Local().Format("Mon Jan _2 15:04:05"), cmp.Or(mail.Printable(m.From), "MAILER-DAEMON"))
+	fmt.Fprintf(b, "%-11s %8d %s  %s\n", cmp.Or(mail.MessageID(m.ID).Hex(), fmt.Sprintf("%X", m.ID[:min(6, len(m.ID))]))+marker,
+		m.Size, m.At.Local().Format("Mon Jan _2 15:04:05"), cmp.Or(mail.Printable(m.From), "MAILER-DAEMON"))
 	last := ""
 	for i := range to {
 		if reason[i] != last && reason[i] != "" {

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"quorumta/internal/testenv"
 )
 
 // serveAPI serves fixed API responses on a Unix socket, and returns the list to which it appends the requests.
@@ -99,5 +101,17 @@ func TestMailqFailsWhileTheLocalNodeIsDown(t *testing.T) {
 		if got := c.expectsLocalNode(); got != want {
 			t.Errorf("expectsLocalNode() with the node %s = %t, want %t", node, got, want)
 		}
+	}
+}
+
+// Monitoring would take a replica's listing for the whole queue.
+func TestMailqWithoutQuorumPrintsNoTotal(t *testing.T) {
+	testenv.SkipIfShort(t, "waits for an election")
+	h := newHost(t)
+	h.configure("nodes: [none]\ndrop: drop\nqueue: queue\n")
+	h.serveAPI("queue", map[string]string{"/v1/QueueList": strings.TrimSuffix(queued, "}") + `,"stale":[2]}`})
+	status, out, errs := h.call("mailq", "")
+	if status != 75 || strings.Count(out, "bob@x.example") != 1 || strings.Contains(out, "Request") || !strings.Contains(errs, "unknown") {
+		t.Errorf("mailq: exit %d, stdout %q, stderr %q; want 75 and the known messages without a total", status, out, errs)
 	}
 }

@@ -112,7 +112,9 @@ func TestCommandLineSelectsMode(t *testing.T) {
 			t.Errorf("Parse(%s) = %+v, want %+v", line, c, want)
 		}
 	}
-	for _, line := range []string{"sendmail -Z c", "sendmail -f", "sendmail -bd", "sendmail -bt", "sendmail -N x c", "sendmail -N never,delay c", "sendmail -R x c", "sendmail -b "} {
+	for _, line := range []string{
+		"sendmail -Z c", "sendmail -f", "sendmail -bd", "sendmail -bt", "sendmail -N x c", "sendmail -N never,delay c", "sendmail -R x c", "sendmail -b ",
+	} {
 		words := strings.Split(line, " ")
 		_, err := ParseCommandLine(words[0], words[1:])
 		if f, ok := errors.AsType[*exitError](err); !ok || f.Status != exitUsage {
@@ -171,7 +173,9 @@ func TestContentIsNormalized(t *testing.T) {
 
 func TestRecipientsAreReadFromHeader(t *testing.T) {
 	for _, x := range []struct{ line, text, want string }{
-		{"sendmail -t", "To: \"Doe, Bob\" <b@x.example>, c@x.example (Carol, too),\n\tBOB <b@X.example>\nCc: friends: d@x.example, e;\nBcc: f\n", "b@x.example c@x.example d@x.example e f"},
+		{
+			"sendmail -t", "To: \"Doe, Bob\" <b@x.example>, c@x.example (Carol, too),\n\tBOB <b@X.example>\nCc: friends: d@x.example, e;\nBcc: f\n", "b@x.example c@x.example d@x.example e f",
+		},
 		{"sendmail -t b@x.example g", "To: b@x.example\nCc: c@x.example\n", "b@x.example g c@x.example"},
 		{"exim -t B@X.example g", "To: b@x.example\nCc: c@x.example\n", "c@x.example"}, // Exim excludes the arguments
 		{"sendmail -t", "Resent-To: c@x.example\nTo: b@x.example\n", "c@x.example"},
@@ -184,7 +188,9 @@ func TestRecipientsAreReadFromHeader(t *testing.T) {
 			t.Errorf("reading %q = %+v, %v; want recipients %s", x.text, m, err, x.want)
 		}
 	}
-	for line, status := range map[string]exitStatus{"sendmail -t": exitDataErr, "exim -t b@x.example": exitDataErr, "sendmail -i": exitUsage, "sendmail -f a,b c": exitDataErr} {
+	for line, status := range map[string]exitStatus{
+		"sendmail -t": exitDataErr, "exim -t b@x.example": exitDataErr, "sendmail -i": exitUsage, "sendmail -f a,b c": exitDataErr,
+	} {
 		_, err := message(t, line, "Subject: x\n\nx\n")
 		if f, ok := errors.AsType[*exitError](err); !ok || f.Status != status {
 			t.Errorf("%s returned %v, want exit status %d", line, err, status)

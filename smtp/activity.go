@@ -2,6 +2,7 @@ package smtp
 
 import (
 	"cmp"
+	"time"
 
 	"quorumta/mail"
 	"quorumta/policy"
@@ -15,8 +16,8 @@ type ActivityObserver interface {
 	// Accepted reports a message that has exceeded no rate limit. viaAPI means that it came with an API key.
 	Accepted(application mail.Application, client event.Client, viaAPI bool)
 	// Limited reports that a message or recipient has exceeded the named rate limit. reply is zero unless it
-	// was refused.
-	Limited(application mail.Application, client event.Client, rate string, reply mail.Reply)
+	// was refused. retryAt is when the mail will fit, or zero if that is unknown.
+	Limited(application mail.Application, client event.Client, rate string, reply mail.Reply, retryAt time.Time)
 }
 
 // isObserved reports whether Activity is told about a transaction. Unknown clients must not be able to raise alerts.
@@ -26,9 +27,13 @@ func (s *session) isObserved(t *transaction, application mail.Application) bool 
 }
 
 // reportLimited reports d to Options.Activity if a rate limit made it, and marks the transaction as limited. It also
-// records whether the limit rejected the mail. assigned is the application that the same stage has named, if any.
+// records whether the limit rejected the mail, and tells the HTTP API so.
+// assigned is the application that the same stage has named, if any.
 func (s *session) reportLimited(d *policy.Decision, assigned string) {
 	s.state.rejectedByLimit = d.RateLimited && (d.Verdict == policy.Reject || d.Verdict == policy.Defer)
+	if api := s.state.app; api != nil && api.OnLimited != nil && s.state.rejectedByLimit {
+		api.OnLimited(d.RetryAt)
+	}
 	if !d.RateLimited || s.tx == nil || s.server.o.Activity == nil {
 		return
 	}
@@ -44,7 +49,7 @@ func (s *session) reportLimited(d *policy.Decision, assigned string) {
 	if d.Verdict != policy.Hold && d.Verdict != policy.Discard {
 		reply = d.Reply
 	}
-	s.server.o.Activity.Limited(application, s.client, d.Rule, reply)
+	s.server.o.Activity.Limited(application, s.client, d.Rule, reply, d.RetryAt)
 }
 
 // reportAccepted reports a finished transaction if its message was accepted. Activity gets only those within the

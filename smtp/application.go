@@ -10,9 +10,6 @@ import (
 	"quorumta/smtp/rules"
 )
 
-// suppressionRule stands in for a rule name when an application's suppression list rejects a recipient.
-const suppressionRule = "(suppressed)"
-
 // assignedName returns the first application name that the decision's rules assigned, or "".
 func (d *Decision) assignedName() string {
 	if d.ContentResult != nil {
@@ -47,7 +44,7 @@ func (s *session) isSuppressed(application string, to mail.Address) bool {
 // rejectSuppressed logs and returns the rejection of mail to suppressed recipients.
 func (s *session) rejectSuppressed(stage, application, to string) *rejection {
 	s.state.rejectedApplication = application
-	return s.rejectByRule(stage, &policy.Decision{Rule: suppressionRule, Verdict: policy.Reject, Reply: mail.Reply{
+	return s.rejectByRule(stage, &policy.Decision{Rule: event.SuppressionRule, Verdict: policy.Reject, Reply: mail.Reply{
 		Code: 550, Enhanced: "5.7.1", Text: "The recipient is on the suppression list of application " + application,
 	}}, to)
 }
@@ -79,19 +76,26 @@ type unnamedRecipient struct {
 	receipt            rules.RateReceipt
 }
 
-// noteUnnamed remembers a recipient that decision d has accepted, if a later name can change its rewrites or its counts.
+// noteUnnamed remembers a recipient that decision d has accepted, if a later name can change its rewrites, its counts or
+// whether it is allowed.
 func (t *transaction) noteUnnamed(d *Decision, checked, rewritten mail.Address) {
 	if t.application != "" || d.assignedName() != "" || d.Verdict == policy.Discard {
 		return
 	}
-	if t.policy.Rewrites.AppliesTo(rewrite.EnvelopeTo) || t.policy.Rates.DependsOn("") {
+	if t.policy.Rewrites.AppliesTo(rewrite.EnvelopeTo) || t.policy.Rates.DependsOn("") || len(t.policy.Applications.Entries()) > 0 {
 		t.unnamed = append(t.unnamed, unnamedRecipient{checked, rewritten, d.RateReceipt})
 	}
 }
 
 // dropSuppressed removes the suppressed recipients of a message that was named after some of them were
-// accepted, when they can no longer be rejected one by one. It rejects the message if none would remain.
+// accepted, when they can no longer be rejected one by one. It rejects the message if none would remain. It also
+// records the recipients that the API has left out.
 func (s *session) dropSuppressed(t *transaction) error {
+	if api := s.state.app; api != nil {
+		for _, to := range api.Suppressed {
+			t.discards.recipients = append(t.discards.recipients, discardedRecipient{to, to, discardCause{stageRcpt, event.SuppressionRule}})
+		}
+	}
 	if !t.namedLate {
 		return nil
 	}
@@ -108,8 +112,8 @@ func (s *session) dropSuppressed(t *transaction) error {
 		return s.rejectSuppressed(stageContent, t.application, formatRecipients(t.envelope.Recipients))
 	}
 	for _, to := range suppressed {
-		s.logDiscardedRecipient(to, suppressionRule)
-		t.discards.drop(to, suppressionRule)
+		s.logDiscardedRecipient(to, event.SuppressionRule)
+		t.discards.drop(to, event.SuppressionRule)
 	}
 	m := rules.Message{Recipients: t.envelope.Recipients, PolicyActions: t.actions.List}.WithRecipientChanges(suppressed, nil)
 	t.envelope.Recipients = m.Recipients

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/formatversion"
 	"quorumta/mail"
 	"quorumta/policy"
 	"quorumta/queue/state"
@@ -33,19 +32,17 @@ func withNames(t *testing.T, connect, rcpt, content string, refused chan<- smtp.
 	}
 }
 
-// The first name that a rule assigns applies, from format version 11, and makes the events visible under it.
+// The first name that a rule assigns applies, and makes the events visible under it.
 func TestRulesNameTheApplication(t *testing.T) {
 	for _, c := range []struct {
-		level                        int
 		connect, rcpt, content, want string
 	}{
-		{formatversion.Newest, "", "", "", "client:127.0.0.1"},
-		{formatversion.Newest, "first", "second", "third", "first"},
-		{formatversion.Newest, "", "To-${rcpt.local}", "third", "to-b"},
-		{formatversion.Newest, "", "", `${header["Subject"]}`, "viagra"},
-		{formatversion.Applications - 1, "first", "", "", "client:127.0.0.1"},
+		{"", "", "", "client:127.0.0.1"},
+		{"first", "second", "third", "first"},
+		{"", "To-${rcpt.local}", "third", "to-b"},
+		{"", "", `${header["Subject"]}`, "viagra"},
 	} {
-		h := openAt(t, func() int { return c.level }, withNames(t, c.connect, c.rcpt, c.content, nil))
+		h := open(t, withNames(t, c.connect, c.rcpt, c.content, nil))
 		id := idOf(t, h.dialAndGreet().sendTo(spam, "250", "b", "c"))
 		if got := h.accepted(id).Owner().String(); got != c.want {
 			t.Errorf("%+v: the message belongs to %s", c, got)

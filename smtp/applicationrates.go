@@ -3,6 +3,7 @@ package smtp
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"quorumta/mail"
 	"quorumta/policy"
@@ -14,11 +15,12 @@ import (
 type applicationUsage struct {
 	// name is the assigned name under which the rest was counted, or "" for the default.
 	name string
-	// hasEntryMessage and hasMessage are set once the message has been counted against the entry and against the other
-	// limits. size and recipients are the amounts so far.
-	hasEntryMessage, hasMessage bool
-	size                        int64
-	recipients                  int
+	// quotaDecision is the result of checking the entry's quota before the first recipient, or nil. It applies to all
+	// recipients, so that a quota that frees up meanwhile does not split the message.
+	quotaDecision *policy.Decision
+	// hasMessage is set once the message has been counted against the rates, and size is the amount so far.
+	hasMessage bool
+	size       int64
 	// messageReceipt and sizeReceipt have the increments for the message and its size in rates, and receipt all others.
 	messageReceipt, sizeReceipt, receipt rules.RateReceipt
 }
@@ -28,8 +30,8 @@ func (t *transaction) countsByApplication(name string) bool {
 	return t.usage.name != "" || t.policy.Rates.DependsOn(name)
 }
 
-// countApplication brings the counts for the application in input up to the message, its size so far and the given number
-// of recipients. It returns a rejection if a limit is exceeded.
+// countApplication checks the quota of the application in input, and brings its rates up to the message and its size so
+// far. It returns a rejection if a limit is exceeded. recipients is the number of the current recipient, or 0.
 func (s *session) countApplication(t *transaction, input *policy.Input, recipients int) error {
 	ctx := s.tracedContext()
 	name := ""
@@ -41,29 +43,39 @@ func (s *session) countApplication(t *transaction, input *policy.Input, recipien
 		t.policy.Rates.Correct(ctx, slices.Concat(u.messageReceipt, u.sizeReceipt, u.receipt), 0)
 		*u = applicationUsage{name: name}
 	}
-	if !u.hasEntryMessage {
-		if err := s.countEntry(ctx, t, rules.Messages, 1, input); err != nil {
-			return err
-		}
-		u.hasEntryMessage = true
-	}
-	if err := s.countMessageByApplication(ctx, t, input); err != nil {
+	d, err := u.checkQuota(ctx, t, s.state.app, input, recipients)
+	if err := s.applyApplicationRate(ctx, t, d, nil, err); err != nil {
 		return err
 	}
-	if recipients > u.recipients {
-		if err := s.countEntry(ctx, t, rules.Recipients, int64(recipients-u.recipients), input); err != nil {
-			return err
-		}
-		u.recipients = recipients
-	}
-	return nil
+	return s.countMessageByApplication(ctx, t, input)
 }
 
-// countEntry counts n units against the limit in the application's entry, if it has one.
-func (s *session) countEntry(ctx context.Context, t *transaction, quantity rules.Quantity, n int64, input *policy.Input) error {
-	d, receipt, err := t.policy.Rates.CountEntry(ctx, quantity, n, input)
-	t.usage.receipt = append(t.usage.receipt, receipt...)
-	return s.applyApplicationRate(ctx, t, d, nil, err)
+// checkQuota returns a deferral if the quota of the application in input is used up, or can never take that many
+// recipients. It counts nothing, because the message may never be queued. api is nil for an SMTP client.
+func (u *applicationUsage) checkQuota(ctx context.Context, t *transaction, api *APIClient, input *policy.Input, recipients int) (policy.Decision, error) {
+	rates := t.policy.Rates
+	if api != nil {
+		recipients = len(api.Recipients)
+	}
+	if d := rates.CheckQuotaSize(input, recipients); d.Verdict != "" {
+		if api != nil { // it cannot split a request, and must not advise a retry
+			d.Reply.Code = 452
+			d.Reply.Enhanced = "4.5.3"
+			d.Reply.Text = strings.Replace(d.Reply.Text, "try again later", "send the message to fewer recipients", 1)
+		}
+		return d, nil
+	}
+	if u.quotaDecision == nil && len(t.envelope.Recipients) == 0 {
+		d, err := rates.CheckQuota(ctx, input, max(recipients, 1))
+		if err != nil {
+			return d, err
+		}
+		u.quotaDecision = &d
+	}
+	if u.quotaDecision == nil {
+		return policy.Decision{}, nil
+	}
+	return *u.quotaDecision, nil
 }
 
 // countMessageByApplication counts the message and its size against the rates that depend on the application.
@@ -105,13 +117,15 @@ func (s *session) applyApplicationRate(ctx context.Context, t *transaction, d po
 	return err
 }
 
-// countCompleteMessage applies the limits that depend on the application to a message whose application is final.
+// countCompleteMessage applies the limits that depend on the application to a message whose application and
+// recipients are final. Only then does it count against the quota, for all of its recipients or none.
 func (s *session) countCompleteMessage(t *transaction) error {
 	if !t.countsByApplication(t.application) {
 		return nil
 	}
 	t.overLimit = policy.Decision{}
-	if err := s.countApplication(t, s.policyVariables(mail.Address{}), len(t.effects)); err != nil {
+	input := s.policyVariables(mail.Address{})
+	if err := s.countApplication(t, input, 0); err != nil {
 		return err
 	}
 	if t.namedLate {
@@ -122,7 +136,20 @@ func (s *session) countCompleteMessage(t *transaction) error {
 	if t.overLimit.Verdict == policy.Discard {
 		return t.discardMessage(t.overLimit.Rule)
 	}
-	return nil
+	ctx := s.tracedContext()
+	d, receipt, err := t.policy.Rates.CountQuota(ctx, input, t.countQueuedRecipients())
+	t.usage.receipt = append(t.usage.receipt, receipt...)
+	return s.applyApplicationRate(ctx, t, d, nil, err)
+}
+
+// countQueuedRecipients returns the number of distinct recipients that remain, but no more than the client has named,
+// since the copies that rules add are not its mail.
+func (t *transaction) countQueuedRecipients() int {
+	distinct := map[mail.Address]bool{}
+	for i := range t.envelope.Recipients {
+		distinct[t.envelope.Recipients[i].Address] = true
+	}
+	return min(len(distinct), len(t.effects))
 }
 
 // recountUnnamedRecipients moves the counts for the recipients that were accepted before the application had its name.

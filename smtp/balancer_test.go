@@ -114,7 +114,10 @@ func TestTLSAtTheBalancerCounts(t *testing.T) {
 		{proxyField(0x20, encrypted), "TLS"},
 		{proxyField(0x20, encrypted+proxyField(0x21, "TLSv1.3")), "TLS 1.3"},
 		{proxyField(0x20, encrypted+proxyField(0x21, "TLSv1.3")+proxyField(0x23, "TLS_AES_256_GCM_SHA384")), "TLS 1.3 TLS_AES_256_GCM_SHA384"},
-		{proxyField(0x20, encrypted+proxyField(0x21, "TLSv1.2")+proxyField(0x23, "ECDHE-RSA-AES128-GCM-SHA256")), "TLS 1.2 TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"},
+		{
+			proxyField(0x20, encrypted+proxyField(0x21, "TLSv1.2")+proxyField(0x23, "ECDHE-RSA-AES128-GCM-SHA256")),
+			"TLS 1.2 TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
+		},
 	} {
 		c := h.dial()
 		c.write("\r\n\r\n\x00\r\nQUIT\n\x21" + proxyField(0x11, "\xc0\x00\x02\x07\xc0\x00\x02\x01\x10\xe1\x01\xd1"+tt.fields))

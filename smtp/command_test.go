@@ -27,7 +27,7 @@ func TestLocalAccountSendsAsItself(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "s")
 		h := open(t, func(o *smtp.Options) {
 			o.Listeners = []smtp.Listener{{Name: "local", Address: path, Submission: &smtp.Submission{
-				Rules: submission.Rules{Domain: "x.example"}, Command: submission.CommandSettings{Trusted: []string{c.trusted}, OwnSender: true, AddSender: true},
+				Domain: "x.example", Command: submission.CommandSettings{Trusted: []string{c.trusted}, OwnSender: true, AddSender: true},
 			}}}
 			o.Listen = func(address string) (net.Listener, error) { return net.Listen("unix", address) }
 			o.Policy = testPolicy(t, `client.login != ""`)
@@ -56,7 +56,7 @@ func TestLocalAccountSendsAsItself(t *testing.T) {
 func TestAddressesBeforeCompletion(t *testing.T) {
 	for domain, want := range map[string]string{"example.org": "joe", "other.example": "joe@x.example"} {
 		h := open(t, func(o *smtp.Options) {
-			o.Listeners[0].Submission = &smtp.Submission{From: "nobody", HeadersFrom: "loopback", UnqualifiedFor: []string{domain}, Rules: submission.Rules{Domain: "x.example"}}
+			o.Listeners[0].Submission = &smtp.Submission{From: "nobody", HeadersFrom: "loopback", UnqualifiedFor: []string{domain}, Domain: "x.example"}
 			o.Policy.Content = stage(func(_ context.Context, m *smtp.StageInput) (smtp.Decision, error) {
 				if valid, err := m.Input.Content.ValidAddresses(); valid || err != nil {
 					t.Errorf("ValidAddresses() = %t, %v; want false", valid, err)

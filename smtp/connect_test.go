@@ -69,7 +69,7 @@ func TestEarlyTalkersAreRejected(t *testing.T) {
 func TestRulesRedirectRecipients(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		o.Policy.Rcpt = stage(func(_ context.Context, m *smtp.StageInput) (smtp.Decision, error) {
-			d := smtp.Decision{Decision: policy.Decision{Rule: "all", Verdict: policy.Accept}}
+			d := smtp.Decision{Rule: "all", Verdict: policy.Accept}
 			effects := rules.EvaluatedEffects{Rule: "service", Handling: mail.Handling{Add: []string{"X-For: " + m.Input.Rcpt.Local}}}
 			switch m.Input.Rcpt.Local {
 			case "old":
@@ -115,7 +115,7 @@ func TestRuleEffectsAreRecorded(t *testing.T) {
 			if got := m.Input.Vars.Get("from"); got != "outside" {
 				t.Errorf("vars.from = %q, want outside", got)
 			}
-			d := smtp.Decision{Decision: policy.Decision{Rule: "all", Verdict: policy.Accept}}
+			d := smtp.Decision{Rule: "all", Verdict: policy.Accept}
 			switch local, _, _ := strings.Cut(m.Input.Rcpt.Local, "-"); local {
 			case "marked":
 				d.Effects = []rules.EvaluatedEffects{{Rule: "mark", Handling: mail.Handling{Add: []string{"X-Marked: yes"}}}}
@@ -165,7 +165,7 @@ func TestRuleEffectsAreRecorded(t *testing.T) {
 
 // The client gets the usual rejections, so it cannot tell that its mail is discarded.
 func TestAllMailOfAClientIsDiscarded(t *testing.T) {
-	h := openWithConnectRule(t, smtp.Decision{Decision: policy.Decision{Rule: "trap", Verdict: policy.Discard}}, nil)
+	h := openWithConnectRule(t, smtp.Decision{Rule: "trap", Verdict: policy.Discard}, nil)
 	c := h.dial()
 	c.expectReply("220")
 	c.command("EHLO x", "250")

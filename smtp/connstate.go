@@ -8,7 +8,9 @@ import (
 	"quorumta/mail"
 	"quorumta/policy"
 	"quorumta/policy/filter"
+	"quorumta/security/credential"
 	"quorumta/smtp/rules"
+	"quorumta/smtp/wire"
 )
 
 // connState is the state of a connection that outlasts each EHLO.
@@ -17,6 +19,10 @@ type connState struct {
 	app  *APIClient // nil unless the message came through the API
 	// account is the local account of a client on a Unix socket, or "".
 	account string
+	// conn is the connection itself. It is nil in a replay.
+	conn *wire.Conn
+	// credential is that of the API client, or of the latest AUTH command, which may have failed. It is zero if there is none.
+	credential credential.Ref
 	// replayed marks a replay, which has no timeouts or spans.
 	replayed bool
 	// effects, vars and connectDecision are the results of the connect stage. A hold or discard there applies
@@ -49,6 +55,8 @@ type connState struct {
 	// lookups holds the lookups of the connect stage, or is nil.
 	lookups        *policy.QueryCache
 	classification classification
+	// confirmedOwn is set once confirmOwn has found the client to be ours.
+	confirmedOwn bool
 	// onClose holds the functions to call when the connection closes.
 	onClose []func()
 }

@@ -29,23 +29,9 @@ func (s *session) inspectContent(t *transaction, a *inboundStream) error {
 	if err := s.completeHeaderLate(t, m); err != nil {
 		return err
 	}
-	if err := s.authorizeAuthors(m); err != nil {
-		return err
-	}
-	if err := s.checkEntryMessage(t, m.Header); err != nil {
-		return err
-	}
 	readError := s.addContentVariables(t, m)
-	if err := s.finishFilters(t, a, m); err != nil {
+	if err := judgeContent(s, m, m.Header, func() error { return s.finishFilters(t, a, m) }); err != nil {
 		return err
-	}
-	if err := s.runContentStage(t, m); err != nil {
-		return err
-	}
-	if entry == nil { // a content rule may have assigned a declared name
-		if err := s.checkEntryMessage(t, m.Header); err != nil {
-			return err
-		}
 	}
 	err := readError()
 	if err == nil {
@@ -56,6 +42,29 @@ func (s *session) inspectContent(t *transaction, a *inboundStream) error {
 	}
 	if err != nil {
 		return s.stageFailure(stageContent, err)
+	}
+	return nil
+}
+
+// judgeContent checks the authors and the application's entry, and runs the filters and the content rules. A replay passes
+// the recorded From header and the recorded results of the filters.
+func judgeContent(s *session, m *StageInput, readHeader func() (header.Header, error), runFilters func() error) error {
+	t := s.tx
+	entry := t.entry()
+	if err := s.authorizeAuthors(readHeader); err != nil {
+		return err
+	}
+	if err := s.checkEntryMessage(t, readHeader); err != nil {
+		return err
+	}
+	if err := runFilters(); err != nil {
+		return err
+	}
+	if err := s.runContentStage(t, m); err != nil {
+		return err
+	}
+	if entry == nil { // a content rule may have assigned a declared name
+		return s.checkEntryMessage(t, readHeader)
 	}
 	return nil
 }
@@ -235,8 +244,7 @@ func (t *transaction) splitTopEdits(edits []mail.HeaderEdit) (fieldsAbove string
 	return t.fieldsAboveReceived, rest
 }
 
-// diffHeader returns the edits that turn from into to. It fails if they exceed the limits or the cluster
-// cannot store them yet.
+// diffHeader returns the edits that turn from into to. It fails if they exceed the limits.
 func (s *session) diffHeader(from, to header.Header) ([]mail.HeaderEdit, error) {
 	e := &s.tx.envelope
 	edits := header.Diff(from, to)
@@ -253,11 +261,6 @@ func (s *session) diffHeader(from, to header.Header) ([]mail.HeaderEdit, error) 
 	}
 	if added > maxAddedBytes {
 		return nil, fmt.Errorf("cannot add %d bytes to the header; the limit is %d", added, maxAddedBytes)
-	}
-	// Defer the message until every member supports header edits. Otherwise it would be delivered without
-	// them.
-	if err := s.server.o.Store.CheckHeaderEdits(); err != nil {
-		return nil, fmt.Errorf("the header cannot be changed: %w", err)
 	}
 	return edits, nil
 }

@@ -45,9 +45,15 @@ func TestContentRulesRunPerRecipient(t *testing.T) {
 			t.Fatal(err)
 		}
 		o.Policy.Content = smtp.ContentRules{
-			{Name: "strict", If: contentCondition(t, env, `rcpt.local == "strict" && `+isSpam), PerRecipient: true, Verdict: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "No spam"}},
+			{
+				Name: "strict", If: contentCondition(t, env, `rcpt.local == "strict" && `+isSpam), PerRecipient: true,
+				Verdict: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "No spam"},
+			},
 			{Name: "drop", If: contentCondition(t, env, `rcpt.local == "drop" && `+isSpam), PerRecipient: true, Verdict: policy.Discard},
-			{Name: "junk", If: contentCondition(t, env, isSpam), PerRecipient: true, Effects: rules.Effects{Set: []rules.Assignment{{Name: "folder", Value: folder}}}},
+			{
+				Name: "junk", If: contentCondition(t, env, isSpam), PerRecipient: true,
+				Effects: rules.Effects{Set: []rules.Assignment{{Name: "folder", Value: folder}}},
+			},
 			{Name: "look", If: contentCondition(t, env, `rcpt.local == "hold" && `+isSpam), PerRecipient: true, Verdict: policy.Hold},
 		}
 	})
@@ -94,9 +100,14 @@ func TestContentRulesSeeEarlierVariables(t *testing.T) {
 			}
 			return created
 		}
-		o.Policy.Rcpt = smtp.Rules{{Name: "team", Effects: rules.Effects{Set: []rules.Assignment{{Name: "team", Value: text("${rcpt.local}s")}}}, Verdict: policy.Accept}}
+		o.Policy.Rcpt = smtp.Rules{
+			{Name: "team", Effects: rules.Effects{Set: []rules.Assignment{{Name: "team", Value: text("${rcpt.local}s")}}}, Verdict: policy.Accept},
+		}
 		o.Policy.Content = smtp.ContentRules{
-			{Name: "sales", If: contentCondition(t, env, `vars.team == "sales"`), Effects: rules.Effects{To: text("till@example.org"), Copy: text("archive@example.org")}},
+			{
+				Name: "sales", If: contentCondition(t, env, `vars.team == "sales"`),
+				Effects: rules.Effects{To: text("till@example.org"), Copy: text("archive@example.org")},
+			},
 		}
 	})
 	c := h.dial()
@@ -135,7 +146,9 @@ func TestLongHeaderIsRefused(t *testing.T) {
 // Unparsable content does not bypass a blocking rule, even one that is skipped on errors. A rule that only
 // marks mail is skipped.
 func TestUnreadableContentPassesNoRule(t *testing.T) {
-	for do, want := range map[policy.Verdict]string{policy.Reject: "554 5.6.0", policy.Discard: "554 5.6.0", policy.Hold: "554 5.6.0", policy.Accept: "250", "": "250"} {
+	for do, want := range map[policy.Verdict]string{
+		policy.Reject: "554 5.6.0", policy.Discard: "554 5.6.0", policy.Hold: "554 5.6.0", policy.Accept: "250", "": "250",
+	} {
 		h := open(t, func(o *smtp.Options) {
 			programs, err := o.Policy.Env.Condition(`parts.exists(p, p.extension == "exe")`, policy.ContentStageGroups()...)
 			if err != nil {

@@ -109,6 +109,7 @@ func (s *session) receive(t *transaction, r io.Reader) (mail.MessageID, error) {
 
 	// Stream the content to the queue and the filters.
 	fingerprint := s.fingerprint(t, t.header.MessageID)
+	t.fingerprint = fingerprint
 	wait := s.newOutageWait("data")
 	defer wait.addSpan(t.trace.ctx)
 	defer wait.finish()
@@ -125,12 +126,17 @@ func (s *session) receive(t *transaction, r io.Reader) (mail.MessageID, error) {
 	buf.release() // filters and the commit may be slow
 
 	// Decide about the whole message.
-	if err := s.checkMessage(t, upload); err != nil {
+	if err := s.checkMessage(t, func() error { return s.inspectContent(t, upload) }, upload.Content); err != nil {
 		upload.Abort()
 		return "", err
 	}
 
 	// Commit it.
+	if err := recheckCredential(s, "data"); err != nil {
+		upload.Abort()
+		return "", err
+	}
+	t.applyQueueFile()
 	metadata, err := s.buildSubmission(t, upload)
 	if err != nil {
 		upload.Abort()
@@ -217,28 +223,28 @@ func (s *session) streamContent(t *transaction, upload Upload, fingerprint *inta
 	}
 }
 
-// checkMessage applies the rate limits, the content checks and the suppression list to a fully received message. It
-// records a bounce or complaint even if the message is discarded.
-func (s *session) checkMessage(t *transaction, upload *inboundStream) error {
+// checkMessage applies inspect, the suppression list and the rate limits to a fully received message. It records a bounce or
+// complaint in the content even if the message is discarded. content may be nil if the server has no queue.
+func (s *session) checkMessage(t *transaction, inspect func() error, content func() (io.Reader, error)) error {
 	t.recorded.contentComplete = true
 	t.recorded.size = t.size
 	// RFC 8689, section 4.1: the TLS-Required header is ignored if REQUIRETLS was given.
-	t.envelope.TLSOptional = !t.envelope.RequireTLS && t.header.TLSOptional() && s.server.o.Store.SupportsExtendedParameters()
+	t.envelope.TLSOptional = !t.envelope.RequireTLS && t.header.TLSOptional()
 	if err := s.countActualSize(t); err != nil {
 		return err
 	}
 	sender := t.envelope.From
-	err := s.inspectContent(t, upload)
+	err := inspect()
+	if err == nil {
+		err = s.dropSuppressed(t)
+	}
 	if err == nil {
 		err = s.countCompleteMessage(t)
 	}
 	if err == nil || err == errDiscarded {
-		err = cmp.Or(s.recordFeedback(t, upload.Content), err)
+		err = cmp.Or(s.recordFeedback(t, content), err)
 	}
 	if err != nil {
-		return err
-	}
-	if err := s.dropSuppressed(t); err != nil {
 		return err
 	}
 	return s.repeatRewrites(t, sender)
@@ -267,7 +273,8 @@ func (s *session) buildSubmission(t *transaction, upload *inboundStream) (intake
 		Header:              below,
 		FieldsAboveReceived: above,
 
-		PolicyActions: t.actions.List, Application: s.state.app.Event(), AssignedApplication: t.assignedApplication(), Inputs: string(s.acceptedInputs(t, withSubject)),
+		PolicyActions: t.actions.List, Application: s.state.app.Event(),
+		AssignedApplication: t.assignedApplication(), Inputs: string(s.acceptedInputs(t, withSubject)),
 		OwnClient: s.IsOwnClient(),
 	}
 	if sandbox := s.sandbox(t); sandbox != nil {
@@ -344,6 +351,9 @@ func (s *session) recordAccepted(t *transaction, id mail.MessageID) {
 	}
 	if s.client.Login != "" {
 		attrs = append(attrs, slog.String("login", s.client.Login))
+	}
+	if s.client.Credential != "" {
+		attrs = append(attrs, slog.String("credential", s.client.Credential))
 	}
 	if t.application != "" {
 		attrs = append(attrs, slog.String("application", t.application))

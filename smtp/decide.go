@@ -125,7 +125,7 @@ func (s *session) logRuleEntries(ctx context.Context, name string, logEntries []
 // client does not time out.
 func (s *session) delay(ctx context.Context, limit time.Duration) {
 	limit = min(limit, rules.MaxDelay-s.tx.totalDelay)
-	if limit <= 0 {
+	if limit <= 0 || s.server.skipsDelays {
 		return
 	}
 	s.tx.totalDelay += limit
@@ -217,8 +217,8 @@ func (s *session) deferForError(err error) *rejection {
 // logLevelFor returns the log level and operator advice for a rule error. An unresponsive service causes an
 // occasional warning with advice, not one per deferred message.
 func logLevelFor(err error, defaultLevel slog.Level) (level slog.Level, advice string) {
-	var unavailableErr *policy.UnavailableError
-	if !errors.As(err, &unavailableErr) {
+	unavailableErr, ok := errors.AsType[*policy.UnavailableError](err)
+	if !ok {
 		return defaultLevel, ""
 	}
 	level = unavailableErr.Level()

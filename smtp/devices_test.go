@@ -19,7 +19,9 @@ import (
 func withPlaintextLogins(t *testing.T, network string, mode smtp.TLSMode) *testServer {
 	return open(t, func(o *smtp.Options) {
 		o.TLS = serverTLS(t)
-		o.Listeners = []smtp.Listener{{Name: "devices", Address: "127.0.0.1:0", TLS: mode, Logins: []string{"staff"}, Options: smtp.ListenerOptions{PlaintextLogins: network}}}
+		o.Listeners = []smtp.Listener{
+			{Name: "devices", Address: "127.0.0.1:0", TLS: mode, Logins: []string{"staff"}, Options: smtp.ListenerOptions{PlaintextLogins: network}},
+		}
 		o.Policy = testPolicy(t, `client.login != ""`)
 		o.Policy.Logins = fakeLogins{}
 	})

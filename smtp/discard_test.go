@@ -79,7 +79,9 @@ func TestDiscardsAreReportedOnceAcknowledged(t *testing.T) {
 
 func TestMessageRecordsItsRejectedAndDiscardedRecipients(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
-		o.Policy.Content = smtp.ContentRules{{Name: "junk", If: contentCondition(t, o.Policy.Env, `rcpt.local == "late"`), PerRecipient: true, Verdict: policy.Discard}}
+		o.Policy.Content = smtp.ContentRules{
+			{Name: "junk", If: contentCondition(t, o.Policy.Env, `rcpt.local == "late"`), PerRecipient: true, Verdict: policy.Discard},
+		}
 	})
 	c := h.dial()
 	c.expectReply("220")
@@ -92,7 +94,8 @@ func TestMessageRecordsItsRejectedAndDiscardedRecipients(t *testing.T) {
 	c.command("DATA", "354")
 	m, _ := h.message(queueIDOf(c.command("x\r\n.", "250")))
 	got := m.Accepted.Omitted
-	if len(got) != 2 || got[0].Address != "anna@old.example" || !strings.HasPrefix(got[0].Reply, "550") || got[1] != (event.OmittedRecipient{Address: "late@example.org", Rule: "junk"}) {
+	if len(got) != 2 || got[0].Address != "anna@old.example" || !strings.HasPrefix(got[0].Reply, "550") ||
+		got[1] != (event.OmittedRecipient{Address: "late@example.org", Rule: "junk"}) {
 		t.Errorf("Omitted = %+v, want one rejection and one discard", got)
 	}
 	if m, _ := h.message(c.send("x\r\n")); m.Accepted.Omitted != nil {

@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"quorumta/mail"
 	"quorumta/mail/header"
+	"quorumta/mail/submission"
 	"quorumta/policy"
 	"quorumta/policy/applications"
+	"quorumta/policy/rewrite"
 )
 
 // apiKey returns the name of the client's API key, or "".
@@ -18,7 +21,8 @@ func (s *session) apiKey() string {
 		return s.state.app.Name
 	}
 	if s.endpoint.IsAPI { // a replay has only the login
-		return s.client.Login
+		name, _ := applications.CredentialOwner(s.client.Login)
+		return name
 	}
 	return ""
 }
@@ -56,7 +60,7 @@ func (s *session) checkEntryEnvelope(stage string, e *applications.Entry, to str
 	case e.IsTooLarge(t.declaredSize):
 		return s.rejectEntrySize(stage, e, to)
 	case !e.Senders.Allows(t.originalSender, s.isOwnDomain):
-		text := "Application " + e.Name + " is not authorized to use this sender address"
+		text := "Application " + e.Name + " is not authorized to use this sender address: " + t.originalSender.String()
 		return s.rejectByEntry(stage, e, mail.Reply{Code: 553, Enhanced: "5.7.1", Text: text}, to)
 	}
 	return nil
@@ -96,6 +100,9 @@ func (s *session) checkEntryMessage(t *transaction, readHeader func() (header.He
 	for _, a := range authors {
 		if !s.isAllowedAuthor(e, a) {
 			text := "Application " + e.Name + " is not authorized to use the address in the From header"
+			if !a.IsNull() {
+				text += ": " + a.String()
+			}
 			return s.rejectByEntry(stageContent, e, mail.Reply{Code: 550, Enhanced: "5.7.1", Text: text}, to)
 		}
 	}
@@ -109,6 +116,44 @@ func (s *session) isAllowedAuthor(e *applications.Entry, a mail.Address) bool {
 		return true
 	}
 	return !a.IsNull() && e.Senders.Allows(a, s.isOwnDomain)
+}
+
+// completeForEntry is rules.CompleteHeader. If the entry does not allow an author such as "root" in this node's domain, but
+// does in that of the envelope sender, it completes the header with the latter, as the client's own host would have.
+func completeForEntry(s *session, rules submission.Rules, h header.Header) header.Header {
+	origin := s.submissionOrigin()
+	completed := rules.CompleteHeader(h, origin)
+	e := s.tx.entry()
+	isRefused := func(a mail.Address) bool { return !s.isAllowedAuthor(e, a) }
+	if !e.RestrictsSenders() || origin.From.IsNull() || !slices.ContainsFunc(fromAddresses(completed), isRefused) {
+		return completed
+	}
+	rules.Domain = origin.From.Domain
+	if other := rules.CompleteHeader(h, origin); !slices.ContainsFunc(fromAddresses(other), isRefused) {
+		return other
+	}
+	return completed
+}
+
+// checkRecipientDomain returns a rejection if the message's application may not send to a recipient that decision d has
+// accepted. The rewritten address counts, since the mail goes there.
+func checkRecipientDomain(s *session, d *Decision, to mail.Address) error {
+	e := s.tx.policy.Applications.ByName(cmp.Or(s.tx.application, d.assignedName()))
+	if !e.RestrictsRecipients() || d.Verdict == policy.Discard {
+		return nil
+	}
+	rewritten, err := s.rewriteAddress(to, rewrite.EnvelopeTo, e.Name)
+	if err != nil || e.RecipientDomains.Contains(rewritten) {
+		return err
+	}
+	rejected := s.rejectByEntry(stageRcpt, e, recipientDomainReply(e, to), to.String())
+	s.server.metrics.countRejection(s.conn.Context(), rejected.reason)
+	return rejected.SMTPError
+}
+
+// recipientDomainReply returns the reply for a recipient to whom e may not send.
+func recipientDomainReply(e *applications.Entry, to mail.Address) mail.Reply {
+	return mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "Application " + e.Name + " is not authorized to send to " + to.String()}
 }
 
 // isOwnDomain reports whether this node or another one completes the client's unqualified addresses with a domain.
@@ -151,7 +196,7 @@ func (s *session) admitForApplication(d *Decision, input *policy.Input) error {
 	if d.Verdict == policy.Discard || !t.countsByApplication(name) || (name == "" && t.policy.Rates.NamedByContent) {
 		return nil
 	}
-	if err := s.countApplication(t, input, len(t.effects)+1); err != nil {
+	if err := s.countApplication(t, input, t.recorded.before+len(t.effects)+1); err != nil {
 		return err
 	}
 	if t.overLimit.Verdict == policy.Discard {

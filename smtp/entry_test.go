@@ -114,7 +114,9 @@ func TestReplayTellsAPIKeysFromUsers(t *testing.T) {
 		t.Fatal(err)
 	}
 	for listener, want := range map[string]string{"api": "erp", "mx": "billing"} {
-		m := &smtp.RecordedMail{Client: event.Client{IP: "192.0.2.1", Login: "erp", Listener: listener}, Stage: "rcpt", From: "a@example.net", To: []string{"b@example.org"}}
+		m := &smtp.RecordedMail{
+			Client: event.Client{IP: "192.0.2.1", Login: "erp", Listener: listener}, Stage: "rcpt", From: "a@example.net", To: []string{"b@example.org"},
+		}
 		if got := r.Replay(t.Context(), m).Application; got != want {
 			t.Errorf("listener %s: the application is %q, want %q", listener, got, want)
 		}

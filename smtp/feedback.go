@@ -1,13 +1,11 @@
 package smtp
 
 import (
-	"errors"
 	"io"
 	"slices"
 	"strings"
 
 	"quorumta/mail/feedback"
-	"quorumta/queue/leader"
 )
 
 // mayBeFeedback reports whether a message may be a bounce or a complaint and should be parsed as one.
@@ -40,8 +38,6 @@ func (s *session) recordFeedback(t *transaction, content func() (io.Reader, erro
 	}
 	id, added, err := s.server.o.Queue.RecordFeedback(t.trace.ctx, report, s.client.IP)
 	switch {
-	case errors.Is(err, leader.ErrTooNew):
-		result = "upgrade_unfinished"
 	case err != nil:
 		return err
 	case id == "":

@@ -3,7 +3,6 @@ package smtp_test
 import (
 	"fmt"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -115,8 +114,12 @@ func TestSignedReturnPathIdentifiesMessage(t *testing.T) {
 	tagger := &returnpath.BATVTagger{Keys: map[int][]byte{1: []byte("secret")}, Key: 1, Days: 7, WithID: true}
 	h := open(t, func(o *smtp.Options) {
 		o.Policy.ReturnPaths = &returnpath.Rules{BATV: tagger}
-		o.Policy.Rcpt = smtp.Rules{{Name: "early", If: contentCondition(t, o.Policy.Env, `rcpt.local == "early"`), Verdict: policy.Discard}, {Name: "all", Verdict: policy.Accept}}
-		o.Policy.Content = smtp.ContentRules{{Name: "late", If: contentCondition(t, o.Policy.Env, `rcpt.local == "late"`), PerRecipient: true, Verdict: policy.Discard}}
+		o.Policy.Rcpt = smtp.Rules{
+			{Name: "early", If: contentCondition(t, o.Policy.Env, `rcpt.local == "early"`), Verdict: policy.Discard}, {Name: "all", Verdict: policy.Accept},
+		}
+		o.Policy.Content = smtp.ContentRules{
+			{Name: "late", If: contentCondition(t, o.Policy.Env, `rcpt.local == "late"`), PerRecipient: true, Verdict: policy.Discard},
+		}
 	})
 	c := h.dialAndGreet()
 	const text = "From: MAILER-DAEMON@example.org\r\nSubject: failure notice\r\n\r\n<ann@example.org>: 550 5.1.1 no\r\n"
@@ -131,22 +134,6 @@ func TestSignedReturnPathIdentifiesMessage(t *testing.T) {
 		if c.sendAccepted("", path.String(), text); h.feedbackOf(id) != "bounce 0 5.1.1" {
 			t.Errorf("%s: feedback = %q, want bounce 0 5.1.1", sender, h.feedbackOf(id))
 		}
-	}
-}
-
-// Until the upgrade is finished, a bounce is queued but not recorded as feedback.
-func TestFeedbackWaitsForTheUpgrade(t *testing.T) {
-	var level atomic.Int32
-	level.Store(7)
-	h := openAt(t, func() int { return int(level.Load()) }, nil)
-	c := h.dialAndGreet()
-	id := h.submitAndDeliver(c, 1, "ann")
-	if c.sendAccepted("", "a@example.org", bounce(id, "ann")); h.feedbackOf(id) != "" || h.count() != 1 {
-		t.Errorf("feedback = %q with %d messages queued, want none with 1", h.feedbackOf(id), h.count())
-	}
-	level.Store(8)
-	if c.sendAccepted("", "a@example.org", bounce(id, "ann")); h.feedbackOf(id) == "" {
-		t.Error("no feedback was recorded after the upgrade")
 	}
 }
 

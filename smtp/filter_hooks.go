@@ -2,9 +2,12 @@ package smtp
 
 import (
 	"errors"
+	"strings"
+
 	gosmtp "github.com/emersion/go-smtp"
 
 	"quorumta/mail"
+	"quorumta/mail/submission"
 	"quorumta/policy"
 	"quorumta/policy/filter"
 	"quorumta/smtp/wire"
@@ -52,6 +55,9 @@ func (s *session) notifyFiltersOfRejection(to mail.Recipient, input *policy.Inpu
 // Unknown implements wire.Session by passing an unknown command to the filters. If no filter decides, the
 // client gets the default reply.
 func (s *session) Unknown(command string) error {
+	if arg, ok := strings.CutPrefix(command, submission.QueueFileCommand+" "); ok && s.tx != nil && s.endpoint.commandSettings(s.state).QueueFiles {
+		return s.tx.handleQueueFileCommand(arg)
+	}
 	if s.tx == nil {
 		s.tx = &transaction{policy: s.endpoint.policy()}
 		s.tx.lookups = s.newQueryCache(s.tx.policy)

@@ -49,7 +49,8 @@ func (s *session) filterMail(t *transaction) *filter.Mail {
 		c := s.connectionInfo()
 		t.mail = &filter.Mail{
 			Client: filter.Client{
-				IP: s.state.addr, Port: s.state.port, Server: s.state.server, Name: name, Helo: s.client.Helo, Login: s.client.Login, Listener: s.client.Listener,
+				IP: s.state.addr, Port: s.state.port, Server: s.state.server, Name: name,
+				Helo: s.client.Helo, Login: s.client.Login, Listener: s.client.Listener,
 				TLS: c.TLS, Cipher: c.Cipher, Mechanism: c.Mechanism, Certificate: s.certificate, Issuer: c.Issuer, Hostname: s.server.o.Hostname,
 				NameFailed: failed,
 			},
@@ -63,7 +64,9 @@ func (s *session) filterMail(t *transaction) *filter.Mail {
 // connectionInfo returns the connection details that are passed to filters and policy services.
 func (s *session) connectionInfo() policy.Connection {
 	version, _, _ := strings.Cut(s.client.TLS, " TLS_")
-	c := policy.Connection{Port: s.state.port, Server: s.state.server, UsedHELO: !s.extended, TLS: strings.ReplaceAll(version, "TLS ", "TLSv"), Cipher: s.cipher}
+	c := policy.Connection{
+		Port: s.state.port, Server: s.state.server, UsedHELO: !s.extended, TLS: strings.ReplaceAll(version, "TLS ", "TLSv"), Cipher: s.cipher,
+	}
 	if s.client.Login != "" {
 		c.Mechanism = s.conn.Mechanism()
 	}
@@ -111,7 +114,7 @@ func (s *session) finishFilters(t *transaction, a *inboundStream, m *StageInput)
 			t.found = append(t.found, strings.TrimSpace(fmt.Sprintf("%s: %.1f %s", name, f.Score, f.Found)))
 		}
 	}
-	if err := s.applyFilterVerdict(t, m, &found.Combined.Decision); err != nil {
+	if err := s.applyFilterVerdict(t, &found.Combined.Decision); err != nil {
 		return err
 	}
 	if err := s.applyFilterChanges(t, a, m, &found.Combined); err != nil {
@@ -126,14 +129,14 @@ func (s *session) finishFilters(t *transaction, a *inboundStream, m *StageInput)
 
 // applyFilterVerdict applies a filter's decision. It returns a rejection, errDiscarded, or nil if the message
 // proceeds.
-func (s *session) applyFilterVerdict(t *transaction, m *StageInput, d *policy.Decision) error {
+func (s *session) applyFilterVerdict(t *transaction, d *policy.Decision) error {
 	if d.Verdict == "" {
 		return nil
 	}
 	if err := normalizeDecision(stageContent, d); err != nil {
 		return s.stageFailure(stageFilters, err)
 	}
-	s.server.metrics.countVerdict(t.trace.ctx, stageFilters, d.Verdict)
+	s.server.metrics.countVerdict(s.tracedContext(), stageFilters, d.Verdict)
 	switch d.Verdict {
 	case policy.Reject, policy.Defer:
 		return s.rejectByRule(stageFilters, d, formatRecipients(t.envelope.Recipients))

@@ -107,7 +107,10 @@ func TestMilterVerdictsAndChangesAreApplied(t *testing.T) {
 		"nobody": {RemoveRcpt: []mail.Address{b, {Local: "c", Domain: "example.org"}}},
 		"hold":   {Decision: policy.Decision{Verdict: policy.Hold}},
 		"change": {
-			Edits:  []filter.Edit{{Kind: filter.EditAdd, Name: "X-Seen", Value: "  ü\n\t yes"}, {Kind: filter.EditReplace, Index: 1, Name: "Subject", Value: " changed"}, {Kind: filter.EditInsert, Name: "X-Top", Value: " 1"}},
+			Edits: []filter.Edit{
+				{Kind: filter.EditAdd, Name: "X-Seen", Value: "  ü\n\t yes"},
+				{Kind: filter.EditReplace, Index: 1, Name: "Subject", Value: " changed"}, {Kind: filter.EditInsert, Name: "X-Top", Value: " 1"},
+			},
 			Sender: &other, AddRcpt: []mail.Address{other}, RemoveRcpt: []mail.Address{b},
 			Body: func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader("another\r\n")), nil },
 		},
@@ -130,12 +133,14 @@ func TestMilterVerdictsAndChangesAreApplied(t *testing.T) {
 	if h.count() != 0 {
 		t.Errorf("%d messages queued, want 0", h.count())
 	}
-	if a := h.accepted(idOf(t, c.sendTo("Subject: hold\r\n\r\nx\r\n", "250", "b"))); len(a.PolicyActions) != 1 || !a.PolicyActions[0].Hold || a.PolicyActions[0].Rule != "look" {
+	if a := h.accepted(idOf(t, c.sendTo("Subject: hold\r\n\r\nx\r\n", "250", "b"))); len(a.PolicyActions) != 1 ||
+		!a.PolicyActions[0].Hold || a.PolicyActions[0].Rule != "look" {
 		t.Errorf("treatments = %+v, want one hold by the filter", a.PolicyActions)
 	}
 	id := idOf(t, c.sendTo("Subject: change\r\nX-Old: 1\r\n\r\nx\r\n", "250", "b", "c"))
 	a := h.accepted(id)
-	if a.Envelope.From != other || len(a.Envelope.Recipients) != 2 || a.Envelope.Recipients[0].Address.Local != "c" || a.Envelope.Recipients[1].Address != other {
+	if a.Envelope.From != other || len(a.Envelope.Recipients) != 2 ||
+		a.Envelope.Recipients[0].Address.Local != "c" || a.Envelope.Recipients[1].Address != other {
 		t.Errorf("envelope is from %s to %v, want the milter's sender and recipients", a.Envelope.From, a.Envelope.Recipients)
 	}
 	if _, stored := h.message(id); !strings.HasSuffix(stored, "+0000\r\nSubject: change\r\nX-Old: 1\r\n\r\nanother\r\n") {
@@ -145,7 +150,8 @@ func TestMilterVerdictsAndChangesAreApplied(t *testing.T) {
 	for _, e := range a.Header {
 		edits = append(edits, e.Lines()...)
 	}
-	if strings.Join(edits, " ") != "+X-Top: 1 -Subject +Subject: changed +X-Seen:  ü yes" || a.Header[0].Offset != 0 || a.Header[2].Insert != "X-Seen:  ü\r\n\t yes\r\n" {
+	if strings.Join(edits, " ") != "+X-Top: 1 -Subject +Subject: changed +X-Seen:  ü yes" ||
+		a.Header[0].Offset != 0 || a.Header[2].Insert != "X-Seen:  ü\r\n\t yes\r\n" {
 		t.Errorf("header edits = %q, want X-Top inserted, Subject replaced and X-Seen added", edits)
 	}
 }

@@ -17,7 +17,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"quorumta/cluster"
-	"quorumta/internal/formatversion"
 	"quorumta/internal/testenv"
 	"quorumta/mail"
 	"quorumta/policy"
@@ -60,14 +59,8 @@ func (l *logBuffer) String() string {
 // may modify the options.
 func open(t testing.TB, change func(*smtp.Options)) *testServer {
 	t.Helper()
-	return openAt(t, func() int { return formatversion.Newest }, change)
-}
-
-// openAt is like open, with a queue at the given format version.
-func openAt(t testing.TB, level func() int, change func(*smtp.Options)) *testServer {
-	t.Helper()
 	h := &testServer{t: t, ended: make(chan error, 1), leaders: make(chan *leader.Leader, 4), log: &logBuffer{}}
-	h.openQueue(level)
+	h.openQueue()
 	o := smtp.Options{
 		Queue:     h.queue,
 		Hostname:  "relay1.example.com",
@@ -97,13 +90,13 @@ func openAt(t testing.TB, level func() int, change func(*smtp.Options)) *testSer
 	return h
 }
 
-func (h *testServer) openQueue(level func() int) {
+func (h *testServer) openQueue() {
 	quiet := slog.New(slog.DiscardHandler)
 	node, err := cluster.Open(cluster.Options{Name: "n1", Shards: 1, FS: vfs.NewMem(), MemoryBytes: 16 << 20, Log: quiet})
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	h.queue = queue.New(node, queue.Options{Log: quiet, SpoolDir: h.t.TempDir(), FormatVersion: level})
+	h.queue = queue.New(node, queue.Options{Log: quiet, SpoolDir: h.t.TempDir()})
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 3)
 	go func() { done <- node.Run(ctx) }()

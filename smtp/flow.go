@@ -27,7 +27,7 @@ func (s *session) newFlowResult(t *transaction, application mail.Application, se
 		started = t.startedAt
 	}
 	return mailflow.Result{
-		Mail:    mailflow.Mail{Inbound: true, Untrusted: !s.IsOwnClient(), Application: application.String(), Client: s.client.IP, Sender: mail.Fold(sender)},
+		Inbound: true, Untrusted: !s.IsOwnClient(), Application: application.String(), Client: s.client.IP, Sender: mail.Fold(sender),
 		Message: s.client.IP + sender + strconv.FormatInt(started.UnixNano(), 36),
 	}
 }

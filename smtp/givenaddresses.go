@@ -26,7 +26,7 @@ func GivenAddressesOf(a *event.Accepted) (given GivenAddresses) {
 			given.Recipients = append(given.Recipients, to)
 		}
 	}
-	reader := Replayer{mail: m, Past: policy.Replay{Recorded: m.Inputs}}
+	reader := Replayer{mail: m, Past: &policy.Replay{Recorded: m.Inputs}}
 	if h, err := reader.fromHeader(); err == nil {
 		given.Authors = fromAddresses(h)
 	}

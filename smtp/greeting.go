@@ -19,7 +19,7 @@ import (
 // move on. Our own clients first wait for a brief outage to end. Local programs and the API have no other node to
 // try, and get the error in reply to MAIL.
 func (p *endpoint) chooseGreeting(c *wire.Conn) wire.Greeting {
-	if p.rejectsConnection(connStateFrom(c.Context())) && !p.awaitReadiness(c) {
+	if p.rejectsConnection(c) && !p.awaitReadiness(c) {
 		p.server.metrics.countRejection(c.Context(), "unavailable")
 		return wire.Greeting{Rejection: &gosmtp.SMTPError{
 			Code: 421, EnhancedCode: gosmtp.EnhancedCode{4, 3, 2}, Message: p.server.o.Hostname + " cannot accept mail now, try another server",
@@ -46,11 +46,11 @@ func (p *endpoint) awaitReadiness(c *wire.Conn) bool {
 	defer w.finish()
 	v.greetingWait = w
 	for w.Wait(time.Time{}) {
-		if !p.rejectsConnection(v) {
+		if !p.rejectsConnection(c) {
 			return true
 		}
 	}
-	return false
+	return !w.startedAt.IsZero() && p.isSurviving() && !p.rejectsConnection(c) // survival mode ends all waiting
 }
 
 // expectsLogin reports whether the listener is a submission port for this client, which cannot log in before the greeting.

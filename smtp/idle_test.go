@@ -132,8 +132,6 @@ type slowStore struct {
 }
 
 func (slowStore) AwaitReady(context.Context) error { return nil }
-func (slowStore) SupportsExtendedParameters() bool { return true }
-func (slowStore) CheckHeaderEdits() error          { return nil }
 func (slowStore) Write(p []byte) (int, error)      { return len(p), nil }
 func (slowStore) Content() (io.Reader, error)      { return nil, io.ErrUnexpectedEOF }
 func (slowStore) Abort()                           {}

@@ -11,6 +11,7 @@ import (
 	"quorumta/mail/header"
 	"quorumta/policy"
 	"quorumta/policy/filter"
+	"quorumta/queue/event"
 	"quorumta/smtp/wire"
 )
 
@@ -145,7 +146,7 @@ func (t *transaction) withGivenRecipients(in policy.RecordedInput, recorded int)
 func (s *session) rejectionInputs(rejected *wire.Rejection, rule string) policy.RecordedInput {
 	code, _, _ := strings.Cut(rejected.Reply, " ")
 	switch {
-	case slices.Contains([]string{"ehlo", "auth", "tls", "session"}, rejected.Stage), rule == suppressionRule:
+	case slices.Contains([]string{"ehlo", "auth", "tls", "session"}, rejected.Stage), rule == event.SuppressionRule:
 		return ""
 	case rule == "" && slices.Contains([]string{"421", "500", "501", "530", "555"}, code): // session or syntax errors
 		return ""
@@ -258,6 +259,7 @@ func (s *session) recordFilterInputs(t *transaction, findings *filter.Findings) 
 	}
 	if decision := &findings.Combined.Decision; decision.Verdict != "" {
 		// The value is the deciding filter's name, its verdict and its reply, one per line.
-		t.recorded.contentInputs = t.recorded.contentInputs.WithUnlimited(inputVerdict, decision.Rule+"\n"+string(decision.Verdict)+"\n"+s.redactSubject(decision.Reply.String()))
+		t.recorded.contentInputs = t.recorded.contentInputs.WithUnlimited(inputVerdict,
+			decision.Rule+"\n"+string(decision.Verdict)+"\n"+s.redactSubject(decision.Reply.String()))
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"mime/multipart"
 	netmail "net/mail"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"quorumta/mail"
@@ -121,7 +120,8 @@ func TestJournalReportsDoNotLoop(t *testing.T) {
 		journaled bool
 	}{
 		{"admin@example.org", "archive", false}, {"", "admin", false},
-		{"admin@example.org", "archive bob", true}, {"", "admin bob", true}, {"a@example.net", "admin", true}, {"", "bob", true}, {"a@example.net", "unknown", true},
+		{"admin@example.org", "archive bob", true}, {"", "admin bob", true},
+		{"a@example.net", "admin", true}, {"", "bob", true}, {"a@example.net", "unknown", true},
 	} {
 		c.command("MAIL FROM:<"+x.from+">", "250")
 		for to := range strings.FieldsSeq(x.to) {
@@ -131,21 +131,5 @@ func TestJournalReportsDoNotLoop(t *testing.T) {
 		if a := h.accepted(idOf(t, c.command("X-MS-Journal-Report:\r\n\r\nx\r\n.", "250"))); (a.JournalReport != "") != x.journaled {
 			t.Errorf("case %+v: JournalReport = %q, want one to be %t", x, a.JournalReport, x.journaled)
 		}
-	}
-}
-
-// Until the upgrade is finished, a message is not accepted without its report.
-func TestJournalWaitsForTheUpgrade(t *testing.T) {
-	var level atomic.Int32
-	level.Store(7)
-	h := openAt(t, func() int { return int(level.Load()) }, journaling(t, aliases{}))
-	c := h.dialAndGreet()
-	c.sendTo("x\r\n", "451 4.3.0", "bob")
-	if h.count() != 0 || !strings.Contains(h.log.String(), "finish the upgrade") {
-		t.Errorf("%d messages queued, want 0 and advice to finish the upgrade in the log", h.count())
-	}
-	level.Store(8)
-	if c.sendTo("x\r\n", "250", "bob"); h.count() != 2 {
-		t.Errorf("%d messages queued, want 2", h.count())
 	}
 }

@@ -13,6 +13,7 @@ import (
 	gosmtp "github.com/emersion/go-smtp"
 
 	"quorumta/internal/goroutine"
+	"quorumta/security/credential"
 	"quorumta/smtp/wire"
 	"quorumta/telemetry/transcript"
 )
@@ -45,7 +46,6 @@ func (p *endpoint) applyLimits(l *Limits) {
 		Hostname:        s.o.Hostname,
 		Backend:         p,
 		RequireTLS:      p.TLS == TLSRequire,
-		MayRequireTLS:   s.o.Store.SupportsExtendedParameters,
 		Offers:          p.offers,
 		Greet:           p.chooseGreeting,
 		Now:             s.o.Now,
@@ -66,6 +66,7 @@ func (p *endpoint) applyLimits(l *Limits) {
 	}
 	if len(p.Logins) > 0 {
 		o.Login = p.checkPassword
+		o.IsSecret = credential.IsSecret
 		o.CertificateLogin = p.certificateLogin
 	}
 	p.wire.Store(o)
@@ -174,6 +175,10 @@ func (p *endpoint) openConnection(transport net.Conn) (c *wire.Conn, done func()
 	}
 	ctx := transcript.NewContext(withConnState(p.server.abortCtx, clientState), p.openTranscript(addr))
 	c = wire.NewConn(ctx, stream, p.wire.Load())
+	clientState.conn = c
+	if clientState.app != nil {
+		clientState.credential = clientState.app.Credential
+	}
 	c.SetLogin(clientState.account)
 	if state := proxyTLSState(conn); state != nil {
 		c.AssumeTLS(state)
@@ -265,9 +270,8 @@ func (p *endpoint) offers(ctx context.Context) wire.Offers {
 	case p.MaxHold == 0 && p.isUnixSocket:
 		o.MaxHold = localHoldLimit
 	}
-	supported := p.server.o.Store.SupportsExtendedParameters()
-	o.Priority = p.PriorityFrom != "" && env.InNetwork(addr, p.PriorityFrom) && supported
-	o.DeliverBy = p.DeliverByFrom != "" && env.InNetwork(addr, p.DeliverByFrom) && supported
+	o.Priority = p.PriorityFrom != "" && env.InNetwork(addr, p.PriorityFrom)
+	o.DeliverBy = p.DeliverByFrom != "" && env.InNetwork(addr, p.DeliverByFrom)
 	o.MinDeliverBy = p.MinDeliverBy
 	return o
 }

@@ -13,6 +13,8 @@ import (
 
 	"quorumta/mail"
 	"quorumta/mail/header"
+	"quorumta/policy/applications"
+	"quorumta/security/credential"
 )
 
 // Logins authenticates clients and authorizes their sender addresses. It must be safe for concurrent use; a
@@ -49,19 +51,32 @@ const (
 // errNoLogins means that the listener names authentication backends but the policy has none.
 var errNoLogins = errors.New("no authentication backend is configured")
 
-// checkPassword verifies credentials against the listener's backends. It returns the lowercase login, or "" if
-// they are wrong.
+// checkPassword verifies an application's credential, or else passes the password to the listener's backends. It returns
+// the lowercase login, or "" if the client may not log in.
 func (p *endpoint) checkPassword(ctx context.Context, name, password string) (string, error) {
+	v := connStateFrom(ctx)
+	v.credential = credential.Ref{}
+	if p.server.o.Credentials != nil && credential.IsSecret(password) {
+		return p.checkCredential(ctx, v, name, strings.TrimSpace(password))
+	}
 	logins := p.policy().Logins
 	if logins == nil {
 		p.server.o.Log.Error("AUTH is enabled but no logins are configured, so every login will fail", "listener", p.Name)
 		return "", errNoLogins
 	}
 	login, err := logins.Check(ctx, p.Logins, name, password)
-	if login != "" && err == nil && p.server.o.Activity != nil {
+	if login == "" || err != nil {
+		return "", err
+	}
+	login = strings.ToLower(login)
+	if err := p.checkBackendLogin(v, login); err != nil {
+		p.logRefusedLogin(ctx, v, name, err)
+		return "", nil
+	}
+	if p.server.o.Activity != nil {
 		p.server.o.Activity.LoggedIn(name)
 	}
-	return strings.ToLower(login), err
+	return login, nil
 }
 
 // certificateName returns the name in the client's verified certificate (client.certificate), or "". The error
@@ -98,7 +113,7 @@ func (p *endpoint) verifyCertificate(state *tls.ConnectionState, v *connState) s
 func (p *endpoint) certificateLogin(state *tls.ConnectionState) string {
 	logins := p.policy().Logins
 	name, _ := p.certificateName(state) // the session logs the error
-	if logins == nil || name == "" {
+	if logins == nil || name == "" || p.isReservedLogin(name) {
 		return ""
 	}
 	return strings.ToLower(logins.LoginByCertificate(p.Logins, name))
@@ -108,7 +123,10 @@ func (p *endpoint) certificateLogin(state *tls.ConnectionState) string {
 func (s *session) setLogin(login string) {
 	s.client.Login = login
 	s.logins = nil
-	if accounts := s.endpoint.policy().Logins; accounts != nil && login != "" {
+	s.client.Credential = ""
+	if _, ok := applications.CredentialOwner(login); ok {
+		s.client.Credential = s.state.credential.ID
+	} else if accounts := s.endpoint.policy().Logins; accounts != nil && login != "" {
 		s.logins = accounts.AccountNames(s.endpoint.Logins, login, s.relayDomains())
 	}
 }
@@ -124,6 +142,9 @@ func (s *session) relayDomains() []string {
 
 // checkLoginValid returns a 421 reply if the client's login was revoked during the connection.
 func (s *session) checkLoginValid() error {
+	if s.client.Credential != "" {
+		return recheckCredential(s, stageMail)
+	}
 	at := s.conn.LoginTime()
 	accounts := s.tx.policy.Logins
 	if at.IsZero() || accounts == nil {
@@ -156,16 +177,18 @@ func (s *session) authorizeSender(from mail.Address) error {
 // nil for clients that did not authenticate with one of the listener's backends.
 func (s *session) authorizeAddresses(cause rejectCode, addresses ...mail.Address) *rejection {
 	logins := s.tx.policy.Logins
-	if s.client.Login == "" || logins == nil || len(s.endpoint.Logins) == 0 {
+	login, isCredential := applications.CredentialOwner(s.client.Login) // api.senders knows an application by its name
+	if login == "" || logins == nil || len(s.endpoint.Logins) == 0 || (isCredential && !s.endpoint.IsAPI) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(s.tracedContext(), sendAsTimeout)
 	defer cancel()
 	for _, a := range addresses {
-		allowed, err := logins.MaySend(ctx, s.endpoint.Logins, s.client.Login, a)
+		allowed, err := logins.MaySend(ctx, s.endpoint.Logins, login, a)
 		if err != nil {
 			level, _ := logLevelFor(err, slog.LevelError)
-			s.server.o.Log.Log(ctx, level, "failed to check whether the login may use the sender address", "login", s.client.Login, "address", a.String(), "error", err)
+			s.server.o.Log.Log(ctx, level, "failed to check whether the login may use the sender address", "login", s.client.Login,
+				"address", a.String(), "error", err)
 			return s.deferForError(err)
 		}
 		if !allowed {
@@ -178,11 +201,11 @@ func (s *session) authorizeAddresses(cause rejectCode, addresses ...mail.Address
 }
 
 // authorizeAuthors checks that an authenticated client may use the addresses in the From header.
-func (s *session) authorizeAuthors(m *StageInput) error {
+func (s *session) authorizeAuthors(readHeader func() (header.Header, error)) error {
 	if s.client.Login == "" || len(s.endpoint.Logins) == 0 {
 		return nil
 	}
-	h, err := m.Header()
+	h, err := readHeader()
 	switch {
 	case errors.Is(err, header.ErrTooLong):
 		return rejectLongHeader.reply()

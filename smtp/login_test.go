@@ -114,7 +114,9 @@ func (revocableLogins) AccountNames(_ []string, login string, domains []string) 
 func TestRulesMatchAllAccountNames(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		o.TLS, o.Hostname = serverTLS(t), "mail.corp.example"
-		o.Listeners = []smtp.Listener{{Name: "mx", Address: "127.0.0.1:0"}, {Name: "submissions", Address: "127.0.0.1:0", TLS: smtp.TLSImplicit, Logins: []string{"staff"}}}
+		o.Listeners = []smtp.Listener{
+			{Name: "mx", Address: "127.0.0.1:0"}, {Name: "submissions", Address: "127.0.0.1:0", TLS: smtp.TLSImplicit, Logins: []string{"staff"}},
+		}
 		o.Policy = testPolicy(t, `client.login == "ann@corp.example" && client.login == "ann"`)
 		o.Policy.Logins = revocableLogins{revoked: &atomic.Bool{}}
 	})
@@ -132,7 +134,9 @@ func TestRevokedLoginEndsSession(t *testing.T) {
 	revoked := &atomic.Bool{}
 	h := open(t, func(o *smtp.Options) {
 		o.TLS = serverTLS(t)
-		o.Listeners = []smtp.Listener{{Name: "mx", Address: "127.0.0.1:0"}, {Name: "submissions", Address: "127.0.0.1:0", TLS: smtp.TLSImplicit, Logins: []string{"staff"}}}
+		o.Listeners = []smtp.Listener{
+			{Name: "mx", Address: "127.0.0.1:0"}, {Name: "submissions", Address: "127.0.0.1:0", TLS: smtp.TLSImplicit, Logins: []string{"staff"}},
+		}
 		o.Policy = testPolicy(t, `client.login != ""`)
 		o.Policy.Logins = revocableLogins{revoked: revoked}
 	})
@@ -167,8 +171,8 @@ func TestLoginsMaySendAsThemselves(t *testing.T) {
 	if !strings.Contains(h.log.String(), "login=ann@example.net") {
 		t.Error("the log does not name the login")
 	}
-	c.command("MAIL FROM:<bob@example.net>", "553 5.7.1")
-	c.command("MAIL FROM:<bob@away.example>", "451 4.3.5")
+	c.senderRefused("bob@example.net", "553 5.7.1")
+	c.senderRefused("bob@away.example", "451 4.3.5")
 	c.command("MAIL FROM:<>", "250")
 	c.command("RSET", "250")
 	for header, want := range map[string]string{
@@ -219,7 +223,7 @@ type certified struct{}
 
 func (certified) Decide(_ context.Context, m *smtp.StageInput) (smtp.Decision, error) {
 	if name := m.Input.Certificate; name != "" && name == m.Input.Rcpt.Local {
-		return smtp.Decision{Decision: policy.Decision{Verdict: policy.Accept, Rule: "certified"}}, nil
+		return smtp.Decision{Verdict: policy.Accept, Rule: "certified"}, nil
 	}
 	return smtp.Decision{}, nil
 }
@@ -245,7 +249,10 @@ func TestClientCertificates(t *testing.T) {
 		"of a server":    {ours, x509.Certificate{DNSNames: []string{"laptop.example"}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			config := &tls.Config{Certificates: []tls.Certificate{clientCert(t, x.by, &x.template)}, ClientSessionCache: tls.NewLRUClientSessionCache(1), ServerName: "relay1.example.com"}
+			config := &tls.Config{
+				Certificates:       []tls.Certificate{clientCert(t, x.by, &x.template)},
+				ClientSessionCache: tls.NewLRUClientSessionCache(1), ServerName: "relay1.example.com",
+			}
 			for resumed := range 2 {
 				c := h.dialTLS(config)
 				if got := c.conn.(*tls.Conn).ConnectionState().DidResume; got != (resumed == 1) {
@@ -281,14 +288,16 @@ func TestClientCertificateAuthenticates(t *testing.T) {
 	c.command("AUTH EXTERNAL", "334")
 	c.command("=", "501") // an empty response is an empty line
 	c.command("AUTH EXTERNAL =", "235")
-	c.command("MAIL FROM:<bob@example.net>", "553")
+	c.senderRefused("bob@example.net", "553")
 	c.command("MAIL FROM:<ann@example.net>", "250")
 	c.command("RCPT TO:<b@example.org>", "250")
 	c.command("DATA", "354")
 	if a := h.accepted(idOf(t, c.command("x\r\n.", "250"))); a.Client.Login != "ann@example.net" || a.Client.Protocol != "ESMTPSA" {
 		t.Errorf("Client = %+v, want ann@example.net with ESMTPSA", a.Client)
 	}
-	for _, other := range []*tls.Config{{}, {Certificates: []tls.Certificate{clientCert(t, testenv.NewCA(t), &x509.Certificate{EmailAddresses: []string{"ann@example.net"}})}}} {
+	for _, other := range []*tls.Config{
+		{}, {Certificates: []tls.Certificate{clientCert(t, testenv.NewCA(t), &x509.Certificate{EmailAddresses: []string{"ann@example.net"}})}},
+	} {
 		c := h.dialTLS(other)
 		if output := c.command("EHLO x", "250"); strings.Contains(output, "EXTERNAL") {
 			t.Errorf("EHLO reply = %q, want no EXTERNAL", output)
@@ -358,7 +367,9 @@ func TestFailedLoginIsRecordedByName(t *testing.T) {
 	rejections := make(chan smtp.Rejection, 2)
 	h := open(t, func(o *smtp.Options) {
 		o.TLS, o.Policy.Logins, o.OnRejected = serverTLS(t), fakeLogins{}, func(r smtp.Rejection) { rejections <- r }
-		o.Listeners = []smtp.Listener{{Name: "mx", Address: "127.0.0.1:0"}, {Name: "submissions", Address: "127.0.0.1:0", TLS: smtp.TLSImplicit, Logins: []string{"staff"}}}
+		o.Listeners = []smtp.Listener{
+			{Name: "mx", Address: "127.0.0.1:0"}, {Name: "submissions", Address: "127.0.0.1:0", TLS: smtp.TLSImplicit, Logins: []string{"staff"}},
+		}
 	})
 	c := h.dialTLS(&tls.Config{})
 	c.command("EHLO x", "250")

@@ -33,16 +33,16 @@ func (s *session) markLongLines(t *transaction, content io.Reader) io.Reader {
 // Read implements io.Reader.
 func (m *longLineMarker) Read(p []byte) (int, error) {
 	n, err := m.src.Read(p)
-	if !m.found && m.findLongLine(p[:n]) {
+	if !m.found && m.scanForLongLine(p[:n]) {
 		m.found = true
 		m.t.rules = append(slices.Clip(m.t.rules), event.LongLinesMarker)
 	}
 	return n, err
 }
 
-// findLongLine advances the column through p, and reports whether a line exceeds maxSentLineBytes. It skips to the last
+// scanForLongLine advances the column through p, and reports whether a line exceeds maxSentLineBytes. It skips to the last
 // line ending within the limit, so that short lines are not examined one by one.
-func (m *longLineMarker) findLongLine(p []byte) bool {
+func (m *longLineMarker) scanForLongLine(p []byte) bool {
 	for {
 		allowed := min(len(p), maxSentLineBytes-m.column)
 		end := bytes.LastIndexByte(p[:allowed], '\n')

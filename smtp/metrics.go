@@ -58,7 +58,7 @@ func newMeters(m metric.Meter) (*meters, error) {
 	x.limited, errs[7] = m.Int64Counter("quorumta_smtp_logins_limited",
 		metric.WithDescription("Messages and recipients that exceeded a rate limit of their login; by rate"))
 	x.feedback, errs[8] = m.Int64Counter("quorumta_smtp_feedback",
-		metric.WithDescription("Bounces and complaints received: recorded, repeated, unmatched, upgrade_unfinished; by kind, result"))
+		metric.WithDescription("Bounces and complaints received: recorded, repeated, unmatched; by kind, result"))
 	x.waiting, errs[9] = m.Int64UpDownCounter("quorumta_smtp_waiting_clients",
 		metric.WithDescription("Clients that are waiting for an outage of the queue to end"))
 	x.waited, errs[10] = m.Float64Histogram("quorumta_smtp_outage_wait_seconds", metric.WithUnit("s"),

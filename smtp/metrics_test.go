@@ -53,7 +53,8 @@ func TestMetrics(t *testing.T) {
 	}
 	slices.Sort(names)
 	want := []string{"quorumta_smtp_connections", "quorumta_smtp_message_size_bytes", "quorumta_smtp_open_connections",
-		"quorumta_smtp_refused", "quorumta_smtp_replies", "quorumta_smtp_transaction_duration_seconds", "quorumta_smtp_verdicts", "quorumta_smtp_waiting_clients"}
+		"quorumta_smtp_refused", "quorumta_smtp_replies", "quorumta_smtp_transaction_duration_seconds",
+		"quorumta_smtp_verdicts", "quorumta_smtp_waiting_clients"}
 	if !slices.Equal(names, want) {
 		t.Errorf("metrics = %v, want %v", names, want)
 	}

@@ -54,7 +54,8 @@ func TestMilterStepsMatchPostfix(t *testing.T) {
 			t.Fatal(err)
 		}
 		for line := range strings.Lines(string(text)) {
-			line = strings.NewReplacer("{rcpt_mailer}=virtual", "{rcpt_mailer}=smtp", "STRANGE one", "STRANGE", "ODD two", "ODD").Replace(strings.TrimSpace(line))
+			line = strings.NewReplacer("{rcpt_mailer}=virtual", "{rcpt_mailer}=smtp", "STRANGE one", "STRANGE", "ODD two", "ODD").
+				Replace(strings.TrimSpace(line))
 			facts := slices.DeleteFunc(strings.Split(line, " | "), own.MatchString)
 			for i, f := range facts {
 				if strings.HasPrefix(f, "{rcpt_addr}=") && strings.Contains(f, " ") { // a reply's text
@@ -85,7 +86,9 @@ func TestMilterStepsMatchPostfix(t *testing.T) {
 		t.Errorf("a milter is told\n%s\nand by Postfix\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 	e := h.accepted(h.await(1)[0]).Envelope
-	added := mail.Recipient{Address: mail.Address{Local: "b", Domain: "example.org"}, Notify: mail.NotifySuccess | mail.NotifyFailure, Original: "rfc822;x+y@example.org"}
+	added := mail.Recipient{
+		Address: mail.Address{Local: "b", Domain: "example.org"}, Notify: mail.NotifySuccess | mail.NotifyFailure, Original: "rfc822;x+y@example.org",
+	}
 	if len(e.Recipients) != 2 || e.Recipients[1] != added || e.From.Local != "new" || e.EnvID != "e+1" || e.Return != mail.ReturnHeaders {
 		t.Errorf("envelope = %+v, want the milter's sender, recipient and parameters", e)
 	}

@@ -25,6 +25,7 @@ import (
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/security/authresults"
+	"quorumta/security/credential"
 	"quorumta/security/returnpath"
 	"quorumta/smtp/rules"
 	"quorumta/telemetry/mailflow"
@@ -38,6 +39,8 @@ type Options struct {
 	Store Store
 	// Fallback is nil if there is no fallback queue.
 	Fallback Fallback
+	// Credentials verifies the credentials of applications. If it is nil, there are none.
+	Credentials *credential.Store
 	// Hostname appears in the greeting, the EHLO reply and the Received header.
 	Hostname string
 	// Listeners are the sockets to serve.
@@ -70,7 +73,7 @@ type Options struct {
 	// or 0 if it may not. changed is closed once the queue is available or the wait must end. It is called concurrently
 	// and must not block.
 	Outage func() (changed <-chan struct{}, limit time.Duration)
-	// AwaitPolicy, if not nil, is called before each transaction once the store is ready, and may wait for a pending
+	// AwaitPolicy, if not nil, is called before each transaction, after the wait for the store, and may wait for a pending
 	// SetPolicy. If it returns false, MAIL fails temporarily. It is called concurrently.
 	AwaitPolicy func() bool
 	// OnAccepted, if not nil, is called for each accepted message, with the sender and the first recipient as the
@@ -78,10 +81,10 @@ type Options struct {
 	OnAccepted func(client event.Client, from, to mail.Address)
 	// OnRejected, if not nil, is called for each rejection. It is called concurrently and must not block.
 	OnRejected func(Rejection)
-	// OnSessionFailed is like Refused for a session that ended without its message, although no rejection explains that. The
+	// OnSessionFailed is like OnRejected for a session that ended without its message, although no rejection explains that. The
 	// stage is tls or session, and Reply holds the cause.
 	OnSessionFailed func(Rejection)
-	// OnDiscarded is like Refused for recipients that are dropped although the client gets 250 for their message.
+	// OnDiscarded is like OnRejected for recipients that are dropped although the client gets 250 for their message.
 	OnDiscarded func(Discard)
 	// Transcripts, if not nil, receives the dialogues that operators capture.
 	Transcripts *transcript.Recorder

@@ -68,7 +68,8 @@ func TestHangingTableBlocksNoOtherClient(t *testing.T) {
 			warning += line
 		}
 	}
-	if strings.Count(warning, "\n") != 1 || !strings.Contains(warning, "rule known") || !strings.Contains(warning, "lookups.staff.find") || strings.Count(output, "policy failed") != 5 {
+	if strings.Count(warning, "\n") != 1 || !strings.Contains(warning, "rule known") ||
+		!strings.Contains(warning, "lookups.staff.find") || strings.Count(output, "policy failed") != 5 {
 		t.Errorf("want one warning that names the rule and the lookup, and 5 policy failures; log:\n%s", output)
 	}
 }

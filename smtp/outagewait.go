@@ -27,7 +27,7 @@ const (
 type outageWait struct {
 	endpoint *endpoint
 	conn     *wire.Conn
-	// stage is connect, mail or data.
+	// stage is connect, auth, mail or data.
 	stage string
 	// isOwn reports whether the client is known to be ours. It is called only during an outage.
 	isOwn func() bool
@@ -45,16 +45,13 @@ func (s *session) newOutageWait(stage string) *outageWait {
 }
 
 // allowance returns the channel and the limit of Options.Outage, or a limit of 0 if this client does not wait. Other mail
-// servers retry, local programs have a spool, and a listener with a fallback queue names the clients that do neither,
-// apart from those of declared applications. The clients in NoWait have other nodes to try.
+// servers retry, local programs have a spool, the clients in FallbackQueue need no quorum, and those in NoWait have other
+// nodes to try.
 func (w *outageWait) allowance() (changed <-chan struct{}, limit time.Duration) {
 	outage := w.endpoint.server.o.Outage
 	v := connStateFrom(w.conn.Context())
 	overNetwork := v.server.IsValid()
-	if outage == nil || !overNetwork || w.endpoint.isInNetwork(v.addr, w.endpoint.Options.NoWait) {
-		return nil, 0
-	}
-	if fallback := w.endpoint.Options.FallbackQueue; fallback != "" && (w.endpoint.isInNetwork(v.addr, fallback) || !w.endpoint.isDeclaredClient(v.addr)) {
+	if outage == nil || !overNetwork || w.endpoint.isInNetwork(v.addr, w.endpoint.Options.NoWait) || w.endpoint.mayFallBack(v) {
 		return nil, 0
 	}
 	changed, limit = outage()

@@ -102,9 +102,12 @@ func TestOnlyOwnClientsWaitForTheGreeting(t *testing.T) {
 	}
 }
 
-func TestClientsOfAListenerWithAFallbackQueueDoNotWait(t *testing.T) {
+func TestOtherClientsOfAListenerWithAFallbackQueueWait(t *testing.T) {
 	x := openDuringOutage(t, func(o *smtp.Options) { o.Listeners[0].Options.FallbackQueue = "nobody" })
-	x.dial().expectReply("421")
+	c := x.dialWaiting()
+	x.dialUntrusted().expectReply("421")
+	close(x.ended)
+	c.expectReply("220")
 }
 
 func TestWaitEndsWhenTheClientDisconnects(t *testing.T) {

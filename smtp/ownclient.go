@@ -35,7 +35,7 @@ func (p *endpoint) isOwnConnection(v *connState, certificate string) bool {
 		return false
 	}
 	if v.classification.clients != clients || v.classification.certificate != certificate {
-		f := &policy.Input{ClientIP: v.addr, Listener: p.Name, Fields: policy.Fields{Certificate: certificate, Queries: v.lookups}}
+		f := &policy.Input{ClientIP: v.addr, Listener: p.Name, Certificate: certificate, Queries: v.lookups}
 		v.classification = classification{clients, certificate, clients.IsOwn(f)}
 	}
 	return v.classification.isOwn
@@ -57,7 +57,7 @@ func (p *endpoint) isOwnAfterLookups(ctx context.Context, v *connState, certific
 	ctx, cancel := context.WithTimeout(ctx, trustLookupsBudget)
 	defer cancel()
 	queries := policy.NewLiveLookupCache(ctx, trustLookupTimeout, name, v.lookups)
-	return clients.IsOwn(&policy.Input{ClientIP: v.addr, Listener: p.Name, Fields: policy.Fields{Certificate: certificate, Queries: queries}})
+	return clients.IsOwn(&policy.Input{ClientIP: v.addr, Listener: p.Name, Certificate: certificate, Queries: queries})
 }
 
 // IsOwnClient reports whether the client is ours, as rules.Clients defines it.

@@ -18,8 +18,10 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"quorumta/internal/netutil"
+	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
+	"quorumta/security/credential"
 )
 
 // clientKey is the key by which connections are counted per client.
@@ -73,10 +75,18 @@ type AuthenticatedConn struct {
 // APIClient describes an API application and the single message that it submits.
 type APIClient struct {
 	event.Application
+	// Credential is zero if the client has a key from a file.
+	Credential credential.Ref
 	// Fingerprint is derived from the idempotency key. It is nil if there is no key.
 	Fingerprint *intake.Fingerprint
 	// Resubmitted says that a message with this key was accepted before.
 	Resubmitted bool
+	// Suppressed lists the recipients that the API has left out, because the application has suppressed them.
+	Suppressed []mail.Address
+	// Recipients lists the message's recipients, for its quota and the record of a rejected sender.
+	Recipients []string
+	// OnLimited, if not nil, is called before the reply of a rate limit is sent. retryAt is that of policy.Decision.
+	OnLimited func(retryAt time.Time)
 	// Span is the span of the API call. It is invalid if the caller sent no trace context.
 	Span trace.SpanContext
 	// TLS describes the HTTPS connection. It is nil for plain HTTP.

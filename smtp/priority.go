@@ -8,7 +8,7 @@ import (
 
 // prioritizeByHeader applies the priority rules, using the header in the first bytes of the content.
 func (s *session) prioritizeByHeader(t *transaction, head []byte) error {
-	if len(t.policy.Priorities) == 0 || !s.server.o.Store.SupportsExtendedParameters() {
+	if len(t.policy.Priorities) == 0 {
 		return nil
 	}
 	input := s.policyVariables(mail.Address{})

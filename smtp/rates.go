@@ -85,16 +85,19 @@ func (s *session) countLimitedLogin(ctx context.Context, d *policy.Decision) {
 	}
 }
 
-// correctCounts replaces the size counted at MAIL with the actual size, or with zero if the message was not accepted. Such
-// a message does not use up the limits in its application's entry either.
+// correctCounts replaces the size counted at MAIL with the actual size, or with zero if the message was not accepted.
+// Neither such a message nor a resubmission uses up the quota of its application.
 func (s *session) correctCounts(t *transaction) {
-	if len(t.rateReceipt)+len(t.usage.receipt)+len(t.usage.sizeReceipt) == 0 {
+	if len(t.rateReceipt)+len(t.usage.receipt)+len(t.usage.sizeReceipt)+len(t.requestReceipt) == 0 {
 		return
 	}
 	ctx := context.WithoutCancel(s.conn.Context())
 	t.policy.Rates.CorrectSize(ctx, t.rateReceipt, t.accepted, t.size)
 	t.policy.Rates.CorrectSize(ctx, t.usage.sizeReceipt, t.accepted, t.size)
-	if !t.accepted {
+	if !t.accepted || t.fingerprint.IsDuplicate() {
 		t.policy.Rates.Correct(ctx, t.usage.receipt, 0)
+	}
+	if !t.recorded.contentComplete {
+		t.policy.Rates.Correct(ctx, t.requestReceipt, 0)
 	}
 }

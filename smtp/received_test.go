@@ -24,9 +24,11 @@ func TestReceivedFieldFormat(t *testing.T) {
 			"Received: from [IPv6:2001:db8::1] ([IPv6:2001:db8::1])\r\n\tby r.example with SMTP id ID;\r\n\tTue, 3 Nov 2026 07:05:00 +0000\r\n"},
 		{event.Client{Helo: "h", Protocol: "UTF8SMTP"}, mail.Envelope{Priority: -3}, "",
 			"Received: from h (unknown)\r\n\tby r.example with UTF8SMTP id ID\r\n\tpriority -3;\r\n\tTue, 3 Nov 2026 07:05:00 +0000\r\n"},
-		{event.Client{Helo: "b\u00fcro.example", Protocol: "ESMTP"}, mail.Envelope{Recipients: []mail.Recipient{{Address: mail.Address{Local: "a", Domain: "b\u00fccher.example"}}}}, "",
+		{event.Client{Helo: "b\u00fcro.example", Protocol: "ESMTP"},
+			mail.Envelope{Recipients: []mail.Recipient{{Address: mail.Address{Local: "a", Domain: "b\u00fccher.example"}}}}, "",
 			"Received: from xn--bro-hoa.example (unknown)\r\n\tby r.example with ESMTP id ID\r\n\tfor <a@xn--bcher-kva.example>;\r\n\tTue, 3 Nov 2026 07:05:00 +0000\r\n"},
-		{event.Client{Helo: "a\u200cb.example", Protocol: "ESMTP"}, mail.Envelope{Recipients: []mail.Recipient{{Address: mail.Address{Local: "\u00f6", Domain: "x.example"}}}}, "",
+		{event.Client{Helo: "a\u200cb.example", Protocol: "ESMTP"},
+			mail.Envelope{Recipients: []mail.Recipient{{Address: mail.Address{Local: "\u00f6", Domain: "x.example"}}}}, "",
 			"Received: from unknown (unknown)\r\n\tby r.example with ESMTP id ID;\r\n\tTue, 3 Nov 2026 07:05:00 +0000\r\n"},
 	} {
 		if got := string(receivedField("r.example", c.client, &c.envelope, c.cipher, "ID", at)); got != c.want {
@@ -50,7 +52,9 @@ func TestProtocolName(t *testing.T) {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
-	if versionCipher, cipher := tlsNames(&tls.ConnectionState{Version: tls.VersionTLS13, CipherSuite: tls.TLS_AES_128_GCM_SHA256}); versionCipher != "TLS 1.3 TLS_AES_128_GCM_SHA256" || cipher != "TLS_AES_128_GCM_SHA256" {
+	if versionCipher, cipher := tlsNames(&tls.ConnectionState{Version: tls.VersionTLS13, CipherSuite: tls.TLS_AES_128_GCM_SHA256}); versionCipher !=
+		"TLS 1.3 TLS_AES_128_GCM_SHA256" ||
+		cipher != "TLS_AES_128_GCM_SHA256" {
 		t.Errorf("tlsNames() = %s, %s; want TLS 1.3 and TLS_AES_128_GCM_SHA256", versionCipher, cipher)
 	}
 }

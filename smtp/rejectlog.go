@@ -36,6 +36,8 @@ type Rejection struct {
 	Reply string
 	// RateLimited is set if that rule is a rate limit.
 	RateLimited bool
+	// Repeated is set if the message has been rejected as a whole, which was reported with an earlier recipient.
+	Repeated bool
 	// Service names the filter, lookup or policy service whose failure has caused the reply, if any.
 	Service string
 	// Inputs is the data that rules saw. It is empty if no configuration could change the reply.
@@ -44,6 +46,15 @@ type Rejection struct {
 
 // reportRejection passes a rejection to Options.OnRejected.
 func (p *endpoint) reportRejection(c *wire.Conn, rejected wire.Rejection) {
+	r, delayed := p.sessionOf(c).delayed.recordFor(rejected)
+	if !delayed {
+		r = p.registerRejection(c, rejected)
+	}
+	p.server.o.OnRejected(r)
+}
+
+// registerRejection adds a rejection to the transaction and the mail flow statistics, and returns its description.
+func (p *endpoint) registerRejection(c *wire.Conn, rejected wire.Rejection) Rejection {
 	s := p.sessionOf(c)
 	r := p.describeRejection(c, rejected)
 	r.Service = s.failedService(&r)
@@ -53,7 +64,7 @@ func (p *endpoint) reportRejection(c *wire.Conn, rejected wire.Rejection) {
 	}
 	s.recordFlowRejection(&r)
 	s.state.rejectedByLimit = false
-	p.server.o.OnRejected(r)
+	return r
 }
 
 // sessionOf returns the session of a connection, or an empty one before EHLO.
@@ -86,6 +97,9 @@ func (p *endpoint) describeRejection(c *wire.Conn, rejected wire.Rejection) Reje
 	v := connStateFrom(c.Context())
 	r := Rejection{Stage: rejected.Stage, Reply: rejected.Reply, App: v.app.Event().Name, Rule: v.rejectedBy, User: rejected.User}
 	r.Assigned = cmp.Or(rules.FirstApplication(v.effects), v.rejectedApplication)
+	if r.User != "" && v.credential.ID != "" {
+		r.User = applications.CredentialLogin(v.credential.Application)
+	}
 	defer func() {
 		v.rejectedBy = ""
 		v.rejectedApplication = ""
@@ -105,6 +119,9 @@ func (p *endpoint) describeRejection(c *wire.Conn, rejected wire.Rejection) Reje
 	switch {
 	case rejected.Stage == "mail":
 		r.From = rejected.Address
+		if v.app != nil {
+			r.To = v.app.Recipients[:min(len(v.app.Recipients), loggedRecipients)]
+		}
 	case rejected.Stage == "rcpt":
 		r.To = []string{rejected.Address}
 	case (rejected.Stage == "data" || rejected.Stage == "session") && s.tx != nil:

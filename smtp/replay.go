@@ -1,10 +1,10 @@
 package smtp
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
-	"log/slog"
 	"net/netip"
 	"strconv"
 	"strings"
@@ -42,6 +42,16 @@ type RecordedMail struct {
 	author *mail.Address
 }
 
+// NewLoggedMail returns a record of a recipient in the log of another server. The replay ends before the content, whose size
+// may be 0 if it is unknown. An empty client.Name means that the client has no name.
+func NewLoggedMail(client event.Client, from, to mail.Address, sizeBytes int64) *RecordedMail {
+	in := policy.RecordedInput("").With(inputClientName, "").With(inputAnnouncedSize, strconv.FormatInt(sizeBytes, 10))
+	if !from.IsASCII() || !to.IsASCII() {
+		in = in.With(inputUTF8, "")
+	}
+	return &RecordedMail{At: time.Now(), Client: client, Stage: "rcpt", From: from.String(), To: []string{to.String()}, Inputs: in}
+}
+
 // Sender returns the envelope sender as the client gave it.
 func (r *RecordedMail) Sender() string {
 	if from, changed := r.Inputs.Get(policy.InputGivenSender); changed || r.From == "<>" {
@@ -64,7 +74,10 @@ func (r *RecordedMail) UTF8() bool {
 
 // WithOnlyRecipient returns a record of the client and sender of r naming only the given recipient.
 func (r *RecordedMail) WithOnlyRecipient(to string) RecordedMail {
-	return RecordedMail{At: r.At, Node: r.Node, Client: r.Client, Stage: "rcpt", From: r.Sender(), To: []string{to}, Inputs: r.storedInputs(inputTLS, policy.InputCertificate, inputUTF8)}
+	return RecordedMail{
+		At: r.At, Node: r.Node, Client: r.Client, Stage: "rcpt",
+		From: r.Sender(), To: []string{to}, Inputs: r.storedInputs(inputTLS, policy.InputCertificate, inputUTF8),
+	}
 }
 
 // WithClientAndSender returns a record with the recipients and the size of r, but another client address and sender, and no
@@ -128,14 +141,14 @@ func GivenRecipientIndex(r *mail.Recipient) int {
 // originType is the ORCPT address type with which a replay tracks recipients through rewrites.
 const originType = "named"
 
-// Replayer runs recorded mail through sessions. It consults only tables and Policy.Sources.Refusal, and stores
-// nothing. It must be used by one goroutine, with mail in chronological order.
+// Replayer runs recorded mail through the sessions of an offline server, and stores nothing. It must be used by one
+// goroutine, with mail in chronological order.
 type Replayer struct {
 	server     *Server
 	endpoints  map[string]*endpoint
 	inspection Inspection
 	// Past holds the recorded inputs of the current mail.
-	Past policy.Replay
+	Past *policy.Replay
 	mail *RecordedMail
 	// mailDecisions caches the result of MAIL for transactions with several records, keyed by node, listener
 	// and number. The older map is dropped when the newer one is full.
@@ -145,31 +158,24 @@ type Replayer struct {
 // maxMailDecisions is the capacity of each map in mailDecisions.
 const maxMailDecisions = 50_000
 
-// NewReplayer returns a Replayer that uses the hostname, listeners, limits, policy and postmaster of o.
-// Recorded results of a filter are ignored if its Filter is nil, which marks a different filter with the same
-// name.
-func NewReplayer(o Options) (*Replayer, error) {
-	r := &Replayer{mail: new(RecordedMail), endpoints: map[string]*endpoint{}, inspection: o.Policy.Inspection, mailDecisions: [2]map[string]policy.Decision{{}, {}}}
-	listeners := o.Listeners
-	o.Listeners = nil
+// NewReplayer returns a Replayer that uses the hostname, listeners, limits, policy and postmaster of o. Rules get the
+// recorded answers to their queries through o.Policy.Sources.Replay; if that is nil, they ask the other sources. Filters never
+// run. Recorded results of a filter are ignored if its Filter is nil, which marks a different filter with the same name.
+func NewReplayer(o Options) (r *Replayer, err error) {
+	r = &Replayer{
+		Past: cmp.Or(o.Policy.Sources.Replay, new(policy.Replay)), mail: new(RecordedMail), inspection: o.Policy.Inspection,
+		mailDecisions: [2]map[string]policy.Decision{{}, {}},
+	}
 	o.Store = replayStore{}
-	o.Log = slog.New(slog.DiscardHandler)
 	o.Now = r.now
 	o.LookupReverse = r.recordedClientName
 	o.Policy.Inspection = Inspection{}
 	o.Policy.ClientNames = false
-	o.Policy.Sources.Replay = &r.Past
-	var err error
-	r.server, err = New(o)
+	r.server, r.endpoints, err = newOfflineServer(o)
 	if err != nil {
 		return nil, err
 	}
 	r.server.stop() // the server never runs
-	for _, l := range listeners {
-		p := &endpoint{Listener: l, listenerState: &listenerState{}, server: r.server}
-		p.applyLimits(r.server.limits.Load())
-		r.endpoints[l.Name] = p
-	}
 	return r, nil
 }
 
@@ -178,9 +184,6 @@ type replayStore struct{ Store }
 
 // AwaitReady implements Store.
 func (replayStore) AwaitReady(context.Context) error { return nil }
-
-// SupportsExtendedParameters implements Store.
-func (replayStore) SupportsExtendedParameters() bool { return true }
 
 // now returns the time of the current mail.
 func (r *Replayer) now() time.Time { return r.mail.At }
@@ -211,7 +214,7 @@ func (r *Replayer) intInput(name string) int64 {
 // the next call.
 func (r *Replayer) Replay(ctx context.Context, m *RecordedMail) *ReplayResult {
 	r.mail = m
-	r.Past = policy.Replay{Recorded: m.Inputs}
+	*r.Past = policy.Replay{Recorded: m.Inputs}
 	p := r.endpoints[m.Client.Listener]
 	if p == nil {
 		return m.WithOutcome(ReplayedRecipient{MissingInput: "the listener " + m.Client.Listener + ", which is not configured on this node"})
@@ -263,7 +266,7 @@ func (r *RecordedMail) WithOutcome(outcome ReplayedRecipient) *ReplayResult {
 // ReplayReport is Replay for a report that we generated, such as a DSN. It is accepted unchanged.
 func (r *Replayer) ReplayReport(m *RecordedMail, a *event.Accepted) *ReplayResult {
 	r.mail = m
-	r.Past = policy.Replay{}
+	*r.Past = policy.Replay{}
 	out := &ReplayResult{Sender: a.Envelope.From, Input: &policy.Input{Sender: a.Envelope.From, Size: a.Size, IsDSN: true, Application: a.Owner()}}
 	r.addHeaderVariables(out.Input)
 	for i, to := range a.Envelope.Recipients {
@@ -279,7 +282,8 @@ func (r *ReplayResult) applyFinalOutcome(end ReplayedRecipient) {
 	for i := range r.GivenRecipients {
 		// A failed transaction overrides accepted and discarded recipients, but a discarded one keeps its own rule if
 		// the message is discarded too.
-		if n := &r.GivenRecipients[i]; n.Verdict == "" || (end.Verdict != policy.Accept && (n.Verdict == policy.Accept || (n.Verdict == policy.Discard && end.Verdict != policy.Discard))) {
+		if n := &r.GivenRecipients[i]; n.Verdict == "" ||
+			(end.Verdict != policy.Accept && (n.Verdict == policy.Accept || (n.Verdict == policy.Discard && end.Verdict != policy.Discard))) {
 			n.Decision = end.Decision
 			n.MissingInput = end.MissingInput
 		}
@@ -328,17 +332,22 @@ func (r *Replayer) replayConnectAndMail(s *session) ReplayedRecipient {
 
 // acceptedOutcome returns the outcome for accepted mail.
 func acceptedOutcome() ReplayedRecipient {
-	return ReplayedRecipient{Decision: policy.Decision{Verdict: policy.Accept}}
+	return ReplayedRecipient{Verdict: policy.Accept}
 }
+
+// SizeLimitRule takes the place of a rule in the outcome of a message that exceeds the size limit of its listener.
+const SizeLimitRule = "limits.message"
 
 // tooLargeOutcome returns the size limit reply of package wire, which a replay bypasses.
 func tooLargeOutcome() ReplayedRecipient {
-	return ReplayedRecipient{Decision: policy.Decision{Verdict: policy.Reject, Rule: "limits.message", Reply: mail.Reply{Code: 552, Enhanced: "5.3.4", Text: "Message exceeds the size limit"}}}
+	return ReplayedRecipient{
+		Verdict: policy.Reject, Rule: SizeLimitRule, Reply: mail.Reply{Code: 552, Enhanced: "5.3.4", Text: "Message exceeds the size limit"},
+	}
 }
 
 // tooManyOutcome returns the recipient limit reply of package wire, which a replay bypasses.
 func tooManyOutcome() ReplayedRecipient {
-	return ReplayedRecipient{Decision: policy.Decision{Verdict: policy.Defer, Rule: "limits.recipients", Reply: mail.Reply{Code: 452, Enhanced: "4.5.3", Text: "Too many recipients"}}}
+	return ReplayedRecipient{Verdict: policy.Defer, Rule: "limits.recipients", Reply: mail.Reply{Code: 452, Enhanced: "4.5.3", Text: "Too many recipients"}}
 }
 
 // replayMail replays MAIL. Only the first record of a transaction counts against rate limits.
@@ -358,9 +367,6 @@ func (r *Replayer) replayMail(s *session, from string, opts *gosmtp.MailOptions)
 	}
 	if err == nil && !repeated {
 		err = s.countMessage()
-	}
-	if err == nil {
-		s.tx.totalDelay = rules.MaxDelay // skip delays
 	}
 	result := r.outcome(s, err)
 	if hasSeveralRecords && !repeated && result.Verdict != "" {
@@ -416,7 +422,7 @@ func (r *Replayer) outcome(s *session, err error) ReplayedRecipient {
 		return acceptedOutcome()
 	}
 	if err == errDiscarded {
-		return ReplayedRecipient{Decision: policy.Decision{Verdict: policy.Discard, Rule: s.tx.lastRule()}}
+		return ReplayedRecipient{Verdict: policy.Discard, Rule: s.tx.lastRule()}
 	}
 	reply, ok := errors.AsType[*gosmtp.SMTPError](err)
 	if !ok {

@@ -34,7 +34,9 @@ func TestReplayUsesRecordedInputs(t *testing.T) {
 	var live smtp.Options
 	rejections := make(chan smtp.Rejection, 1)
 	h := open(t, func(o *smtp.Options) {
-		o.Policy.Inspection = smtp.Inspection{Filters: filter.Chain{{Name: "look", Filter: scanner}}, StoredFields: []string{policy.InputAuthors, "x-absent", "x-team"}}
+		o.Policy.Inspection = smtp.Inspection{
+			Filters: filter.Chain{{Name: "look", Filter: scanner}}, StoredFields: []string{policy.InputAuthors, "x-absent", "x-team"},
+		}
 		o.Policy.Content = refusing(`dnsbl("bl.example", client.ip) == "" || size(parts) > 5 || message.size > 500`)
 		o.Policy.Sources.DNSBL = func(context.Context, string, string) (string, error) { queried++; return "listed\n", nil }
 		o.OnRejected = func(r smtp.Rejection) { rejections <- r }
@@ -66,6 +68,7 @@ func TestReplayUsesRecordedInputs(t *testing.T) {
 		{&refused, `message.size > 500`, "reject"}, {&refused, `message.size > 5000`, "accept"},
 	} {
 		o := live
+		o.Policy.Sources.Replay = new(policy.Replay)
 		o.Policy.Content = refusing(x.expr)
 		replayer, err := smtp.NewReplayer(o)
 		if err != nil {

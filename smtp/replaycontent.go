@@ -12,7 +12,6 @@ import (
 	"quorumta/mail/header"
 	"quorumta/policy"
 	"quorumta/policy/filter"
-	"quorumta/queue/event"
 )
 
 // This file replays the content stage from recorded inputs, without running filters.
@@ -42,7 +41,7 @@ func parseReply(text string) mail.Reply {
 	return mail.Reply{Code: code, Text: rest}
 }
 
-// replayContent replays the steps of receive in the same order.
+// replayContent takes the recorded message through the checks of a complete message.
 func (r *Replayer) replayContent(s *session, out *ReplayResult) ReplayedRecipient {
 	t := s.tx
 	limit := s.endpoint.wire.Load().MaxMessageBytes
@@ -64,17 +63,8 @@ func (r *Replayer) replayContent(s *session, out *ReplayResult) ReplayedRecipien
 	}
 	err := s.prioritize(t, m.Input)
 	if err == nil {
-		err = s.countActualSize(t)
-	}
-	if err == nil && s.client.Login != "" && len(s.endpoint.Logins) > 0 {
-		m.header = &inboundHeader{}
-		m.header.edited, err = r.fromHeader()
-		if err == nil {
-			err = s.authorizeAuthors(m)
-		}
-	}
-	if err == nil {
-		err = r.replayInspection(s, m)
+		runFilters := func() error { return r.replayFilters(s, m) }
+		err = s.checkMessage(t, func() error { return judgeContent(s, m, r.fromHeader, runFilters) }, nil)
 	}
 	if noAuthor {
 		return ReplayedRecipient{MissingInput: "from"}
@@ -85,30 +75,6 @@ func (r *Replayer) replayContent(s *session, out *ReplayResult) ReplayedRecipien
 	outcome := r.outcome(s, err)
 	outcome.Reply.Text = t.recorded.readSubject.ReplaceExcerpts(outcome.Reply.Text, subjectPlaceholder)
 	return outcome
-}
-
-// replayInspection replays the checks of the application's entry, the filters and the content stage, and then what depends on
-// the final name of the application.
-func (r *Replayer) replayInspection(s *session, m *StageInput) error {
-	t := s.tx
-	entry := t.entry()
-	err := s.checkEntryMessage(t, r.fromHeader)
-	if err == nil {
-		err = r.replayFilters(s, m)
-	}
-	if err == nil {
-		err = s.runContentStage(t, m)
-	}
-	if err == nil && entry == nil {
-		err = s.checkEntryMessage(t, r.fromHeader)
-	}
-	if err == nil {
-		err = s.countCompleteMessage(t)
-	}
-	if err == nil {
-		err = s.repeatRewrites(t, t.envelope.From)
-	}
-	return err
 }
 
 // markDiscarded marks the accepted recipients that content rules dropped.
@@ -191,7 +157,8 @@ func (r *Replayer) addHeaderVariables(f *policy.Input) {
 // unfolded. A subject that was decoded because of its length has more than 60 bytes.
 func isVerbatimSubject(subject string) bool {
 	const minCompleteLen = 60
-	return subject != "" && len(subject) <= minCompleteLen && !hasEightBit([]byte(subject)) && !strings.Contains(subject, "\t") && !strings.Contains(subject, "  ")
+	return subject != "" && len(subject) <= minCompleteLen && !hasEightBit([]byte(subject)) &&
+		!strings.Contains(subject, "\t") && !strings.Contains(subject, "  ")
 }
 
 // openContent returns the content as the client sent it. If it is gone, what is reported as missing.
@@ -277,28 +244,11 @@ func (r *Replayer) replayFilters(s *session, m *StageInput) error {
 		}
 		m.Input.Content.Filters[f.Name] = policy.FilterResult{Score: n, Found: found}
 		if len(verdict) == 3 && verdict[0] == f.Name {
-			return r.applyFilterVerdict(s, &policy.Decision{Rule: f.Name, Verdict: policy.Verdict(verdict[1]), Reply: parseReply(verdict[2])})
+			return s.applyFilterVerdict(s.tx, &policy.Decision{Rule: f.Name, Verdict: policy.Verdict(verdict[1]), Reply: parseReply(verdict[2])})
 		}
 	}
 	if len(chain) > 0 && len(verdict) == 3 && verdict[1] != string(policy.Hold) { // the later filters never ran
 		return s.stageFailure(stageFilters, r.Past.RecordMissing("the results of the filters after "+verdict[0]))
-	}
-	return nil
-}
-
-// applyFilterVerdict applies a filter's recorded decision.
-func (r *Replayer) applyFilterVerdict(s *session, d *policy.Decision) error {
-	switch d.Verdict {
-	case policy.Reject, policy.Defer:
-		if err := normalizeDecision(stageContent, d); err != nil {
-			return err
-		}
-		return s.rejectByRule(stageFilters, d, "")
-	case policy.Discard:
-		s.tx.addRule(d.Rule)
-		return errDiscarded
-	case policy.Hold:
-		s.tx.actions.List = append(s.tx.actions.List, event.PolicyAction{Rule: d.Rule, Hold: true})
 	}
 	return nil
 }

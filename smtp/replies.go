@@ -42,13 +42,19 @@ var rejectReplies = [...]gosmtp.SMTPError{
 	rejectLongHeader:       {Code: 554, EnhancedCode: gosmtp.EnhancedCode{5, 6, 0}, Message: "Message header is too long"},
 	rejectTooLargeToFilter: {Code: 552, EnhancedCode: gosmtp.EnhancedCode{5, 3, 4}, Message: "Message is too large for the content filter"},
 	rejectMalformed:        {Code: 554, EnhancedCode: gosmtp.EnhancedCode{5, 6, 0}, Message: "The message cannot be parsed"},
-	rejectForged:           {Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 7, 1}, Message: "No mail was sent from this address: the return path is forged or has expired"},
-	rejectBackscatter:      {Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 7, 1}, Message: "No mail was sent from this address: the return path lacks its BATV tag"},
+	rejectForged: {
+		Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 7, 1}, Message: "No mail was sent from this address: the return path is forged or has expired",
+	},
+	rejectBackscatter: {
+		Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 7, 1}, Message: "No mail was sent from this address: the return path lacks its BATV tag",
+	},
 	// RFC 6409, section 6.1.
 	rejectUnauthorizedSender: {Code: 553, EnhancedCode: gosmtp.EnhancedCode{5, 7, 1}, Message: "You are not authorized to use this sender address"},
 	rejectUnauthorizedAuthor: {Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 7, 1}, Message: "You are not authorized to use the address in the From header"},
 	rejectTooManyAuthors:     {Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 7, 1}, Message: "Too many addresses in the From header"},
-	rejectAuthExpired:        {Code: 421, EnhancedCode: gosmtp.EnhancedCode{4, 7, 0}, Message: "Authentication is no longer valid, reconnect and authenticate again"},
+	rejectAuthExpired: {
+		Code: 421, EnhancedCode: gosmtp.EnhancedCode{4, 7, 0}, Message: "Authentication is no longer valid, reconnect and authenticate again",
+	},
 }
 
 // reply returns the SMTP reply for r. The pointer is shared and must not be modified.

@@ -31,9 +31,9 @@ type recipientKey struct {
 	notify  mail.Notify
 }
 
-// isDuplicateRecipient reports whether rewriting has made r equal to an earlier recipient, and remembers r if
+// deduplicateRecipient reports whether rewriting has made r equal to an earlier recipient, and remembers r if
 // not. As in Exim, the message is delivered there once, unless the NOTIFY settings differ.
-func (t *transaction) isDuplicateRecipient(r *mail.Recipient, original mail.Address) bool {
+func (t *transaction) deduplicateRecipient(r *mail.Recipient, original mail.Address) bool {
 	if !t.policy.Rewrites.AppliesTo(rewrite.SMTP | rewrite.EnvelopeTo) {
 		return false
 	}
@@ -75,6 +75,7 @@ func (s *session) rewriteAddress(a mail.Address, place rewrite.Place, assigned s
 }
 
 // repeatRewrites rewrites the envelope again if the message was named after some of its recipients had been rewritten.
+// It rejects the message if the application may not send to one of them, since that one can no longer be refused alone.
 // sender is the envelope sender before the filters ran; one that they have set is kept.
 func (s *session) repeatRewrites(t *transaction, sender mail.Address) error {
 	if !t.namedLate {
@@ -88,6 +89,9 @@ func (s *session) repeatRewrites(t *transaction, sender mail.Address) error {
 		to, err := s.rewriteAddress(r.checked, rewrite.EnvelopeTo, "")
 		if err != nil {
 			return err
+		}
+		if e := t.entry(); e.RestrictsRecipients() && !e.RecipientDomains.Contains(to) {
+			return s.rejectByEntry(stageContent, e, recipientDomainReply(e, r.checked), formatRecipients(t.envelope.Recipients))
 		}
 		replacements[r.rewritten] = append(replacements[r.rewritten], to)
 		changed = changed || to != r.rewritten

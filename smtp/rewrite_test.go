@@ -65,7 +65,9 @@ func TestRewritesTheEnvelope(t *testing.T) {
 	if _, content := h.message(id); !strings.HasSuffix(content, "To: a@example.org\r\n\r\nx\r\n") {
 		t.Errorf("the content was changed:\n%s", content)
 	}
-	for _, line := range []string{"from_given=ann@early.example", "rewrite rule broken, broken@inside.example", "rewrite rule broken at once, worse@x.example"} {
+	for _, line := range []string{
+		"from_given=ann@early.example", "rewrite rule broken, broken@inside.example", "rewrite rule broken at once, worse@x.example",
+	} {
 		if !strings.Contains(h.log.String(), line) {
 			t.Errorf("the log does not say %q", line)
 		}

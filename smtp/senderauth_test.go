@@ -52,7 +52,8 @@ func TestRulesReadSenderAuthentication(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		enableSenderAuth(t, o, "false")
 		o.Policy.Content = smtp.ContentRules{
-			{Name: "forged", If: condition(t, o.Policy.Env, `dmarc.result == "fail" && dmarc.policy != "none" && spf.result == "fail" && size(dkim.domains) == 0`, policy.ContentStageGroups()...),
+			{Name: "forged", If: condition(t, o.Policy.Env,
+				`dmarc.result == "fail" && dmarc.policy != "none" && spf.result == "fail" && size(dkim.domains) == 0`, policy.ContentStageGroups()...),
 				Verdict: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "Forged"}},
 		}
 	})
@@ -68,7 +69,8 @@ func TestRulesReadSenderAuthentication(t *testing.T) {
 			cut++
 		}
 	}
-	if cut != 1 || strings.Count(put, "Authentication-Results: mx.example.org;") != 1 || !strings.Contains(put, "spf=pass smtp.mailfrom=a@good.example") || !strings.Contains(put, "dmarc=pass") {
+	if cut != 1 || strings.Count(put, "Authentication-Results: mx.example.org;") != 1 ||
+		!strings.Contains(put, "spf=pass smtp.mailfrom=a@good.example") || !strings.Contains(put, "dmarc=pass") {
 		t.Errorf("header edits = %+v, want the forged field removed and one with SPF and DMARC passing", a.Header)
 	}
 }
@@ -81,10 +83,12 @@ func TestAuthenticationResultsAreAdded(t *testing.T) {
 	c := h.dial()
 	c.expectReply("220")
 	c.command("EHLO x", "250")
-	if a := h.accepted(idOf(t, c.sendFrom("a@bad.example", "250"))); len(a.Header) == 0 || !strings.Contains(a.Header[0].Insert, "dmarc=fail policy.dmarc=quarantine") {
+	if a := h.accepted(idOf(t, c.sendFrom("a@bad.example", "250"))); len(a.Header) == 0 ||
+		!strings.Contains(a.Header[0].Insert, "dmarc=fail policy.dmarc=quarantine") {
 		t.Errorf("header edits = %+v, want a field with the DMARC failure", a.Header)
 	}
-	if a := h.accepted(idOf(t, c.sendFrom("b@bad.example", "250"))); len(a.Header) != 1 || a.Header[0].Insert != "" || a.Header[0].RemovePrefix != "Authentication-Results" {
+	if a := h.accepted(idOf(t, c.sendFrom("b@bad.example", "250"))); len(a.Header) != 1 ||
+		a.Header[0].Insert != "" || a.Header[0].RemovePrefix != "Authentication-Results" {
 		t.Errorf("header edits = %+v, want only the forged field removed", a.Header)
 	}
 }

@@ -23,6 +23,8 @@ type Server struct {
 	policy    atomic.Pointer[Policy]
 	limits    atomic.Pointer[Limits]
 	chunkPool sync.Pool // *[]byte of length chunkSize
+	// skipsDelays is set for an offline server, whose clients do not wait for the delays of rules.
+	skipsDelays bool
 
 	// abortCtx is canceled by stop to close all connections.
 	abortCtx context.Context
@@ -174,7 +176,9 @@ var (
 )
 
 // resultLabels maps those errors to metric labels.
-var resultLabels = map[error]string{errDraining: "draining", errConnections: "connections", errPerClient: "per_client", errLowMemory: "memory", errOverloaded: "files"}
+var resultLabels = map[error]string{
+	errDraining: "draining", errConnections: "connections", errPerClient: "per_client", errLowMemory: "memory", errOverloaded: "files",
+}
 
 // resultLabel returns the metric label for a rejected connection. Unlisted errors come from the PROXY header.
 func resultLabel(err error) string { return cmp.Or(resultLabels[err], "proxy") }

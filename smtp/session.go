@@ -18,6 +18,7 @@ import (
 	"quorumta/policy/filter"
 	"quorumta/policy/rewrite"
 	"quorumta/queue/event"
+	"quorumta/queue/intake"
 	"quorumta/security/returnpath"
 	"quorumta/smtp/rules"
 	"quorumta/smtp/wire"
@@ -46,6 +47,8 @@ type session struct {
 	// nameErr is the reverse DNS failure in this transaction, if any.
 	nameErr error
 	tx      *transaction // nil between transactions
+	// delayed is set instead of tx if MAIL has been rejected, but has got 250.
+	delayed *delayedRejection
 }
 
 // transaction is one mail transaction, from MAIL on.
@@ -79,6 +82,10 @@ type transaction struct {
 	// exceeded limit.
 	rateReceipt rules.RateReceipt
 	overLimit   policy.Decision
+	// requestReceipt holds the counts for the recipients of an API request, which sends nothing if one is refused.
+	requestReceipt rules.RateReceipt
+	// fingerprint is nil until the header has been read, and if the message is not deduplicated.
+	fingerprint *intake.Fingerprint
 	// limited is set if the message or one of its recipients has exceeded a rate limit.
 	limited bool
 	// senderAuth holds the sender authentication state, or nil if that is disabled.
@@ -104,6 +111,7 @@ type transaction struct {
 	recorded     inputRecording
 	discards     discardList
 	rejected     omittedList
+	queueFile    submission.QueueFile
 
 	trace    *transactionSpan // nil until the header has been read
 	accepted bool
@@ -142,7 +150,8 @@ func newSession(p *endpoint, c *wire.Conn, v *connState) *session {
 	}
 }
 
-// Mail implements go-smtp's Session.
+// Mail implements go-smtp's Session. It begins a transaction and counts it against the rate limits. If either step fails,
+// it corrects the counts and leaves the session without a transaction.
 func (s *session) Mail(from string, opts *gosmtp.MailOptions) error {
 	if s.endpoint.isOverdue() {
 		s.conn.Drain()
@@ -155,13 +164,18 @@ func (s *session) Mail(from string, opts *gosmtp.MailOptions) error {
 	if err == nil {
 		err = s.countMessage()
 	}
-	if err != nil {
-		if t := s.tx; t != nil {
-			s.correctCounts(t)
-			s.state.rejectedApplication = t.application
-		}
-		s.tx = nil
-		s.traceRejectedMail(pending, err)
+	if err == nil {
+		return nil
+	}
+	if t := s.tx; t != nil {
+		s.correctCounts(t)
+		s.state.rejectedApplication = t.application
+	}
+	s.tx = nil
+	s.traceRejectedMail(pending, err)
+	s.delayed = delayRejection(s, from, opts.Size, err)
+	if s.delayed != nil {
+		return nil
 	}
 	return err
 }
@@ -219,6 +233,9 @@ func (s *session) beginTransaction(from string, opts *gosmtp.MailOptions, pendin
 	s.tx.lookups = s.newQueryCache(s.tx.policy)
 	err = s.checkLoginValid()
 	if err == nil {
+		err = checkLoginSource(s)
+	}
+	if err == nil {
 		err = s.authorizeSender(sender)
 	}
 	if err == nil {
@@ -246,6 +263,9 @@ func encodeUndeclared(a mail.Address, declared bool) (_ mail.Address, utf8 bool)
 
 // Rcpt implements go-smtp's Session.
 func (s *session) Rcpt(to string, opts *gosmtp.RcptOptions) error {
+	if s.delayed != nil {
+		return s.delayed.rejectRecipient()
+	}
 	s.tx.recorded.rcptCommands++
 	address, err := mail.ParseAddress(s.qualifyRecipient(to))
 	if err != nil || address.IsNull() {
@@ -264,7 +284,7 @@ func (s *session) Rcpt(to string, opts *gosmtp.RcptOptions) error {
 // admitRecipient checks a recipient, and adds it to the transaction or returns its rejection.
 func (s *session) admitRecipient(address mail.Address, opts *gosmtp.RcptOptions) error {
 	recipient := newRecipient(address, opts)
-	d := Decision{Decision: policy.Decision{Rule: "postmaster", Verdict: policy.Accept}}
+	d := Decision{Rule: "postmaster", Verdict: policy.Accept}
 	if s.isPostmaster(address) {
 		// RFC 5321, section 4.5.1: postmaster is accepted regardless of policy.
 		recipient.Address = s.server.o.Postmaster
@@ -292,7 +312,7 @@ func (s *session) admitRecipient(address mail.Address, opts *gosmtp.RcptOptions)
 	}
 	s.tx.discards.recordReplacements(address, recipient.Address, slices.Concat(s.state.effects, d.Effects))
 	s.tx.assignApplication(&d)
-	if !s.tx.isDuplicateRecipient(&recipient, address) {
+	if !s.tx.deduplicateRecipient(&recipient, address) {
 		s.tx.addRecipient(recipient, s.state, &d)
 	}
 	return nil
@@ -317,7 +337,7 @@ func (s *session) isPostmaster(a mail.Address) bool {
 // rejection as an error. One of our return paths is decoded to the address that it stands for; the original
 // recipient (RFC 3461, section 4.2) keeps the given one.
 func (s *session) checkRecipient(r *mail.Recipient) (Decision, error) {
-	d := Decision{Decision: policy.Decision{Rule: "srs", Verdict: policy.Accept}}
+	d := Decision{Rule: "srs", Verdict: policy.Accept}
 	if err := s.rewriteRecipient(r, rewrite.SMTP, ""); err != nil {
 		return d, err
 	}
@@ -334,7 +354,7 @@ func (s *session) checkRecipient(r *mail.Recipient) (Decision, error) {
 		input.Rcpt = to
 	}
 	// Any sender can have its address signed, so a signature does not vouch for a destination within it.
-	if !accepted || rules.HasEmbeddedDestination(input.Rcpt) {
+	if !accepted || input.Rcpt.HasEmbeddedDestination() {
 		d, err = s.runRcptStage(input)
 		if err == nil {
 			err = s.checkSuppressed(&d, r.Address)
@@ -342,17 +362,23 @@ func (s *session) checkRecipient(r *mail.Recipient) (Decision, error) {
 		if err == nil {
 			err = s.admitForApplication(&d, input)
 		}
-		if err != nil {
-			s.tx.policy.Rates.Correct(s.tracedContext(), d.RateReceipt, 0)
-			s.notifyFiltersOfRejection(*r, input, err)
-			return d, err
-		}
+	}
+	if err == nil {
+		err = checkRecipientDomain(s, &d, r.Address)
+	}
+	if err != nil {
+		s.tx.policy.Rates.Correct(s.tracedContext(), d.RateReceipt, 0)
+		s.notifyFiltersOfRejection(*r, input, err)
+		return d, err
 	}
 	if err := s.filterRecipient(*r, input); err != nil {
 		return d, err
 	}
 	if err := s.rewriteRecipient(r, rewrite.EnvelopeTo, d.assignedName()); err != nil {
 		return d, err
+	}
+	if s.state.app != nil {
+		s.tx.requestReceipt = append(s.tx.requestReceipt, d.RateReceipt...)
 	}
 	s.tx.noteUnnamed(&d, input.Rcpt, r.Address)
 	return d, nil
@@ -381,9 +407,9 @@ func (s *session) rejectReturnPath(to mail.Address, err error) error {
 // policyVariables returns the policy variables for the transaction and the given recipient.
 func (s *session) policyVariables(rcpt mail.Address) *policy.Input {
 	f := &policy.Input{
-		ClientIP:   s.state.addr,
-		ClientName: s.client.Name,
-		Fields:     policy.Fields{LookupClientName: s.clientName, Certificate: s.certificate, Logins: s.logins, Vars: s.state.vars, Queries: s.tx.lookups, Connection: s.connectionInfo},
+		ClientIP:         s.state.addr,
+		ClientName:       s.client.Name,
+		LookupClientName: s.clientName, Certificate: s.certificate, Logins: s.logins, Vars: s.state.vars, Queries: s.tx.lookups, Connection: s.connectionInfo,
 		Helo:       s.client.Helo,
 		Login:      s.client.Login,
 		TLS:        s.client.TLS != "",
@@ -396,6 +422,7 @@ func (s *session) policyVariables(rcpt mail.Address) *policy.Input {
 	f.RcptCommands = s.tx.recorded.rcptCommands
 	if api := s.state.app; api != nil {
 		f.Resubmitted = api.Resubmitted
+		f.LaterRecipients = len(api.Recipients) - f.RcptCommands
 	}
 	if key := s.apiKey(); key != "" {
 		f.Application = mail.NamedApplication(key)
@@ -409,16 +436,18 @@ func (s *session) policyVariables(rcpt mail.Address) *policy.Input {
 
 // addRule adds a rule name to the transaction unless it is already there.
 func (t *transaction) addRule(name string) {
-	for _, existing := range t.rules {
-		if existing == name {
-			return
-		}
+	if slices.Contains(t.rules, name) {
+		return
 	}
 	t.rules = append(t.rules, name)
 }
 
 // Reset implements go-smtp's Session. It ends the transaction and records its metrics and span.
 func (s *session) Reset() {
+	if s.delayed != nil && s.delayed.recipients == 0 {
+		s.server.o.OnRejected(s.delayed.record)
+	}
+	s.delayed = nil
 	if s.tx == nil {
 		return
 	}

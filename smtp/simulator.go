@@ -2,7 +2,6 @@ package smtp
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -12,15 +11,36 @@ import (
 	"net/netip"
 	"net/textproto"
 	"strings"
+	"sync"
+	"time"
 
 	"quorumta/mail"
 	"quorumta/policy/providers"
-	"quorumta/queue/event"
 	"quorumta/smtp/wire"
 )
 
-// Simulator serves simulated clients with the sessions of a server that opens no listener. Rules do not delay their
-// replies. It must be used by one goroutine, for one client at a time.
+// newOfflineServer returns a server for o that opens no listener, logs nothing and delays no reply, and an endpoint for each
+// of the listeners of o.
+func newOfflineServer(o Options) (*Server, map[string]*endpoint, error) {
+	listeners := o.Listeners
+	o.Listeners = nil
+	o.Log = slog.New(slog.DiscardHandler)
+	server, err := New(o)
+	if err != nil {
+		return nil, nil, err
+	}
+	server.skipsDelays = true
+	endpoints := map[string]*endpoint{}
+	for _, l := range listeners {
+		p := &endpoint{Listener: l, listenerState: &listenerState{}, server: server, isUnixSocket: strings.HasPrefix(l.Address, "/")}
+		p.applyLimits(server.limits.Load())
+		endpoints[l.Name] = p
+	}
+	return server, endpoints, nil
+}
+
+// Simulator serves simulated clients with the sessions of an offline server. It must be used by one goroutine, for one
+// client at a time.
 type Simulator struct {
 	server    *Server
 	endpoints map[string]*endpoint
@@ -36,43 +56,26 @@ type SimulatedClient struct {
 	Login string
 	// TLS encrypts the session even if the listener does not require that.
 	TLS bool
+	// AnyPassword makes the listener offer AUTH, and accept every password without asking a backend.
+	AnyPassword bool
 }
 
 // NewSimulator returns a Simulator for the listeners, limits and policy of o, which passes accepted mail to o.Store.
-func NewSimulator(o Options) (*Simulator, error) {
-	s := &Simulator{endpoints: map[string]*endpoint{}}
-	listeners := o.Listeners
-	o.Listeners = nil
-	o.Log = slog.New(slog.DiscardHandler)
+func NewSimulator(o Options) (s *Simulator, err error) {
+	s = &Simulator{}
 	o.OnRejected = func(r Rejection) { s.rejection = r }
-	for _, stage := range []*Stage{&o.Policy.Connect, &o.Policy.Rcpt, &o.Policy.Content} {
-		if *stage != nil {
-			*stage = undelayedStage{*stage}
-		}
-	}
-	var err error
-	s.server, err = New(o)
-	if err != nil {
-		return nil, err
-	}
-	for _, l := range listeners {
-		s.endpoints[l.Name] = &endpoint{Listener: l, listenerState: &listenerState{}, server: s.server, isUnixSocket: strings.HasPrefix(l.Address, "/")}
-	}
-	return s, nil
+	s.server, s.endpoints, err = newOfflineServer(o)
+	return s, err
 }
 
-// undelayedStage is a stage whose decisions have no delay.
-type undelayedStage struct{ next Stage }
-
-// Decide implements Stage.
-func (u undelayedStage) Decide(ctx context.Context, m *StageInput) (Decision, error) {
-	d, err := u.next.Decide(ctx, m)
-	d.Delay = 0
-	return d, err
-}
+// simulatedTimeout limits a simulated client's wait for the server, whose stages and lookups have shorter timeouts.
+const simulatedTimeout = 5 * time.Minute
 
 // SimulatedSession is the client's end of a session with a Simulator. Its first reply is the greeting.
 type SimulatedSession struct {
+	// OnReplyLine, if not nil, receives each line of a reply.
+	OnReplyLine func(line string)
+
 	simulator *Simulator
 	conn      net.Conn
 	replies   *textproto.Reader
@@ -91,23 +94,16 @@ type SimulatedReply struct {
 	Assigned string
 }
 
-// Connect starts a session, which ends with ctx. The caller must close it.
+// Connect starts a session, which the caller must close. If ctx ends before that, the Simulator stops serving clients.
 func (s *Simulator) Connect(ctx context.Context, c SimulatedClient) (*SimulatedSession, error) {
 	configured := s.endpoints[c.Listener]
 	if configured == nil {
 		return nil, fmt.Errorf("no listener is named %s", c.Listener)
 	}
-	clientConn, serverConn, err := socketpair()
+	p := configured.forSimulatedClient(c)
+	clientConn, transport, err := c.dial(p)
 	if err != nil {
 		return nil, fmt.Errorf("cannot simulate a connection: %w", err)
-	}
-	p := configured.forSimulatedClient(c)
-	var transport net.Conn = remoteConn{serverConn, c.Addr}
-	switch {
-	case p.IsAPI:
-		transport = AuthenticatedConn{UnixConn: serverConn, Account: c.Login, Addr: c.Addr, Application: &APIClient{Application: event.Application{Name: c.Login}}}
-	case p.isUnixSocket:
-		transport = AuthenticatedConn{UnixConn: serverConn, Account: c.Login}
 	}
 	served, unregister := p.openConnection(transport)
 	if served == nil {
@@ -120,12 +116,27 @@ func (s *Simulator) Connect(ctx context.Context, c SimulatedClient) (*SimulatedS
 		defer unregister()
 		served.Serve()
 	}()
-	stop := context.AfterFunc(ctx, func() { _ = clientConn.Close() })
+	stop := context.AfterFunc(ctx, s.server.stop)
 	return &SimulatedSession{simulator: s, conn: clientConn, replies: textproto.NewReader(bufio.NewReader(clientConn)), served: served, close: func() {
-		stop()
+		defer stop()
 		_ = clientConn.Close()
 		<-ended
 	}}, nil
+}
+
+// dial returns both ends of a connection to p.
+func (c SimulatedClient) dial(p *endpoint) (clientConn, serverConn net.Conn, err error) {
+	if !p.IsAPI && !p.isUnixSocket {
+		clientConn, serverConn = net.Pipe()
+		return clientConn, remoteConn{serverConn, c.Addr}, nil
+	}
+	peer := AuthenticatedConn{Account: c.Login}
+	if p.IsAPI {
+		peer.Addr = c.Addr
+		peer.Application = &APIClient{Name: c.Login}
+	}
+	clientConn, peer.UnixConn, err = socketpair()
+	return clientConn, peer, err
 }
 
 // forSimulatedClient returns a copy of p that takes the client's TLS handshake, PROXY header and login for granted. As
@@ -136,6 +147,9 @@ func (p *endpoint) forSimulatedClient(client SimulatedClient) *endpoint {
 	simulated.TLS = TLSOff
 	simulated.Proxy = ""
 	simulated.applyLimits(p.server.limits.Load())
+	if client.AnyPassword {
+		simulated.wire.Load().Login = func(_ context.Context, name, _ string) (string, error) { return strings.ToLower(name), nil }
+	}
 	encrypted := &tls.ConnectionState{Version: tls.VersionTLS13, CipherSuite: tls.TLS_AES_128_GCM_SHA256, HandshakeComplete: true}
 	simulated.wire.Load().Greet = func(c *wire.Conn) wire.Greeting {
 		if mode == TLSImplicit {
@@ -146,6 +160,7 @@ func (p *endpoint) forSimulatedClient(client SimulatedClient) *endpoint {
 			c.AssumeTLS(encrypted)
 		}
 		c.SetLogin(client.Login)
+		greeting.Delay = 0
 		return greeting
 	}
 	return simulated
@@ -165,13 +180,23 @@ func (c remoteConn) RemoteAddr() net.Addr {
 // Close ends the session.
 func (s *SimulatedSession) Close() { s.close() }
 
-// Command sends a command and returns the reply.
-func (s *SimulatedSession) Command(line string) (SimulatedReply, error) {
+// SendLine sends a line with CRLF.
+func (s *SimulatedSession) SendLine(line string) error {
+	_ = s.conn.SetDeadline(time.Now().Add(simulatedTimeout))
 	if _, err := io.WriteString(s.conn, line+"\r\n"); err != nil {
-		return SimulatedReply{}, fmt.Errorf("the simulated session has ended: %w", err)
+		return fmt.Errorf("the simulated session has ended: %w", err)
+	}
+	return nil
+}
+
+// Command sends a line and returns the reply.
+func (s *SimulatedSession) Command(line string) (SimulatedReply, error) {
+	if err := s.SendLine(line); err != nil {
+		return SimulatedReply{}, err
 	}
 	reply, err := s.ReadReply()
-	if err != nil || reply.Code >= 400 { // the server may be closing the session
+	const closing = 221
+	if err != nil || reply.Code >= 400 || reply.Code == closing { // the server may be closing the session
 		return reply, err
 	}
 	if current, ok := s.served.Session().(*session); ok && current.tx != nil {
@@ -180,24 +205,31 @@ func (s *SimulatedSession) Command(line string) (SimulatedReply, error) {
 	return reply, nil
 }
 
-// SendContent sends a message after DATA, and returns the reply.
+// SendContent sends a message after DATA, and returns the reply. The server may reply before the end, and then reads no more.
 func (s *SimulatedSession) SendContent(content io.Reader) (SimulatedReply, error) {
-	w := textproto.NewWriter(bufio.NewWriter(s.conn)).DotWriter()
-	_, err := io.Copy(w, content)
-	err = cmp.Or(err, w.Close())
-	reply, readErr := s.ReadReply() // the server may reply before the end, and disconnect
-	if readErr != nil {
-		return reply, cmp.Or(err, readErr)
-	}
-	return reply, nil
+	var sending sync.WaitGroup
+	sending.Go(func() {
+		w := textproto.NewWriter(bufio.NewWriter(s.conn)).DotWriter()
+		if _, err := io.Copy(w, content); err == nil {
+			_ = w.Close() // after an error, ReadReply fails too
+		}
+	})
+	reply, err := s.ReadReply()
+	_ = s.conn.SetWriteDeadline(time.Now())
+	sending.Wait()
+	return reply, err
 }
 
 // ReadReply returns the last line of the next reply.
 func (s *SimulatedSession) ReadReply() (SimulatedReply, error) {
+	_ = s.conn.SetReadDeadline(time.Now().Add(simulatedTimeout))
 	for {
 		line, err := s.replies.ReadLine()
 		if err != nil {
 			return SimulatedReply{}, fmt.Errorf("the simulated session has ended: %w", err)
+		}
+		if s.OnReplyLine != nil {
+			s.OnReplyLine(line)
 		}
 		if len(line) > 3 && line[3] == '-' {
 			continue

@@ -174,7 +174,9 @@ type Rules []rules.Rule
 // Decide implements Stage.
 func (r Rules) Decide(_ context.Context, m *StageInput) (Decision, error) {
 	o, err := rules.Decide(r, m.Input, m.explain)
-	return Decision{Decision: o.Decision, IfAccepted: o.IfAccepted, IfRejected: o.IfRejected, Effects: o.Effects, Vars: o.Vars, Delay: o.Delay, LogEntries: o.LogEntries}, err
+	return Decision{
+		Decision: o.Decision, IfAccepted: o.IfAccepted, IfRejected: o.IfRejected, Effects: o.Effects, Vars: o.Vars, Delay: o.Delay, LogEntries: o.LogEntries,
+	}, err
 }
 
 // ContentRules is a Stage made of configured content rules, which are evaluated separately for each recipient.

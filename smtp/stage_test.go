@@ -51,8 +51,8 @@ func markingStage(word string) stage {
 				to = append(to, f)
 			}
 		}
-		d := smtp.Decision{Header: append(to, "X-Spam: yes")}
-		d.Rule = "mark"
+		d := smtp.Decision{Header: append(to, "X-Spam: yes"),
+			Rule: "mark"}
 		return d, nil
 	}
 }
@@ -69,7 +69,7 @@ func (h *testServer) deliver(to *testServer) {
 		h.t.Fatal(err)
 	}
 	d, err := delivery.New(delivery.Options{
-		Process: h.queue.Process(), Queue: h.queue, Rules: delivery.Rules{Router: table, Retry: rules},
+		Process: h.queue.Process(), Queue: h.queue, Router: table, Retry: rules,
 		Sites: site.Options{SMTP: smtpclient.Options{Hostname: "relay1.example.com"}}, Log: slog.New(slog.NewTextHandler(h.log, nil)),
 	})
 	if err != nil {
@@ -141,7 +141,8 @@ func TestHeaderEditsLeaveStoredContentUnchanged(t *testing.T) {
 		t.Errorf("stored content = %q, want the original", stored)
 	}
 	edits := h.accepted(id).Header
-	if len(edits) != 2 || edits[0].RemovePrefix != "X-Inside" || edits[1].Insert != "X-Spam: yes\r\n" || !strings.HasPrefix(stored[edits[0].Offset:], "X-Inside") {
+	if len(edits) != 2 || edits[0].RemovePrefix != "X-Inside" || edits[1].Insert != "X-Spam: yes\r\n" ||
+		!strings.HasPrefix(stored[edits[0].Offset:], "X-Inside") {
 		t.Errorf("edits = %+v, want X-Inside removed and X-Spam added", edits)
 	}
 }
@@ -180,7 +181,8 @@ func TestStageRefusesAfterTheDot(t *testing.T) {
 	if h.count() != 0 {
 		t.Errorf("%d messages queued, want 0", h.count())
 	}
-	if log := h.log.String(); strings.Contains(log, "msg=accepted") || !strings.Contains(log, `msg=refused stage=content client=127.0.0.1 helo=x from=a@example.net to=b@example.org rule=spam reply="550 5.7.1 Spam"`) {
+	if log := h.log.String(); strings.Contains(log, "msg=accepted") ||
+		!strings.Contains(log, `msg=refused stage=content client=127.0.0.1 helo=x from=a@example.net to=b@example.org rule=spam reply="550 5.7.1 Spam"`) {
 		t.Error("the log does not say what was refused")
 	}
 	do.Store(policy.Decision{})
@@ -236,28 +238,6 @@ func TestFailingStageDefersMail(t *testing.T) {
 				t.Errorf("%d messages queued, want 0 and the reason in the log:\n%s", h.count(), h.log)
 			}
 		})
-	}
-}
-
-// While a member may not support header edits, messages that need them are deferred and others are accepted.
-func TestHeaderChangesWaitForTheUpgrade(t *testing.T) {
-	var level atomic.Int64
-	level.Store(6)
-	h := openAt(t, func() int { return int(level.Load()) }, func(o *smtp.Options) { o.Policy.Content = markingStage("viagra") })
-	c := h.dial()
-	c.expectReply("220")
-	c.command("EHLO x", "250")
-	c.send("Subject: x\r\n\r\nx\r\n")
-	c.command("MAIL FROM:<a@example.net>", "250")
-	c.command("RCPT TO:<b@example.org>", "250")
-	c.command("DATA", "354")
-	c.command("Subject: x\r\n\r\nviagra\r\n.", "451 4.3.5")
-	if !strings.Contains(h.log.String(), "the header cannot be changed") || !strings.Contains(h.log.String(), "finish the upgrade") {
-		t.Errorf("the log does not say what to do:\n%s", h.log)
-	}
-	level.Store(7)
-	if id := c.send("Subject: x\r\n\r\nviagra\r\n"); len(h.accepted(id).Header) != 1 {
-		t.Error("no header edit was recorded after the upgrade")
 	}
 }
 

@@ -18,7 +18,9 @@ import (
 // This file confines the subjects that Policy.RecordSubjectIf excludes to the message content.
 
 // subjectInputs are the recorded inputs that contain the subject. Outlook repeats it in Thread-Topic.
-var subjectInputs = []string{inputFieldPrefix + "subject", inputFieldPrefix + "thread-topic", policy.SubjectInput, policy.FieldsInput, policy.AttachedFieldsInput}
+var subjectInputs = []string{
+	inputFieldPrefix + "subject", inputFieldPrefix + "thread-topic", policy.SubjectInput, policy.FieldsInput, policy.AttachedFieldsInput,
+}
 
 // minRedactedLen is the length of the shortest subject that is removed from other text. A shorter one would
 // match by chance.
@@ -74,7 +76,8 @@ func (s *session) recordsSubject(t *transaction) bool {
 			f.AssignApplication(s.state.rejectedApplication)
 			recorded, err := t.policy.RecordSubjectIf.Eval(f)
 			if err != nil { // its text may quote the header
-				s.server.o.Log.Warn("keep.subjects cannot be evaluated, so the subject is not recorded", "client", s.client.IP, "from", t.envelope.From.String())
+				s.server.o.Log.Warn("keep.subjects cannot be evaluated, so the subject is not recorded", "client", s.client.IP,
+					"from", t.envelope.From.String())
 			}
 			if err != nil || !recorded {
 				return false

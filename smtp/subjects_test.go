@@ -119,7 +119,9 @@ func TestChangedSubjectStaysInTheContent(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		o.Policy.Content = smtp.ContentRules{{Name: "tag", Effects: rules.Effects{Add: []rules.HeaderField{{Template: field}}, Remove: []string{"Subject", "X-Kind"}}}}
+		o.Policy.Content = smtp.ContentRules{
+			{Name: "tag", Effects: rules.Effects{Add: []rules.HeaderField{{Template: field}}, Remove: []string{"Subject", "X-Kind"}}},
+		}
 	}
 	filtering := func(o *smtp.Options) {
 		o.Policy.Inspection.Filters = filter.Chain{{Name: "tag", Modifies: true, Filter: &fakeFilter{find: func(*filter.Mail, string) (filter.Finding, error) {
@@ -131,7 +133,8 @@ func TestChangedSubjectStaysInTheContent(t *testing.T) {
 		body := strings.Repeat("a line of the body\r\n", 20_000)
 		id := idOf(t, h.dialAndGreet().sendTo(codeMessage+body, "250", "bob", "carl"))
 		m, content := h.message(id)
-		if strings.Count(content, "Subject:") != 1 || !strings.Contains(content, "\r\nSubject: [TAG] Your code is "+secretCode+"\r\n") || !strings.HasSuffix(content, "\r\n\r\nx\r\n"+body) {
+		if strings.Count(content, "Subject:") != 1 || !strings.Contains(content, "\r\nSubject: [TAG] Your code is "+secretCode+"\r\n") ||
+			!strings.HasSuffix(content, "\r\n\r\nx\r\n"+body) {
 			t.Errorf("%s: the content starts with %q", name, content[:400])
 		}
 		if got := h.recorded(id); strings.Contains(got, secretCode) {
@@ -203,6 +206,7 @@ func TestReplyThatQuotesDecodedSubject(t *testing.T) {
 		if got := fmt.Sprintf("%+v", r) + h.log.String(); hasCode(got) || !strings.Contains(r.Reply, "Unwanted: [subject]") {
 			t.Errorf("%s: the rejection is recorded and logged as %s", quote, got)
 		}
+		live.Policy.Sources.Replay = new(policy.Replay)
 		replayer, err := smtp.NewReplayer(live)
 		if err != nil {
 			t.Fatal(err)
@@ -224,6 +228,7 @@ func TestReplayDecodesRecordedSubject(t *testing.T) {
 	h := open(t, func(o *smtp.Options) { live = *o })
 	live.Policy.Content = smtp.ContentRules{ruleReadingSubject(t, live.Policy.Env)}
 	live.Policy.Content.(smtp.ContentRules)[0].Verdict = policy.Reject
+	live.Policy.Sources.Replay = new(policy.Replay)
 	replayer, err := smtp.NewReplayer(live)
 	if err != nil {
 		t.Fatal(err)
@@ -236,7 +241,9 @@ func TestReplayDecodesRecordedSubject(t *testing.T) {
 		encodedCodeMessage: "message.subject",
 	} {
 		a := h.accepted(idOf(t, c.sendTo(content, "250", "b")))
-		m := smtp.RecordedMail{Client: a.Client, Stage: "data", From: "a@example.net", To: []string{"b@example.org"}, Inputs: policy.RecordedInput(a.Inputs), Subject: a.Subject}
+		m := smtp.RecordedMail{
+			Client: a.Client, Stage: "data", From: "a@example.net", To: []string{"b@example.org"}, Inputs: policy.RecordedInput(a.Inputs), Subject: a.Subject,
+		}
 		if n := replayer.Replay(t.Context(), &m).GivenRecipients[0]; string(n.Verdict)+n.MissingInput != want {
 			t.Errorf("%.40q: %+v, want %s", content, n, want)
 		}

@@ -171,7 +171,7 @@ func mayBeBlindCopy(f header.Field) bool {
 func (s *session) completeHeader(t *transaction, h header.Header) error {
 	rules := *s.headerRules()
 	rules.LeaveUnqualified = rules.LeaveUnqualified || (rules.HeaderOnly && h.Get("From") != "" && t.hasOnlyRecipientsIn(s.endpoint.Submission.UnqualifiedFor))
-	completed := rules.CompleteHeader(h, s.submissionOrigin())
+	completed := completeForEntry(s, rules, h)
 	if s.submission != nil {
 		completed = s.endpoint.commandSettings(s.state).AdjustSenderField(completed, s.accountAddress())
 	}

@@ -10,7 +10,6 @@ import (
 
 	"quorumta/mail"
 	"quorumta/mail/header"
-	"quorumta/mail/submission"
 	"quorumta/smtp"
 	"quorumta/smtp/rules"
 	"quorumta/smtp/smtptest"
@@ -31,9 +30,8 @@ func (h *testServer) outgoingHeader(id mail.MessageID) header.Header {
 // unchanged.
 func TestSubmissionCompletes(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
-		o.Listeners[0].Submission = &smtp.Submission{From: "loopback", Rules: submission.Rules{
-			Domain: "web1.corp.example", HideClient: true, Remove: []string{"Received", "Bcc"},
-		}}
+		o.Listeners[0].Submission = &smtp.Submission{From: "loopback",
+			Domain: "web1.corp.example", HideClient: true, Remove: []string{"Received", "Bcc"}}
 		o.Policy = testPolicy(t, `sender.address == "root@web1.corp.example" && rcpt.address in ["ann@web1.corp.example", "b@example.org"]`)
 		o.Policy.Content = markingStage("viagra")
 	})
@@ -52,10 +50,12 @@ func TestSubmissionCompletes(t *testing.T) {
 		}
 		out := h.outgoingHeader(id)
 		text := string(out.Bytes())
-		if len(out.All("Received")) != 1 || !strings.HasPrefix(text, "Received: by relay1.example.com with ESMTP id "+string(id)) || strings.Contains(text, "pod-7f") || strings.Contains(text, "127.0.0") {
+		if len(out.All("Received")) != 1 || !strings.HasPrefix(text, "Received: by relay1.example.com with ESMTP id "+string(id)) ||
+			strings.Contains(text, "pod-7f") || strings.Contains(text, "127.0.0") {
 			t.Errorf("the client is not hidden:\n%s", text)
 		}
-		if out.Get("From") != "From: Cron <root@web1.corp.example>\r\n" || out.Get("Date") == "" || out.Get("Bcc") != "" || h.accepted(id).HeaderID != out.Get("Message-ID").Text() {
+		if out.Get("From") != "From: Cron <root@web1.corp.example>\r\n" || out.Get("Date") == "" ||
+			out.Get("Bcc") != "" || h.accepted(id).HeaderID != out.Get("Message-ID").Text() {
 			t.Errorf("outgoing header is\n%s\nwant From qualified, Date and Message-ID added, and Bcc removed", text)
 		}
 		if marked := body != "nothing\r\n"; marked != (out.Get("X-Spam") != "") || marked != (out.Get("X-Inside") == "") {
@@ -67,7 +67,7 @@ func TestSubmissionCompletes(t *testing.T) {
 // Relayed mail is unchanged, and may not use unqualified addresses.
 func TestRelayedMailIsNotCompleted(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
-		o.Listeners[0].Submission = &smtp.Submission{From: "nobody", Rules: submission.Rules{Domain: "x.example", HideClient: true, Remove: []string{"Bcc"}}}
+		o.Listeners[0].Submission = &smtp.Submission{From: "nobody", Domain: "x.example", HideClient: true, Remove: []string{"Bcc"}}
 	})
 	c := h.dial()
 	c.expectReply("220")
@@ -103,12 +103,13 @@ func TestSubmissionAsExim(t *testing.T) {
 
 func completesAs(t *testing.T, peer *smtptest.ExternalServer) {
 	h := open(t, func(o *smtp.Options) {
-		o.Listeners[0].Submission = &smtp.Submission{Rules: submission.Rules{Domain: smtptest.Domain}}
+		o.Listeners[0].Submission = &smtp.Submission{Domain: smtptest.Domain}
 		o.Policy = testPolicy(t, "true")
 	})
 	for i, text := range written {
 		for _, address := range []string{h.address(), peer.Address} {
-			if err := netsmtp.SendMail(address, nil, "root", []string{"inbox@" + smtptest.Domain}, fmt.Appendf(nil, "Subject: %d\r\n%s\r\nx\r\n", i, text)); err != nil {
+			if err := netsmtp.SendMail(address, nil,
+				"root", []string{"inbox@" + smtptest.Domain}, fmt.Appendf(nil, "Subject: %d\r\n%s\r\nx\r\n", i, text)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -166,7 +167,7 @@ func TestSubmissionCompletesEnvelopeOrHeader(t *testing.T) {
 		completed                     bool
 	}{{"loopback", "nobody", "250", false}, {"nobody", "loopback", "501", true}} {
 		h := open(t, func(o *smtp.Options) {
-			o.Listeners[0].Submission = &smtp.Submission{From: c.from, HeadersFrom: c.headersFrom, Rules: submission.Rules{Domain: "x.example"}}
+			o.Listeners[0].Submission = &smtp.Submission{From: c.from, HeadersFrom: c.headersFrom, Domain: "x.example"}
 		})
 		client := h.dial()
 		client.expectReply("220")
@@ -217,7 +218,8 @@ func TestBlindCopiesOfOwnClientsAreRemoved(t *testing.T) {
 			client.command("EHLO x", "250")
 			for _, before := range []string{"", strings.Repeat("X-Padding: "+strings.Repeat("x", 900)+"\r\n", 50)} {
 				out := h.outgoingHeader(client.send(before + fields))
-				if (out.Get("Bcc") == "") != c.removed || (out.Get("Resent-Bcc") == "") != c.removed || out.Get("To") != "To: root\r\n" || out.Get("Date") != "" {
+				if (out.Get("Bcc") == "") != c.removed || (out.Get("Resent-Bcc") == "") != c.removed ||
+					out.Get("To") != "To: root\r\n" || out.Get("Date") != "" {
 					t.Errorf("after %d bytes, the header ends with %q; want Bcc removed = %v, and no other change", len(before), out[len(out)-1], c.removed)
 				}
 			}

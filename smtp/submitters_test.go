@@ -63,13 +63,22 @@ func TestClientsLogIn(t *testing.T) {
 		args   func(starttls, implicit string) []string
 	}{
 		"swaks": {"swaks", nil, func(port, _ string) []string {
-			return []string{"--server", "localhost", "--port", port, "--tls", "--tls-verify", "--tls-ca-path", cert, "--auth", "LOGIN", "--auth-user", ann, "--auth-password", "sesame", "--from", ann, "--to", ben, "--data", "@" + file}
+			return []string{
+				"--server", "localhost", "--port", port, "--tls", "--tls-verify", "--tls-ca-path", cert,
+				"--auth", "LOGIN", "--auth-user", ann, "--auth-password", "sesame", "--from", ann, "--to", ben, "--data", "@" + file,
+			}
 		}},
 		"msmtp": {"msmtp", nil, func(port, _ string) []string {
-			return []string{"--file=/dev/null", "--host=localhost", "--port=" + port, "--tls=on", "--tls-trust-file=" + cert, "--auth=plain", "--user=" + ann, "--passwordeval=echo sesame", "--from=" + ann, "--", ben}
+			return []string{
+				"--file=/dev/null", "--host=localhost", "--port=" + port, "--tls=on", "--tls-trust-file=" + cert,
+				"--auth=plain", "--user=" + ann, "--passwordeval=echo sesame", "--from=" + ann, "--", ben,
+			}
 		}},
 		"curl": {"curl", nil, func(_, port string) []string {
-			return []string{"-sS", "--url", "smtps://localhost:" + port, "--cacert", cert, "--user", ann + ":sesame", "--mail-from", ann, "--mail-rcpt", ben, "--crlf", "--upload-file", file}
+			return []string{
+				"-sS", "--url", "smtps://localhost:" + port, "--cacert", cert,
+				"--user", ann + ":sesame", "--mail-from", ann, "--mail-rcpt", ben, "--crlf", "--upload-file", file,
+			}
 		}},
 		"openssl": {"openssl", nil, func(port, _ string) []string {
 			return []string{"s_client", "-quiet", "-crlf", "-starttls", "smtp", "-connect", "localhost:" + port, "-CAfile", cert, "-verify_return_error"}
@@ -85,7 +94,8 @@ func TestClientsLogIn(t *testing.T) {
 				cmd := exec.CommandContext(t.Context(), program, x.args(starttls, implicit)...)
 				cmd.Stdin = strings.NewReader(letter)
 				if name == "openssl" { // the SMTP commands are scripted
-					cmd.Stdin = strings.NewReader("EHLO x\n" + plain(ann, "sesame") + "\nMAIL FROM:<" + ann + ">\nRCPT TO:<" + ben + ">\nDATA\n" + letter + ".\nQUIT\n")
+					cmd.Stdin = strings.NewReader("EHLO x\n" + plain(ann, "sesame") + "\nMAIL FROM:<" +
+						ann + ">\nRCPT TO:<" + ben + ">\nDATA\n" + letter + ".\nQUIT\n")
 				}
 				return cmd
 			})
@@ -148,7 +158,8 @@ func TestPostfixAndEximRelayWithLogin(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			h := withLogins(t, fakeLogins{})
 			peer := start(t, h.address())
-			if err := netsmtp.SendMail(peer.Address, nil, "ann@them.example", []string{"b@example.org"}, []byte(strings.ReplaceAll(strings.ReplaceAll(letter, "@example.net", "@them.example"), "\n", "\r\n"))); err != nil {
+			if err := netsmtp.SendMail(peer.Address, nil, "ann@them.example", []string{"b@example.org"},
+				[]byte(strings.ReplaceAll(strings.ReplaceAll(letter, "@example.net", "@them.example"), "\n", "\r\n"))); err != nil {
 				t.Fatal(err)
 			}
 			h.checkSubmitted("ann@them.example")

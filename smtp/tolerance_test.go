@@ -10,7 +10,6 @@ import (
 
 	"quorumta/mail"
 	"quorumta/mail/header"
-	"quorumta/mail/submission"
 	"quorumta/queue/event"
 	"quorumta/smtp"
 	"quorumta/smtp/smtptest"
@@ -19,7 +18,7 @@ import (
 // openSubmission starts a server whose listener has the submission setting and accepts every recipient.
 func openSubmission(t *testing.T, change func(*smtp.Options)) *testServer {
 	return open(t, func(o *smtp.Options) {
-		o.Listeners[0].Submission = &smtp.Submission{Rules: submission.Rules{Domain: smtptest.Domain}}
+		o.Listeners[0].Submission = &smtp.Submission{Domain: smtptest.Domain}
 		o.Policy = testPolicy(t, "true")
 		if change != nil {
 			change(o)
@@ -63,7 +62,8 @@ func sloppyDialogue(random *rand.Rand, n int) (lines []string, strict bool) {
 		if !strings.Contains(address, "@") { // Postfix can make the comma part of an unqualified local-part
 			address = strings.Replace(address, ",", " ", 1)
 		}
-		return fmt.Sprintf(pick("<%s>", "<<%s>>", "<Ann <%s>>", `<"Miller, Ann" <%s>>`, "<Büro <%s> >", "<[PROD] a@b.example <%s>>", `"Ann"<%s>`, "<%s>>", "<%s>;", "<%s", "<<%s>", "<%s..>"), address)
+		return fmt.Sprintf(pick("<%s>", "<<%s>>", "<Ann <%s>>", `<"Miller, Ann" <%s>>`,
+			"<Büro <%s> >", "<[PROD] a@b.example <%s>>", `"Ann"<%s>`, "<%s>>", "<%s>;", "<%s", "<<%s>", "<%s..>"), address)
 	}
 	if hello := pick("EHLO app.example", "", "HELO my printer", "EHLO (none)", "EHLO a@b", "EHLO\tapp", " HELO app"); hello != "" {
 		lines = append(lines, hello)

@@ -63,10 +63,12 @@ func TestLookupsAndFiltersAreInTheClientsTrace(t *testing.T) {
 	id := c.send("traceparent: 00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01\r\nTracestate: a=1,\r\n b=2\r\n\r\nx\r\n")
 	spans := finish()
 	for child, parent := range map[string]string{
-		"dns": "policy.query", "policy.query": "policy.rcpt", "policy.rcpt": "smtp.transaction", "smtp.receive": "smtp.transaction", "filter": "smtp.transaction",
+		"dns": "policy.query", "policy.query": "policy.rcpt", "policy.rcpt": "smtp.transaction",
+		"smtp.receive": "smtp.transaction", "filter": "smtp.transaction",
 	} {
 		s := spans[child]
-		if s == nil || spans[parent] == nil || !s.Parent().Equal(spans[parent].SpanContext()) || s.Parent().TraceID().String() != "0af7651916cd43dd8448eb211c80319c" {
+		if s == nil || spans[parent] == nil || !s.Parent().Equal(spans[parent].SpanContext()) ||
+			s.Parent().TraceID().String() != "0af7651916cd43dd8448eb211c80319c" {
 			t.Fatalf("span %s = %+v, want a child of %s in the client's trace", child, s, parent)
 		}
 	}

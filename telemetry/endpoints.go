@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"strconv"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -48,8 +49,29 @@ func (t *Telemetry) Handler(ready func() error) http.Handler {
 	if t.caughtUp != nil {
 		mux.Handle("GET /caughtupz", probeHandler(t.caughtUp, "caught up"))
 	}
+	if t.vrrpRank != nil {
+		mux.HandleFunc("GET /vrrp-rank", t.serveRankBit)
+	}
 	return mux
 }
+
+// serveRankBit responds with 200 if the requested bit of the node's rank is set, and otherwise with 404. keepalived's
+// scripts can only succeed or fail, so it reads the rank one bit at a time.
+func (t *Telemetry) serveRankBit(w http.ResponseWriter, r *http.Request) {
+	bit, err := strconv.ParseUint(r.URL.Query().Get("bit"), 10, 8)
+	switch {
+	case err != nil:
+		writePlainText(w, http.StatusBadRequest, "the parameter bit must be a number")
+	case (t.vrrpRank()>>bit)&1 == 1:
+		writePlainText(w, http.StatusOK, "1")
+	default:
+		writePlainText(w, http.StatusNotFound, "0")
+	}
+}
+
+// SetVRRPRank adds the endpoint /vrrp-rank, from which keepalived derives a priority that no other node has. It must be
+// called before Handler and Serve.
+func (t *Telemetry) SetVRRPRank(rank func() int) { t.vrrpRank = rank }
 
 // SetCaughtUp adds the endpoint /caughtupz, which is like /readyz for another condition. It must be called before
 // Handler and Serve.

@@ -139,7 +139,8 @@ func TestStalledDestinationDoesNotBlockLogging(t *testing.T) {
 		lines.Flush()
 		text := s.String()
 		if got := int64(strings.Count(text, "xxx\"")); got != n-lost || !strings.Contains(text, fmt.Sprintf(`"dropped":%d}`, lost)) {
-			t.Errorf("%d of %d lines written and %d dropped, want the rest written and the loss reported: %.300s", got, n, lost, text[strings.LastIndex(text, `{"time`):])
+			t.Errorf("%d of %d lines written and %d dropped, want the rest written and the loss reported: %.300s",
+				got, n, lost, text[strings.LastIndex(text, `{"time`):])
 		}
 		if lines.Dropped() != lost {
 			t.Errorf("Dropped() = %d after recovery, want it unchanged", lines.Dropped())

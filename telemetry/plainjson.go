@@ -28,7 +28,8 @@ func newJSONHandler(to io.Writer, level slog.Leveler) slog.Handler {
 	}
 }
 
-// Handle implements slog.Handler.
+// Handle implements slog.Handler. It encodes a record itself if appendPlain supports all of its values, and otherwise
+// leaves it to the wrapped handler.
 func (h fastJSONHandler) Handle(ctx context.Context, r slog.Record) error {
 	buffer := h.buffers.Get().(*[1024]byte)
 	defer h.buffers.Put(buffer)

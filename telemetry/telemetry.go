@@ -59,6 +59,7 @@ type Telemetry struct {
 	exports       exports
 	caughtUp      func() error // nil if /caughtupz is not served
 	fallbackReady func() error // nil if /readyz ignores the parameter "fallback"
+	vrrpRank      func() int   // nil if /vrrp-rank is not served
 	// onFallbackCheck is nil unless OnFallbackCheck has been called.
 	onFallbackCheck func(value string)
 	// propagator reads and writes the trace context of API requests and messages.

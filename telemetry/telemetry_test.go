@@ -138,7 +138,10 @@ func TestExportsFollowTheEnvironment(t *testing.T) {
 		{env: "OTEL_TRACES_EXPORTER=zipkin", warn: "OTEL_TRACES_EXPORTER=zipkin"},
 		{env: "OTEL_TRACES_EXPORTER=zipkin OTEL_EXPORTER_OTLP_ENDPOINT=http://x", want: exports{exportGRPC, exportGRPC}, warn: "OTEL_TRACES_EXPORTER=zipkin"},
 		{env: "OTEL_METRICS_EXPORTER=prometheus OTEL_EXPORTER_OTLP_ENDPOINT=http://x", want: exports{exportGRPC, exportNone}},
-		{env: "OTEL_EXPORTER_OTLP_ENDPOINT=http://x OTEL_TRACES_EXPORTER=none OTEL_EXPORTER_OTLP_METRICS_PROTOCOL=http/json", want: exports{exportNone, exportHTTP}, warn: "OTEL_EXPORTER_OTLP_METRICS_PROTOCOL=http/json"},
+		{
+			env:  "OTEL_EXPORTER_OTLP_ENDPOINT=http://x OTEL_TRACES_EXPORTER=none OTEL_EXPORTER_OTLP_METRICS_PROTOCOL=http/json",
+			want: exports{exportNone, exportHTTP}, warn: "OTEL_EXPORTER_OTLP_METRICS_PROTOCOL=http/json",
+		},
 		{env: "OTEL_EXPORTER_OTLP_ENDPOINT=http://x:4318", want: exports{exportHTTP, exportHTTP}},
 		{env: "OTEL_EXPORTER_OTLP_ENDPOINT=http://x:4317/", want: exports{exportGRPC, exportGRPC}},
 		{env: "OTEL_EXPORTER_OTLP_ENDPOINT=https://x/otlp OTEL_TRACES_EXPORTER=none", want: exports{exportNone, exportHTTP}},
@@ -164,7 +167,8 @@ func TestEndpointWithoutSchemeDefaultsToHTTP(t *testing.T) {
 	t.Setenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "https://collector:4317")
 	warned := 0
 	envSettings{os.Getenv, func(string) { warned++ }}.addEndpointSchemes()
-	if got := os.Getenv("OTEL_EXPORTER_OTLP_ENDPOINT") + " " + os.Getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"); got != "http://collector:4317 https://collector:4317" || warned != 1 {
+	if got := os.Getenv("OTEL_EXPORTER_OTLP_ENDPOINT") + " " +
+		os.Getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"); got != "http://collector:4317 https://collector:4317" || warned != 1 {
 		t.Errorf("endpoints = %s with %d warnings, want http:// added to the first and 1 warning", got, warned)
 	}
 }

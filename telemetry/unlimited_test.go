@@ -25,13 +25,14 @@ func TestUnlimitedMetricsAreCompleteAndCollectedOnDemand(t *testing.T) {
 	tel := start(t, Options{})
 	var series, collections atomic.Int64
 	series.Store(5000)
-	_, err := tel.UnlimitedMeter("test").Int64ObservableCounter("quorumta_test_many", metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
-		collections.Add(1)
-		for i := range series.Load() {
-			o.Observe(1, metric.WithAttributes(attribute.Int64("entry_number", i)))
-		}
-		return nil
-	}))
+	_, err := tel.UnlimitedMeter("test").Int64ObservableCounter("quorumta_test_many",
+		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
+			collections.Add(1)
+			for i := range series.Load() {
+				o.Observe(1, metric.WithAttributes(attribute.Int64("entry_number", i)))
+			}
+			return nil
+		}))
 	if err != nil {
 		t.Fatal(err)
 	}

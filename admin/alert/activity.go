@@ -54,9 +54,11 @@ type Failure struct {
 	// Rate names the rate limit, and LoggedIn says whether the client that exceeded it had authenticated.
 	Rate     string `json:"rate,omitempty"`
 	LoggedIn bool   `json:"logged_in,omitempty"`
-	// Login is the client's user name, and Settings a checksum of the rate limit. Older versions omit both.
+	// Login is the client's user name, and Settings a checksum of the rate limit.
 	Login    string `json:"login,omitempty"`
 	Settings uint32 `json:"settings,omitempty"`
+	// RetryAt is when the rate limit will admit the mail, or zero if that is unknown.
+	RetryAt time.Time `json:"retry_at,omitzero"`
 }
 
 // lastFailureAt returns the time of the last failure, or zero.

@@ -27,7 +27,7 @@ const (
 	noMail
 )
 
-// impactScopeOf returns how much mail a problem affects. It uses the ID, which older versions report too.
+// impactScopeOf returns how much mail a problem affects.
 func impactScopeOf(a api.Alert) impactScope {
 	switch {
 	case a.Name == shardWithoutLeader || a.Name == addressUnheld || IsQuorumLoss(a):

@@ -56,6 +56,26 @@ func (a *Activity) problems(r *evaluation, expected map[string]time.Duration) (f
 	return found
 }
 
+// ExceededLimit returns the rate limit that an application has exceeded, or nil. Unlike the alert, which lasts until its
+// mail is accepted again, it ends as soon as that mail would fit.
+func (a *Activity) ExceededLimit(application string) *api.ExceededLimit {
+	now := wallClock()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	r := a.records[applicationKeyPrefix+application]
+	if r == nil || !r.isFailing(now) {
+		return nil
+	}
+	limit := &api.ExceededLimit{Name: r.Failure.Rate, Reply: quoteReply(r.Failure.Reply), At: api.Time{Time: r.lastFailureAt()}}
+	if retryAt := r.Failure.RetryAt; !retryAt.IsZero() {
+		if !now.Before(retryAt) {
+			return nil
+		}
+		limit.Until = &api.Time{Time: retryAt}
+	}
+	return limit
+}
+
 // quotaAlerts returns the alerts for an application that has exceeded a rate limit.
 func quotaAlerts(application string, x *activityRecord) []api.Alert {
 	a := newDerivedAlert(applicationOverQuota, applicationOverQuota+"/"+application, application, x.Failure.Reply, x.Since)
@@ -70,6 +90,7 @@ func quotaAlerts(application string, x *activityRecord) []api.Alert {
 		"Otherwise run quorumta rate reset to let it send again, or raise the limit under applications or rates."
 	login := newDerivedAlert(loginLimited, a.ID, x.Failure.Rate, x.Failure.Reply, x.Since)
 	login.Subject = application
+	login.Application = application
 	return []api.Alert{a, login}
 }
 

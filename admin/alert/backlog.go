@@ -23,7 +23,13 @@ const (
 // fetchBacklog updates the backlog if mail is deferred, or an alert depends on it.
 func (w *Watcher) fetchBacklog(ctx context.Context) {
 	observed := &w.observations
-	needed := observed.queued.Deferred > 0 || slices.ContainsFunc(w.list, func(a api.Alert) bool {
+	suspended := uint64(0) // such mail becomes due after a repair, and must not revive the failure
+	if observed.backlog != nil {
+		for _, d := range observed.backlog.Domains {
+			suspended += uint64(d.Suspended)
+		}
+	}
+	needed := observed.queued.Deferred+suspended > 0 || slices.ContainsFunc(w.list, func(a api.Alert) bool {
 		return a.Name == mailFails || (a.Unconfirmed && isSiteAlert(a))
 	})
 	if !needed || w.o.Backlog == nil {
@@ -32,7 +38,7 @@ func (w *Watcher) fetchBacklog(ctx context.Context) {
 	}
 	// While the number of deferred messages is unchanged, refresh less often the more there are.
 	countUnchanged := observed.backlog != nil && observed.queued.Deferred == observed.backlogDeferred
-	pause := min(time.Duration(observed.queued.Deferred)*pausePerDeferred, slowBacklogInterval)
+	pause := min(time.Duration(max(observed.queued.Deferred, suspended))*pausePerDeferred, slowBacklogInterval)
 	if time.Now().Before(observed.nextBacklog) || (countUnchanged && time.Since(observed.backlogAt) < pause) {
 		return
 	}
@@ -101,14 +107,21 @@ func (r *evaluation) nameFailingRouter(a *api.Alert) {
 	}
 }
 
-// mayHaveMailTo reports whether mail to a domain may still be queued.
+// mayHaveMailTo reports whether mail to a domain may still be queued, and be tried.
 func (r *evaluation) mayHaveMailTo(domain string) bool {
 	if r.backlog == nil {
 		return r.queued.Due+r.queued.Deferred > 0 || !r.settled
 	}
 	// A truncated list of domains cannot rule the domain out.
 	return r.backlog.Count > len(r.backlog.Domains) || slices.ContainsFunc(r.backlog.Domains, func(d api.DomainBacklog) bool {
-		return strings.EqualFold(d.Domain, domain)
+		return strings.EqualFold(d.Domain, domain) && !d.IsStopped()
+	})
+}
+
+// isStopped reports whether operators have suspended or held all failed mail to a domain.
+func (r *evaluation) isStopped(domain string) bool {
+	return r.backlog != nil && slices.ContainsFunc(r.backlog.Domains, func(d api.DomainBacklog) bool {
+		return strings.EqualFold(d.Domain, domain) && d.IsStopped()
 	})
 }
 

@@ -32,6 +32,7 @@ type testCluster struct {
 	deadLetters   []DeadLetter
 	expected      map[string]time.Duration
 	suspendedHops []string
+	unseenVoters  []string
 }
 
 // testNode is one process of a node.
@@ -114,7 +115,7 @@ func (c *testCluster) send(ctx context.Context, node, _ string, request []byte) 
 
 // viewFrom returns a node's view, in which the first running node leads the only shard.
 func (c *testCluster) viewFrom(self string) Cluster {
-	v := Cluster{Peers: map[string]bool{}, Leaders: map[uint16]string{}}
+	v := Cluster{Peers: map[string]bool{}, Leaders: map[uint16]string{}, UnseenVoters: c.unseenVoters}
 	for _, name := range slices.Backward(c.names) {
 		v.Peers[name] = c.running[name] != nil
 		if v.Peers[name] {
@@ -192,3 +193,22 @@ func (c *testCluster) first() api.Alert {
 
 // activity returns a node's Activity.
 func (c *testCluster) activity(name string) *Activity { return c.running[name].o.Activity }
+
+// A planned absence is not listed, but a voter that has not responded since the node started may be dead.
+func TestUnseenVoterGetsANotice(t *testing.T) {
+	inCluster(t, "n1 n2 n3", func(c *testCluster) {
+		hasNotice := func() bool {
+			return slices.ContainsFunc(c.running["n1"].Problems(), func(a api.Alert) bool { return a.Name == nodeDown && a.Notice })
+		}
+		c.stop("n3")
+		c.stays(10*time.Second, "")
+		if hasNotice() {
+			t.Error("a planned absence is listed")
+		}
+		c.unseenVoters = []string{"n3"}
+		c.stays(10*time.Second, "")
+		if !hasNotice() {
+			t.Error("an unseen voter is not listed")
+		}
+	})
+}

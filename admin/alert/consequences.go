@@ -86,8 +86,8 @@ func (r *evaluation) groupByIncident(measured, before []api.Alert, outageAt time
 		case a.Name == nextHopCheckFails:
 			a.Notice = slices.ContainsFunc(before, func(b api.Alert) bool { return explainsCheck(b, *a) })
 		default:
-			cause := ruleNamed(a.Name).FollowsFrom
-			a.Notice = slices.ContainsFunc(measured, func(b api.Alert) bool { return b.Name == cause })
+			causes := ruleNamed(a.Name).FollowsFrom
+			a.Notice = slices.ContainsFunc(measured, func(b api.Alert) bool { return slices.Contains(causes, b.Name) })
 		}
 	}
 	return grouped

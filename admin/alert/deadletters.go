@@ -138,6 +138,7 @@ func (r *evaluation) deadLetterAlert(id, application string, letters []DeadLette
 		a.Summary = "Untrusted clients have " + count
 		a.Action = strings.Replace(a.Action, " --app NAME", "", 1)
 		a.Notice = true
+		a.Application = ""
 		return a
 	}
 	a.Summary = "Application " + application + " has " + count
@@ -150,7 +151,7 @@ func (r *evaluation) deadLetterAlert(id, application string, letters []DeadLette
 	return a
 }
 
-// keepsFailing reports whether the dead letters show that mail keeps failing for the same recipient.
+// keepsFailing reports whether one recipient has repeatedDeadLetters dead letters, or two that are repeatInterval apart.
 func keepsFailing(letters []DeadLetter) bool {
 	failures := map[uint32][]time.Time{}
 	for _, d := range letters {

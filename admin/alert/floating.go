@@ -94,12 +94,12 @@ func (w *Watcher) fetchAddresses(ctx context.Context) {
 	}
 	e := &w.observations
 	cluster := w.o.Cluster()
-	self := api.Node{Name: w.o.Node, Alive: true, Witness: slices.Contains(cluster.Witnesses, w.o.Node)}
-	self.FloatingAddresses = w.o.Floating.Status()
+	self := api.Node{Name: w.o.Node, Alive: true, Witness: slices.Contains(cluster.Witnesses, w.o.Node),
+		FloatingAddresses: w.o.Floating.Status()}
 	nodes := []api.Node{self}
 	for name, alive := range cluster.Peers {
-		peer := api.Node{Name: name, Alive: alive, Witness: slices.Contains(cluster.Witnesses, name)}
-		peer.FloatingAddresses = e.reports[name].FloatingAddresses
+		peer := api.Node{Name: name, Alive: alive, Witness: slices.Contains(cluster.Witnesses, name),
+			FloatingAddresses: e.reports[name].FloatingAddresses}
 		nodes = append(nodes, peer)
 	}
 	installed := w.installed.updated(nodes)

@@ -8,12 +8,16 @@ import (
 	"time"
 
 	"quorumta/admin/api"
+	"quorumta/admin/sitestate"
 	"quorumta/telemetry/mailflow"
 )
 
 // staggerDelay is how long a node leaves a new incident to each node whose name sorts earlier. Their records differ
 // slightly, so they might otherwise report it under different scopes.
 const staggerDelay = 2 * fetchInterval
+
+// BouncesAdvice starts the advice about failing mail that does not stay queued.
+const BouncesAdvice = "This mail bounces."
 
 // flowID returns the ID of a scope's problem.
 func flowID(s mailflow.Scope) string { return mailFails + "/" + s.String() }
@@ -55,7 +59,7 @@ func (r *evaluation) flowProblems(node string, sites, before []api.Alert) (found
 
 // mayBeNarrower reports whether an incident may affect less mail than the problem of its next hop does.
 func mayBeNarrower(in *mailflow.Incident, hop api.Alert) bool {
-	if hop.Reply != api.NotResponding {
+	if hop.Reply != sitestate.NotResponding {
 		return in.Isolated || (in.Undecided && !isSessionError(in.Failure.Error))
 	}
 	// Each delivery ends a hang, and the next silent session begins another. If only some mail stalls, no hang lasts
@@ -86,7 +90,12 @@ func (r *evaluation) hasLasted(in *mailflow.Incident, node string) bool {
 	// Either the scope or the commonest reply can change as results arrive.
 	cause := mailFails + "/" + in.Failure.Error + mailflow.ReplyCodes(in.Failure.Reply)
 	held := max(r.conditionDuration(flowID(in.Scope)), r.conditionDuration(cause))
-	return held >= quietPeriod+stagger && max(held, r.now.Sub(in.Since)) >= outageDelay+stagger
+	age := r.now.Sub(in.Since)
+	// At a slow host, some sessions are always overdue, but none for long. Their age counts from when they became so.
+	if in.Failure.Reply != sitestate.NotResponding {
+		age = max(age, held)
+	}
+	return held >= quietPeriod+stagger && age >= outageDelay+stagger
 }
 
 // flowAlert returns the alert for an incident.
@@ -94,21 +103,21 @@ func flowAlert(in *mailflow.Incident) api.Alert {
 	a := newDerivedAlert(mailFails, flowID(in.Scope), describeScope(in.Scope), in.Failure.Reply, in.Since)
 	a.Critical = in.Critical
 	a.Count = uint64(in.Failed)
-	state := "is not being delivered"
+	a.Application = in.Application
 	switch {
 	case in.Inbound:
-		state = "is being refused"
 		a.Action = "Run quorumta search is:refused to see the attempts. Repair the service or correct the rule that refuses them; the clients must then send again."
 	case in.Failure.Queued:
-		a.Action = cmp.Or(api.AdviceFor(in.Failure.Error, in.Failure.Reply), "Fix the cause that the reply names. The mail stays queued; after the repair, quorumta queue retry --all sends it at once.")
+		a.Action = cmp.Or(api.AdviceFor(in.Failure.Error, in.Failure.Reply),
+			"Fix the cause that the reply names. The mail stays queued; after the repair, quorumta queue retry --all sends it at once.")
 	default:
-		a.Action = "This mail bounces. Fix the cause that the reply names, then run quorumta queue resend --failed --app NAME to send it again. " +
-			"Meanwhile, quorumta site suspend --application NAME keeps an application's mail queued."
+		a.Action = BouncesAdvice + " Fix the cause that the reply names, then run quorumta queue resend --failed --app NAME to send it again. " +
+			"Meanwhile, quorumta site suspend --app NAME keeps an application's mail queued."
 	}
 	if in.Application != "" {
 		a.Action = fillApplication(a.Action, in.Application)
 	}
-	a.Impact = strings.ToUpper(a.Subject[:1]) + a.Subject[1:] + " " + state
+	a.Impact = strings.ToUpper(a.Subject[:1]) + a.Subject[1:] + " " + describeFailing(in.Inbound)
 	details := []string{fmt.Sprintf("%d of the last %d", in.Failed, in.Total)}
 	if in.Inbound && in.Kind == mailflow.Sender {
 		details = append(details, "client "+in.Example.Client)
@@ -117,6 +126,26 @@ func flowAlert(in *mailflow.Incident) api.Alert {
 		details = append(details, quoteReply(in.Failure.Source))
 	}
 	a.Summary = fmt.Sprintf("%s (%s): %s", a.Impact, strings.Join(details, "; "), a.Reply)
+	return a
+}
+
+// describeFailing returns the predicate of a sentence about mail that fails at submission (inbound) or at delivery.
+func describeFailing(inbound bool) string {
+	if inbound {
+		return "is being refused"
+	}
+	return "is not being delivered"
+}
+
+// ForContact returns an alert about one application as its contacts may see it. If only its mail fails, the alert can have
+// a wider scope, such as a router, whose name and figures are not theirs to know.
+func ForContact(a api.Alert) api.Alert {
+	scope := mailflow.Scope{Inbound: strings.HasPrefix(a.ID, mailFails+"/submission/"), Kind: mailflow.Application, Name: a.Application}
+	if a.Name != mailFails || a.ID == flowID(scope) {
+		return a
+	}
+	a.Subject = describeScope(scope)
+	a.Summary = fmt.Sprintf("Mail of application %s %s (%d failed): %s", a.Application, describeFailing(scope.Inbound), a.Count, a.Reply)
 	return a
 }
 

@@ -16,7 +16,7 @@ func (c *testCluster) deliver(count int, application string, failure *mailflow.F
 	for i := range count {
 		id := fmt.Sprint(time.Now().Unix())
 		c.running[c.names[i%len(c.names)]].o.Flow.Add(mailflow.Result{
-			Mail: mailflow.Mail{Application: application, Sender: application}, Message: id, To: mail.Address{Local: id}, Failure: failure,
+			Application: application, Sender: application, Message: id, To: mail.Address{Local: id}, Failure: failure,
 		}, time.Now())
 		c.wait(time.Second)
 	}
@@ -278,7 +278,7 @@ func TestFaultOfANodeDoesNotEndWhenAllNodesFail(t *testing.T) {
 			n.page = gauge("quorumta_delivery_delegated_seconds", `{cause="`+cause+`",reason="`+reply+`"}`)
 			c.becomes(20*time.Second, nodeCannotDeliver)
 			n.page = gauge("quorumta_queue_messages", `{state="due"}`)
-			n.o.Flow.Add(mailflow.Result{Mail: mailflow.Mail{Router: "smarthost"}, Failure: failure}, time.Now())
+			n.o.Flow.Add(mailflow.Result{Router: "smarthost", Failure: failure}, time.Now())
 			c.stays(2*time.Minute, nodeCannotDeliver)
 			c.addResults("shop", time.Now(), time.Second, &mailflow.Failure{Reply: "451 4.3.0 No", Local: true})
 			c.becomes(70*time.Second, mailFails+" "+nodeCannotDeliver)

@@ -114,10 +114,14 @@ func newDerivedAlert(name, id, subject, reply string, since time.Time) api.Alert
 		}
 		return subject
 	})
-	return api.Alert{
+	a := api.Alert{
 		ID: id, Name: name, Critical: r.Critical, Notice: r.Notice, Since: api.Time{Time: since},
 		Summary: summary, Action: r.Action, DocAnchor: r.DocAnchor, Subject: subject, Reply: reply,
 	}
+	if r.PerApplication {
+		a.Application = subject
+	}
+	return a
 }
 
 // plainName matches a name that needs no quotes in a shell.

@@ -46,6 +46,7 @@ func (r *evaluation) oldMailProblems(old []OldMail, before []api.Alert) (found [
 		if m.Application == "" || (!r.open.has(a.ID) && slices.ContainsFunc(before, m.isExplainedBy)) {
 			a = newDerivedAlert(mailIsOld, mailIsOld+"/cluster", "cluster", "", m.Since)
 			a.Notice = true
+			a.Application = ""
 			a.Summary = "A message has been queued for more than a day"
 			a.Action = "Run quorumta queue list --age 1d to see why. The message may need to be released, rerouted or bounced."
 		}

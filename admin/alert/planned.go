@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"quorumta/admin/api"
+	"quorumta/admin/sitestate"
 	"quorumta/internal/netutil"
 	"quorumta/telemetry/mailflow"
 )
@@ -16,15 +17,20 @@ func (r *evaluation) isSuspended(name string) bool {
 	return slices.ContainsFunc(r.suspendedHops, func(hop string) bool { return netutil.NextHopMatches(hop, name) })
 }
 
-// isPlanned reports whether the mail of an incident waits for a suspended next hop, or keeps leaving under a rate limit.
+// isPlanned reports whether the mail of an incident is suspended or held, or keeps leaving under a rate limit.
 func (r *evaluation) isPlanned(in *mailflow.Incident) bool {
 	f := &in.Failure
+	if f.Queued && f.Reply != sitestate.NotResponding && r.isStopped(in.Example.Domain) {
+		return true
+	}
 	if f.Destination == "" || !f.Queued {
 		return false
 	}
-	isLimit := func(x api.Site) bool { return netutil.NextHopMatches(x.Key, f.Destination) && x.IsRateLimit(f.Reply) }
+	isLimit := func(x api.Site) bool {
+		return netutil.NextHopMatches(x.Key, f.Destination) && sitestate.IsRateLimit(&x, f.Reply)
+	}
 	// A lasting limit for one sender needs attention although the next hop accepts other mail.
-	singledOut := in.Isolated && r.now.Sub(in.Since) >= api.LimitedGap
+	singledOut := in.Isolated && r.now.Sub(in.Since) >= sitestate.LimitedGap
 	return r.isSuspended(f.Destination) || (!singledOut && slices.ContainsFunc(r.sites, isLimit))
 }
 

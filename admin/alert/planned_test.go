@@ -60,7 +60,9 @@ func TestHangingNextHop(t *testing.T) {
 			sites := workingHop()
 			since := api.Time{Time: time.Now()}
 			c.wait(10 * time.Second)
-			sites[0].Hang = &api.SiteHang{Host: "hop.example", Error: "timeout_connect", Sessions: x.sessions, Since: since, NoticedAt: api.Time{Time: time.Now()}}
+			sites[0].Hang = &api.SiteHang{
+				Host: "hop.example", Error: "timeout_connect", Sessions: x.sessions, Since: since, NoticedAt: api.Time{Time: time.Now()},
+			}
 			c.running["n1"].sites = sites
 			if x.othersDeliver {
 				c.wait(time.Millisecond)
@@ -72,7 +74,8 @@ func TestHangingNextHop(t *testing.T) {
 			if (len(s.Problems) > 0) != (x.impact != "") || (x.impact != "" && s.Problems[0].Impact != x.impact) {
 				c.t.Errorf("%+v: problems = %+v", x, s.Problems)
 			}
-			c.becomes(time.Minute, x.alerts)
+			c.staysWhileReporting(65*time.Second, "") // a slow host may still reply
+			c.becomes(25*time.Second, x.alerts)
 		})
 	}
 }

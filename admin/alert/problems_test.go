@@ -53,7 +53,8 @@ func TestOnlyADeliveryEndsAnOutage(t *testing.T) {
 				c.becomes(55*time.Second, x.name)
 				c.restartAll(x.name)
 				c.stays(2*time.Minute, x.name)
-				if a := c.first(); a.Subject != hopKey || a.Reply != x.reply || !a.Since.Equal(start) || !strings.Contains(a.Action, x.advice) || !a.Unconfirmed {
+				if a := c.first(); a.Subject != hopKey || a.Reply != x.reply ||
+					!a.Since.Equal(start) || !strings.Contains(a.Action, x.advice) || !a.Unconfirmed {
 					c.t.Errorf("problem = %+v", a)
 				}
 				c.running["n1"].sites = workingHop()
@@ -119,7 +120,8 @@ func TestNextHopAlertCountsQueuedMessages(t *testing.T) {
 	inCluster(t, "n1 n2", func(c *testCluster) {
 		for _, n := range c.running {
 			n.sites = failingHop("refused", "connection refused")
-			n.page = gauge("quorumta_queue_messages", `{state="due"}`) + "quorumta_queue_messages{state=\"deferred\"} 20\nquorumta_queue_messages{state=\"held\"} 7\n"
+			n.page = gauge("quorumta_queue_messages", `{state="due"}`) +
+				"quorumta_queue_messages{state=\"deferred\"} 20\nquorumta_queue_messages{state=\"held\"} 7\n"
 		}
 		c.becomes(70*time.Second, nextHopDown)
 		if a := c.running["n1"].Alerts()[0]; !strings.HasPrefix(a.Action, "42 messages are waiting") {
@@ -319,8 +321,10 @@ func TestRepairedProblemAsksForNoAction(t *testing.T) {
 	const logins = "# TYPE quorumta_login_attempts_total counter\nquorumta_login_attempts_total"
 	for broken, repair := range map[string]string{
 		gauge("quorumta_raft_rolled_back", `{shard="2"}`) + gauge("quorumta_raft_voting", `{shard="1"}`): `quorumta_raft_voting{shard="2"} 1`,
-		gauge("quorumta_raft_disk_full_total", "") + gauge("quorumta_raft_disk_reserve_bytes", ""):       "# TYPE quorumta_raft_disk_free_bytes gauge\nquorumta_raft_disk_free_bytes 9",
-		logins + "{login=\"users\",result=\"error\"} 1\n":                                                `quorumta_login_attempts_total{login="users",result="accepted"} 1`,
+		gauge("quorumta_raft_disk_full_total", "") +
+			gauge("quorumta_raft_disk_reserve_bytes", ""): "# TYPE quorumta_raft_disk_free_bytes gauge\nquorumta_raft_disk_free_bytes 9",
+		logins +
+			"{login=\"users\",result=\"error\"} 1\n": `quorumta_login_attempts_total{login="users",result="accepted"} 1`,
 	} {
 		w := watch(t)
 		w.after(0, "")

@@ -230,7 +230,8 @@ func TestAlertsAndPanelsUseExistingMetrics(t *testing.T) {
 func hasHeading(docs, anchor string) bool {
 	for line := range strings.Lines(docs) {
 		title, ok := strings.CutPrefix(strings.TrimLeft(line, "#"), " ")
-		if ok && strings.HasPrefix(line, "#") && anchor == strings.ReplaceAll(regexp.MustCompile(`[^a-z0-9 -]`).ReplaceAllString(strings.ToLower(strings.TrimSpace(title)), ""), " ", "-") {
+		if ok && strings.HasPrefix(line, "#") &&
+			anchor == strings.ReplaceAll(regexp.MustCompile(`[^a-z0-9 -]`).ReplaceAllString(strings.ToLower(strings.TrimSpace(title)), ""), " ", "-") {
 			return true
 		}
 	}

@@ -15,7 +15,7 @@ func (c *testCluster) addResults(sender string, end time.Time, interval time.Dur
 		at := end.Add(time.Duration(i-5) * interval)
 		to := mail.Address{Local: "user", Domain: fmt.Sprint("domain", i)}
 		c.running[c.names[i%len(c.names)]].o.Flow.Add(mailflow.Result{
-			Mail: mailflow.Mail{Sender: sender, Router: "smarthost", Domain: to.Domain}, Message: fmt.Sprint(sender, at), To: to, Failure: failure,
+			Sender: sender, Router: "smarthost", Domain: to.Domain, Message: fmt.Sprint(sender, at), To: to, Failure: failure,
 		}, at)
 	}
 }

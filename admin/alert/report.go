@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorumta/admin/api"
+	"quorumta/admin/sitestate"
 	"quorumta/telemetry/mailflow"
 )
 
@@ -15,7 +16,7 @@ import (
 type ReportRequest struct {
 	// Sites lists the keys of the destinations at which some node has failed.
 	Sites []string `json:"sites,omitempty"`
-	// Cursor and FlowCursor are those of the node's previous report. Older versions want no flow, and omit the latter.
+	// Cursor and FlowCursor are those of the node's previous report. The latter is omitted for a witness, which has no flow.
 	Cursor     int64  `json:"cursor,omitempty"`
 	FlowCursor *int64 `json:"flow_cursor,omitempty"`
 }
@@ -36,7 +37,7 @@ type Report struct {
 	// Flow holds the results of mail since the request's FlowCursor.
 	Flow       []mailflow.Update `json:"flow,omitempty"`
 	FlowCursor int64             `json:"flow_cursor,omitempty"`
-	// FloatingAddresses is nil if the node's version does not report them.
+	// FloatingAddresses is nil if the node does not report them.
 	FloatingAddresses []api.NodeAddress `json:"floating_addresses,omitzero"`
 }
 
@@ -117,7 +118,7 @@ func (w *Watcher) fetch(ctx context.Context) {
 	w.o.Activity.prune(w.o.Expected())
 	observed.failingSiteKeys = failingSiteKeys(byNode, w.list)
 	// A node that was not asked about a third party may have delivered there.
-	observed.sites = slices.DeleteFunc(api.MergeSites(byNode), func(x api.Site) bool {
+	observed.sites = slices.DeleteFunc(sitestate.Merge(byNode), func(x api.Site) bool {
 		return len(observed.reports) > 0 && !isConfigured(&x) && !slices.Contains(requestedSites, x.Key)
 	})
 	w.fetchAddresses(ctx)

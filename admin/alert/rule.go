@@ -17,12 +17,14 @@ type Rule struct {
 	Critical, Notice bool
 	// CountsProblems marks a rule whose metric counts separate problems, so that an increase is announced again.
 	CountsProblems bool
-	// FollowsFrom optionally names an alert. While the same node has that one, this one is only a notice.
-	FollowsFrom string
+	// FollowsFrom optionally names other alerts. While the same node has one of them, this one is only a notice.
+	FollowsFrom []string
 	// ClusterWide marks an alert about the whole cluster, which is shown once instead of per node.
 	ClusterWide bool
 	// Shared marks an alert that is one problem, whichever nodes report it.
 	Shared bool
+	// PerApplication marks a Derived alert whose subject is an application. That application's contacts get it too.
+	PerApplication bool
 	// Derived marks an alert that is derived from the reports of all nodes. Only Prometheus evaluates its When.
 	Derived bool
 	When    Condition

@@ -22,17 +22,19 @@ const (
 	deadLetters            = "QuorumtaDeadLetters"
 	nextHopCheckFails      = "QuorumtaNextHopCheckFails"
 	editRejected           = "QuorumtaEditRejected"
+	editUnapplied          = "QuorumtaEditNotApplied"
 	loginLimited           = "QuorumtaLoginLimited"
 	applicationOverQuota   = "QuorumtaApplicationOverQuota"
 	applicationCannotLogIn = "QuorumtaApplicationCannotLogIn"
 	applicationSilent      = "QuorumtaApplicationSilent"
+	credentialExpiring     = "QuorumtaCredentialExpiring"
 	addressUnheld          = "QuorumtaFloatingAddressUnheld"
 	addressContested       = "QuorumtaFloatingAddressContested"
 	addressNotSetUp        = "QuorumtaFloatingAddressNotSetUp"
 	keepalivedFails        = "QuorumtaKeepalivedFails"
 )
 
-// setupTime is how long it may take to install the nodes of a cluster, and editTime to correct a rejected edit.
+// setupTime is how long it may take to install the nodes of a cluster, and editTime to correct or apply an edit.
 const (
 	setupTime = 30 * time.Minute
 	editTime  = 10 * time.Minute
@@ -43,15 +45,21 @@ var Rules = []Rule{
 	{
 		Name: shardWithoutLeader, Shared: true, Critical: true, For: 10 * time.Second,
 		// Shard 0 is the control group, which has no mail.
-		When:      Condition{Metric: "quorumta_raft_has_leader", Where: []Match{{Label: "shard", Values: []string{"0"}, Not: true}}, Comparison: Below, Limit: 1, MaxBy: "shard"},
+		When: Condition{
+			Metric: "quorumta_raft_has_leader", Where: []Match{{Label: "shard", Values: []string{"0"}, Not: true}}, Comparison: Below, Limit: 1, MaxBy: "shard",
+		},
 		Summary:   "Shard {shard} has no leader: its mail is delayed",
-		Action:    "Restore quorum: start the nodes that are down, or repair the network between them. No accepted mail is lost.",
+		Action:    "Restore quorum: start the nodes that are down, or repair the network between them. No accepted mail is lost. If no shard has a leader, quorumta cluster survive --for 3d keeps mail flowing from a remaining node.",
 		DocAnchor: "no-quorum",
 	},
 	{
-		Name: nodeNotReady, Critical: true, FollowsFrom: shardWithoutLeader, For: 30 * time.Second,
+		Name: nodeNotReady, Critical: true, FollowsFrom: []string{shardWithoutLeader}, For: 30 * time.Second,
 		// A drain is intended, and disks, keys, dependencies and shortages have their own alerts.
-		When:      Condition{Metric: "quorumta_not_ready", Where: []Match{{Label: "reason", Values: []string{"draining", "disk_full", "slow_disk", "missing_key", "dependency", "overloaded"}, Not: true}}, Comparison: Above},
+		When: Condition{
+			Metric: "quorumta_not_ready", Where: []Match{
+				{Label: "reason", Values: []string{"draining", "disk_full", "slow_disk", "missing_key", "dependency", "overloaded"}, Not: true},
+			}, Comparison: Above,
+		},
 		Summary:   "The node is running but cannot accept mail: {reason}",
 		Action:    "Its clients are told to try another node. Check that it can reach the other nodes on the cluster port; its /readyz gives the details.",
 		DocAnchor: "no-quorum",
@@ -156,7 +164,7 @@ var Rules = []Rule{
 		DocAnchor: "a-suspension-has-been-forgotten",
 	},
 	{
-		Name: mailIsOld, Shared: true, Derived: true,
+		Name: mailIsOld, Shared: true, Derived: true, PerApplication: true,
 		When:      alertListedCondition(mailIsOld, "subject"),
 		Summary:   "Mail of application {subject} has been deferred for more than a day",
 		Action:    "Run quorumta queue list --age 1d --app NAME to see why. Fix the cause, or reroute or bounce the mail.",
@@ -177,7 +185,7 @@ var Rules = []Rule{
 		DocAnchor: "internal-errors",
 	},
 	{
-		Name: deadLetters, Shared: true, Derived: true,
+		Name: deadLetters, Shared: true, Derived: true, PerApplication: true,
 		When:      alertListedCondition(deadLetters, "subject"),
 		Summary:   "Application {subject} has dead letters",
 		Action:    "This mail has failed, and its senders were not told. Run quorumta queue dead-letters to see why. Fix the cause and run quorumta queue resend --dead-letters --app NAME, or delete mail for wrong addresses with quorumta queue dismiss.",
@@ -209,7 +217,7 @@ var Rules = []Rule{
 		DocAnchor: "a-disk-is-full",
 	},
 	{
-		Name: "QuorumtaDiskFills", FollowsFrom: "QuorumtaDiskNearlyFull", For: time.Minute,
+		Name: "QuorumtaDiskFills", FollowsFrom: []string{"QuorumtaDiskNearlyFull"}, For: time.Minute,
 		When:      Condition{Metric: "quorumta_raft_disk_free_bytes", Divisor: "quorumta_raft_disk_reserve_bytes", Comparison: Below, Limit: 2},
 		Summary:   "The disk is filling up",
 		Action:    "Free space is less than twice what the node needs to record delivery results. Free up space on the data disk before it runs out.",
@@ -268,14 +276,14 @@ var Rules = []Rule{
 		Name: "QuorumtaReplicasDiffer", Shared: true, Critical: true,
 		When:      Condition{Metric: "quorumta_raft_digest_differs", Comparison: Above},
 		Summary:   "The replicas of shard {shard} differ",
-		Action:    "Run quorumta cluster digest, and rejoin the node whose replica differs. Keep its data directory, and run quorumta queue import on it.",
+		Action:    "Run quorumta cluster digest, then run quorumta cluster rejoin on the node whose replica differs.",
 		DocAnchor: "replicas-differ",
 	},
 	{
 		Name: "QuorumtaReplicaDiverged", Critical: true,
 		When:      Condition{Metric: "quorumta_raft_diverged", Comparison: Above},
 		Summary:   "The replica of shard {shard} has stopped because it differs from the others",
-		Action:    "Keep its data, which may be the only copy of some messages. If several nodes were rolled back, follow \"VM snapshots and file-level backups\" in docs/backup.md. Otherwise stop the node, move its data directory aside and rejoin, then run quorumta queue import on the old directory.",
+		Action:    "Keep its data, which may be the only copy of some messages. If several nodes were rolled back, follow \"VM snapshots and file-level backups\" in docs/backup.md. Otherwise run quorumta cluster rejoin on the node.",
 		DocAnchor: "replicas-differ",
 	},
 	{
@@ -311,8 +319,10 @@ var Rules = []Rule{
 		DocAnchor: "a-certificate-is-expiring",
 	},
 	{
-		Name:      "QuorumtaListenerCertificateExpires",
-		When:      Condition{Metric: "quorumta_smtp_certificate_expiry_seconds", Divisor: "quorumta_smtp_certificate_warning_seconds", Comparison: Below, Limit: 1},
+		Name: "QuorumtaListenerCertificateExpires",
+		When: Condition{
+			Metric: "quorumta_smtp_certificate_expiry_seconds", Divisor: "quorumta_smtp_certificate_warning_seconds", Comparison: Below, Limit: 1,
+		},
 		Summary:   "The certificate {certificate} expires soon or has expired",
 		Action:    "Replace the certificate and key files; the node reloads them automatically. For an ACME certificate, run quorumta cluster status to see why renewal is failing.",
 		DocAnchor: "a-certificate-is-expiring",

@@ -68,25 +68,32 @@ var SecondaryRules = []Rule{
 		DocAnchor: "why-a-message-is-deferred",
 	},
 	{
-		Name: applicationOverQuota, Shared: true, Derived: true,
+		Name: applicationOverQuota, Shared: true, Derived: true, PerApplication: true,
 		When:      alertListedCondition(applicationOverQuota, "subject"),
 		Summary:   "Application {subject} is over its quota",
 		Action:    "Run quorumta rate list to see its usage. If the volume is legitimate, raise the limit under applications or rates, and run quorumta apply. Otherwise stop the application, and change any password or key that it has.",
 		DocAnchor: "an-application-is-over-its-quota",
 	},
 	{
-		Name: applicationCannotLogIn, Shared: true, Derived: true,
+		Name: applicationCannotLogIn, Shared: true, Derived: true, PerApplication: true,
 		When:      alertListedCondition(applicationCannotLogIn, "subject"),
 		Summary:   "Application {subject} cannot log in",
 		Action:    "Give the application its current password or API key, or restore its account. quorumta search is:refused lists the attempts.",
 		DocAnchor: "an-application-cannot-log-in",
 	},
 	{
-		Name: applicationSilent, Shared: true, Derived: true,
+		Name: applicationSilent, Shared: true, Derived: true, PerApplication: true,
 		When:      alertListedCondition(applicationSilent, "subject"),
 		Summary:   "Application {subject} has fallen silent",
 		Action:    "Check that it is running and can reach the relay; quorumta search is:refused shows whether it was rejected. If it has been retired, remove it from expect_mail.",
 		DocAnchor: "an-application-is-silent",
+	},
+	{
+		Name: credentialExpiring, Shared: true, Derived: true, PerApplication: true,
+		When:      alertListedCondition(credentialExpiring, "subject"),
+		Summary:   "A credential of application {subject} must be replaced",
+		Action:    "Run quorumta app credential add NAME, give the new secret to the application, and then revoke the old credential.",
+		DocAnchor: "a-credential-expires",
 	},
 	{
 		Name: "QuorumtaProgramsWait", SideEffect: true,
@@ -125,6 +132,13 @@ var SecondaryRules = []Rule{
 		DocAnchor: "a-configuration-change-has-no-effect",
 	},
 	{
+		Name: editUnapplied, NotifyAfter: editTime, For: 30 * time.Second, FollowsFrom: []string{editRejected},
+		When:      Condition{Metric: "quorumta_config_unapplied", Comparison: Above},
+		Summary:   "The edit of {file} has not been applied and is not in effect",
+		Action:    "Run quorumta apply or quorumta apply --discard on that node. A job that writes the file must end with quorumta apply FILE.",
+		DocAnchor: "a-configuration-change-has-no-effect",
+	},
+	{
 		Name: cannotRestart, NotifyAfter: editTime, For: 20 * time.Second,
 		When:      Condition{Metric: "quorumta_config_start_blocked", Comparison: Above},
 		Summary:   "The node would not start again",
@@ -132,14 +146,14 @@ var SecondaryRules = []Rule{
 		DocAnchor: "a-configuration-change-has-no-effect",
 	},
 	{
-		Name: "QuorumtaReloadRefused", NotifyAfter: editTime, For: 30 * time.Second, FollowsFrom: editRejected,
+		Name: "QuorumtaReloadRefused", NotifyAfter: editTime, For: 30 * time.Second, FollowsFrom: []string{editRejected},
 		When:      Condition{Metric: "quorumta_config_last_reload_successful", Comparison: Below, Limit: 1},
 		Summary:   "The configuration reload failed: the previous configuration is still active",
 		Action:    "Run quorumta check to locate the error.",
 		DocAnchor: "a-configuration-change-has-no-effect",
 	},
 	{
-		Name: "QuorumtaConfigurationDiffers", FollowsFrom: editRejected, For: 10 * time.Minute,
+		Name: "QuorumtaConfigurationDiffers", FollowsFrom: []string{editRejected, editUnapplied}, For: 10 * time.Minute,
 		When:      Condition{Metric: "quorumta_config_differs", Comparison: Above},
 		Summary:   "The node is not running the most recently pushed configuration",
 		Action:    "Run quorumta cluster status to see why. If the node has edits, run quorumta apply or quorumta apply --discard there.",
@@ -160,8 +174,10 @@ var SecondaryRules = []Rule{
 		DocAnchor: "settings-differ-between-nodes",
 	},
 	{
-		Name:      "QuorumtaNoCertificateSigned",
-		When:      Condition{Metric: "quorumta_smtp_certificate_orders_total", Where: []Match{{Label: "result", Values: []string{"failed"}}}, Comparison: Increased},
+		Name: "QuorumtaNoCertificateSigned",
+		When: Condition{
+			Metric: "quorumta_smtp_certificate_orders_total", Where: []Match{{Label: "result", Values: []string{"failed"}}}, Comparison: Increased,
+		},
 		Summary:   "An ACME certificate request failed",
 		Action:    "Run quorumta cluster status to see the error. The current certificate stays in use until it expires.",
 		DocAnchor: "a-certificate-is-expiring",
@@ -200,12 +216,16 @@ var SecondaryRules = []Rule{
 	},
 	{
 		Name: "QuorumtaLookupFails", Notice: true,
-		When:      Condition{Metric: "quorumta_lookup_questions_total", Where: []Match{{Label: "result", Values: []string{"error", "resting"}}}, Comparison: Increased},
+		When: Condition{
+			Metric: "quorumta_lookup_questions_total", Where: []Match{{Label: "result", Values: []string{"error", "resting"}}}, Comparison: Increased,
+		},
 		Summary:   "The database or directory for lookup {lookup} is not responding",
 		Action:    "Check that the server is running and reachable. Mail that needs this lookup is deferred.",
 		DocAnchor: "clients-are-rejected",
 		Repair: &Repair{
-			When: Condition{Metric: "quorumta_lookup_questions_total", Where: []Match{{Label: "result", Values: []string{"found", "none"}}}, Comparison: Increased}, On: "lookup",
+			When: Condition{
+				Metric: "quorumta_lookup_questions_total", Where: []Match{{Label: "result", Values: []string{"found", "none"}}}, Comparison: Increased,
+			}, On: "lookup",
 			Summary: "The database or directory for lookup {lookup} is responding again",
 		},
 	},
@@ -216,7 +236,9 @@ var SecondaryRules = []Rule{
 		Action:    "Check that the server is running and reachable. Clients cannot authenticate until it is.",
 		DocAnchor: "clients-are-rejected",
 		Repair: &Repair{
-			When: Condition{Metric: "quorumta_login_attempts_total", Where: []Match{{Label: "result", Values: []string{"accepted", "refused"}}}, Comparison: Increased}, On: "login",
+			When: Condition{
+				Metric: "quorumta_login_attempts_total", Where: []Match{{Label: "result", Values: []string{"accepted", "refused"}}}, Comparison: Increased,
+			}, On: "login",
 			Summary: "The authentication backend {login} is responding again",
 		},
 	},
@@ -246,7 +268,9 @@ var SecondaryRules = []Rule{
 	},
 	{
 		Name: "QuorumtaStrangerAtClusterPort", Notice: true,
-		When:      Condition{Metric: "quorumta_raft_refused_connections_total", Where: []Match{{Label: "reason", Values: []string{"no member", "tls"}}}, Comparison: Increased},
+		When: Condition{
+			Metric: "quorumta_raft_refused_connections_total", Where: []Match{{Label: "reason", Values: []string{"no member", "tls"}}}, Comparison: Increased,
+		},
 		Summary:   "A host that is not a member connects to the cluster port",
 		Action:    "Check the log for its address, and restrict the port to cluster members in your firewall.",
 		DocAnchor: "an-unknown-host-connects-to-the-cluster-port",

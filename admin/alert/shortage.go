@@ -13,7 +13,8 @@ type Shortage struct {
 	Withdrawn bool
 }
 
-// withShortage returns a node's problems, in which those about an exhausted resource say that it refuses clients.
+// withShortage returns a node's problems with an alert for each resource whose shortage makes the node refuse clients.
+// That alert replaces any milder one about the same resource.
 func (r *evaluation) withShortage(problems []api.Alert, node string, s Shortage) []api.Alert {
 	add := func(name, resource string) {
 		id := name + "/" + node

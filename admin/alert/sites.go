@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorumta/admin/api"
+	"quorumta/admin/sitestate"
 	"quorumta/internal/netutil"
 	"quorumta/telemetry/mailflow"
 )
@@ -18,6 +19,9 @@ const (
 	refusalDelay = 20 * time.Second
 	outageDelay  = time.Minute
 	longOutage   = time.Hour
+	// silenceDelay replaces outageDelay while sessions only wait for a reply. Gateways that scan mail can take more than
+	// a minute and then accept it, and a host that hangs must still be reported within two.
+	silenceDelay = 95 * time.Second
 	// maxReportedSites limits both the configured and the other destinations that a node reports unasked.
 	maxReportedSites = 100
 	// maxThirdPartyAlerts limits the exported notices about other destinations, since there can be one per domain.
@@ -36,7 +40,7 @@ func isConfigured(site *api.Site) bool {
 
 // hasRecentFailure reports whether a node's last attempt at site has failed, and that still matters.
 func hasRecentFailure(site *api.Site) bool {
-	return site.Hang != nil || ((site.FailingSince != nil || site.LastFailure() != nil) && (site.Recent == nil || !site.Recent.Stale))
+	return site.Hang != nil || ((site.FailingSince != nil || sitestate.LastFailure(site) != nil) && (site.Recent == nil || !site.Recent.Stale))
 }
 
 // isTransactionError reports whether errors of a kind are a reply to a sender, recipient or message.
@@ -54,7 +58,7 @@ func isSessionError(kind string) bool {
 func selectSites(all []api.Site, requestedKeys []string) (selected []api.Site) {
 	weight := func(x *api.Site) int {
 		switch {
-		case x.IsProblem():
+		case sitestate.IsProblem(x):
 			return 2 + x.Waiting
 		case hasRecentFailure(x):
 			return 1
@@ -98,10 +102,10 @@ func (r *evaluation) siteProblems() (found []api.Alert) {
 	for _, site := range r.sites {
 		suspended := site.MailSuspended
 		site.MailSuspended = false // a suspension repairs nothing
-		if site.State() == api.SiteLimiting && isConfigured(&site) && !suspended {
+		if sitestate.Of(&site) == sitestate.Limiting && isConfigured(&site) && !suspended {
 			found = append(found, r.newOutage(&site).limitNotice())
 		}
-		if !site.IsProblem() || (r.isSuspended(site.Key) && !r.open.has(api.SiteProblemID(site.Key))) {
+		if !sitestate.IsProblem(&site) || (r.isSuspended(site.Key) && !r.open.has(api.SiteProblemID(site.Key))) {
 			continue
 		}
 		o := r.newOutage(&site)
@@ -116,6 +120,9 @@ func (r *evaluation) siteProblems() (found []api.Alert) {
 			a := o.alert(name, r.queued)
 			// Rejected content is not critical if it all comes from one sender.
 			a.Critical = a.Critical && (o.last.Error != "content" || !r.flow.RejectsOnlyOneSender(failingSiteNames(a), o.since))
+			if suspended {
+				a.Action = api.SuspendedOutageAdvice
+			}
 			found = append(found, a)
 		}
 		if len(ruleNames) == 0 && !suspended {
@@ -143,11 +150,11 @@ func (r *evaluation) newOutage(site *api.Site) *outage {
 	}
 	o.since = r.open.start(o.id, o.since)
 	if site.Hang != nil {
-		o.last = api.SiteReply{Error: site.Hang.Error, Reply: api.NotResponding}
+		o.last = api.SiteReply{Error: site.Hang.Error, Reply: sitestate.NotResponding}
 		return o
 	}
-	if state := site.State(); state != api.SiteFailing && state != api.SiteLimiting {
-		o.last = *site.LastFailure()
+	if state := sitestate.Of(site); state != sitestate.Failing && state != sitestate.Limiting {
+		o.last = *sitestate.LastFailure(site)
 		return o
 	}
 	_, reply, _ := strings.Cut(site.Reason, ": ")
@@ -172,14 +179,14 @@ func (r *evaluation) newOutage(site *api.Site) *outage {
 // destination as a whole is failing.
 func (r *evaluation) alertNames(o *outage) (names []string) {
 	site := o.site
-	if site.State() != api.SiteFailing {
-		return nil
-	}
-	// A few hanging sessions may be the fault of their messages.
-	if site.Hang != nil && !isOutage(site) && !r.open.has(o.id) {
+	if sitestate.Of(site) != sitestate.Failing {
 		return nil
 	}
 	age := r.now.Sub(o.since)
+	// A few hanging sessions may be the fault of their messages, and a slow host may still reply.
+	if site.Hang != nil && (!isOutage(site) || age < silenceDelay) && !r.open.has(o.id) {
+		return nil
+	}
 	isUncertain := o.isContradicted() && !r.open.has(o.id) && r.conditionDuration(o.id) < outageDelay
 	if isConfigured(site) && !isUncertain {
 		limited := site.Recent != nil && site.Recent.Limited
@@ -202,7 +209,7 @@ func (r *evaluation) alertNames(o *outage) (names []string) {
 
 // isOutage reports whether the hanging sessions of site cannot be blamed on a few messages.
 func isOutage(site *api.Site) bool {
-	return site.Hang.Sessions+site.Waiting >= api.MinConsecutiveFailures
+	return site.Hang.Sessions+site.Waiting >= sitestate.MinConsecutiveFailures
 }
 
 // isContradicted reports whether some node has delivered to the destination since another one began to fail.
@@ -235,11 +242,11 @@ func (o *outage) alert(name string, queued QueueCounts) api.Alert {
 	if name == nextHopDown && mailflow.ReplyCodes(a.Reply) != "" { // the host is running
 		a.Action = ruleNamed(nextHopDefers).Action
 	}
-	if isConfigured(o.site) && o.site.State() == api.SiteFailing {
+	if isConfigured(o.site) && sitestate.Of(o.site) == sitestate.Failing {
 		a.Impact = api.VerdictNotDeliveredTo + o.displayName()
 	}
 	a.Action = cmp.Or(api.AdviceFor(o.last.Error, o.last.Reply), a.Action)
-	if o.site.State() == api.SiteRejecting {
+	if sitestate.Of(o.site) == sitestate.Rejecting {
 		a.Action = "These recipients bounce. To keep further mail queued, suspend or reroute the destination. Then fix the cause that the reply names, and resume it."
 	}
 	if name == nextHopDown {
@@ -272,7 +279,7 @@ func withoutQueueSize(list []api.Alert) []api.Alert {
 func (o *outage) notice() api.Alert {
 	a := o.alert(siteFails, QueueCounts{})
 	a.Name = "QuorumtaSiteTrouble"
-	a.Summary = "Destination " + o.displayName() + " is " + string(o.site.State())
+	a.Summary = "Destination " + o.displayName() + " is " + string(sitestate.Of(o.site))
 	if o.site.Hang != nil {
 		a.Summary = "Destination " + o.displayName() + " is not responding"
 	}

@@ -14,6 +14,7 @@ import (
 
 	"quorumta/admin/api"
 	"quorumta/internal/timeutil"
+	"quorumta/security/credential"
 	"quorumta/telemetry/mailflow"
 )
 
@@ -36,6 +37,8 @@ type Options struct {
 	// Activity is what applications have done, and Expected maps some of them to their longest normal silence.
 	Activity *Activity
 	Expected func() map[string]time.Duration
+	// ExpiringCredentials returns the credentials that their applications must replace.
+	ExpiringCredentials func() []credential.Credential
 	// Flow holds the recent results of mail.
 	Flow *mailflow.Tracker
 	// DeadLetters returns the cluster's dead letters or, with an error, some of them. It must return when ctx is done.
@@ -61,6 +64,8 @@ type Cluster struct {
 	Leaders map[uint16]string
 	// Down has an alert for each member that is down, or a notice if its absence is planned.
 	Down []api.Alert
+	// UnseenVoters names the voters that have not responded since this node started. Their notices in Down are listed.
+	UnseenVoters []string
 	// Bootstrapping is set while a new cluster waits for its initial members.
 	Bootstrapping bool
 }
@@ -132,6 +137,9 @@ func New(o Options) *Watcher {
 	}
 	if o.Expected == nil {
 		o.Expected = func() map[string]time.Duration { return nil }
+	}
+	if o.ExpiringCredentials == nil {
+		o.ExpiringCredentials = func() []credential.Credential { return nil }
 	}
 	if o.Activity == nil {
 		o.Activity = NewActivity()
@@ -294,7 +302,7 @@ func (r *evaluation) lacksReports() (lacks bool) {
 const StartAdvice = "Start the node or, if it is running, check the network and firewall."
 
 // memberProblems returns the alerts for the members that are down. A new alert is raised only for an unplanned outage
-// that has lasted for downDelay.
+// that has lasted for downDelay. Until then, a voter that this node has not seen yet gets a notice.
 func (r *evaluation) memberProblems() (found []api.Alert) {
 	for _, a := range r.cluster.Down {
 		a.ID = nodeDown + "/" + a.Subject
@@ -303,6 +311,9 @@ func (r *evaluation) memberProblems() (found []api.Alert) {
 		connected := r.uptime >= evalInterval // a node that has just started has not reached the others yet
 		if r.open.has(a.ID) || (lasting && connected) {
 			a.Notice = false
+			found = append(found, a)
+		} else if slices.Contains(r.cluster.UnseenVoters, a.Subject) && r.now.Sub(a.Since.Time) >= downDelay {
+			a.Notice = true
 			found = append(found, a)
 		}
 	}
@@ -334,6 +345,7 @@ func (w *Watcher) update(now time.Time) {
 	}
 	if ready { // the saved activity may be out of date
 		observed = append(observed, w.o.Activity.problems(r, w.o.Expected())...)
+		observed = append(observed, r.credentialProblems(w.o.ExpiringCredentials())...)
 		var flow []api.Alert
 		flow, sites = r.flowProblems(w.o.Node, sites, before)
 		observed = slices.Concat(observed, flow, r.deadLetterProblems(before, w.isReported))

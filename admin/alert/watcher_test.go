@@ -107,7 +107,8 @@ func TestNewCounterFiresOnFirstEvent(t *testing.T) {
 func TestRatioNoticeAppearsAndEnds(t *testing.T) {
 	w := watch(t)
 	page := func(succeeded, later string) string {
-		return "# TYPE quorumta_smtp_replies_total counter\nquorumta_smtp_replies_total{class=\"2yz\"} " + succeeded + "\nquorumta_smtp_replies_total{class=\"4yz\"} " + later + "\n"
+		return "# TYPE quorumta_smtp_replies_total counter\nquorumta_smtp_replies_total{class=\"2yz\"} " +
+			succeeded + "\nquorumta_smtp_replies_total{class=\"4yz\"} " + later + "\n"
 	}
 	w.after(0, page("1000", "0"))
 	w.after(time.Minute, page("1900", "100"))

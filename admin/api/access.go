@@ -62,6 +62,8 @@ type Access struct {
 	Allow []string `json:"allow,omitempty"`
 	// Invalidated means that the certificate's CA is no longer trusted, so it grants no access.
 	Invalidated bool `json:"void,omitempty"`
+	// LastUsed is the latest connection of this kind and name in the audit log, which records one per hour.
+	LastUsed *Time `json:"last_used,omitempty"`
 
 	Token string `json:"token,omitempty"`
 	// Certificate and CA are PEM.
@@ -69,9 +71,46 @@ type Access struct {
 	CA          string `json:"ca,omitempty"`
 }
 
-// AccessList lists the grants of access to the admin port, excluding cluster members.
+// The kinds of Account.
+const (
+	AccountLogin      = "login"
+	AccountAPIKey     = "API key"
+	AccountCredential = "application credential"
+	AccountWebUser    = "web user"
+	// AccountWebRole is an entry of a role or team that no password file lists, such as a group.
+	AccountWebRole = "web role"
+	// AccountBackend stands for the users of a system that cannot list them, such as a directory.
+	AccountBackend = "login backend"
+)
+
+// OpenIDBackend is the name of the AccountBackend for web.openid.
+const OpenIDBackend = "web.openid"
+
+// Account is a means to send mail or to use the web UI.
+type Account struct {
+	Kind string `json:"kind"`
+	// Name is the user, or the application of an API key or credential. ID tells those of one application apart.
+	Name string `json:"name"`
+	ID   string `json:"id,omitempty"`
+	// Application is the application as which it sends, and Permissions says in words what it may do.
+	Application string `json:"application,omitempty"`
+	Permissions string `json:"permissions"`
+	// Nodes lists the nodes that have the account, unless all that have responded do.
+	Nodes []string `json:"nodes,omitempty"`
+	// The remaining fields are absent if they are unknown.
+	By       string `json:"by,omitempty"`
+	Issued   *Time  `json:"given,omitempty"`
+	Expires  *Time  `json:"expires,omitempty"`
+	LastUsed *Time  `json:"last_used,omitempty"`
+}
+
+// AccessList lists everything that gives access to the cluster, except its members.
 type AccessList struct {
-	Access []Access `json:"access"`
+	// Access holds the grants of access to the admin port, and Accounts the rest.
+	Access   []Access  `json:"access"`
+	Accounts []Account `json:"accounts"`
+	// Missing says why accounts or their last uses may be missing.
+	Missing []string `json:"missing,omitempty"`
 	// Blocked lists the names that cannot log in to the web UI, because they were revoked.
 	Blocked []BlockedName `json:"blocked,omitempty"`
 	// InitialSince is when the "admin" certificate written by init was revoked. Only certificates of that name
@@ -80,6 +119,8 @@ type AccessList struct {
 	// CASince is the creation time of the oldest trusted CA; older certificates are void. It is absent if
 	// members trust the configured CA.
 	CASince *Time `json:"ca_since,omitempty"`
+	// Stale is set if the node has no contact with a quorum, so that later grants and revocations may be missing.
+	Stale bool `json:"stale,omitempty"`
 }
 
 // BlockedName is a name that cannot log in to the web UI.
@@ -136,38 +177,13 @@ type RotateResponse struct {
 	Access *Access `json:"access,omitempty"`
 }
 
-// Grant issues a certificate or token for the admin port.
-func (c *Client) Grant(ctx context.Context, q AccessRequest) (*Access, error) {
-	return call(ctx, c, ProcAccessGrant, &q)
-}
-
-// AccessList lists the grants of access to the admin port.
-func (c *Client) AccessList(ctx context.Context) (*AccessList, error) {
-	return call(ctx, c, ProcAccessList, &struct{}{})
-}
-
 // FindAccess returns the unexpired grant for a certificate or token, or nil if there is none.
 func (c *Client) FindAccess(ctx context.Context, hash []byte, token bool) (*Access, error) {
-	found, err := call(ctx, c, ProcAccessFind, &FindAccessRequest{hash, token})
+	found, err := c.Call(ctx, ProcAccessFind, FindAccessRequest{hash, token})
 	if err != nil {
 		return nil, err
 	}
 	return found.Access, nil
-}
-
-// Revoke revokes all access granted to a name.
-func (c *Client) Revoke(ctx context.Context, q RevokeRequest) (Result, error) {
-	return callChangeOne(ctx, c, ProcAccessRevoke, &q)
-}
-
-// Allow lets a revoked name log in to the web UI again.
-func (c *Client) Allow(ctx context.Context, q AllowRequest) (Result, error) {
-	return callChange(ctx, c, ProcAccessAllow, &q)
-}
-
-// RotateCA rotates the cluster's CA.
-func (c *Client) RotateCA(ctx context.Context, q RotateRequest) (*RotateResponse, error) {
-	return call(ctx, c, ProcCARotate, &q)
 }
 
 // SetBearerToken makes the client send token with every request.

@@ -22,6 +22,8 @@ type Alert struct {
 	DocAnchor string `json:"see,omitempty"`
 	// Subject names the node, shard, destination, application or other object that has the problem.
 	Subject string `json:"subject,omitempty"`
+	// Application is set if the problem concerns only the mail or the credentials of that application.
+	Application string `json:"application,omitempty"`
 	// Reply is the last reply or error, if there is one. It is untrusted text.
 	Reply string `json:"reply,omitempty"`
 	// Count is the number of queued or failed messages that Summary or Action mentions, if any. In a status, it is

@@ -1,8 +1,6 @@
 package api
 
-import "context"
-
-// AlertTestRequest requests a test notification.
+// AlertTestRequest requests a test notification. The call may take two minutes.
 type AlertTestRequest struct {
 	// Channel names one channel or the heartbeat; "" selects all.
 	Channel string `json:"channel,omitempty"`
@@ -34,8 +32,3 @@ const (
 	AlertTestFailed  AlertTestOutcome = "failed"
 	AlertTestUnknown AlertTestOutcome = "unknown"
 )
-
-// TestAlert sends a test notification. It may take two minutes.
-func (c *Client) TestAlert(ctx context.Context, q AlertTestRequest) (*AlertTest, error) {
-	return call(ctx, c, ProcAlertTest, &q)
-}

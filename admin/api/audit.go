@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 
 	"quorumta/internal/errutil"
 )
@@ -16,7 +16,8 @@ import (
 type AuditRequest struct {
 	Since *Time `json:"since,omitempty"`
 	Until *Time `json:"until,omitempty"`
-	// Query must all occur in a record, for example a name, an ID or a command.
+	// Query must all occur in a record, for example a name, an ID or a command. An address or domain also finds the
+	// records that name a message from or to it.
 	Query string `json:"words,omitempty"`
 	// Classes, if there are any, selects the records of these classes.
 	Classes []string `json:"classes,omitempty"`
@@ -77,7 +78,8 @@ func (a *AuditRecord) Command() string {
 		return slices.ContainsFunc(strings.Split(a.Arguments, "; "), func(field string) bool { return strings.HasPrefix(field, prefix) })
 	}
 	switch {
-	case a.Action == "cluster config back", a.Action == "cluster config push" && hasArgument("number "), a.Action == "cluster config confirm" && hasArgument("back"):
+	case a.Action == "cluster config back",
+		a.Action == "cluster config push" && hasArgument("number "), a.Action == "cluster config confirm" && hasArgument("back"):
 		return "cluster config rollback"
 	case a.Action == "cluster certificate exchange":
 		return "cluster certificate rotate"
@@ -97,11 +99,6 @@ func (a *AuditRecord) Notes() []string {
 		return append(notes, fmt.Sprintf("repeated %d times", a.Repeats))
 	}
 	return notes
-}
-
-// Audit returns the matching records of the audit log.
-func (c *Client) Audit(ctx context.Context, q AuditRequest) (*AuditResponse, error) {
-	return call(ctx, c, ProcAuditList, &q)
 }
 
 // AuditFollowRequest requests the next records of the audit log.
@@ -126,12 +123,12 @@ var ErrTransient = errors.New("the node is temporarily unavailable")
 // FollowAudit returns the records of the audit log that follow a cursor. An error that a retry may fix is marked with
 // ErrTransient.
 func (c *Client) FollowAudit(ctx context.Context, q AuditFollowRequest) (*AuditFeed, error) {
-	response, err := send(ctx, c, ProcAuditFollow, &q)
+	response, err := c.send(ctx, ProcAuditFollow, &q)
 	if err == nil {
-		return decodeResponse[AuditFeed](*response.Msg)
+		return decodeResponse[AuditFeed](response)
 	}
 	permanent := []connect.Code{connect.CodeInvalidArgument, connect.CodeFailedPrecondition, connect.CodePermissionDenied, connect.CodeUnimplemented}
-	if slices.Contains(permanent, connect.CodeOf(err)) && (connect.IsWireError(err) || connect.CodeOf(err) == connect.CodeUnimplemented) {
+	if slices.Contains(permanent, connect.CodeOf(err)) && (isRemote(err) || connect.CodeOf(err) == connect.CodeUnimplemented) {
 		return nil, explainError(err)
 	}
 	return nil, errutil.Mark(explainError(err), ErrTransient)

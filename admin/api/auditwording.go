@@ -1,24 +1,13 @@
 package api
 
-// pastTense maps audited commands to their wording in the audit log.
-var pastTense = map[string]string{
-	"queue hold": "Held", "queue release": "Released", "queue retry": "Retried", "queue remove": "Removed", "queue resume": "Released from restore hold",
-	"queue bounce": "Bounced", "queue reroute": "Rerouted", "queue edit": "Edited the recipients of", "queue resend": "Resent",
-	"queue dismiss": "Dismissed", "queue dead-letters": "Listed dead letters", "suppression list": "Listed suppressions", "suppression remove": "Removed suppressions",
-	"queue import": "Imported", "site suspend": "Suspended", "site resume": "Resumed", "site reroute": "Rerouted the domain", "read content": "Read the content of",
-	"cluster drain": "Stopped", "cluster remove": "Removed node", "cluster transfer": "Transferred shard leadership to", "cluster backup": "Started a backup",
-	"cluster config push": "Pushed", "cluster config confirm": "Confirmed", "cluster config back": "Rolled back", "cluster token": "Created a token", "cluster certificate issue": "Issued a certificate for",
-	"cluster access revoke": "Revoked access for", "view": "Created a web UI login link", "lift": "Removed the suppression of",
-	"cluster access allow": "Allowed web UI logins for", "cluster join": "Admitted node", "recover": "Recovered the cluster from", "cluster restore": "Restored a backup on",
-	"transcript": "Started the SMTP capture", "transcript --stop": "Stopped the SMTP capture", "transcript --show": "Read the SMTP capture", "transcript --list": "Listed SMTP captures",
-	"login": "Logged in", "logout": "Logged out", "connect": "Connected", "audit records lost": "Lost audit records",
-	"search": "Searched messages", "search rejections": "Searched rejections", "queue list": "Listed the queue", "queue show": "Read the history of",
-	"events": "Read events", "export events": "Exported events", "export CSV": "Exported a search",
-}
+import "strings"
 
-// PastTenseAction returns what the record's action has done, in the past tense, or "" if it has had no effect or has no
-// wording. The web UI shows it, and a search of the audit log finds it.
-func (a *AuditRecord) PastTenseAction() string {
+// Wording maps the actions of audit records to their past tense.
+type Wording map[string]string
+
+// PastTense returns what a record's action has done, or "" if it has had no effect or has no wording. The web UI shows
+// it, and a search of the audit log finds it.
+func (w Wording) PastTense(a *AuditRecord) string {
 	switch {
 	case a.Action == "site reroute" && a.Arguments == "" && a.Error == "":
 		return "Restored normal routing for"
@@ -26,7 +15,54 @@ func (a *AuditRecord) PastTenseAction() string {
 	case a.Action == "cluster config push" && a.Command() != a.Action && a.Error == "":
 		return "Rolled back to an earlier configuration, now stored as"
 	case a.Count > 0, a.Error == "" && (len(a.Notes()) == 0 || a.Repeats > 0):
-		return pastTense[a.Action]
+		return w[a.Action]
 	}
 	return ""
+}
+
+// argumentPhrases words the arguments of requests about messages. A key that ends in a space is followed by a value, which
+// replaces VALUE. An empty phrase omits an argument that tells a reader nothing.
+var argumentPhrases = []struct{ key, phrase string }{
+	{"all", "no filter"}, {"only " + OnlyDeadLetters, "only dead letters"}, {"only " + OnlyFailed, "only recipients whose delivery had failed"},
+	{"query ", "the search “VALUE”"}, {"matching ", "only recipients that match “VALUE”"}, {"partial", "including partial matches"},
+	{"if ", "where VALUE"}, {"app ", "application VALUE"}, {"hosts ", "through VALUE"}, {"retry", "attempted again at once"},
+	{"add ", "added VALUE"}, {"drop ", "removed VALUE"}, {"restored", "only mail from a backup"}, {"without copies", "without blind copies"},
+	{"type ", "all mail of this VALUE"}, {"zone ", ""}, {"dry run", ""},
+}
+
+// DescribeArguments returns the arguments of a record in plain words. The web UI shows them, and a search of the audit log
+// finds them.
+func (a *AuditRecord) DescribeArguments() (phrases []string) {
+	arguments := a.Arguments
+	if a.Class == "admin" && !strings.HasPrefix(a.Action, "site ") && !strings.HasPrefix(a.Action, "app ") { // the keys mean other things there
+		return appendUnlessEmpty(nil, arguments)
+	}
+	if rest, ok := strings.CutPrefix(arguments, "all; only "+OnlyDeadLetters); ok {
+		arguments = "all dead letters" + rest
+	}
+	for argument := range strings.SplitSeq(arguments, "; ") {
+		phrases = appendUnlessEmpty(phrases, describeArgument(argument))
+	}
+	return phrases
+}
+
+// describeArgument words one argument, or returns it unchanged if it has no phrase.
+func describeArgument(argument string) string {
+	if replacements, ok := strings.CutPrefix(argument, "replace new "); ok {
+		return strings.NewReplacer(" old ", " instead of ", ", new ", ", ").Replace(replacements)
+	}
+	for _, p := range argumentPhrases {
+		if value, ok := strings.CutPrefix(argument, p.key); ok && (value == "" || strings.HasSuffix(p.key, " ")) {
+			return strings.Replace(p.phrase, "VALUE", value, 1)
+		}
+	}
+	return argument
+}
+
+// appendUnlessEmpty appends text to list if it is not "".
+func appendUnlessEmpty(list []string, text string) []string {
+	if text == "" {
+		return list
+	}
+	return append(list, text)
 }

@@ -1,12 +1,10 @@
 package api
 
-import "context"
-
 // BacklogRequest requests the queued mail by recipient domain.
 type BacklogRequest struct {
 	// Limit is the number of domains returned, largest first; 0 means 100.
 	Limit int `json:"limit,omitempty"`
-	// NextHops also requests Backlog.Waiting and DomainBacklog.NextHops.
+	// NextHops also requests Backlog.Waiting, Backlog.Totals and DomainBacklog.NextHops.
 	NextHops bool `json:"next_hops,omitempty"`
 }
 
@@ -21,6 +19,8 @@ type Backlog struct {
 	Missing []string `json:"missing,omitempty"`
 	// Waiting is the same mail by next hop.
 	Waiting *WaitingMail `json:"waiting,omitempty"`
+	// Totals was counted together with Waiting. It is nil unless all shards have counted it.
+	Totals *QueueTotals `json:"totals,omitempty"`
 }
 
 // DomainBacklog is the backlog of one recipient domain.
@@ -37,11 +37,19 @@ type DomainBacklog struct {
 	Reply     string `json:"reply,omitempty"`
 	RepliedAt *Time  `json:"replied,omitempty"`
 	// Error is the kind of the last failure. Deferred counts the recipients that have failed and will be
-	// retried.
+	// retried, which excludes held and suspended ones.
 	Error    string `json:"error,omitempty"`
 	Deferred int    `json:"deferred,omitempty"`
+	// Suspended counts the recipients that have failed and are suspended.
+	Suspended int `json:"suspended,omitempty"`
 	// NextHops holds the keys of the next hops that its mail waits for.
 	NextHops []string `json:"next_hops,omitempty"`
+}
+
+// IsStopped reports whether operators have suspended or held all of the domain's mail that has failed. Its errors may
+// then be outdated.
+func (d DomainBacklog) IsStopped() bool {
+	return d.Deferred == 0 && (d.Suspended > 0 || (d.Held > 0 && d.Held == d.Recipients))
 }
 
 // OutcomesRequest requests counts of delivery outcomes.
@@ -82,14 +90,4 @@ type HourOutcomes struct {
 type DomainOutcomes struct {
 	Domain string `json:"domain"`
 	Outcomes
-}
-
-// Backlog returns the queued mail by recipient domain.
-func (c *Client) Backlog(ctx context.Context, q BacklogRequest) (*Backlog, error) {
-	return call(ctx, c, ProcQueueBacklog, &q)
-}
-
-// Outcomes returns counts of delivery outcomes per hour and domain.
-func (c *Client) Outcomes(ctx context.Context, q OutcomesRequest) (*OutcomeList, error) {
-	return call(ctx, c, ProcOutcomeList, &q)
 }

@@ -9,8 +9,6 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-
-	"connectrpc.com/connect"
 )
 
 // endless is a very long request body that counts the bytes read.
@@ -18,7 +16,7 @@ type endless struct{ octets int }
 
 func (e *endless) Read(b []byte) (int, error) {
 	e.octets += len(b)
-	if e.octets > 100*maxRequestBytes {
+	if e.octets > 100*MaxRequestBytes {
 		return 0, io.EOF
 	}
 	return len(bytes.Map(func(rune) rune { return 'a' }, b)), nil
@@ -26,9 +24,9 @@ func (e *endless) Read(b []byte) (int, error) {
 
 // An oversized request is rejected as soon as it exceeds the limit, even if it is compressed.
 func TestLongRequestsAreNotRead(t *testing.T) {
-	h := LimitBody(connect.NewUnaryHandler("/a", func(context.Context, *connect.Request[SearchRequest]) (*connect.Response[Result], error) {
-		return connect.NewResponse(&Result{}), nil
-	}, ServerOptions()...))
+	h := LimitBody(UnaryHandler("/a", MaxRequestBytes, func(context.Context, *SearchRequest) (*Result, error) {
+		return &Result{}, nil
+	}))
 	query := func(body io.Reader, packed bool) *httptest.ResponseRecorder {
 		r := httptest.NewRequest(http.MethodPost, "/a", body)
 		r.Header.Set("Content-Type", "application/json")
@@ -40,7 +38,7 @@ func TestLongRequestsAreNotRead(t *testing.T) {
 		return w
 	}
 	e := &endless{}
-	if w := query(e, false); w.Code != http.StatusTooManyRequests || e.octets > 2*maxRequestBytes {
+	if w := query(e, false); w.Code != http.StatusTooManyRequests || e.octets > 2*MaxRequestBytes {
 		t.Errorf("oversized request: read %d bytes and got %d %s, want 429 soon after the limit", e.octets, w.Code, w.Body)
 	}
 	pack := func(text string) *bytes.Buffer {
@@ -54,7 +52,8 @@ func TestLongRequestsAreNotRead(t *testing.T) {
 	if w := query(pack("{}"), true); w.Code != http.StatusOK {
 		t.Errorf("compressed request: got %d %s, want 200", w.Code, w.Body)
 	}
-	if w := query(pack(strings.Repeat(" ", 20*maxRequestBytes)), true); w.Code != http.StatusTooManyRequests || !strings.Contains(w.Body.String(), errTooLong.Error()) {
+	if w := query(pack(strings.Repeat(" ", 20*MaxRequestBytes)), true); w.Code != http.StatusTooManyRequests ||
+		!strings.Contains(w.Body.String(), errTooLong.Error()) {
 		t.Errorf("oversized compressed request: got %d %s, want 429 with errTooLong", w.Code, w.Body)
 	}
 }

@@ -9,8 +9,19 @@ import (
 // never level with its leader, but it must reach that index.
 type CatchUpGoal map[uint16]uint64
 
-// Obstacle returns why node does not have an up-to-date replica of a shard that is assigned to it, or "".
-func (g CatchUpGoal) Obstacle(shard Shard, node string) string {
+// ObserveNode calls ObserveShard for the control group and the shards, until it finds an obstacle, which it returns.
+func (g CatchUpGoal) ObserveNode(status *Status, node string) (obstacle string) {
+	for _, shard := range append([]Shard{status.Control}, status.Shards...) {
+		if reason := g.ObserveShard(shard, node); reason != "" {
+			return reason
+		}
+	}
+	return ""
+}
+
+// ObserveShard sets the goal of a shard that is assigned to node, the first time that it sees the shard with a leader.
+// It returns why the node's replica is not yet up to date, or "".
+func (g CatchUpGoal) ObserveShard(shard Shard, node string) (obstacle string) {
 	if !slices.Contains(shard.AssignedNodes, node) {
 		return ""
 	}

@@ -1,7 +1,5 @@
 package api
 
-import "context"
-
 // ChartRequest requests mail counts over time.
 type ChartRequest struct {
 	// Kind is domain, host, client, login, sender, application or api-key, and Name selects one. Omit both for all mail.
@@ -105,14 +103,4 @@ type TopRow struct {
 	Name string `json:"name"`
 	Counts
 	Previous *Counts `json:"before,omitempty"`
-}
-
-// Chart returns mail counts over time.
-func (c *Client) Chart(ctx context.Context, q ChartRequest) (*Chart, error) {
-	return call(ctx, c, ProcChartShow, &q)
-}
-
-// Top returns a ranking of senders or destinations.
-func (c *Client) Top(ctx context.Context, q TopRequest) (*TopResponse, error) {
-	return call(ctx, c, ProcTopList, &q)
 }

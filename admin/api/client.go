@@ -16,7 +16,8 @@ import (
 	"syscall"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connecthttp"
 
 	"quorumta/internal/errutil"
 )
@@ -64,76 +65,15 @@ func DialTLS(address string, config *tls.Config) *Client {
 // Close closes idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
-// Status returns the state of the cluster's nodes and shards.
-func (c *Client) Status(ctx context.Context) (*Status, error) {
-	return call(ctx, c, ProcClusterStatus, &struct{}{})
-}
-
-// Digest returns the digests of all replicas. With deep, they also cover the whole state.
-func (c *Client) Digest(ctx context.Context, deep bool) (*Digest, error) {
-	return call(ctx, c, ProcClusterDigest, &DigestRequest{Deep: deep})
-}
-
-// Drain tells a node to start draining.
-func (c *Client) Drain(ctx context.Context, node string, force bool) error {
-	_, err := c.StartDrain(ctx, node, force)
-	return err
-}
-
-// StartDrain is like Drain, and also returns the result.
-func (c *Client) StartDrain(ctx context.Context, node string, force bool) (Result, error) {
-	return callChangeOne(ctx, c, ProcClusterDrain, &DrainRequest{Node: node, Force: force})
-}
-
-// TransferLeadership moves the leadership of a shard to a node.
-func (c *Client) TransferLeadership(ctx context.Context, shard uint16, node string) (Result, error) {
-	return callChangeOne(ctx, c, ProcClusterTransfer, &TransferRequest{Shard: shard, Node: node})
-}
-
 // CreateJoinToken generates a token that lets one node join the cluster.
 func (c *Client) CreateJoinToken(ctx context.Context, lifetime time.Duration) (*TokenResponse, error) {
-	return call(ctx, c, ProcClusterToken, &TokenRequest{LifetimeSeconds: int64(lifetime / time.Second)})
-}
-
-// RemoveMember starts the removal of a member, which continues after the call returns.
-func (c *Client) RemoveMember(ctx context.Context, q RemoveRequest) (Result, error) {
-	return callChangeOne(ctx, c, ProcClusterRemove, &q)
-}
-
-// SetShards sets how many shards accept new mail; 0 means one per member.
-func (c *Client) SetShards(ctx context.Context, count int) (Result, error) {
-	return callChange(ctx, c, ProcClusterShards, &ShardsRequest{Count: count})
-}
-
-// UpgradeStatus returns the status of the cluster's upgrade.
-func (c *Client) UpgradeStatus(ctx context.Context) (*Upgrade, error) {
-	return call(ctx, c, ProcClusterUpgradeStatus, &struct{}{})
-}
-
-// FinishUpgrade enables the newest format version that all members support.
-func (c *Client) FinishUpgrade(ctx context.Context) (*FinishUpgradeResponse, error) {
-	text, err := c.call(ctx, string(ProcClusterUpgradeFinish), &struct{}{})
-	if err != nil {
-		return nil, err
-	}
-	out := &FinishUpgradeResponse{}
-	if err := json.Unmarshal(text, out); err != nil {
-		return nil, fmt.Errorf("cannot parse the node's response: %w", err)
-	}
-	return out, nil
-}
-
-// SkipEntry makes all replicas of a shard skip a log entry. Unless force is set, a replica must have stopped at
-// that entry.
-func (c *Client) SkipEntry(ctx context.Context, shard uint16, index uint64, force bool) (Result, error) {
-	return callChangeOne(ctx, c, ProcClusterSkip, &SkipRequest{Shard: shard, Index: index, Force: force})
+	return c.Call(ctx, ProcClusterToken, TokenRequest{LifetimeSeconds: int64(lifetime / time.Second)})
 }
 
 // Backup writes a backup to w, reports its progress, and returns what it leaves out. The backup is complete only if
 // the error is nil.
 func (c *Client) Backup(ctx context.Context, w io.Writer, q BackupRequest, progress func(BackupProgress)) (omitted []string, err error) {
-	omitted = []string{"the node's settings and files (it runs an older version)"}
-	err = stream(ctx, c, ProcClusterBackup, &q, func(p *BackupPart) error {
+	err = c.Stream(ctx, ProcClusterBackup, q, func(p *BackupPart) error {
 		if p.Progress != nil {
 			progress(*p.Progress)
 		}
@@ -148,47 +88,15 @@ func (c *Client) Backup(ctx context.Context, w io.Writer, q BackupRequest, progr
 
 // List returns a page of queued messages.
 func (c *Client) List(ctx context.Context, q ListRequest) (*ListResponse, error) {
-	return call(ctx, c, ProcQueueList, &q)
-}
-
-// Show returns one message and its history.
-func (c *Client) Show(ctx context.Context, q ShowRequest) (*ShowResponse, error) {
-	return call(ctx, c, ProcQueueShow, &q)
-}
-
-// ApplyAction applies an action to messages. As with all methods that return a Result, the result is valid even
-// with an error.
-func (c *Client) ApplyAction(ctx context.Context, q ActionRequest) (Result, error) {
-	return callChange(ctx, c, ProcQueueAction, &q)
-}
-
-// Bounce returns messages to their senders.
-func (c *Client) Bounce(ctx context.Context, q BounceRequest) (Result, error) {
-	return callChange(ctx, c, ProcQueueBounce, &q)
-}
-
-// Reroute overrides the next hops of messages.
-func (c *Client) Reroute(ctx context.Context, q RerouteRequest) (Result, error) {
-	return callChange(ctx, c, ProcQueueReroute, &q)
-}
-
-// Edit changes the recipients of a message.
-func (c *Client) Edit(ctx context.Context, q EditRequest) (Result, error) {
-	return callChange(ctx, c, ProcQueueEdit, &q)
-}
-
-// ResumeRestored releases all messages that are suspended because they were restored from a backup.
-func (c *Client) ResumeRestored(ctx context.Context, q ResumeRequest) (Result, error) {
-	return callChange(ctx, c, ProcQueueResume, &q)
+	return c.Call(ctx, ProcQueueList, q)
 }
 
 // Events calls f for each event until the stream ends, ctx is done or f returns an error.
 func (c *Client) Events(ctx context.Context, q EventsRequest, f func(*Event) error) error {
-	return stream(ctx, c, ProcEvents, &q, func(e *NumberedEvent) error { return f(&e.Event) })
+	return c.Stream(ctx, ProcEvents, q, func(e *NumberedEvent) error { return f(&e.Event) })
 }
 
-// rawResponse is undecoded JSON. It is the only response type passed to Connect, whose generic code would
-// otherwise be compiled once per type.
+// rawResponse is undecoded JSON. Decoding it outside Connect keeps a malformed response apart from a rejected request.
 type rawResponse []byte
 
 var _ JSONReader = (*rawResponse)(nil)
@@ -196,48 +104,52 @@ var _ JSONReader = (*rawResponse)(nil)
 // ReadJSON implements JSONReader.
 func (r *rawResponse) ReadJSON(text []byte) { *r = bytes.Clone(text) }
 
-// procedureClient returns a Connect client for the named procedure.
-func procedureClient(c *Client, name string) *connect.Client[any, rawResponse] {
-	options := clientOptions()
+// connectClient returns a Connect client that uses c's connections and plain JSON.
+func (c *Client) connectClient() *connect.Client {
+	options := []connecthttp.Option{connecthttp.WithCodecs(codec{}), connecthttp.WithReadMaxBytes(maxResponseBytes)}
 	if c.local {
-		options = append(options, connect.WithAcceptCompression("gzip", nil, nil))
+		options = append(options, connecthttp.WithCompressors())
 	}
-	return connect.NewClient[any, rawResponse](c.http, c.baseURL+"/v1/"+name, options...)
+	return connect.NewClient(connecthttp.NewTransport(c.http, c.baseURL, options...))
 }
 
-// stream calls a streaming procedure and passes each decoded response to f.
-func stream[Q, A any](ctx context.Context, c *Client, p Stream[Q, A], q *Q, f func(*A) error) error {
-	return c.stream(ctx, string(p), q, func(text rawResponse) error {
-		a, err := decodeResponse[A](text)
-		if err != nil {
-			return err
-		}
-		return f(a)
-	})
-}
-
-// stream calls a streaming procedure and passes each raw response to f.
-func (c *Client) stream(ctx context.Context, method string, q any, f func(rawResponse) error) error {
+// Stream calls a streaming procedure and passes each response to f, until the stream ends, ctx is done or f returns an
+// error.
+func (c *Client) Stream[Q, A any](ctx context.Context, p Stream[Q, A], q Q, f func(*A) error) error {
 	// A stream that follows new events never ends, so cancel it or Close would block.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream, err := procedureClient(c, method).CallServerStream(ctx, connect.NewRequest(&q))
+	spec := connect.Spec{Procedure: "/v1/" + string(p), StreamType: connect.StreamTypeServer}
+	stream, err := c.connectClient().CallServerStream(ctx, spec, &q)
 	if err != nil {
 		return explainError(err)
 	}
-	for stream.Receive() {
-		if err := f(*stream.Msg()); err != nil {
-			cancel()
-			_ = stream.Close() // we aborted the stream ourselves
+	defer func() {
+		cancel()
+		_ = stream.Close() // the stream has ended, or we have aborted it
+	}()
+	for {
+		var text rawResponse
+		if err := stream.Receive(&text); err != nil {
+			if errors.Is(err, io.EOF) {
+				return nil
+			}
+			return explainError(explainTruncation(err))
+		}
+		a, err := decodeResponse[A](text)
+		if err == nil {
+			err = f(a)
+		}
+		if err != nil {
 			return err
 		}
 	}
-	return errors.Join(explainError(stream.Err()), stream.Close())
 }
 
-// call calls a unary procedure and decodes its response.
-func call[Q, A any](ctx context.Context, c *Client, p Procedure[Q, A], q *Q) (*A, error) {
-	text, err := c.call(ctx, string(p), q)
+// Call calls a unary procedure and returns its response. If that is a Result, use Change, which also reports a command
+// that did not finish.
+func (c *Client) Call[Q, A any](ctx context.Context, p Procedure[Q, A], q Q) (*A, error) {
+	text, err := c.call(ctx, string(p), &q)
 	if err != nil {
 		return nil, err
 	}
@@ -246,20 +158,53 @@ func call[Q, A any](ctx context.Context, c *Client, p Procedure[Q, A], q *Q) (*A
 
 // call calls a unary procedure and returns its raw response.
 func (c *Client) call(ctx context.Context, method string, q any) (rawResponse, error) {
-	a, err := procedureClient(c, method).CallUnary(ctx, connect.NewRequest(&q))
-	if err != nil && ctx.Err() != nil && !connect.IsWireError(err) {
-		return nil, errutil.Mark(fmt.Errorf("stopped waiting for the node (%w); any requested change may or may not have been applied", ctx.Err()), ErrOutcomeUnknown)
+	text, err := c.callByName(ctx, method, q)
+	if err != nil && ctx.Err() != nil && !isRemote(err) {
+		return nil, errutil.Mark(fmt.Errorf("stopped waiting for the node (%w); any requested change may or may not have been applied", ctx.Err()),
+			ErrOutcomeUnknown)
 	}
 	if err != nil {
-		return nil, withResult(explainError(err), err)
+		return nil, withResult(explainError(err), responseHeader(err))
 	}
-	return *a.Msg, nil
+	return text, nil
 }
 
-// send calls a unary procedure for a caller that needs the Connect code of the error.
-func send[Q, A any](ctx context.Context, c *Client, p Procedure[Q, A], q *Q) (*connect.Response[rawResponse], error) {
-	var request any = q
-	return procedureClient(c, string(p)).CallUnary(ctx, connect.NewRequest(&request))
+// send calls a unary procedure and returns its raw response. The error still has its Connect code.
+func (c *Client) send[Q, A any](ctx context.Context, p Procedure[Q, A], q *Q) (rawResponse, error) {
+	return c.callByName(ctx, string(p), q)
+}
+
+// callByName is like send, but does not check the type of the request.
+func (c *Client) callByName(ctx context.Context, method string, q any) (rawResponse, error) {
+	ctx, call := connect.NewClientContext(ctx)
+	var text rawResponse
+	if err := c.connectClient().CallUnary(ctx, connect.Spec{Procedure: "/v1/" + method}, q, &text); err != nil {
+		return nil, &callError{err, call.ResponseHeader()}
+	}
+	return text, nil
+}
+
+// callError is the error of a unary call, together with the header of its response.
+type callError struct {
+	error
+	header *connect.Header
+}
+
+// Unwrap returns the error.
+func (e *callError) Unwrap() error { return e.error }
+
+// responseHeader returns the header of the response that caused err. The result may be nil, which reads as empty.
+func responseHeader(err error) *connect.Header {
+	if failed, ok := errors.AsType[*callError](err); ok {
+		return failed.header
+	}
+	return nil
+}
+
+// isRemote reports whether the node sent err, as opposed to the client or a proxy producing it.
+func isRemote(err error) bool {
+	coded, ok := errors.AsType[*connect.Error](err)
+	return ok && coded.IsRemote()
 }
 
 // decodeResponse parses a JSON response into a new A.
@@ -283,35 +228,45 @@ const unknownFieldPrefix = "unmarshal message: invalid JSON: json: unknown field
 // ErrInvalidRequest means that the node rejected a value in the request, or a field that it does not know.
 var ErrInvalidRequest = errors.New("invalid request")
 
+// ErrUnsupportedOption is wrapped by an ErrInvalidRequest for a field that the node does not know.
+var ErrUnsupportedOption = errors.New("the node does not support the option")
+
+// ErrRefused matches the error of a request that the cluster's current state does not allow.
+var ErrRefused = errors.New("refused")
+
 // explainError converts a Connect error into a message for operators. It distinguishes an unreachable node
 // from a cluster without quorum.
 func explainError(err error) error {
-	var remote *connect.Error
-	if !errors.As(err, &remote) {
+	remote, ok := errors.AsType[*connect.Error](err)
+	if !ok {
 		return err
 	}
 	const interrupted = "the node closed the connection (%s); it may have stopped, and any requested change may or may not have been applied"
 	var op *net.OpError
 	closed := errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, net.ErrClosed)
 	switch {
-	case remote.Meta().Get(OutcomeHeader) == OutcomeUnknown:
+	case responseHeader(err).Get(OutcomeHeader) == OutcomeUnknown:
 		return errutil.Mark(errutil.Mark(errors.New(remote.Message()), ErrOutcomeUnknown), ErrNoQuorum)
 	case errors.Is(err, io.ErrUnexpectedEOF), closed && errors.As(err, &op) && op.Net == "unix":
 		return errutil.Mark(fmt.Errorf(interrupted, remote.Message()), ErrOutcomeUnknown)
 	case closed:
-		return errutil.Mark(fmt.Errorf(interrupted+"; if it is still running, your certificate does not grant access, so ask a cluster administrator for a new one", remote.Message()), ErrOutcomeUnknown)
+		return errutil.Mark(fmt.Errorf(interrupted+"; if it is still running, your certificate does not grant access, so ask a cluster administrator for a new one",
+			remote.Message()), ErrOutcomeUnknown)
 	case remote.Code() == connect.CodeNotFound:
 		return errutil.Mark(errors.New(remote.Message()), ErrNotFound)
 	case remote.Code() == connect.CodeInvalidArgument && strings.HasPrefix(remote.Message(), unknownFieldPrefix):
 		field := strings.TrimPrefix(remote.Message(), unknownFieldPrefix)
-		return errutil.Mark(fmt.Errorf("the node does not support the option %s of this request; upgrade it, or send the request to an upgraded node", field), ErrInvalidRequest)
+		err = fmt.Errorf("%w %s of this request; upgrade it, or send the request to an upgraded node", ErrUnsupportedOption, field)
+		return errutil.Mark(err, ErrInvalidRequest)
 	case remote.Code() == connect.CodeInvalidArgument:
 		return errutil.Mark(errors.New(remote.Message()), ErrInvalidRequest)
-	case remote.Code() == connect.CodeUnimplemented && !connect.IsWireError(err):
+	case remote.Code() == connect.CodeFailedPrecondition:
+		return errutil.Mark(errors.New(remote.Message()), ErrRefused)
+	case remote.Code() == connect.CodeUnimplemented && !remote.IsRemote():
 		return fmt.Errorf("the node does not support this request (%s); upgrade it, or send the request to an upgraded node", remote.Message())
 	case remote.Code() != connect.CodeUnavailable:
 		return errors.New(remote.Message())
-	case connect.IsWireError(err):
+	case remote.IsRemote():
 		return fmt.Errorf("%w (%s)", ErrNoQuorum, remote.Message())
 	}
 	return explainConnectError(remote)

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"testing"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 )
 
 // Certificate errors are distinguished from an unreachable node, and say what to do.
@@ -31,14 +31,15 @@ func TestCertificateErrorsAreExplained(t *testing.T) {
 		"certificate is not signed by ca.pem": x509.NewCertPool(),
 	} {
 		c := DialTLS(address, &tls.Config{RootCAs: roots})
-		_, err := c.Status(t.Context())
+		_, err := c.Call(t.Context(), ProcClusterStatus, struct{}{})
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "cannot reach the node") {
 			t.Errorf("Status() = %v, want an error containing %s", err, want)
 		}
 		c.Close()
 	}
 	s.Close()
-	if _, err := DialTLS(address, &tls.Config{RootCAs: trusted}).Status(t.Context()); err == nil || !strings.Contains(err.Error(), "cannot reach the node") {
+	if _, err := DialTLS(address, &tls.Config{RootCAs: trusted}).Call(t.Context(), ProcClusterStatus, struct{}{}); err == nil ||
+		!strings.Contains(err.Error(), "cannot reach the node") {
 		t.Errorf("Status() of a stopped node = %v, want it reported as unreachable", err)
 	}
 }
@@ -48,8 +49,9 @@ func TestCertificateErrorsAreExplained(t *testing.T) {
 func TestClosedConnectionIsExplained(t *testing.T) {
 	for _, err := range []error{syscall.EPIPE, syscall.ECONNRESET, net.ErrClosed} {
 		for _, code := range []connect.Code{connect.CodeUnknown, connect.CodeUnavailable} {
-			got := explainError(connect.NewError(code, &net.OpError{Op: "write", Net: "tcp", Err: err})).Error()
-			if !strings.Contains(got, "the node closed the connection") || !strings.Contains(got, "a cluster administrator") || strings.Contains(got, "quorumta cluster") {
+			got := explainError(NewError(code, &net.OpError{Op: "write", Net: "tcp", Err: err})).Error()
+			if !strings.Contains(got, "the node closed the connection") ||
+				!strings.Contains(got, "a cluster administrator") || strings.Contains(got, "quorumta cluster") {
 				t.Errorf("explainError(%v, code %v) = %s, want it to explain the closed connection", err, code, got)
 			}
 		}
@@ -76,9 +78,9 @@ func TestInterruptedRequestIsExplained(t *testing.T) {
 	defer s.Close()
 	c := DialSocket(socket)
 	defer c.Close()
-	_, unary := c.Push(t.Context(), PushRequest{})
+	_, unary := c.Call(t.Context(), ProcConfigurationPush, PushRequest{})
 	_, streaming := c.Backup(t.Context(), io.Discard, BackupRequest{}, func(BackupProgress) {})
-	reset := explainError(connect.NewError(connect.CodeUnavailable, &net.OpError{Op: "read", Net: "unix", Err: syscall.ECONNRESET}))
+	reset := explainError(NewError(connect.CodeUnavailable, &net.OpError{Op: "read", Net: "unix", Err: syscall.ECONNRESET}))
 	for _, err := range []error{unary, streaming, reset} {
 		if err == nil || !strings.Contains(err.Error(), "may or may not have been applied") || strings.Contains(err.Error(), "certificate") {
 			t.Errorf("error = %v, want it to say that the outcome is unknown", err)

@@ -1,8 +1,8 @@
 package api
 
 import (
-	"context"
 	"fmt"
+	"net/netip"
 	"strings"
 	"time"
 
@@ -52,6 +52,20 @@ type RelayPolicy struct {
 	Keys     []string `json:"keys,omitempty"`
 	// Rules describes policy.rcpt, in order.
 	Rules []RelayRule `json:"rules,omitempty"`
+	// Logins lists the users of the password tables that no entry names.
+	Logins []string `json:"logins,omitempty"`
+	// Networks lists the networks that the rules trust, and that no entry covers as a whole.
+	Networks []TrustedNetwork `json:"networks,omitempty"`
+	// Unexamined says which further networks or logins may exist.
+	Unexamined []string `json:"unexamined,omitempty"`
+}
+
+// TrustedNetwork is a network whose clients may relay.
+type TrustedNetwork struct {
+	Network netip.Prefix `json:"network"`
+	// Source is where it is listed, such as "nets.trusted", and Comment is the comment that it has there.
+	Source  string `json:"source"`
+	Comment string `json:"comment,omitempty"`
 }
 
 // RelayRule describes a recipient rule.
@@ -167,7 +181,8 @@ func (l *ClientList) DescribeCoverage(zone *time.Location) []string {
 	if l.Since != nil {
 		period := l.Until.Sub(l.Since.Time)
 		notes = []string{fmt.Sprintf("Based on %s of history, from %s to %s: %s from %s.", formatPeriod(period),
-			l.Since.In(zone).Format(layout), l.Until.In(zone).Format(layout), textutil.FormatCount(l.Messages, "accepted message"), textutil.FormatCount(uint64(len(l.Clients)), "client"))}
+			l.Since.In(zone).Format(layout), l.Until.In(zone).Format(layout),
+			textutil.FormatCount(l.Messages, "accepted message"), textutil.FormatCount(uint64(len(l.Clients)), "client"))}
 		if period < month {
 			notes = append(notes, "Clients that send rarely, such as monthly jobs, may be missing. "+retained)
 		}
@@ -195,9 +210,4 @@ func formatPeriod(d time.Duration) string {
 		return textutil.FormatCount(uint64(d/time.Minute), "minute")
 	}
 	return "less than a minute"
-}
-
-// Clients reads the history and returns the clients that have sent mail.
-func (c *Client) Clients(ctx context.Context, q ClientsRequest) (*ClientList, error) {
-	return call(ctx, c, ProcClientList, &q)
 }

@@ -3,100 +3,142 @@ package api
 import (
 	"bytes"
 	"compress/gzip"
+	"context"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"strconv"
+	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connectgzip"
+	"connectrpc.com/connect/v2/connecthttp"
+	"connectrpc.com/connect/v2/connectproto"
 )
 
 const (
-	// maxRequestBytes limits a request, and maxResponseBytes a response or one message of a stream.
-	maxRequestBytes  = 1 << 20
+	// MaxRequestBytes limits a request to the admin API, and maxResponseBytes a response or one message of a stream.
+	MaxRequestBytes  = 1 << 20
 	maxResponseBytes = 64 << 20
 )
 
-// codec makes Connect carry plain Go structs as JSON instead of protobuf messages. Its name appears in the
-// content type, and overrides Connect's codec of that name.
+// codec makes Connect carry plain Go structs as JSON instead of protobuf messages.
 type codec struct {
-	name string
 	// strict rejects unknown keys, so that a mistyped selection cannot select everything. Clients are not
 	// strict, because a newer node may send more fields.
 	strict bool
 }
 
-// ServerOptions returns the options for a handler that uses plain JSON and the default request size limit.
-// Wrap the handler with LimitBody.
-func ServerOptions() []connect.HandlerOption { return ServerOptionsWithLimit(maxRequestBytes) }
-
-// ServerOptionsWithLimit is like ServerOptions with a custom request size limit.
-func ServerOptionsWithLimit(limit int64) []connect.HandlerOption {
-	return []connect.HandlerOption{
-		connect.WithCodec(codec{name: "json", strict: true}),
-		connect.WithCodec(codec{name: "json; charset=utf-8", strict: true}),
-		connect.WithReadMaxBytes(int(limit)),
-		connect.WithCompression("gzip", func() connect.Decompressor { return &limitedGzipReader{limit: limit} }, func() connect.Compressor { return gzip.NewWriter(io.Discard) }),
+// serverOptions returns the options for a handler that uses plain JSON and limits requests to limit bytes.
+func serverOptions(limit int64) []connecthttp.Option {
+	return []connecthttp.Option{
+		connecthttp.WithCodecs(codec{strict: true}, statusCodec{connectproto.NewBinaryCodec()}),
+		connecthttp.WithReadMaxBytes(int(limit)),
+		connecthttp.WithCompressors(limitedGzip{connectgzip.New(), limit}),
 		// Compressing a single event would make it larger.
-		connect.WithCompressMinBytes(4096),
+		connecthttp.WithCompressMinBytes(4096),
 	}
 }
 
-// LimitBody stops reading a request at the default size limit. Connect would otherwise read to the end to report
-// its length.
-func LimitBody(h http.Handler) http.Handler { return LimitBodyTo(maxRequestBytes, h) }
+// LimitBody stops reading a request at MaxRequestBytes. Connect would otherwise read an oversized message of a stream
+// to its end.
+func LimitBody(h http.Handler) http.Handler { return LimitBodyTo(MaxRequestBytes, h) }
 
 // LimitBodyTo is like LimitBody with a custom size limit.
 func LimitBodyTo(limit int64, h http.Handler) http.Handler { return http.MaxBytesHandler(h, limit+1) }
 
+// limitUnaryBody applies a limitedReader to requests whose whole body is one message.
+func limitUnaryBody(limit int64, h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		limited := *r
+		if !strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc") {
+			limited.Body = &limitedReader{ReadCloser: r.Body, limit: limit}
+		}
+		h.ServeHTTP(w, &limited)
+	})
+}
+
 // errTooLong is returned when a request decompresses to more than the limit.
 var errTooLong = errors.New("the decompressed request exceeds the size limit")
 
-// limitedGzipReader decompresses at most limit+1 bytes, because gzip can expand its input a thousandfold.
-type limitedGzipReader struct {
-	gzip.Reader
-	limit, remaining int64
+// limitedGzip limits the size of a decompressed request, because gzip can expand its input a thousandfold.
+type limitedGzip struct {
+	*connectgzip.Compressor
+	limit int64
 }
 
-// Reset implements connect.Decompressor.
-func (z *limitedGzipReader) Reset(r io.Reader) error {
-	z.remaining = z.limit + 1
-	return z.Reader.Reset(r)
+// Decompress implements connect.Compressor.
+func (g limitedGzip) Decompress(src io.Reader) (io.ReadCloser, error) {
+	z, err := gzip.NewReader(src)
+	if err != nil {
+		return nil, err
+	}
+	return &limitedReader{ReadCloser: z, limit: g.limit, isDecompressed: true}, nil
+}
+
+// limitedReader fails once it has read more than limit bytes. Unlike Connect's own error, its error says whether the
+// request was too long before or after decompression.
+type limitedReader struct {
+	io.ReadCloser
+	limit, size    int64
+	isDecompressed bool
 }
 
 // Read implements io.Reader.
-func (z *limitedGzipReader) Read(b []byte) (int, error) {
-	if z.remaining <= 0 {
-		return 0, errTooLong
+func (r *limitedReader) Read(b []byte) (int, error) {
+	n, err := r.ReadCloser.Read(b)
+	r.size += int64(n)
+	if r.size <= r.limit {
+		return n, err
 	}
-	n, err := z.Reader.Read(b[:min(int64(len(b)), z.remaining)])
-	z.remaining -= int64(n)
-	return n, err
+	const unknownSize = "message is larger than configured max %d - unable to determine message size: %v"
+	if r.isDecompressed {
+		return n, connect.Errorf(connect.CodeResourceExhausted, unknownSize, r.limit, errTooLong)
+	}
+	if _, err := io.CopyN(io.Discard, r.ReadCloser, 1); err != io.EOF {
+		return n, connect.Errorf(connect.CodeResourceExhausted, unknownSize, r.limit, &http.MaxBytesError{Limit: r.limit})
+	}
+	return n, connect.Errorf(connect.CodeResourceExhausted, "message size %d is larger than configured max %d", r.size, r.limit)
 }
 
-// clientOptions returns the options for a client that uses plain JSON.
-func clientOptions() []connect.ClientOption {
-	return []connect.ClientOption{
-		connect.WithCodec(codec{name: "json"}),
-		connect.WithReadMaxBytes(maxResponseBytes),
-	}
+// statusCodec is the protobuf codec with which gRPC encodes its errors. No request is a protobuf message.
+type statusCodec struct{ *connectproto.BinaryCodec }
+
+// UnmarshalRead implements connect.Codec.
+func (statusCodec) UnmarshalRead(_ context.Context, _ io.Reader, v any) error {
+	return fmt.Errorf("%T doesn't implement proto.Message", v)
 }
 
 // Name implements connect.Codec.
-func (c codec) Name() string { return c.name }
+func (codec) Name() string { return connect.CodecNameJSON }
 
-// Marshal implements connect.Codec.
-func (codec) Marshal(v any) ([]byte, error) { return json.Marshal(v) }
+// MarshalWrite implements connect.Codec. Unlike a json.Encoder, it adds no newline.
+func (codec) MarshalWrite(_ context.Context, dst io.Writer, v any) error {
+	return jsonv2.MarshalWrite(dst, v, json.DefaultOptionsV1())
+}
 
 // JSONReader is a message that parses its own JSON, and keeps any errors for its handler.
 type JSONReader interface{ ReadJSON([]byte) }
 
-// Unmarshal implements connect.Codec.
-func (c codec) Unmarshal(b []byte, v any) error {
+// UnmarshalRead implements connect.Codec.
+func (c codec) UnmarshalRead(_ context.Context, src io.Reader, v any) error {
+	if buffer, ok := src.(*bytes.Buffer); ok { // Connect has buffered the message, so a copy would double its memory
+		return c.unmarshal(buffer.Next(buffer.Len()), v)
+	}
+	text, err := io.ReadAll(src)
+	if err != nil {
+		return err
+	}
+	return c.unmarshal(text, v)
+}
+
+// unmarshal decodes a whole message into v.
+func (c codec) unmarshal(b []byte, v any) error {
 	if r, ok := v.(JSONReader); ok {
 		r.ReadJSON(b)
 		return nil

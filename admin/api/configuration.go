@@ -4,8 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 )
 
 // Configuration is a member's report on the shared part of its configuration.
@@ -25,16 +26,42 @@ type Configuration struct {
 	// NoPushes means that the node is a witness that gets no pushes, because encryption is on.
 	NoPushes bool `json:"no_pushes,omitempty"`
 	// TLSKeys lists the keys of the node-specific section tls on which other settings depend, and says whether the node
-	// sets each. Older versions omit it.
+	// sets each.
 	TLSKeys map[string]bool `json:"tls_keys,omitempty"`
 	// FailingHops holds the error of each next hop whose check fails. CheckingHops means that the check with the
 	// running configuration has not finished.
 	FailingHops  map[string]string `json:"failing_hops,omitempty"`
 	CheckingHops bool              `json:"checking_hops,omitempty"`
+	// HopAlterations is nil for a node of the latest release.
+	HopAlterations *HopAlterations `json:"hop_alterations,omitempty"`
+	// Preview is the progress of the preview with which the node is checking a change, or nil.
+	Preview *PreviewPart `json:"preview,omitempty"`
 	// Defects lists the first of the running configuration's defects, and DefectCount counts them all.
 	Defects     []Defect `json:"defects,omitempty"`
 	DefectCount int      `json:"defect_count,omitempty"`
 	Edits
+}
+
+// HopAlterations relates a node's checks of next hops to its revisions, which count the settings that it has loaded since it started.
+type HopAlterations struct {
+	Revision uint64 `json:"revision"`
+	// Failing holds, for each failing hop, the revision that last altered the stage at which it fails.
+	Failing map[string]uint64 `json:"failing,omitempty"`
+	// Unchecked is the latest revision that has altered a hop whose check has not finished, or 0.
+	Unchecked uint64 `json:"unchecked,omitempty"`
+}
+
+// Since returns what a has that is newer than an earlier report of the same node. The result is empty if either is nil.
+func (a *HopAlterations) Since(earlier *HopAlterations) (newer HopAlterations) {
+	if a == nil || earlier == nil {
+		return newer
+	}
+	newer.Failing = maps.Clone(a.Failing)
+	maps.DeleteFunc(newer.Failing, func(_ string, revision uint64) bool { return revision <= earlier.Revision })
+	if a.Unchecked > earlier.Revision {
+		newer.Unchecked = a.Unchecked
+	}
+	return newer
 }
 
 // StoredConfiguration describes a configuration stored in the cluster.
@@ -63,11 +90,15 @@ func (p StoredConfiguration) DiffName() string {
 type PushRequest struct {
 	Text   string `json:"text,omitempty"`
 	Number uint64 `json:"number,omitempty"`
-	// CheckOnly only validates the configuration.
+	// CheckOnly stops before anything is stored. The request is otherwise refused for the same reasons.
 	CheckOnly bool `json:"check,omitempty"`
-	// Force pushes it even if a safety check objects, or if Number was never confirmed.
-	Force bool   `json:"force,omitempty"`
-	By    string `json:"by,omitempty"`
+	// Accept answers the questions with these names, and Force all of them.
+	Accept []QuestionName `json:"accept,omitempty"`
+	Force  bool           `json:"force,omitempty"`
+	// PreviewMS is the time limit for a preview of the latest mail. If it is 0, there is no preview, and the remaining
+	// questions are reported like those of safety checks.
+	PreviewMS int64  `json:"preview_ms,omitempty"`
+	By        string `json:"by,omitempty"`
 	// Reason is recorded with the version and in the audit log.
 	Reason string `json:"why,omitempty"`
 	// ConfirmSeconds, if not 0, rolls the push back unless it is confirmed within that time. It is rolled back
@@ -76,10 +107,12 @@ type PushRequest struct {
 	// ExpectedNumber, if set, rejects the push unless the newest configuration has this number, which is 0 if there is none.
 	ExpectedNumber *uint64 `json:"after,omitempty"`
 	// BaseDigests lists the digests of the configurations that Text was edited from, separated by white space. If there
-	// are any, the push needs Force unless the newest configuration is among them.
+	// are any, the push needs consent unless the newest configuration is among them.
 	BaseDigests string `json:"bases,omitempty"`
 	// FromNodeDirectory means that Text comes from the directory of the node that receives the request.
 	FromNodeDirectory bool `json:"own,omitempty"`
+	// OnNode means that Text was written on a node, but not in its directory, as in the web UI.
+	OnNode bool `json:"on_node,omitempty"`
 	// Interactive marks a single change, as opposed to a deployment. The credentials that it removes are revoked.
 	Interactive bool `json:"interactive,omitempty"`
 	// Partial marks a change of single files, which must neither end a trial nor replace edits of other files.
@@ -89,9 +122,6 @@ type PushRequest struct {
 	// Discard pushes nothing, and sets the edits in the receiving node's directory aside.
 	Discard bool `json:"discard,omitempty"`
 }
-
-// ErrReasonUnsupported refuses a PushRequest with a Reason while older nodes may be members.
-var ErrReasonUnsupported = errors.New("nothing was changed, because the cluster cannot record a reason yet; upgrade all nodes and run quorumta cluster upgrade finish, or omit --reason")
 
 // UnconfirmedPush is a push that awaits confirmation or has been rolled back.
 type UnconfirmedPush struct {
@@ -115,11 +145,6 @@ type ConfirmRequest struct {
 	By       string `json:"by,omitempty"`
 }
 
-// Confirm confirms or rolls back the pending push.
-func (c *Client) Confirm(ctx context.Context, q ConfirmRequest) (*UnconfirmedPush, error) {
-	return call(ctx, c, ProcConfigurationConfirm, &q)
-}
-
 // Redacted returns the request without the configuration text, which contains secrets, for logging.
 func (q PushRequest) Redacted() any {
 	q.Text = ""
@@ -133,6 +158,10 @@ type PushResponse struct {
 	Pushed StoredConfiguration `json:"pushed,omitzero"`
 	// Nodes holds the result for each member.
 	Nodes []NodePushResult `json:"nodes"`
+	// Questions lists the questions that the request has not answered. If there are any, nothing was pushed.
+	Questions []Question `json:"questions,omitempty"`
+	// Preview is nil if the request wants none, if the settings are unchanged or invalid, and for an undo of the latest change.
+	Preview *Impact `json:"preview,omitempty"`
 	// Unconfirmed is set if the push must be confirmed.
 	Unconfirmed *UnconfirmedPush `json:"unconfirmed,omitempty"`
 	// Unchanged means that the configuration equals the latest one, which Pushed then describes.
@@ -165,7 +194,7 @@ type NodePushResult struct {
 	// set, nothing was pushed.
 	Output  []string `json:"said,omitempty"`
 	Invalid bool     `json:"wrong,omitempty"`
-	// StopsMail says why the configuration would stop all mail. It is then pushed only with Force.
+	// StopsMail says why the configuration would stop all mail. It is then pushed only with consent.
 	StopsMail string `json:"stops,omitempty"`
 	Error     string `json:"error,omitempty"`
 }
@@ -182,6 +211,10 @@ type ShownConfiguration struct {
 	Text   string              `json:"text"`
 	// Files lists the paths of the files that were pushed with it. A witness does not know them.
 	Files []string `json:"files,omitempty"`
+	// Stale is set if the newest configuration was requested, but the node has no contact with a quorum.
+	Stale bool `json:"stale,omitempty"`
+	// Unconfirmed is set if it needed confirmation and has not received it. A rollback to it raises QuestionUnconfirmed.
+	Unconfirmed bool `json:"unconfirmed,omitempty"`
 }
 
 // DiffRequest compares the text of a configuration with a pushed one. Number 0 means the newest or, if none has
@@ -203,27 +236,17 @@ type ConfigurationDiff struct {
 	Notes []string `json:"notes,omitempty"`
 }
 
-// ErrDiffUnavailable means that the caller lacks the admin role, or that the node runs an older version.
-var ErrDiffUnavailable = errors.New("cannot compare secrets and node-specific settings: either you lack the admin role, or the node runs an older version")
+// ErrDiffUnavailable means that the caller lacks the admin role.
+var ErrDiffUnavailable = errors.New("cannot compare secrets and node-specific settings: you lack the admin role")
 
 // DiffConfiguration compares a configuration with a pushed one, or returns ErrDiffUnavailable.
 func (c *Client) DiffConfiguration(ctx context.Context, q DiffRequest) (*ConfigurationDiff, error) {
-	a, err := send(ctx, c, ProcConfigurationDiff, &q)
-	switch code := connect.CodeOf(err); {
-	case code == connect.CodePermissionDenied, code == connect.CodeUnimplemented:
+	a, err := c.send(ctx, ProcConfigurationDiff, &q)
+	switch {
+	case connect.CodeOf(err) == connect.CodePermissionDenied:
 		return nil, ErrDiffUnavailable
 	case err != nil:
 		return nil, explainError(err)
 	}
-	return decodeResponse[ConfigurationDiff](*a.Msg)
-}
-
-// Push makes all members run a configuration.
-func (c *Client) Push(ctx context.Context, q PushRequest) (*PushResponse, error) {
-	return call(ctx, c, ProcConfigurationPush, &q)
-}
-
-// ShowConfiguration returns a pushed configuration without its secrets.
-func (c *Client) ShowConfiguration(ctx context.Context, number uint64) (*ShownConfiguration, error) {
-	return call(ctx, c, ProcConfigurationShow, &ShowConfigurationRequest{number})
+	return decodeResponse[ConfigurationDiff](a)
 }

@@ -1,10 +1,6 @@
 package api
 
-import (
-	"context"
-
-	"quorumta/mail"
-)
+import "quorumta/mail"
 
 // ContentRequest requests the content of a queued message. It requires the admin role and is audited.
 type ContentRequest struct {
@@ -19,9 +15,4 @@ type Content struct {
 	Text []byte `json:"text"`
 	// Complete means that Text is the complete message.
 	Complete bool `json:"whole"`
-}
-
-// Content returns the content of a queued message.
-func (c *Client) Content(ctx context.Context, q ContentRequest) (*Content, error) {
-	return call(ctx, c, ProcQueueContent, &q)
 }

@@ -1,13 +1,13 @@
 package api
 
-import "context"
-
 // CountRequest counts all queued messages, or the selected ones.
 type CountRequest struct {
 	Selection
 	// GroupBy also counts recipients by age, grouped by "domain", "host" (the last one tried), "sender" or
 	// "application".
 	GroupBy string `json:"by,omitempty"`
+	// WithDrops also searches the drop directories of all nodes.
+	WithDrops bool `json:"drop_directories,omitempty"`
 	// Limit is the number of groups returned, largest first; 0 means 100.
 	Limit int `json:"limit,omitempty"`
 }
@@ -26,6 +26,8 @@ type QueueTotals struct {
 	Suspended []RestoreSuspension `json:"suspended,omitempty"`
 	// Stale lists shards that responded without a leader, so their newest messages may be missing.
 	Stale []uint16 `json:"stale,omitempty"`
+	// Drops is the selected mail that is not in the queue yet, if the request has WithDrops.
+	Drops *DropReport `json:"drop_directories,omitempty"`
 	// Ages is absent unless the request has By.
 	Ages *Ages `json:"ages,omitempty"`
 }
@@ -55,9 +57,4 @@ type RestoreSuspension struct {
 	At     Time   `json:"at"`
 	By     string `json:"by"`
 	Backup Time   `json:"backup"`
-}
-
-// Count returns the number of queued messages by state.
-func (c *Client) Count(ctx context.Context, q CountRequest) (*QueueTotals, error) {
-	return call(ctx, c, ProcQueueCount, &q)
 }

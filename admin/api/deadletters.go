@@ -1,10 +1,6 @@
 package api
 
-import (
-	"context"
-
-	"quorumta/mail"
-)
+import "quorumta/mail"
 
 // The procedures for failed mail.
 const (
@@ -37,11 +33,6 @@ type DeadLetter struct {
 	RetainedUntil *Time `json:"kept_until,omitempty"`
 }
 
-// DeadLetters returns the selected dead letters.
-func (c *Client) DeadLetters(ctx context.Context, q DeadLetterRequest) (*DeadLetters, error) {
-	return call(ctx, c, ProcDeadLetterList, &q)
-}
-
 // MaxListedIDs limits Result.IDs.
 const MaxListedIDs = 5000
 
@@ -51,6 +42,8 @@ type Confirmation struct {
 	ListIDs bool `json:"list_ids,omitempty"`
 	// ConfirmedIDs, if set, leaves out all other messages.
 	ConfirmedIDs []mail.MessageID `json:"among,omitempty"`
+	// MatchPartly adds the partial matches of the query. It requires a dry run or ConfirmedIDs.
+	MatchPartly bool `json:"partial,omitempty"`
 }
 
 // ExclusionFunc returns a function that reports whether c leaves out a message.
@@ -64,18 +57,10 @@ func (c Confirmation) ExclusionFunc() func(mail.MessageID) bool {
 
 // DismissRequest deletes one dead letter or, without ID, the selected ones.
 type DismissRequest struct {
-	ID mail.MessageID `json:"id,omitempty"`
-	Selection
+	Target
 	Confirmation
-	All    bool   `json:"all,omitempty"`
-	DryRun bool   `json:"dry_run,omitempty"`
-	By     string `json:"by"`
-	Reason string `json:"why,omitempty"`
-}
-
-// Dismiss deletes dead letters.
-func (c *Client) Dismiss(ctx context.Context, q DismissRequest) (Result, error) {
-	return callChange(ctx, c, ProcDeadLetterDismiss, &q)
+	All bool `json:"all,omitempty"`
+	Operation
 }
 
 // The values of ResendAllRequest.Only.
@@ -87,18 +72,10 @@ const (
 // ResendAllRequest resends one retained message or, without ID, the selected ones. It skips the recipients that
 // have been resent before.
 type ResendAllRequest struct {
-	ID mail.MessageID `json:"id,omitempty"`
-	Selection
+	Target
 	Confirmation
 	All bool `json:"all,omitempty"`
 	// Only restricts the recipients. If it is empty, they include those that were delivered.
-	Only   string `json:"only,omitempty"`
-	DryRun bool   `json:"dry_run,omitempty"`
-	By     string `json:"by"`
-	Reason string `json:"why,omitempty"`
-}
-
-// ResendAll queues copies of retained messages.
-func (c *Client) ResendAll(ctx context.Context, q ResendAllRequest) (Result, error) {
-	return callChange(ctx, c, ProcQueueResendAll, &q)
+	Only string `json:"only,omitempty"`
+	Operation
 }

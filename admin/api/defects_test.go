@@ -7,7 +7,7 @@ import (
 
 func TestDefectsAreListedOnce(t *testing.T) {
 	node := func(name string, more int, defects ...Defect) Node {
-		return Node{Name: name, LocalStatus: LocalStatus{Configuration: &Configuration{Defects: defects, DefectCount: len(defects) + more}}}
+		return Node{Name: name, Configuration: &Configuration{Defects: defects, DefectCount: len(defects) + more}}
 	}
 	first, second := Defect{"blocked", 1, "never matches"}, Defect{"blocked", 7, "never matches"}
 	s := Status{Nodes: []Node{

@@ -1,15 +1,11 @@
 package api
 
-import (
-	"context"
-
-	"quorumta/mail"
-)
+import "quorumta/mail"
 
 // ProcDeliveryTest tries the route of an address from every node.
 const ProcDeliveryTest Procedure[DeliveryTestRequest, DeliveryTest] = "DeliveryTest"
 
-// DeliveryTestRequest describes the message whose delivery is tested.
+// DeliveryTestRequest describes the message whose delivery is tested. The test may take more than a minute.
 type DeliveryTestRequest struct {
 	Address string `json:"address"`
 	// Sender is "<>" for the null sender, and "" for the configured default.
@@ -115,9 +111,4 @@ type TestMessage struct {
 	// Recipients and History are added by the command as it follows the message.
 	Recipients []RecipientState `json:"recipients,omitempty"`
 	History    []Event          `json:"history,omitempty"`
-}
-
-// TestDelivery tries the route of an address from every node. It may take more than a minute.
-func (c *Client) TestDelivery(ctx context.Context, q DeliveryTestRequest) (*DeliveryTest, error) {
-	return call(ctx, c, ProcDeliveryTest, &q)
 }

@@ -1,8 +1,6 @@
 package api
 
-import "context"
-
-// DomainRequest asks for the check of a domain's DNS records.
+// DomainRequest asks for the check of a domain's DNS records. The check may take a minute.
 type DomainRequest struct {
 	Domain string `json:"domain"`
 }
@@ -60,9 +58,4 @@ type DNSRecord struct {
 	Value string `json:"value"`
 	// Line is the record as a line of a zone file.
 	Line string `json:"line"`
-}
-
-// CheckDomain checks a domain's DNS records. It may take a minute.
-func (c *Client) CheckDomain(ctx context.Context, q DomainRequest) (*DomainReport, error) {
-	return call(ctx, c, ProcDomainCheck, &q)
 }

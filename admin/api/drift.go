@@ -12,7 +12,7 @@ import (
 type Drift struct {
 	// Files lists the files that are not in order on some node.
 	Files []FileDrift `json:"files,omitempty"`
-	// Unknown lists the nodes that were not compared, because they did not respond or run an older version.
+	// Unknown lists the nodes that were not compared, because they did not respond.
 	Unknown []string `json:"unknown,omitempty"`
 }
 
@@ -26,7 +26,7 @@ type FileDrift struct {
 	// content is the most common, Agreeing is empty.
 	Differing []string `json:"differing,omitempty"`
 	Agreeing  []string `json:"agreeing,omitempty"`
-	// NotPushed is set if a push does not distribute the file. Older versions omit it.
+	// NotPushed is set if a push does not distribute the file.
 	NotPushed bool `json:"not_pushed,omitempty"`
 }
 

@@ -27,6 +27,9 @@ type RejectedEdit struct {
 	Reason string `json:"reason"`
 }
 
+// RepairAdvice tells the administrator of a node that is managed by pushes how to change it while apply is impossible.
+const RepairAdvice = "To repair this node while the cluster has no quorum, comment out cluster.managed_by in its file and run quorumta reload"
+
 // maxEdits limits Edits.Unapplied.
 const maxEdits = 50
 

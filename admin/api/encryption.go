@@ -1,7 +1,5 @@
 package api
 
-import "context"
-
 // Encryption is the status of the cluster's encryption keys.
 type Encryption struct {
 	// Active is the key for new data, or "" if encryption is not on yet.
@@ -45,11 +43,6 @@ type AbandonKeyRequest struct {
 	By  string `json:"by,omitempty"`
 }
 
-// AbandonKey lets the cluster accept mail without a key that no node has.
-func (c *Client) AbandonKey(ctx context.Context, q AbandonKeyRequest) (Result, error) {
-	return callChangeOne(ctx, c, ProcEncryptionKeyAbandon, &q)
-}
-
 // ProcEncryptionKeyReactivate is the procedure behind Client.ReactivateKey.
 const ProcEncryptionKeyReactivate Procedure[ReactivateKeyRequest, Result] = "EncryptionKeyReactivate"
 
@@ -57,9 +50,4 @@ const ProcEncryptionKeyReactivate Procedure[ReactivateKeyRequest, Result] = "Enc
 type ReactivateKeyRequest struct {
 	Key string `json:"key"`
 	By  string `json:"by,omitempty"`
-}
-
-// ReactivateKey makes a retired key encrypt new data again.
-func (c *Client) ReactivateKey(ctx context.Context, q ReactivateKeyRequest) (Result, error) {
-	return callChangeOne(ctx, c, ProcEncryptionKeyReactivate, &q)
 }

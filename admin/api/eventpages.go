@@ -1,7 +1,5 @@
 package api
 
-import "context"
-
 // EventPageRequest requests the next page of the history. Each event is returned once, and those of a message
 // in order. Rejections are not included.
 type EventPageRequest struct {
@@ -30,9 +28,4 @@ type EventPage struct {
 type NumberedEvent struct {
 	Number string `json:"number,omitempty"`
 	Event
-}
-
-// EventPage returns the next page of events.
-func (c *Client) EventPage(ctx context.Context, q EventPageRequest) (*EventPage, error) {
-	return call(ctx, c, ProcEventPage, &q)
 }

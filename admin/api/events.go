@@ -28,5 +28,5 @@ type EventsRequest struct {
 // NumberedEvents is like Events, with the number of each event and without rejections.
 func (c *Client) NumberedEvents(ctx context.Context, q EventsRequest, f func(*NumberedEvent) error) error {
 	q.Numbered = true
-	return stream(ctx, c, ProcEvents, &q, f)
+	return c.Stream(ctx, ProcEvents, q, f)
 }

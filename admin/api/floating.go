@@ -49,7 +49,7 @@ type FloatingAddress struct {
 	// Holders names the nodes that have the address, and Standby the other nodes that could take it.
 	Holders []string `json:"holders"`
 	Standby []string `json:"standby"`
-	// Unknown names the nodes that may have the address or take it, such as unreachable and older ones.
+	// Unknown names the nodes that may have the address or take it, such as unreachable ones.
 	Unknown []string `json:"unknown,omitempty"`
 	// HolderUnknown means that there are no Holders, but one of the Unknown nodes may have the address.
 	HolderUnknown bool `json:"holder_unknown,omitempty"`
@@ -155,10 +155,10 @@ func (s *Status) AddressLoss(node string, maxAge time.Duration) string {
 func (s *Status) takeoverObstacles(address, holder string, maxAge time.Duration) (obstacles []string) {
 	for _, n := range s.Nodes {
 		a := n.FloatingAddress(address)
-		isOlderVersion := n.Configuration != nil && n.FloatingAddresses == nil
+		cannotReport := n.Configuration != nil && n.FloatingAddresses == nil // it has failed to list its addresses
 		switch {
 		case n.Name == holder, !n.Alive, n.Witness, a.State == AddressExcluded:
-		case isOlderVersion, a.State == AddressCustom, a.State == AddressReady && a.CheckedMS <= maxAge.Milliseconds():
+		case cannotReport, a.State == AddressCustom, a.State == AddressReady && a.CheckedMS <= maxAge.Milliseconds():
 			return nil
 		case a.State == "":
 			obstacles = append(obstacles, n.Name+": it has not reported yet")

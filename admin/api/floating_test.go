@@ -11,7 +11,7 @@ func TestAddressLoss(t *testing.T) {
 	const address = "10.0.0.10"
 	node := func(name string, a NodeAddress) Node {
 		a.Address = address
-		return Node{Name: name, Alive: true, LocalStatus: LocalStatus{Configuration: &Configuration{}, FloatingAddresses: []NodeAddress{a}}}
+		return Node{Name: name, Alive: true, Configuration: &Configuration{}, FloatingAddresses: []NodeAddress{a}}
 	}
 	for name, c := range map[string]struct {
 		other Node
@@ -25,9 +25,9 @@ func TestAddressLoss(t *testing.T) {
 		"another subnet": {node("n2", NodeAddress{State: AddressExcluded}), ""},
 		"down":           {Node{Name: "n2"}, ""},
 		"witness":        {Node{Name: "n2", Alive: true, Witness: true}, ""},
-		"older":          {Node{Name: "n2", Alive: true, LocalStatus: LocalStatus{Configuration: &Configuration{}}}, ""},
+		"cannot report":  {Node{Name: "n2", Alive: true, Configuration: &Configuration{}}, ""},
 		"no response":    {Node{Name: "n2", Alive: true}, "n2: it has not reported"},
-		"just joined":    {Node{Name: "n2", Alive: true, LocalStatus: LocalStatus{Configuration: &Configuration{}, FloatingAddresses: []NodeAddress{}}}, "n2: it has not reported"},
+		"just joined":    {Node{Name: "n2", Alive: true, Configuration: &Configuration{}, FloatingAddresses: []NodeAddress{}}, "n2: it has not reported"},
 	} {
 		sent := Status{Nodes: []Node{node("n1", NodeAddress{State: AddressReady, Holds: true}), c.other}}
 		sent.FillFloatingAddresses()

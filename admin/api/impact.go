@@ -1,10 +1,7 @@
 package api
 
 import (
-	"context"
 	"errors"
-
-	"connectrpc.com/connect"
 )
 
 // ImpactRequest requests a brief impact preview of a configuration on the latest mail.
@@ -33,8 +30,12 @@ type Impact struct {
 	// Harmful means that mail that was deliverable would be discarded, refused, sent to other recipients or sent with
 	// weaker TLS.
 	Harmful bool `json:"harmful"`
-	// Losses describes the effects with LosesMail, for which a change needs consent or force.
+	// Losses describes the effects with LosesMail, for which a change needs consent.
 	Losses []string `json:"losses,omitempty"`
+	// RejectedApplications is as in Preview.
+	RejectedApplications []string `json:"rejected_applications,omitempty"`
+	// Unfinished means that the preview has run out of time, or could not read the history.
+	Unfinished bool `json:"unfinished,omitempty"`
 	// Unevaluated is as in Preview.
 	Unevaluated []string `json:"unevaluated,omitempty"`
 	// Lines is the summary as text, with the worst effects first.
@@ -63,17 +64,5 @@ const (
 // Harmful reports whether deliverable mail would miss a recipient, reach another one or be exposed.
 func (s Severity) Harmful() bool { return s >= SeverityDeferred }
 
-// ErrImpactTimeout means that no mail could be replayed within the time limit.
+// ErrImpactTimeout means that no mail could be replayed within the time limit. It also matches a failure to read the history.
 var ErrImpactTimeout = errors.New("the preview ran out of time")
-
-// Impact returns a brief impact preview of a configuration.
-func (c *Client) Impact(ctx context.Context, q ImpactRequest) (*ImpactResponse, error) {
-	a, err := send(ctx, c, ProcConfigurationImpact, &q)
-	switch {
-	case connect.CodeOf(err) == connect.CodeUnimplemented:
-		return nil, errors.New("the node runs an older version")
-	case err != nil:
-		return nil, explainError(err)
-	}
-	return decodeResponse[ImpactResponse](*a.Msg)
-}

@@ -2,7 +2,9 @@ package api
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"time"
 
 	"quorumta/internal/encryption"
 	"quorumta/internal/errutil"
@@ -23,6 +25,8 @@ type ImportCheck struct {
 	Missing map[mail.MessageID]mail.MessageID `json:"missing"`
 	// Keys lists the encryption keys that the node has. It can import an encrypted message only with its key.
 	Keys []encryption.KeyID `json:"keys,omitempty"`
+	// HistoryStart is the time before which the cluster may have forgotten completed messages.
+	HistoryStart time.Time `json:"history_start,omitzero"`
 }
 
 // ImportRequest adds a message, or a part of its content, to the queue.
@@ -47,7 +51,7 @@ func (q ImportRequest) Redacted() any {
 
 // ImportCheck returns the messages that the cluster lacks.
 func (c *Client) ImportCheck(ctx context.Context, ids []mail.MessageID) (*ImportCheck, error) {
-	return call(ctx, c, ProcQueueImportCheck, &ImportCheckRequest{IDs: ids})
+	return c.Call(ctx, ProcQueueImportCheck, ImportCheckRequest{IDs: ids})
 }
 
 // ErrPartRejected means that the node cannot decrypt a part, so the message cannot be imported.
@@ -55,7 +59,7 @@ var ErrPartRejected = errors.New("the part was rejected")
 
 // ImportPart stores a part of the content of a message that Import then adds.
 func (c *Client) ImportPart(ctx context.Context, q ImportRequest) error {
-	done, err := call(ctx, c, ProcQueueImportPart, &q)
+	done, err := c.Call(ctx, ProcQueueImportPart, q)
 	if err == nil && len(done.ImportErrors) > 0 {
 		return errutil.Mark(errors.New(done.ImportErrors[0]), ErrPartRejected)
 	}
@@ -64,5 +68,11 @@ func (c *Client) ImportPart(ctx context.Context, q ImportRequest) error {
 
 // Import adds a message in the state "restored". Result.ImportErrors has the reason if the queue rejected its events.
 func (c *Client) Import(ctx context.Context, q ImportRequest) (*Result, error) {
-	return call(ctx, c, ProcQueueImport, &q)
+	return c.Call(ctx, ProcQueueImport, q)
+}
+
+// Forward calls a procedure with a request that another client has encoded, and returns the encoded response.
+func (c *Client) Forward(ctx context.Context, procedure string, request json.RawMessage) (json.RawMessage, error) {
+	response, err := c.call(ctx, procedure, request)
+	return json.RawMessage(response), err
 }

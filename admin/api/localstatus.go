@@ -1,15 +1,14 @@
 package api
 
-import (
-	"context"
-	"time"
-)
+import "time"
 
 // LocalStatus is the local status that each member reports about itself.
 type LocalStatus struct {
 	// Certificates lists the node's cluster certificate, named "cluster", and its listeners' certificates, by
 	// file or name.
 	Certificates []Certificate `json:"certificates,omitempty"`
+	// Presented describes the certificate of each listener with TLS.
+	Presented []PresentedCertificate `json:"presented,omitempty"`
 	// Tokens lists the OAuth tokens with which it authenticates to next hops.
 	Tokens []OAuthToken `json:"tokens,omitempty"`
 	// Configuration is nil if the member does not report it.
@@ -22,13 +21,19 @@ type LocalStatus struct {
 	FallbackReady bool `json:"fallback_ready,omitempty"`
 	// FallbackError is why the fallback queue would not accept mail, although a listener sets fallback_queue.
 	FallbackError string `json:"fallback_error,omitempty"`
+	// Survival is nil unless the member is in survival mode.
+	Survival *Survival `json:"survival,omitempty"`
+	// Silent means that the member was restored from a backup, and sends nothing in the cluster's name until it is used.
+	Silent bool `json:"silent,omitempty"`
+	// AwaitsSecondZone means that the member was recovered, and acknowledges mail in one zone until another has a copy.
+	AwaitsSecondZone bool `json:"awaits_second_zone,omitempty"`
 	// FloatingAddresses is nil if the member does not report them, and empty if it knows of none.
 	FloatingAddresses []NodeAddress `json:"floating_addresses,omitzero"`
 }
 
 // NotReady describes why a member's /readyz fails.
 type NotReady struct {
-	// Reason is starting, no_quorum, no_shard, missing_key, disk_full, slow_disk, draining, dependency or overloaded.
+	// Reason is starting, stood_down, no_quorum, no_shard, missing_key, disk_full, slow_disk, draining, dependency or overloaded.
 	Reason string `json:"reason"`
 	Detail string `json:"detail"`
 }
@@ -80,6 +85,10 @@ func (t OAuthToken) Summary(now time.Time) string {
 // ClusterCertificate is the name of a member's certificate from the cluster's CA.
 const ClusterCertificate = "cluster"
 
+// TransportCertificateInfix separates the file from the transport in the name of a certificate that is presented to a
+// next hop.
+const TransportCertificateInfix = " of transport "
+
 // RenewRequest renews the certificate of a member, or of all members if Node is empty.
 type RenewRequest struct {
 	Node string `json:"node,omitempty"`
@@ -89,9 +98,4 @@ type RenewRequest struct {
 // RenewResponse lists the new certificates, each named after its member.
 type RenewResponse struct {
 	Members []Certificate `json:"members"`
-}
-
-// Renew renews the certificates of members.
-func (c *Client) Renew(ctx context.Context, q RenewRequest) (*RenewResponse, error) {
-	return call(ctx, c, ProcCertificateRenew, &q)
 }

@@ -29,6 +29,7 @@ type BounceState string
 const (
 	BounceQueued    BounceState = "queued"
 	BounceDelivered BounceState = "delivered"
+	BounceDropped   BounceState = "dropped"
 	BounceFailed    BounceState = "failed"
 	BounceRemoved   BounceState = "removed"
 )

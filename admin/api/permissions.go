@@ -1,6 +1,11 @@
 package api
 
-import "slices"
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+)
 
 // Permissions is what an authenticated user may do. The zero value permits nothing.
 type Permissions struct {
@@ -48,3 +53,21 @@ func (p Permissions) Applications(role string) []string {
 
 // IsZero reports whether p permits nothing.
 func (p Permissions) IsZero() bool { return p.Role == "" && len(p.View)+len(p.Operate) == 0 }
+
+// Describe returns the permissions in words, such as "viewer; operator of shop", or "none".
+func (p Permissions) Describe() string {
+	var parts []string
+	if p.Role != "" {
+		parts = append(parts, RoleName(p.Role))
+	}
+	if operator := StoredRole("operator"); len(p.Operate) > 0 && !p.HasRole(operator) {
+		parts = append(parts, "operator of "+strings.Join(p.Applications(operator), ", "))
+		for _, privilege := range slices.Sorted(maps.Keys(p.Allowed)) {
+			parts = append(parts, privilege+" for "+strings.Join(p.Allowed[privilege], ", "))
+		}
+	}
+	if viewer := StoredRole("viewer"); len(p.View) > 0 && !p.HasRole(viewer) {
+		parts = append(parts, "viewer of "+strings.Join(Permissions{View: p.View}.Applications(viewer), ", "))
+	}
+	return cmp.Or(strings.Join(parts, "; "), "none")
+}

@@ -2,8 +2,6 @@ package api
 
 import (
 	"cmp"
-	"context"
-	"slices"
 	"strings"
 )
 
@@ -53,6 +51,10 @@ type Preview struct {
 	Unknowns []PreviewEffect `json:"unknowns"`
 	// Unevaluated lists the changed settings that may affect mail but that the preview does not evaluate.
 	Unevaluated []string `json:"unevaluated,omitempty"`
+	// RejectedApplications describes the first declared applications of which most accepted recipients would be rejected.
+	RejectedApplications []string `json:"rejected_applications,omitempty"`
+	// Questions lists the questions that these effects raise.
+	Questions []Question `json:"questions,omitempty"`
 	// Notes say what was not replayed, one sentence each.
 	Notes []string `json:"notes,omitempty"`
 	// Before holds the recorded shares, and After the predicted ones.
@@ -60,11 +62,6 @@ type Preview struct {
 	After  FailureRatios `json:"after"`
 	// Diff is the difference between the configurations, without secrets.
 	Diff string `json:"diff"`
-}
-
-// LosesMail reports whether any of the changes does.
-func (f *Preview) LosesMail() bool {
-	return slices.ContainsFunc(f.Changes, func(e PreviewEffect) bool { return e.LosesMail })
 }
 
 // FailureRatios holds two fractions: of recipients that are rejected, and of first attempts that are deferred or
@@ -174,9 +171,4 @@ type RecipientRoute struct {
 	// They are set only if the two configurations differ in these rules.
 	Header     []string `json:"header,omitempty"`
 	Signatures []string `json:"signatures,omitempty"`
-}
-
-// Preview replays past mail through a configuration, and calls f for each part of the response.
-func (c *Client) Preview(ctx context.Context, q PreviewRequest, f func(*PreviewPart) error) error {
-	return stream(ctx, c, ProcConfigurationPreview, &q, f)
 }

@@ -10,10 +10,12 @@ const (
 	PrivilegeNewRecipients = "new-recipients"
 	// PrivilegeReleaseQuarantine permits delivering mail that a policy rule or filter has put on hold.
 	PrivilegeReleaseQuarantine = "release-quarantine"
+	// PrivilegeCredentials permits adding credentials, which can send as the application. Revoking one needs no privilege.
+	PrivilegeCredentials = "credentials"
 )
 
 // Privileges lists all privileges.
-var Privileges = []string{PrivilegeNewRecipients, PrivilegeReleaseQuarantine}
+var Privileges = []string{PrivilegeNewRecipients, PrivilegeReleaseQuarantine, PrivilegeCredentials}
 
 // Allow grants privileges for the mail of some applications.
 func (p *Permissions) Allow(privileges, applications []string) {

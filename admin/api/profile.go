@@ -1,8 +1,6 @@
 package api
 
-import "context"
-
-// ProfileRequest requests a profile of the responding node.
+// ProfileRequest requests a profile of the responding node. A CPU profile is returned after the requested duration.
 type ProfileRequest struct {
 	// Type is "cpu", "heap" or "goroutine". The default is "cpu".
 	Type string `json:"type,omitempty"`
@@ -15,9 +13,4 @@ type Profile struct {
 	CPU []byte `json:"cpu"`
 	// Snapshot is a heap or goroutine profile.
 	Snapshot []byte `json:"snapshot,omitempty"`
-}
-
-// Profile records a profile. For a CPU profile, it returns after the requested duration.
-func (c *Client) Profile(ctx context.Context, q ProfileRequest) (*Profile, error) {
-	return call(ctx, c, ProcNodeProfile, &q)
 }

@@ -1,7 +1,5 @@
 package api
 
-import "context"
-
 // Rates lists the inbound rate limit counters.
 type Rates struct {
 	Counts []RateCount `json:"counts"`
@@ -39,14 +37,4 @@ type RateResetRequest struct {
 	Rate string `json:"rate,omitempty"`
 	Key  string `json:"key"`
 	By   string `json:"by"`
-}
-
-// Rates returns rate limit counters, those closest to their limit first.
-func (c *Client) Rates(ctx context.Context, q RatesRequest) (*Rates, error) {
-	return call(ctx, c, ProcRateList, &q)
-}
-
-// ResetRate clears rate limit counters.
-func (c *Client) ResetRate(ctx context.Context, q RateResetRequest) (Result, error) {
-	return callChange(ctx, c, ProcRateReset, &q)
 }

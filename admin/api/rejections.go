@@ -1,7 +1,7 @@
 package api
 
 import (
-	"context"
+	"fmt"
 	"slices"
 )
 
@@ -16,12 +16,22 @@ type Rejections struct {
 	Cursor string `json:"cursor,omitempty"`
 	// Missing lists the nodes that did not respond. Each node stores only its own rejections.
 	Missing []string `json:"missing,omitempty"`
+	// Unlisted counts the rejections in floods that may match, but whose recipients were not stored.
+	Unlisted int `json:"unlisted,omitempty"`
 	// Since is the time from which the log is complete, or nil if no node keeps one.
 	Since *Time `json:"since,omitempty"`
 }
 
 // All returns the discards and then the rejections.
 func (r *Rejections) All() []Rejection { return slices.Concat(r.Discards, r.Rejections) }
+
+// SamplingNote explains Unlisted, or returns "" if it is 0.
+func (r *Rejections) SamplingNote() string {
+	if r.Unlisted == 0 {
+		return ""
+	}
+	return fmt.Sprintf("a flood of similar rejections was sampled; %d that may match were only counted, without their recipients", r.Unlisted)
+}
 
 // Rejection is a 4xx or 5xx reply to a client, a summary of many that differ only in their recipients, or a discard.
 type Rejection struct {
@@ -62,9 +72,4 @@ type RejectedClient struct {
 	Listener    string `json:"listener,omitempty"`
 	// Owner is the application that the mail would have belonged to, as in Acceptance.
 	Owner string `json:"owner,omitempty"`
-}
-
-// Rejections searches for rejections, with the same query language as Search.
-func (c *Client) Rejections(ctx context.Context, q SearchRequest) (*Rejections, error) {
-	return call(ctx, c, ProcRejectionSearch, &q)
 }

@@ -1,7 +1,5 @@
 package api
 
-import "context"
-
 // ReloadResponse is the result of a successful reload.
 type ReloadResponse struct {
 	// Keys lists the changed keys that were applied, and Changed counts them.
@@ -26,9 +24,4 @@ type ReloadRequest struct {
 	Partial bool `json:"partial,omitempty"`
 	// Reason is recorded in the audit log.
 	Reason string `json:"why,omitempty"`
-}
-
-// Reload makes the node that the client is connected to reload its configuration.
-func (c *Client) Reload(ctx context.Context, q ReloadRequest) (*ReloadResponse, error) {
-	return call(ctx, c, ProcNodeReload, &q)
 }

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"encoding/csv"
 	"fmt"
 	"io"
@@ -94,14 +93,16 @@ func (r *ReportRow) Volume(formatBytes, formatPeak func(int64) string, atLeast, 
 func FormatInteger(n int64) string { return strconv.FormatInt(n, 10) }
 
 // Percentages returns the shares of the accepted recipients that were delivered within 10 s, a minute and an hour,
-// each followed by unit. They are rounded down, so 100.00 means all. Without recipients, each is the placeholder none.
+// each followed by unit. They are rounded down, so 100.00 means all. Dropped and sandboxed recipients were not meant to
+// get the mail, and are left out. Without other recipients, each share is the placeholder none.
 func (r *ReportRow) Percentages(unit, none string) []string {
-	if r.Accepted <= 0 {
+	intended := r.Accepted - r.Dropped - r.Sandboxed
+	if intended <= 0 {
 		return []string{none, none, none}
 	}
 	var shares []string
 	for _, n := range []int64{r.Within10s, r.Within1m, r.Within1h} {
-		hundredths := n * 10_000 / r.Accepted
+		hundredths := n * 10_000 / intended
 		shares = append(shares, fmt.Sprintf("%d.%02d%s", hundredths/100, hundredths%100, unit))
 	}
 	return shares
@@ -136,7 +137,7 @@ func (r *MonthlyReport) WriteCSV(w io.Writer, daily bool) error {
 	records := [][]string{{
 		"period", "application", "messages", "accepted", "delivered", "failed", "removed", "queued", "within_10s", "within_1m", "within_1h",
 		"percent_within_10s", "percent_within_1m", "percent_within_1h", "caveats",
-		"bytes", "peak_messages_per_minute", "busiest_minute", "unmeasured_messages",
+		"bytes", "peak_messages_per_minute", "busiest_minute", "unmeasured_messages", "dropped", "sandboxed",
 	}}
 	rows := r.Applications
 	if daily {
@@ -159,12 +160,8 @@ func (r *MonthlyReport) WriteCSV(w io.Writer, daily bool) error {
 		if row.BusiestMinute != nil {
 			busiest = row.BusiestMinute.UTC().Format(time.RFC3339)
 		}
-		records = append(records, append(record, caveats, bytes, peak, busiest, FormatInteger(row.Unmeasured)))
+		record = append(record, caveats, bytes, peak, busiest, FormatInteger(row.Unmeasured))
+		records = append(records, append(record, FormatInteger(row.Dropped), FormatInteger(row.Sandboxed)))
 	}
 	return csv.NewWriter(w).WriteAll(records)
-}
-
-// Report returns a monthly report.
-func (c *Client) Report(ctx context.Context, q ReportRequest) (*MonthlyReport, error) {
-	return call(ctx, c, ProcReportShow, &q)
 }

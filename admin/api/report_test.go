@@ -23,11 +23,11 @@ func TestParseMonth(t *testing.T) {
 func TestReportCSV(t *testing.T) {
 	counts := totals.Counts{Messages: 1, Accepted: 100_000, Delivered: 100_000, Within10s: 50, Within1m: 99_999, Within1h: 100_000}
 	for want, report := range map[string]MonthlyReport{
-		"2027-03,login:a;'=1+1,1,100000,100000,0,0,0,50,99999,100000,0.05,99.99,100.00,,,,,0\n": {
+		"2027-03,login:a;'=1+1,1,100000,100000,0,0,0,50,99999,100000,0.05,99.99,100.00,,,,,0,0,0\n": {
 			Month: "2027-03", Applications: []ReportRow{{Application: "login:a;=1+1", Counts: counts}},
 		},
-		"2027-03,,0,0,0,0,0,0,0,0,0,,,,The report is incomplete: a reason.,,,,0\n": {Month: "2027-03", Missing: []string{"a reason"}},
-		`2027-03,,3,0,0,0,0,0,0,0,0,,,,"Bytes and peak rates omit 1 of the messages, which were accepted before the cluster enabled format version 14.",500,2,2027-03-01T09:30:00Z,1` + "\n": {
+		"2027-03,,0,0,0,0,0,0,0,0,0,,,,The report is incomplete: a reason.,,,,0,0,0\n": {Month: "2027-03", Missing: []string{"a reason"}},
+		`2027-03,,3,0,0,0,0,0,0,0,0,,,,"Bytes and peak rates omit 1 of the messages, which were accepted before the cluster enabled format version 14.",500,2,2027-03-01T09:30:00Z,1,0,0` + "\n": {
 			Month: "2027-03",
 			Total: ReportRow{
 				Counts: totals.Counts{Messages: 3}, Bytes: new(int64(500)), Peak: new(int64(2)), Unmeasured: 1,

@@ -86,38 +86,3 @@ func (r *Resend) Describe() string {
 	}
 	return strings.Join(parts, "; ")
 }
-
-// mayBeDeliveredNote describes a recipient whose attempt has no known outcome.
-const mayBeDeliveredNote = "may have been delivered"
-
-// Note returns what State leaves out about the recipient, or "".
-func (r *RecipientState) Note() string {
-	var notes []string
-	if r.ReplacedBy != "" {
-		notes = append(notes, "replaced by "+r.ReplacedBy)
-	}
-	if r.MayBeDelivered {
-		notes = append(notes, mayBeDeliveredNote)
-	}
-	if r.Resent != "" {
-		notes = append(notes, "resent: "+string(r.Resent))
-	}
-	if r.Copy {
-		notes = append(notes, "blind copy")
-	}
-	return strings.Join(notes, ", ")
-}
-
-// Note returns what State leaves out about the message, or "".
-func (f *Found) Note() string {
-	var notes []string
-	for _, n := range []struct {
-		applies bool
-		text    string
-	}{{f.MayBeDelivered, mayBeDeliveredNote}, {f.Edited, "recipients edited"}, {f.Resent, "resent"}, {f.Dismissed, "dismissed"}} {
-		if n.applies {
-			notes = append(notes, n.text)
-		}
-	}
-	return strings.Join(notes, ", ")
-}

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 
 	"quorumta/internal/errutil"
 	"quorumta/mail"
@@ -30,15 +30,19 @@ type Result struct {
 	PartialCount int             `json:"partial_count,omitempty"`
 	// InFlight counts the removed messages that were being sent, and may still arrive.
 	InFlight int `json:"in_flight,omitempty"`
-	// NeedUpgrade lists the first skipped messages that can be changed once the cluster's upgrade is finished.
+	// NeedUpgrade is always empty. It remains in the API for clients that read it.
 	NeedUpgrade []mail.MessageID `json:"need_upgrade,omitempty"`
 	// OutcomeUnknown is set if the command may have changed more than Changed says, or still may.
 	OutcomeUnknown bool `json:"unknown,omitempty"`
 	UnknownCount   int  `json:"unknown_count,omitempty"`
 	// Error is why the command did not finish. More items may then match.
 	Error string `json:"error,omitempty"`
+	// Refused is set if Error is about the items, and not about the availability of the cluster.
+	Refused bool `json:"refused,omitempty"`
 	// Warnings say why a command that finished may not have the intended effect.
 	Warnings []string `json:"warnings,omitempty"`
+	// Drops is the selected mail that is out of reach. Warnings describes it too.
+	Drops *DropReport `json:"drop_directories,omitempty"`
 	// RemainingAccess describes the access that revoking a name has not ended.
 	RemainingAccess []string `json:"remaining,omitempty"`
 	// DryRun is set if nothing was changed, and the counts are a prediction. Messages then lists the first
@@ -46,6 +50,8 @@ type Result struct {
 	DryRun   bool      `json:"dry_run,omitempty"`
 	Messages []Message `json:"messages,omitempty"`
 
+	// State is "paused" or "suspended" after a request that has stopped an application, or has left it stopped.
+	State string `json:"state,omitempty"`
 	// ShardCount is the number of shards that ClusterShards has set.
 	ShardCount int `json:"shard_count,omitempty"`
 	// BounceErrors says why messages could not be bounced.
@@ -80,15 +86,14 @@ func (p PartialChange) String() string {
 	return text
 }
 
-// Limits on SkipGroup.IDs, Result.Partial, PartialChange.Recipients and Result.NeedUpgrade.
-const maxSkippedIDs, maxPartial, maxPartialRecipients, maxNeedUpgrade = 10, 1000, 20, 10_000
-
-// ErrNeedsUpgrade means that a command has skipped the messages in Result.NeedUpgrade.
-var ErrNeedsUpgrade = errors.New("a message that also has other recipients was skipped, because that needs format version 14; " +
-	"upgrade every node, run quorumta cluster upgrade finish, and repeat the command")
+// Limits on SkipGroup.IDs, Result.Partial and PartialChange.Recipients.
+const maxSkippedIDs, maxPartial, maxPartialRecipients = 10, 1000, 20
 
 // skippedInseparable is the SkipGroup.Reason of the messages that cause ErrInseparable. Up to maxPartial of them are named.
 const skippedInseparable = "the expression matches the recipients only together, and none by itself"
+
+// SkippedNoSender is the SkipGroup.Reason of the messages that cannot be bounced, because they have the null sender.
+const SkippedNoSender = "no sender to bounce to; use quorumta queue remove instead"
 
 // ErrInseparable means that a command has skipped messages because it cannot tell which recipients are meant.
 var ErrInseparable = errors.New("a message was skipped, because the expression does not say which of its recipients to change; " +
@@ -138,9 +143,9 @@ func (d *Result) Add(o Result) {
 	d.PartialCount += o.PartialCount
 	d.IDs = append(d.IDs, o.IDs[:min(len(o.IDs), MaxListedIDs-len(d.IDs))]...)
 	d.InFlight += o.InFlight
-	d.NeedUpgrade = append(d.NeedUpgrade, o.NeedUpgrade[:min(len(o.NeedUpgrade), maxNeedUpgrade-len(d.NeedUpgrade))]...)
 	if d.Error == "" {
 		d.Error = o.Error
+		d.Refused = o.Refused
 	}
 	for _, more := range o.Skipped {
 		i := slices.IndexFunc(d.Skipped, func(s SkipGroup) bool { return s.Reason == more.Reason })
@@ -172,15 +177,13 @@ func (d *Result) Notes() (lines []string) {
 	if d.InFlight > 0 {
 		lines = append(lines, fmt.Sprintf("warning: %d with a delivery in progress, which may still succeed; search and queue show report the outcome", d.InFlight))
 	}
-	if len(d.NeedUpgrade) > maxSkippedIDs {
-		lines = append(lines, "skipped until the upgrade is finished: "+strings.Trim(fmt.Sprint(d.NeedUpgrade), "[]"))
-	}
 	if d.UnknownCount > 0 {
 		lines = append(lines, fmt.Sprintf("%d with an unknown outcome", d.UnknownCount))
 	}
 	for _, text := range d.Warnings {
 		lines = append(lines, "warning: "+text)
 	}
+	lines = append(lines, d.Drops.FileLines()...)
 	for _, text := range d.RemainingAccess {
 		lines = append(lines, "not revoked: "+text)
 	}
@@ -188,16 +191,20 @@ func (d *Result) Notes() (lines []string) {
 }
 
 // Err returns nil if the command finished, and otherwise an error that wraps ErrNoQuorum and, if the outcome is
-// unknown, ErrOutcomeUnknown. It returns ErrNeedsUpgrade or ErrInseparable if the command finished, but had to skip
-// messages for that reason.
+// unknown, ErrOutcomeUnknown. It returns ErrInseparable if the command finished, but had to skip
+// messages for that reason, and ErrRefused if the state of a message has not allowed the change.
 func (d *Result) Err() error {
 	switch {
 	case d.OutcomeUnknown:
 		return errutil.Mark(fmt.Errorf("for the rest, %w (%s)", ErrOutcomeUnknown, d.Error), ErrNoQuorum)
+	case d.Refused:
+		return errutil.Mark(errors.New(d.Error), ErrRefused)
 	case d.Error != "":
 		return fmt.Errorf("%w (%s)", ErrNoQuorum, d.Error)
-	case len(d.NeedUpgrade) > 0:
-		return ErrNeedsUpgrade
+	case len(d.BounceErrors) > 0:
+		return errutil.Mark(errors.New(d.BounceErrors[0]), ErrRefused)
+	case d.Changed == 0 && !d.DryRun && slices.ContainsFunc(d.Skipped, func(s SkipGroup) bool { return s.Reason == SkippedNoSender }):
+		return errutil.Mark(errors.New("nothing was bounced, because there is "+SkippedNoSender), ErrRefused)
 	case slices.ContainsFunc(d.Skipped, func(s SkipGroup) bool { return s.Reason == skippedInseparable }):
 		return ErrInseparable
 	}
@@ -207,12 +214,12 @@ func (d *Result) Err() error {
 // resultHeader is the header of an error response that carries the result up to the error.
 const resultHeader = "Quorumta-Result-Bin"
 
-// AttachTo adds the counts of a command that did not finish to its error response.
-func (d *Result) AttachTo(err *connect.Error) {
+// AttachToResponse adds the counts of a command that did not finish to the error response for the request in ctx.
+func (d *Result) AttachToResponse(ctx context.Context) {
 	text, _ := json.Marshal(Result{ // strings and numbers always encode
 		Matched: d.Matched, Changed: d.Changed, Skipped: d.Skipped, UnknownCount: d.UnknownCount, DryRun: d.DryRun,
 	})
-	err.Meta().Set(resultHeader, connect.EncodeBinaryHeader(text))
+	SetResponseHeader(ctx, resultHeader, connect.EncodeBinaryHeader(text))
 }
 
 // partialError is an error together with the result up to that error.
@@ -224,20 +231,19 @@ type partialError struct {
 // Unwrap returns the error.
 func (e *partialError) Unwrap() error { return e.error }
 
-// withResult returns explained, the operator's version of the error remote, with the result that remote carries.
-func withResult(explained, remote error) error {
-	if coded, ok := errors.AsType[*connect.Error](remote); ok {
-		partial := &partialError{error: explained}
-		if text, err := connect.DecodeBinaryHeader(coded.Meta().Get(resultHeader)); err == nil && json.Unmarshal(text, &partial.result) == nil {
-			return partial
-		}
+// withResult returns err together with the result in the header of the error response, if there is one.
+func withResult(err error, header *connect.Header) error {
+	partial := &partialError{error: err}
+	text, decodeErr := connect.DecodeBinaryHeader(header.Get(resultHeader))
+	if decodeErr != nil || json.Unmarshal(text, &partial.result) != nil {
+		return err
 	}
-	return explained
+	return partial
 }
 
-// callChange calls a procedure that changes something. The result is valid even with an error.
-func callChange[Q any](ctx context.Context, c *Client, p Procedure[Q, Result], q *Q) (Result, error) {
-	response, err := call(ctx, c, p, q)
+// Change calls a procedure that changes something. The result is valid even with an error.
+func (c *Client) Change[Q any](ctx context.Context, p Procedure[Q, Result], q Q) (Result, error) {
+	response, err := c.Call(ctx, p, q)
 	if err != nil {
 		var d Result
 		if partial, ok := errors.AsType[*partialError](err); ok {
@@ -248,14 +254,4 @@ func callChange[Q any](ctx context.Context, c *Client, p Procedure[Q, Result], q
 		return d, err
 	}
 	return *response, response.Err()
-}
-
-// callChangeOne is like change for a procedure that always matches something. An older version sends no counts for
-// those, which must not be read as "nothing changed".
-func callChangeOne[Q any](ctx context.Context, c *Client, p Procedure[Q, Result], q *Q) (Result, error) {
-	d, err := callChange(ctx, c, p, q)
-	if err == nil && d.Matched == 0 {
-		d.AddChanged(1)
-	}
-	return d, err
 }

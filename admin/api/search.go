@@ -1,9 +1,8 @@
 package api
 
 import (
-	"context"
-
 	"quorumta/mail"
+	"quorumta/queue/summary"
 )
 
 // SearchRequest searches queued and completed messages.
@@ -47,15 +46,23 @@ type Found struct {
 	// At is when it was accepted.
 	At Time `json:"at"`
 	// State is due, deferred, sending, in doubt or held for a queued message. For a completed one it is the
-	// worst outcome of any recipient: delivered, failed, expired, bounced or removed. If the query names
-	// recipients, hosts or states, State, Reply and Next describe only the matching recipients.
-	State string `json:"state"`
+	// worst outcome of any recipient: delivered, failed, expired, bounced, removed, dropped or sandboxed. If the
+	// query names recipients, hosts or states, State, Reply and Next describe only the matching recipients.
+	State summary.State `json:"state"`
 	// From is the envelope sender, or "" for a DSN.
 	From    string `json:"from"`
 	Subject string `json:"subject,omitempty"`
 	// To lists up to three recipients, matching ones first. Recipients is the total number.
 	To         []string `json:"to"`
 	Recipients int      `json:"recipients"`
+	// Matching lists up to three of the final recipients that the query is about, and Matched counts them as the
+	// statistics do. States lists the states that "is:" finds among them.
+	Matching []string        `json:"matching,omitempty"`
+	Matched  int             `json:"matched,omitempty"`
+	States   []summary.State `json:"states,omitempty"`
+	// Reason says why a recipient has got no mail although nothing has failed. Remark is the relay's comment on Reply.
+	Reason string `json:"why,omitempty"`
+	Remark string `json:"remark,omitempty"`
 	// Host, Reply and Replied are the source, text and time of the last reply.
 	Host    string `json:"host,omitempty"`
 	Reply   string `json:"reply,omitempty"`
@@ -66,6 +73,9 @@ type Found struct {
 	Queued bool `json:"queued,omitempty"`
 	// MayBeDelivered is set if the outcome of an attempt is unknown, although State is neither delivered nor in doubt.
 	MayBeDelivered bool `json:"may_be_delivered,omitempty"`
+	// MayBeDuplicate is set if a recipient may have got the message twice. Doubt is the cause of either, or of State.
+	MayBeDuplicate bool          `json:"may_be_duplicate,omitempty"`
+	Doubt          summary.Doubt `json:"doubt,omitempty"`
 	// Edited is set if an operator has added or replaced a recipient. To then has the new address instead of the old.
 	Edited bool `json:"edited,omitempty"`
 	// Resent is set if an operator has resent the message, and Dismissed if one has dismissed it as a dead letter.
@@ -78,9 +88,4 @@ type Found struct {
 	MoreOmitted int                `json:"more_omitted,omitempty"`
 	// Tags are those that the sending application attached.
 	Tags map[string]string `json:"tags,omitempty"`
-}
-
-// Search returns a page of the messages that match a query.
-func (c *Client) Search(ctx context.Context, q SearchRequest) (*Search, error) {
-	return call(ctx, c, ProcMessageSearch, &q)
 }

@@ -37,6 +37,8 @@ var _ selector = (*Selection)(nil)
 // ignored.
 type RecipientMatch struct {
 	MatchingQuery string `json:"matching,omitempty"`
+	// MatchPartly takes the terms as parts of names if the message does not match exactly, as SearchRequest.Partial does.
+	MatchPartly bool `json:"partial,omitempty"`
 }
 
 // Empty reports whether the selection has no filter.
@@ -65,7 +67,10 @@ func (Selection) checkFilters(request []byte) error {
 	for _, f := range []struct {
 		key   string
 		value json.RawMessage
-	}{{"query", raw.Query}, {"app", raw.App}, {"login", raw.Login}, {"state", raw.State}, {"domain", raw.Domain}, {"sender", raw.Sender}, {"if", raw.If}, {"encryption_key", raw.EncryptionKey}} {
+	}{
+		{"query", raw.Query}, {"app", raw.App}, {"login", raw.Login}, {"state", raw.State},
+		{"domain", raw.Domain}, {"sender", raw.Sender}, {"if", raw.If}, {"encryption_key", raw.EncryptionKey},
+	} {
 		if text := string(f.value); text == `""` || text == "null" {
 			return fmt.Errorf("%q must not be empty; give a value or omit the key", f.key)
 		}

@@ -1,8 +1,8 @@
 package api
 
 import (
-	"context"
 	"encoding/json"
+	"strings"
 )
 
 // Sites is the state of destinations, both cluster-wide and on the responding node.
@@ -14,12 +14,25 @@ type Sites struct {
 	// Sites lists the responding node's destinations, and Cluster combines those of all responding nodes.
 	Sites   []Site `json:"sites"`
 	Cluster []Site `json:"cluster,omitempty"`
-	// Reroutes lists the routing overrides for domains.
+	// NextHops lists the next hops that the responding node's routers name, whether or not they have had mail. It is
+	// set only if the request has no name.
+	NextHops []ConfiguredHop `json:"configured_next_hops,omitempty"`
+	// Reroutes lists the routing overrides for domains and next hops.
 	Reroutes []Reroute `json:"reroutes,omitempty"`
 	// WarmUps is the cluster-wide progress of IP addresses being warmed up.
 	WarmUps []WarmUp `json:"warm_ups,omitempty"`
-	// Waiting is the cluster's waiting mail. Older versions omit it.
+	// Waiting is the cluster's waiting mail.
 	Waiting *WaitingMail `json:"waiting,omitempty"`
+	// Stale lists the shards whose suspensions, routing overrides and throttling may be missing or out of date.
+	Stale []uint16 `json:"stale,omitempty"`
+}
+
+// ConfiguredHop is a next hop that routers name.
+type ConfiguredHop struct {
+	// Key is as in HopBacklog.
+	Key       string   `json:"key"`
+	Routers   []string `json:"routers"`
+	Suspended bool     `json:"suspended,omitempty"`
 }
 
 // WarmUp describes the latest day on which an IP address being warmed up had mail for a provider. It counts
@@ -47,6 +60,8 @@ type SiteSuspension struct {
 	Reason  string `json:"why,omitempty"`
 	At      Time   `json:"at"`
 	Until   *Time  `json:"until,omitempty"`
+	// Owner is the person whose pause or suspension of an application this is, as SuspendRequest.Owner names them.
+	Owner string `json:"owner,omitempty"`
 	// Pause is set if an application's team has made the suspension, and may therefore end it.
 	Pause bool `json:"pause,omitempty"`
 }
@@ -59,16 +74,38 @@ func (s *SiteSuspension) State() string {
 	return "suspended"
 }
 
-// Reroute is a routing override that sends a domain's mail to Hosts regardless of the routers. A request
-// without hosts removes it.
+// Reroute is a routing override that sends mail to Hosts regardless of the routers. A request without hosts removes it.
 type Reroute struct {
-	Domain string   `json:"domain"`
-	Hosts  []string `json:"hosts,omitempty"`
-	By     string   `json:"by"`
-	Reason string   `json:"why,omitempty"`
-	At     *Time    `json:"at,omitempty"`
-	Until  *Time    `json:"until,omitempty"`
+	// Domain selects the mail by its recipients. If it is "", NextHop selects the mail that the routers would send to a
+	// configured next hop.
+	Domain  string   `json:"domain"`
+	NextHop string   `json:"next_hop,omitempty"`
+	Hosts   []string `json:"hosts,omitempty"`
+	By      string   `json:"by"`
+	Reason  string   `json:"why,omitempty"`
+	At      *Time    `json:"at,omitempty"`
+	Until   *Time    `json:"until,omitempty"`
 }
+
+// Subject returns a phrase such as "domain example.com" or "next hop smtp.example.com".
+func (r *Reroute) Subject() string {
+	if r.NextHop != "" {
+		return "next hop " + r.NextHop
+	}
+	return "domain " + r.Domain
+}
+
+// FirstHost returns the first of Hosts without a suffix such as "/mx", or "" if there is none.
+func (r *Reroute) FirstHost() string {
+	if len(r.Hosts) == 0 {
+		return ""
+	}
+	host, _, _ := strings.Cut(r.Hosts[0], "/")
+	return host
+}
+
+// SuspendedOutageAdvice is the advice for a destination that was failing when it was suspended.
+const SuspendedOutageAdvice = "The destination is suspended, so it is not being tried and may have recovered. Resume it to find out."
 
 // Throttle is an adaptive throttling entry for a destination. Its JSON has site, rule, pattern, reply, and one
 // of suspend, connections and factor.
@@ -117,29 +154,15 @@ type SitesRequest struct {
 }
 
 // SuspendRequest suspends or resumes mail. A caller who is limited to applications can only pause one of them, or end
-// such a pause.
+// such a pause. Resuming counts the shared entries that it removes, and the node's destinations whose backoff ends.
 type SuspendRequest struct {
 	Subject string `json:"subject"`
 	Name    string `json:"name"`
 	// Resume resumes mail. For a destination it also ends adaptive throttling and backoff.
-	Resume bool   `json:"end,omitempty"`
+	Resume bool `json:"end,omitempty"`
+	// Owner is the person whose pause or suspension of an application Resume ends. It defaults to the caller.
+	Owner  string `json:"owner,omitempty"`
 	Until  *Time  `json:"until,omitempty"`
 	By     string `json:"by"`
 	Reason string `json:"why,omitempty"`
-}
-
-// Sites returns the state of the destinations that match name, or of all if name is "".
-func (c *Client) Sites(ctx context.Context, name string) (*Sites, error) {
-	return call(ctx, c, ProcSiteList, &SitesRequest{Name: name})
-}
-
-// Suspend suspends or resumes mail. Resuming counts the shared entries that it removes, and the node's
-// destinations whose backoff ends.
-func (c *Client) Suspend(ctx context.Context, q SuspendRequest) (Result, error) {
-	return callChange(ctx, c, ProcSiteSuspend, &q)
-}
-
-// RerouteDomain sets or removes a domain's routing override.
-func (c *Client) RerouteDomain(ctx context.Context, q Reroute) (Result, error) {
-	return callChange(ctx, c, ProcSiteReroute, &q)
 }

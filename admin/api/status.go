@@ -29,6 +29,10 @@ type Status struct {
 	Suspensions   []SiteSuspension `json:"suspensions,omitempty"`
 	Reroutes      []Reroute        `json:"reroutes,omitempty"`
 	SuspendedHops []string         `json:"suspended_next_hops,omitempty"`
+	// Reservation is present while a node is reserved for a restart.
+	Reservation *Reservation `json:"reservation,omitempty"`
+	// CanReserve is false if the responding node is the only member, or runs a version without reservations.
+	CanReserve bool `json:"can_reserve,omitempty"`
 	// Waiting is present while mail is suspended or a destination has a problem.
 	Waiting *WaitingMail `json:"waiting,omitempty"`
 	// Zones lists the zones that members report.

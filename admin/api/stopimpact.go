@@ -1,8 +1,11 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"strings"
+	"time"
 )
 
 // maxLagEntries is how many entries a replica may lack and still count as up to date.
@@ -13,7 +16,11 @@ func (r Replica) IsCaughtUp(sh *Shard) bool { return r.Applied+maxLagEntries >= 
 
 // StopImpact returns why stopping node would delay mail, or "" if it would not. Each shard must keep a quorum of
 // live, up-to-date replicas, one with the encryption keys, and a second zone if new mail must be stored in two.
+// While a node is reserved for a restart, no other may stop.
 func (s *Status) StopImpact(node string) string {
+	if r := s.Reservation; r != nil && r.Node != node {
+		return r.Describe()
+	}
 	alive := map[string]bool{}
 	for _, other := range s.Nodes {
 		alive[other.Name] = other.Alive && !other.Draining && other.Name != node
@@ -49,6 +56,38 @@ func (s *Status) StopImpact(node string) string {
 		}
 	}
 	return ""
+}
+
+// FaultTolerance says in one sentence, without a final period, whether mail keeps flowing if a node fails. tolerant is
+// true if any one node may fail.
+func (s *Status) FaultTolerance() (sentence string, tolerant bool) {
+	if len(s.Shards) == 0 || (s.Starting && s.CountLeaderless() > 0) {
+		return "It is not known yet whether the cluster can lose a node", false
+	}
+	unreserved := *s
+	unreserved.Reservation = nil // it forbids a stop, but does not change the effect of a failure
+	var required []string
+	var reason string
+	running := 0
+	for _, n := range s.Nodes {
+		if !n.Alive {
+			continue
+		}
+		running++
+		if impact := cmp.Or(unreserved.StopImpact(n.Name), s.AddressLoss(n.Name, time.Minute)); impact != "" {
+			required = append(required, n.Name)
+			reason = impact
+		}
+	}
+	switch {
+	case s.CountLeaderless() > 0 && 2*running <= len(s.Nodes):
+		return "The cluster has lost too many nodes", false
+	case s.CountLeaderless() > 0, len(required) == running && running < len(s.Nodes):
+		return "The cluster cannot lose another node", false
+	case len(required) == 0:
+		return "The cluster can lose any one node", true
+	}
+	return "The cluster cannot lose " + strings.Join(required, " or ") + ": " + reason, false
 }
 
 // isLastInZone reports whether the shard needs node's zone to accept mail and has no other live replica there.

@@ -1,7 +1,5 @@
 package api
 
-import "context"
-
 // The procedures for the suppression lists of applications.
 const (
 	ProcSuppressionList   Procedure[SuppressionListRequest, Suppressions] = "SuppressionList"
@@ -33,6 +31,8 @@ type SuppressionListRequest struct {
 type Suppressions struct {
 	Suppressions []AppSuppression `json:"suppressions"`
 	Cursor       string           `json:"cursor,omitempty"`
+	// Stale lists the shards without a leader, whose latest changes may be missing.
+	Stale []uint16 `json:"stale,omitempty"`
 }
 
 // AppSuppression is a suppression and the application that it belongs to.
@@ -41,21 +41,9 @@ type AppSuppression struct {
 	Suppression
 }
 
-// Suppressions returns a page of the selected suppressions.
-func (c *Client) Suppressions(ctx context.Context, q SuppressionListRequest) (*Suppressions, error) {
-	return call(ctx, c, ProcSuppressionList, &q)
-}
-
 // SuppressionRemoveRequest removes the selected suppressions. An empty filter requires All.
 type SuppressionRemoveRequest struct {
 	SuppressionFilter
-	All    bool   `json:"all,omitempty"`
-	DryRun bool   `json:"dry_run,omitempty"`
-	By     string `json:"by"`
-	Reason string `json:"why,omitempty"`
-}
-
-// RemoveSuppressions removes the selected suppressions.
-func (c *Client) RemoveSuppressions(ctx context.Context, q SuppressionRemoveRequest) (Result, error) {
-	return callChange(ctx, c, ProcSuppressionRemove, &q)
+	All bool `json:"all,omitempty"`
+	Operation
 }

@@ -28,7 +28,7 @@ func TestLackingKeys(t *testing.T) {
 	} {
 		s := Status{Nodes: []Node{{Name: "down"}}}
 		for i, keys := range c.nodes {
-			s.Nodes = append(s.Nodes, Node{Name: fmt.Sprint("n", i+1), LocalStatus: LocalStatus{Configuration: &Configuration{TLSKeys: keys}}})
+			s.Nodes = append(s.Nodes, Node{Name: fmt.Sprint("n", i+1), Configuration: &Configuration{TLSKeys: keys}})
 		}
 		var got []string
 		for _, notice := range s.DescribeMissingTLSKeys() {

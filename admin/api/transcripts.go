@@ -1,7 +1,7 @@
 package api
 
 import (
-	"context"
+	"strings"
 
 	"quorumta/telemetry/transcript"
 )
@@ -14,7 +14,7 @@ const (
 	ProcTranscriptList  Procedure[struct{}, Captures]            = "TranscriptList"
 )
 
-// CaptureRequest starts a capture of SMTP dialogues on all nodes.
+// CaptureRequest starts a capture of SMTP dialogues on all nodes. It succeeds if any node has started it.
 type CaptureRequest struct {
 	transcript.Selector
 	// DurationSeconds is how long the capture runs, at most an hour.
@@ -43,6 +43,17 @@ type Transcript struct {
 	Missing []string         `json:"missing,omitempty"`
 	Lines   []TranscriptLine `json:"lines"`
 	Cursor  map[string]int   `json:"cursor"`
+	// OtherHops is set if a capture without lines names a recipient domain in place of a next hop. It lists the hosts that
+	// the domain's mail goes to. Only a response to a request without a cursor has it.
+	OtherHops []string `json:"other_hops,omitempty"`
+}
+
+// Hint explains OtherHops, or returns "" if there are none.
+func (t *Transcript) Hint() string {
+	if len(t.OtherHops) == 0 {
+		return ""
+	}
+	return "mail to " + t.NextHop + " is sent to " + strings.Join(t.OtherHops, ", ") + ", so this capture will not see it; capture that next hop instead"
 }
 
 // TranscriptLine is a line that a node has recorded.
@@ -55,24 +66,4 @@ type TranscriptLine struct {
 type Captures struct {
 	Captures []CaptureStatus `json:"captures"`
 	Missing  []string        `json:"missing,omitempty"`
-}
-
-// StartCapture starts a capture. It succeeds if any node has started it.
-func (c *Client) StartCapture(ctx context.Context, q CaptureRequest) (*Transcript, error) {
-	return call(ctx, c, ProcTranscriptStart, &q)
-}
-
-// Transcript returns the lines of a capture.
-func (c *Client) Transcript(ctx context.Context, q TranscriptRequest) (*Transcript, error) {
-	return call(ctx, c, ProcTranscriptShow, &q)
-}
-
-// StopCapture ends a capture and returns its lines.
-func (c *Client) StopCapture(ctx context.Context, q TranscriptRequest) (*Transcript, error) {
-	return call(ctx, c, ProcTranscriptStop, &q)
-}
-
-// Captures lists the running and recent captures.
-func (c *Client) Captures(ctx context.Context) (*Captures, error) {
-	return call(ctx, c, ProcTranscriptList, &struct{}{})
 }

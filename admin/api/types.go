@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"quorumta/mail"
+	"quorumta/queue/summary"
 )
 
 // Time is a time that is formatted as RFC 3339 in UTC with milliseconds. Fields tagged omitzero omit the zero
@@ -122,6 +123,8 @@ type ListRequest struct {
 	Limit int `json:"limit,omitempty"`
 	// WaitReasons adds wait reasons to the recipients of the first 100 messages.
 	WaitReasons bool `json:"waits,omitempty"`
+	// WithDrops also searches the drop directories of all nodes.
+	WithDrops bool `json:"drop_directories,omitempty"`
 	// At, if set, requests the queue as it was at that time. All messages then have wait reasons.
 	At *Time `json:"at,omitempty"`
 }
@@ -130,6 +133,8 @@ type ListRequest struct {
 type ListResponse struct {
 	Messages []Message `json:"messages"`
 	Cursor   string    `json:"cursor,omitempty"`
+	// Drops is the selected mail that is not in the queue yet, if the request has WithDrops.
+	Drops *DropReport `json:"drop_directories,omitempty"`
 	// Stale lists shards that responded without a leader.
 	Stale []uint16 `json:"stale,omitempty"`
 }
@@ -160,8 +165,8 @@ type Message struct {
 // Recipient is a recipient and its delivery state.
 type Recipient struct {
 	Address string `json:"address"`
-	// State is pending, in_flight, delivered, failed, expired, removed, bounced, expanded, or held (by a rule or
-	// by HeldBy, until an operator releases it).
+	// State is pending, in_flight, delivered, failed, expired, removed, bounced, dropped, sandboxed, expanded, or held
+	// (by a rule or by HeldBy, until an operator releases it).
 	State string `json:"state"`
 	Due   *Time  `json:"due,omitempty"`
 	Tries uint32 `json:"tries,omitempty"`
@@ -170,6 +175,7 @@ type Recipient struct {
 	Error       string `json:"error,omitempty"`
 	Host        string `json:"host,omitempty"`
 	Reply       string `json:"reply,omitempty"`
+	Remark      string `json:"remark,omitempty"`
 	FirstFailed *Time  `json:"first_failed,omitempty"`
 	LastFailed  *Time  `json:"last_failed,omitempty"`
 	// Warned counts the delay warnings.
@@ -198,6 +204,8 @@ type WaitReason struct {
 	Kind   string `json:"for"`
 	Until  *Time  `json:"until,omitempty"`
 	Reason string `json:"why,omitempty"`
+	// Pause is set if the suspension that it waits for is a team's pause.
+	Pause bool `json:"pause,omitempty"`
 	// Rule and Step identify the retry rule applied to the last failure. Expires is when a failure becomes
 	// permanent.
 	Rule    string `json:"rule,omitempty"`
@@ -221,7 +229,7 @@ type ShowResponse struct {
 	History []Event  `json:"history"`
 	// Recipients holds the state of each recipient, also of a completed message.
 	Recipients []RecipientState `json:"recipients,omitempty"`
-	// Notification is set if a recipient has failed. Older versions, backups and past states omit it.
+	// Notification is set if a recipient has failed. Backups and past states omit it.
 	Notification *Notification `json:"notification,omitempty"`
 	// Bounces lists the IDs of its bounces, whether or not they were delivered.
 	Bounces []mail.MessageID `json:"bounces,omitempty"`
@@ -229,13 +237,16 @@ type ShowResponse struct {
 	RetainedUntil *Time `json:"kept_until,omitempty"`
 	// Resends lists the messages that resulted from resending it, and from resending those, oldest first.
 	Resends []Resend `json:"resends,omitempty"`
+	// Stale holds the message's shard if it responded without a leader, so that the newest events may be missing.
+	Stale []uint16 `json:"stale,omitempty"`
 }
 
 // RecipientState is the state of a recipient, as a search tests it.
 type RecipientState struct {
 	Address string `json:"address"`
-	// State is due, deferred, sending, in doubt, held, delivered, failed, expired, bounced, removed or expanded.
-	State string `json:"state"`
+	// State is due, deferred, sending, in doubt, held, delivered, failed, expired, bounced, removed, dropped, sandboxed or
+	// expanded.
+	State summary.State `json:"state"`
 	// AfterDelivery is set if it was bounced by a DSN that arrived later, and not by an operator.
 	AfterDelivery bool `json:"after_delivery,omitempty"`
 	// Replaces is the alias or edited recipient that it results from.
@@ -244,61 +255,62 @@ type RecipientState struct {
 	ReplacedBy string `json:"replaced_by,omitempty"`
 	// MayBeDelivered is set if the outcome of an attempt is unknown, although State is neither delivered nor in doubt.
 	MayBeDelivered bool `json:"may_be_delivered,omitempty"`
+	// MayBeDuplicate is set if it has got the message, possibly twice. Doubt is the cause of either, or of State.
+	MayBeDuplicate bool          `json:"may_be_duplicate,omitempty"`
+	Doubt          summary.Doubt `json:"doubt,omitempty"`
+	// Reason says why it has got no mail although nothing has failed.
+	Reason string `json:"why,omitempty"`
+	// Caught is set for the mailbox of a sandbox, which receives the mail of other recipients.
+	Caught bool `json:"caught,omitempty"`
 	// Merged is set if the message is a bounce that was removed because it has been merged with others.
 	Merged bool `json:"merged,omitempty"`
 	// Copy is set for a blind copy that the relay has added.
 	Copy bool `json:"copy,omitempty"`
 	// Resent is the best outcome of the resends to its address, if there are any.
 	Resent ResentOutcome `json:"resent,omitempty"`
-	// Tries counts the attempts that have a result. Host, Reply and Error describe the last one.
-	Tries int    `json:"tries"`
-	Host  string `json:"host,omitempty"`
-	Reply string `json:"reply,omitempty"`
-	Error string `json:"error,omitempty"`
+	// Tries counts the attempts that have a result. The other fields describe the last one.
+	Tries     int    `json:"tries"`
+	Replied   *Time  `json:"replied,omitempty"`
+	Transport string `json:"transport,omitempty"`
+	Host      string `json:"host,omitempty"`
+	Reply     string `json:"reply,omitempty"`
+	Remark    string `json:"remark,omitempty"`
+	Error     string `json:"error,omitempty"`
 }
 
 // ActionRequest applies an action to one message or, without ID, to the selected messages.
 type ActionRequest struct {
-	Action Action         `json:"act"`
-	ID     mail.MessageID `json:"id,omitempty"`
+	Action Action `json:"act"`
+	Target
 	// Recipients restricts a release to these recipients, which are held individually. Other actions do not accept
 	// it.
 	Recipients []string `json:"recipients,omitempty"`
-	Selection
 	RecipientMatch
 	// Retry also makes the released recipients due. It applies to the release of a message by its ID.
 	Retry bool `json:"retry,omitempty"`
 	// All must be set if there is neither an ID nor a selection.
-	All    bool   `json:"all,omitempty"`
-	DryRun bool   `json:"dry_run,omitempty"`
-	By     string `json:"by"`
-	Reason string `json:"why,omitempty"`
+	All bool `json:"all,omitempty"`
+	Operation
 }
 
 // BounceRequest returns one message or, without ID, the selected messages to their senders.
 type BounceRequest struct {
-	ID mail.MessageID `json:"id,omitempty"`
-	Selection
+	Target
 	RecipientMatch
-	All    bool   `json:"all,omitempty"`
-	DryRun bool   `json:"dry_run,omitempty"`
-	By     string `json:"by"`
-	Reason string `json:"why,omitempty"`
+	All bool `json:"all,omitempty"`
+	Operation
 }
 
 // RerouteRequest overrides the next hops of one message or, without ID, of the selected messages. Empty Hosts
 // restores normal routing.
 type RerouteRequest struct {
-	ID mail.MessageID `json:"id,omitempty"`
-	Selection
+	Target
 	RecipientMatch
 	// Retry also makes the rerouted recipients due. It requires ID.
-	Retry  bool     `json:"retry,omitempty"`
-	All    bool     `json:"all,omitempty"`
-	DryRun bool     `json:"dry_run,omitempty"`
-	Hosts  []string `json:"hosts,omitempty"`
-	By     string   `json:"by"`
-	Reason string   `json:"why,omitempty"`
+	Retry bool     `json:"retry,omitempty"`
+	All   bool     `json:"all,omitempty"`
+	Hosts []string `json:"hosts,omitempty"`
+	Operation
 }
 
 // EditRequest changes the recipients of a message.
@@ -308,9 +320,7 @@ type EditRequest struct {
 	Drop    []string      `json:"drop,omitempty"`
 	Add     []string      `json:"add,omitempty"`
 	Replace []Replacement `json:"replace,omitempty"`
-	DryRun  bool          `json:"dry_run,omitempty"`
-	By      string        `json:"by"`
-	Reason  string        `json:"why,omitempty"`
+	Operation
 }
 
 // Replacement replaces one recipient address with another.
@@ -336,6 +346,8 @@ type Event struct {
 	Attempt   uint32         `json:"attempt,omitempty"`
 	// Helper is the node that made a claimed attempt in place of Node.
 	Helper string `json:"helper,omitempty"`
+	// Doubt is the cause of an "in_doubt" event.
+	Doubt summary.Doubt `json:"doubt,omitempty"`
 	// The details of a delivery attempt.
 	*AttemptDetails
 	Due *Time `json:"due,omitempty"`
@@ -373,6 +385,8 @@ type AttemptDetails struct {
 	IP        string `json:"ip,omitempty"`
 	TLS       string `json:"tls,omitempty"`
 	Reply     string `json:"reply,omitempty"`
+	// Remark is the relay's own comment on Reply.
+	Remark string `json:"remark,omitempty"`
 	// DKIM lists the signatures that were added to a delivered message, as the DNS names of their keys separated
 	// by spaces, or is Unsigned. It is absent if they were not recorded.
 	DKIM string `json:"dkim,omitempty"`
@@ -412,6 +426,8 @@ type Acceptance struct {
 	Helo     string `json:"helo,omitempty"`
 	Protocol string `json:"protocol,omitempty"`
 	Login    string `json:"login,omitempty"`
+	// Credential is the ID of the application's credential that the client has used, if any.
+	Credential string `json:"credential,omitempty"`
 
 	// Owner is the application that the message belongs to: a name, login:NAME, client:ADDRESS or system:relay.
 	Owner string `json:"owner,omitempty"`

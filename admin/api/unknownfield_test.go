@@ -18,7 +18,7 @@ func TestFieldThatAnOlderNodeLacksAdvisesAnUpgrade(t *testing.T) {
 			w.WriteHeader(http.StatusBadRequest)
 			_, _ = io.WriteString(w, `{"code": "invalid_argument", "message": "`+message+`"}`)
 		})
-		_, err := NewInProcessClient(node).Applications(t.Context(), "shop")
+		_, err := NewInProcessClient(node).Call(t.Context(), ProcApplicationList, ApplicationsRequest{Name: "shop"})
 		if !errors.Is(err, ErrInvalidRequest) || strings.Contains(err.Error(), `option "application" of this request; upgrade it`) != advises {
 			t.Errorf("after %s: error = %v, want an invalid request with the advice to upgrade: %t", message, err, advises)
 		}

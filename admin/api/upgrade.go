@@ -9,6 +9,15 @@ type Upgrade struct {
 	CommonFormatVersion int             `json:"ready"`
 	NewestFormatVersion int             `json:"newest"`
 	Members             []MemberVersion `json:"members"`
+	// Waiting explains why the node has not raised an old format version yet. Missing names the members that it waits for.
+	Waiting string   `json:"waiting,omitempty"`
+	Missing []string `json:"missing,omitempty"`
+}
+
+// FinishUpgradeRequest finalizes an upgrade. With Without, it only makes a cluster that is waiting to leave an old format
+// version proceed without these members.
+type FinishUpgradeRequest struct {
+	Without []string `json:"without,omitempty"`
 }
 
 // MemberVersion is the software version and format version of a member.
@@ -18,7 +27,8 @@ type MemberVersion struct {
 	FormatVersion int    `json:"level"`
 }
 
-// SkipRequest makes all replicas of a shard skip a log entry.
+// SkipRequest makes all replicas of a shard skip a log entry. Unless Force is set, a replica must have stopped at
+// that entry.
 type SkipRequest struct {
 	Shard uint16 `json:"shard"`
 	Index uint64 `json:"index"`

@@ -42,7 +42,7 @@ type StageResponse struct {
 	Key []byte `json:"key,omitempty"`
 	// Missing lists the files that must be uploaded, by their index in the manifest.
 	Missing []int `json:"missing,omitempty"`
-	// AcceptsCheckouts accompanies Key unless the node is too old for StageRequest.Checkout.
+	// AcceptsCheckouts accompanies Key. The commands of release 28b0bacb require it.
 	AcceptsCheckouts bool               `json:"accepts_checkouts,omitempty"`
 	Checkout         *CompletedCheckout `json:"checkout,omitempty"`
 }
@@ -58,33 +58,27 @@ type UploadRequest struct {
 
 // StageFiles begins an upload of files.
 func (c *Client) StageFiles(ctx context.Context, q StageRequest) (*StageResponse, error) {
-	a, err := send(ctx, c, ProcConfigurationStage, &q)
+	a, err := c.send(ctx, ProcConfigurationStage, &q)
 	if err != nil {
 		return nil, explainError(err)
 	}
-	return decodeResponse[StageResponse](*a.Msg)
+	return decodeResponse[StageResponse](a)
 }
 
 // UploadFile sends a part of a staged file.
 func (c *Client) UploadFile(ctx context.Context, q UploadRequest) error {
-	_, err := call(ctx, c, ProcConfigurationUpload, &q)
+	_, err := c.Call(ctx, ProcConfigurationUpload, q)
 	return err
 }
 
-// ErrCheckoutUnsupported means that the node cannot complete a checkout.
-var ErrCheckoutUnsupported = errors.New("the node runs an older version, which cannot keep the secrets that a directory lacks")
-
-// CompleteCheckout adds the cluster's secrets to uploaded files, or returns ErrCheckoutUnsupported.
+// CompleteCheckout adds the cluster's secrets to uploaded files.
 func (c *Client) CompleteCheckout(ctx context.Context, q CheckoutRequest) (*CompletedCheckout, error) {
-	staged, err := c.StageFiles(ctx, StageRequest{})
-	if err == nil && staged.AcceptsCheckouts {
-		staged, err = c.StageFiles(ctx, StageRequest{Checkout: &q})
-	}
+	staged, err := c.StageFiles(ctx, StageRequest{Checkout: &q})
 	if err != nil {
 		return nil, err
 	}
 	if staged.Checkout == nil {
-		return nil, ErrCheckoutUnsupported
+		return nil, errors.New("the node has not completed the checkout")
 	}
 	return staged.Checkout, nil
 }

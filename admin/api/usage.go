@@ -1,11 +1,8 @@
 package api
 
-import "context"
-
 // Usage is the response to "cluster usage": how much of its budget each class of shared state uses.
 type Usage struct {
-	// Enforced is false until the upgrade to format version 11 is finished. Until then, all classes share one
-	// limit.
+	// Enforced is always true. It remains in the API for clients that read it.
 	Enforced bool `json:"enforced"`
 	// Complete is false if the node has not yet loaded the entries of every shard.
 	Complete bool `json:"complete"`
@@ -24,9 +21,4 @@ type Budget struct {
 	// FullestShardBytes is the most that one shard holds, and ShardLimitBytes the most that it may hold.
 	FullestShardBytes uint64 `json:"fullest_shard_bytes"`
 	ShardLimitBytes   uint64 `json:"shard_limit_bytes"`
-}
-
-// Usage returns the usage of the budgets for shared state.
-func (c *Client) Usage(ctx context.Context) (*Usage, error) {
-	return call(ctx, c, ProcClusterUsage, &struct{}{})
 }

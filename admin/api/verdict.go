@@ -1,7 +1,7 @@
 package api
 
 import (
-	"fmt"
+	"cmp"
 	"slices"
 	"strings"
 
@@ -11,6 +11,9 @@ import (
 // VerdictFlowing is the verdict on a cluster whose mail gets through.
 const VerdictFlowing = "Mail is flowing"
 
+// VerdictUnknown precedes the reason for which there is no verdict.
+const VerdictUnknown = "Mail status is unknown: "
+
 // VerdictNotDeliveredTo precedes the hosts in the impact of a failing next hop.
 const VerdictNotDeliveredTo = "Mail is being accepted, but not delivered to "
 
@@ -18,11 +21,13 @@ const VerdictNotDeliveredTo = "Mail is being accepted, but not delivered to "
 // text. s is nil if the cluster has not responded.
 func (s *Status) Verdict() string {
 	if s == nil {
-		return "Mail status is unknown: the cluster is not responding"
+		return VerdictUnknown + "the cluster is not responding"
 	}
 	switch outage := s.clusterOutage(); {
+	case s.StandDownReason() != "":
+		return verdictStoodDown
 	case outage != "" && s.Starting:
-		return "Mail status is unknown: this node has just started"
+		return VerdictUnknown + "this node has just started"
 	case outage != "" && s.UsesFallback():
 		return "The cluster accepts mail only through its fallback queue" + s.downNodesClause()
 	case outage != "":
@@ -41,7 +46,7 @@ func (s *Status) Verdict() string {
 	case slices.ContainsFunc(s.Alerts, func(a Alert) bool { return a.Critical && a.IsAboutSite() }):
 		return "Mail is being accepted, but a next hop is failing" // an older version gives no impact
 	case s.ProblemsUnknown:
-		return "Mail status is unknown: this node lacks the reports of other nodes"
+		return VerdictUnknown + "this node lacks the reports of other nodes"
 	}
 	return VerdictFlowing
 }
@@ -87,25 +92,30 @@ func (s *Status) UsesFallback() bool {
 	return slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.FallbackReady && n.NotReady.RejectsMail() })
 }
 
-// clusterOutage says how the state of the nodes and shards stops mail, or returns "" if it does not.
-func (s *Status) clusterOutage() string {
-	var leaderless []string
-	oneZone := 0
+// CountLeaderless returns the number of shards that have no leader.
+func (s *Status) CountLeaderless() (count int) {
 	for _, shard := range s.Shards {
 		if shard.Leader == "" {
-			leaderless = append(leaderless, fmt.Sprint(shard.ID))
+			count++
 		}
+	}
+	return count
+}
+
+// clusterOutage says how the state of the nodes and shards stops mail, or returns "" if it does not.
+func (s *Status) clusterOutage() string {
+	leaderless := s.CountLeaderless()
+	oneZone := 0
+	for _, shard := range s.Shards {
 		if shard.OneZone {
 			oneZone++
 		}
 	}
 	switch {
-	case len(leaderless) == len(s.Shards):
+	case leaderless == len(s.Shards):
 		return "The cluster is not accepting mail" + s.downNodesClause()
-	case len(leaderless) == 1:
-		return "Mail in shard " + leaderless[0] + " is delayed" + s.downNodesClause()
-	case len(leaderless) > 1:
-		return "Mail in shards " + JoinNames(leaderless) + " is delayed" + s.downNodesClause()
+	case leaderless > 0:
+		return "Some mail is delayed" + cmp.Or(s.downNodesClause(), ": part of the queue has no leader")
 	case oneZone == len(s.Shards):
 		return "The cluster is not accepting new mail: it cannot replicate to a second zone"
 	case s.commonRejection() != "":

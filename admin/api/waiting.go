@@ -1,8 +1,8 @@
 package api
 
 import (
-	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -50,6 +50,8 @@ type SuspensionBacklog struct {
 	Subject  string `json:"subject"`
 	Name     string `json:"name"`
 	Messages uint64 `json:"messages"`
+	// Held counts the other messages that it covers, which are held.
+	Held uint64 `json:"held,omitempty"`
 }
 
 // WaitingCount is a number of waiting messages.
@@ -57,6 +59,8 @@ type WaitingCount struct {
 	Messages uint64
 	// AtLeast means that there may be more.
 	AtLeast bool
+	// Held counts further messages, which are held.
+	Held uint64
 }
 
 // MayHaveMail reports whether any mail may be waiting.
@@ -64,16 +68,28 @@ func (a WaitingCount) MayHaveMail() bool { return a.Messages > 0 || a.AtLeast }
 
 // String returns a clause such as "at least 2 messages wait".
 func (a WaitingCount) String() string {
-	text := fmt.Sprintf("%d messages wait", a.Messages)
-	switch {
-	case a.Messages == 0 && a.AtLeast:
-		return "the amount of waiting mail is unknown"
-	case a.Messages == 0:
-		return "no messages wait"
-	case a.Messages == 1:
-		text = "1 message waits"
+	return a.Describe(func(n uint64) string { return strconv.FormatUint(n, 10) })
+}
+
+// Describe is String with another format for numbers.
+func (a WaitingCount) Describe(format func(uint64) string) string {
+	var clauses []string
+	add := func(n uint64, singular, plural string) {
+		if n == 1 {
+			clauses = append(clauses, "1 "+singular)
+		} else if n > 1 {
+			clauses = append(clauses, format(n)+" "+plural)
+		}
 	}
-	if a.AtLeast {
+	add(a.Messages, "message waits", "messages wait")
+	add(a.Held, "message is held", "messages are held")
+	text := strings.Join(clauses, ", and ")
+	switch {
+	case text == "" && a.AtLeast:
+		return "the amount of waiting mail is unknown"
+	case text == "":
+		return "no messages wait"
+	case a.AtLeast:
 		return "at least " + text
 	}
 	return text
@@ -116,6 +132,7 @@ func (w *WaitingMail) ForSuspension(suspension SiteSuspension) WaitingCount {
 	for _, s := range w.Suspensions {
 		if s.Subject == suspension.Subject && strings.EqualFold(s.Name, suspension.Name) {
 			count.Messages += s.Messages
+			count.Held += s.Held
 		}
 	}
 	return count

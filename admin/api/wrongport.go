@@ -15,7 +15,8 @@ var errNoAdminAPI = errors.New("this address does not serve the admin API, so it
 // adminTransport tells a server without the admin API from an older node. Both reply to a request with 404.
 type adminTransport struct{ *http.Transport }
 
-// RoundTrip implements http.RoundTripper.
+// RoundTrip implements http.RoundTripper. After a 404 that no procedure has sent, it probes for a procedure that every
+// version has, and returns errNoAdminAPI if that is missing too.
 func (t adminTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	response, err := t.Transport.RoundTrip(r)
 	if err != nil || response.StatusCode != http.StatusNotFound || response.Header.Get("Content-Type") == "application/json" { // an error of a procedure

@@ -23,7 +23,6 @@ type testCluster struct {
 	t         *testing.T
 	net       *sim.Network
 	nodes     []*testNode
-	level     atomic.Int64
 	retention atomic.Pointer[Retention]
 }
 
@@ -36,11 +35,10 @@ type testNode struct {
 	stopTrail  func()
 }
 
-// inCluster runs f with the named nodes and one shard, at the given format version.
-func inCluster(t *testing.T, level int, names []string, f func(*testing.T, *testCluster)) {
+// inCluster runs f with the named nodes and one shard.
+func inCluster(t *testing.T, names []string, f func(*testing.T, *testCluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		c, log := &testCluster{t: t, net: sim.NewNetwork()}, slog.New(slog.DiscardHandler)
-		c.level.Store(int64(level))
 		c.retention.Store(&Retention{Period: 400 * 24 * time.Hour, ClassBytes: 64 << 20})
 		members, incarnations := map[string]string{}, map[string]string{}
 		for _, name := range names {
@@ -69,7 +67,7 @@ func inCluster(t *testing.T, level int, names []string, f func(*testing.T, *test
 				t.Fatal(err)
 			}
 			n := &testNode{name: name, node: node, file: filepath.Join(t.TempDir(), PendingFileName)}
-			n.queue = queue.New(node, queue.Options{Log: log, SpoolDir: t.TempDir(), FormatVersion: func() int { return int(c.level.Load()) }})
+			n.queue = queue.New(node, queue.Options{Log: log, SpoolDir: t.TempDir()})
 			running.Go(func() { _ = node.Run(ctx) })
 			running.Go(func() { _ = n.queue.Run(ctx) })
 			c.startTrail(n)
@@ -82,7 +80,9 @@ func inCluster(t *testing.T, level int, names []string, f func(*testing.T, *test
 
 // startTrail gives a node a new Trail, which reads its file.
 func (c *testCluster) startTrail(n *testNode) {
-	trail := New(Options{Node: n.name, Queue: n.queue, File: n.file, Retention: func() Retention { return *c.retention.Load() }, Log: slog.New(slog.DiscardHandler)})
+	trail := New(Options{
+		Node: n.name, Queue: n.queue, File: n.file, Retention: func() Retention { return *c.retention.Load() }, Log: slog.New(slog.DiscardHandler),
+	})
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { _ = trail.Run(ctx) })

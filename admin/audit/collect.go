@@ -23,15 +23,16 @@ func (t *Trail) Handlers() map[string]rpc.Handler {
 // serveCollect removes the records with the given IDs, which have been replicated, and returns the next ones.
 func (t *Trail) serveCollect(_ context.Context, replicated []uint64) (list []Record, _ error) {
 	if len(replicated) > 0 {
-		t.outbox.remove(slices.DeleteFunc(t.outbox.readyEntries(allPending, nil), func(e *entry) bool { return !slices.Contains(replicated, e.record.ID) })...)
+		t.outbox.remove(slices.DeleteFunc(t.outbox.readyEntries(allPending), func(e *entry) bool { return !slices.Contains(replicated, e.record.ID) })...)
 	}
-	for _, e := range t.outbox.readyEntries(maxBatch, nil) {
+	for _, e := range t.outbox.readyEntries(maxBatch) {
 		list = append(list, e.record)
 	}
 	return list, nil
 }
 
-// collect appends a witness's waiting records to the log, until that fails or ctx ends.
+// collect appends a witness's waiting records to the log, until that fails or ctx ends. Each request acknowledges the
+// records that the previous one has fetched.
 func (t *Trail) collect(ctx context.Context, witness string) {
 	var replicated []uint64
 	for {

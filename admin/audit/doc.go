@@ -10,6 +10,5 @@
 // Each class of records has its own size limit, in the file and in the log. A record that is deleted before its
 // retention period ends is counted in a record of the class Loss.
 //
-// Until the cluster's format version has the numbered log, records are stored as shared key-value entries, as
-// older versions expect. They are moved to the log afterward.
+// Records from before format version 11 are shared key-value entries, which the log's leader moves to the log.
 package audit

@@ -43,7 +43,10 @@ type group struct {
 
 // groupKeyOf returns the key of the requests that differ from r only in the items that they name.
 func groupKeyOf(r *Record) groupKey {
-	k := groupKey{class: r.Class, by: r.By, action: r.Action, arguments: r.Arguments, reason: r.Reason, failure: r.Error, skipped: fmt.Sprint(r.Skipped), unknown: r.OutcomeUnknown, batch: r.batch}
+	k := groupKey{
+		class: r.Class, by: r.By, action: r.Action, arguments: r.Arguments, reason: r.Reason,
+		failure: r.Error, skipped: fmt.Sprint(r.Skipped), unknown: r.OutcomeUnknown, batch: r.batch,
+	}
 	if len(r.Affected) == 1 {
 		k.failure = strings.ReplaceAll(r.Error, r.Affected[0], "")
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,66 +12,9 @@ import (
 	"quorumta/queue/event"
 )
 
-// Before formatversion.Audit, a record is a shared key-value entry with the key audit/CATEGORY/MILLISECONDS-ID. The ID
-// is in base 36.
-
-const (
-	kvPrefix = "audit/"
-	// adminCategory is the category of the class Admin. The other classes use their own names.
-	adminCategory = "other"
-	// kvRetention is the lifetime of such an entry.
-	kvRetention = 400 * 24 * time.Hour
-	// maxActionKVBytes limits the entries of the classes Admin and Mail, and maxKVBytes those of any other. Older
-	// versions evict entries above these limits. This version lets further records wait in the outbox.
-	maxActionKVBytes = 1_500_000
-	maxKVBytes       = 300_000
-)
-
-// categoryPrefix returns the key prefix of a class.
-func categoryPrefix(c Class) string {
-	if c == Admin {
-		return kvPrefix + adminCategory + "/"
-	}
-	return kvPrefix + string(c) + "/"
-}
-
-// freeKVBytes returns how many more bytes of a class can be stored as shared entries.
-func (t *Trail) freeKVBytes(c Class) int {
-	freeBytes := maxKVBytes
-	if c == Admin || c == Mail {
-		freeBytes = maxActionKVBytes
-	}
-	t.o.Queue.EachEntry(categoryPrefix(c), func(key, value string, _ time.Time) { freeBytes -= len(key) + len(value) })
-	return freeBytes
-}
-
-// replicateToKV is replicate for a cluster without the numbered log. It stores the outbox's records as key-value
-// entries until a write fails, and skips the classes that have no space left.
-func (t *Trail) replicateToKV(ctx context.Context) {
-	freeBytes := map[Class]int{}
-	full := map[Class]bool{}
-	for {
-		next := t.outbox.readyEntries(1, full)
-		if len(next) == 0 {
-			return
-		}
-		r := &next[0].record
-		if _, known := freeBytes[r.Class]; !known {
-			freeBytes[r.Class] = t.freeKVBytes(r.Class)
-		}
-		key := fmt.Sprintf("%s%013d-%s", categoryPrefix(r.Class), r.At.UnixMilli(), strconv.FormatUint(r.ID, 36))
-		value := r.encode()
-		freeBytes[r.Class] -= len(key) + len(value)
-		if freeBytes[r.Class] < 0 || len(value) > event.MaxEntryValueBytes {
-			full[r.Class] = true
-			continue
-		}
-		if t.o.Queue.SetEntry(ctx, key, string(value), r.At.Add(kvRetention)) != nil {
-			return
-		}
-		t.outbox.remove(next[0])
-	}
-}
+// kvPrefix starts the keys of the records from before format version 11, which are shared key-value entries until they
+// have been migrated. The whole key is audit/CATEGORY/MILLISECONDS-ID, with the ID in base 36.
+const kvPrefix = "audit/"
 
 // kvRecord is a record that is stored as a shared entry.
 type kvRecord struct {

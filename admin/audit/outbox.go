@@ -166,13 +166,12 @@ func appendToFile(path string, text []byte) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// readyEntries returns up to limit entries that can be replicated, oldest first, except those of the skipped classes. Their
-// records do not change afterward.
-func (o *outbox) readyEntries(limit int, skipped map[Class]bool) (list []*entry) {
+// readyEntries returns up to limit entries that can be replicated, oldest first. Their records do not change afterward.
+func (o *outbox) readyEntries(limit int) (list []*entry) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, e := range o.entries {
-		if len(list) < limit && !e.canGrow() && !skipped[e.record.Class] {
+		if len(list) < limit && !e.canGrow() {
 			list = append(list, e)
 		}
 	}

@@ -45,7 +45,7 @@ func (t *Trail) Each(ctx context.Context, filter Filter, f func(*Record) bool) (
 	for _, c := range filter.Classes {
 		q.Classes = append(q.Classes, c.storedNumber())
 	}
-	for more := t.o.Queue.AuditLogEnabled(); more; {
+	for more := true; more; {
 		page, err := t.o.Queue.ReadAudit(ctx, q)
 		err = cmp.Or(err, ctx.Err())
 		if err != nil {
@@ -126,18 +126,12 @@ type FeedRecord struct {
 	Gap uint64
 }
 
-// Errors from RecordsAfter that repeating the call does not resolve.
-var (
-	ErrUnnumbered    = errors.New("audit records are not numbered until the upgrade is finished; run quorumta cluster upgrade finish")
-	ErrForeignCursor = errors.New("the cursor belongs to another cluster, or to records that a restore or recovery has not preserved; start again without a cursor")
-)
+// ErrForeignCursor is an error from RecordsAfter that repeating the call does not resolve.
+var ErrForeignCursor = errors.New("the cursor belongs to another cluster, or to records that a restore or recovery has not preserved; start again without a cursor")
 
 // RecordsAfter returns the next records after a cursor, in order. If newer ones may exist that it cannot read, it returns
 // the reason.
 func (t *Trail) RecordsAfter(ctx context.Context, c Cursor) (list []FeedRecord, missing string, err error) {
-	if !t.o.Queue.AuditLogEnabled() {
-		return nil, "", ErrUnnumbered
-	}
 	page, err := t.o.Queue.ReadAudit(ctx, state.AuditQuery{Epoch: c.epoch, Number: c.number})
 	if err != nil {
 		return nil, "", err

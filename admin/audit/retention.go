@@ -27,7 +27,7 @@ const (
 )
 
 // maintain looks for new losses. On the log's leader, it also applies the retention limits, and adds the records of
-// older versions and of witnesses. Whatever fails is repeated by the next call.
+// the key-value store and of witnesses. Whatever fails is repeated by the next call.
 func (t *Trail) maintain(ctx context.Context) {
 	var log state.AuditLog
 	leader := false
@@ -40,7 +40,7 @@ func (t *Trail) maintain(ctx context.Context) {
 			t.recordLoss(c.AppendedAt)
 		}
 	}
-	if !leader || !t.o.Queue.AuditLogEnabled() {
+	if !leader {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, maintenanceInterval)
@@ -71,7 +71,8 @@ func (t *Trail) trim(ctx context.Context, class uint8, limits Retention) bool {
 		for _, c := range state.ReadAuditLog(r).Classes {
 			if c.Class == class && toDelete.Count == 0 && c.Bytes > limits.ClassBytes && int(class) < len(Classes) {
 				toDelete = selectOldest(r, class, func(_ *state.AuditEntry, freedBytes uint64) bool { return c.Bytes-freedBytes > limits.ClassBytes/10*9 })
-				loss := NewLossRecord(int(toDelete.Count), fmt.Sprintf("class %s; numbers %d to %d; until %s", Classes[class], toDelete.First, toDelete.last.Number, toDelete.last.At.Format(time.RFC3339)),
+				loss := NewLossRecord(int(toDelete.Count), fmt.Sprintf("class %s; numbers %d to %d; until %s",
+					Classes[class], toDelete.First, toDelete.last.Number, toDelete.last.At.Format(time.RFC3339)),
 					"the class has exceeded keep.audit_size")
 				loss.fillDefaults(t.o.Node, now)
 				records = append(records, loss.toEvent())
@@ -147,7 +148,7 @@ func (t *Trail) RegisterMetrics(m metric.Meter) error {
 	_, err = m.Int64ObservableGauge("quorumta_audit_waiting_records",
 		metric.WithDescription("Audit records that this node has not been able to replicate yet"),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
-			o.Observe(int64(len(t.outbox.readyEntries(allPending, nil))))
+			o.Observe(int64(len(t.outbox.readyEntries(allPending))))
 			return nil
 		}))
 	return err

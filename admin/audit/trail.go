@@ -35,9 +35,7 @@ type Queue interface {
 	ViewAudit(f func(r state.Reader, isLeader bool)) error
 	AuditEpoch() uint32
 
-	// Shared entries store the records until AuditLogEnabled is true.
-	AuditLogEnabled() bool
-	SetEntry(ctx context.Context, key, value string, until time.Time) error
+	// Shared entries hold the records that have not been migrated.
 	DeleteEntry(ctx context.Context, key, by, reason string) error
 	EachEntry(prefix string, f func(key, value string, until time.Time))
 
@@ -205,12 +203,8 @@ func (t *Trail) replicate(ctx context.Context) {
 	if t.outbox.hasLoss() {
 		t.recordLoss(t.o.Queue.Now())
 	}
-	if !t.o.Queue.AuditLogEnabled() {
-		t.replicateToKV(ctx)
-		return
-	}
 	for {
-		batch := t.outbox.readyEntries(maxBatch, nil)
+		batch := t.outbox.readyEntries(maxBatch)
 		var records []event.AuditRecord
 		for _, e := range batch {
 			records = append(records, e.record.toEvent())

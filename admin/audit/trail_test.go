@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/formatversion"
 	"quorumta/test/sim"
 )
 
@@ -18,7 +17,7 @@ var one, three = []string{"n1"}, []string{"n1", "n2", "n3"}
 
 // A reader that changes nodes while leaders fail gets every record once, with consecutive numbers.
 func TestFollowingIsGaplessAcrossFailovers(t *testing.T) {
-	inCluster(t, formatversion.Newest, three, func(t *testing.T, c *testCluster) {
+	inCluster(t, three, func(t *testing.T, c *testCluster) {
 		var f follower
 		made := 0
 		write := func(rounds int) {
@@ -64,7 +63,7 @@ func TestFollowingIsGaplessAcrossFailovers(t *testing.T) {
 
 // Without quorum, records are listed on their node, survive its crash, and are numbered once when it returns.
 func TestRecordsAreReplicatedLater(t *testing.T) {
-	inCluster(t, formatversion.Newest, three, func(t *testing.T, c *testCluster) {
+	inCluster(t, three, func(t *testing.T, c *testCluster) {
 		n := c.nodes[0]
 		n.Add(t.Context(), Record{By: "ann", Action: "reload"})
 		c.awaitReplication()
@@ -99,7 +98,7 @@ func TestRecordsAreReplicatedLater(t *testing.T) {
 }
 
 func TestSimilarRequestsAreGrouped(t *testing.T) {
-	inCluster(t, formatversion.Newest, one, func(t *testing.T, c *testCluster) {
+	inCluster(t, one, func(t *testing.T, c *testCluster) {
 		n := c.nodes[0]
 		n.outbox.saveMu.Lock()
 		n.outbox.path = "" // thousands of syncs would be slow
@@ -138,7 +137,7 @@ func TestSimilarRequestsAreGrouped(t *testing.T) {
 
 // A full class loses only its own records, and every node reports that. Expiry is not a loss.
 func TestRetention(t *testing.T) {
-	inCluster(t, formatversion.Newest, three, func(t *testing.T, c *testCluster) {
+	inCluster(t, three, func(t *testing.T, c *testCluster) {
 		c.retention.Store(&Retention{Period: 5 * time.Minute, ClassBytes: 20_000})
 		n := c.nodes[0]
 		n.Add(t.Context(), Record{By: "lena", Action: "cluster token"})
@@ -170,7 +169,7 @@ func TestRetention(t *testing.T) {
 }
 
 func TestLossesBeforeReplicationAreRecorded(t *testing.T) {
-	inCluster(t, formatversion.Newest, one, func(t *testing.T, c *testCluster) {
+	inCluster(t, one, func(t *testing.T, c *testCluster) {
 		n := c.nodes[0]
 		n.stopTrail()
 		if err := os.WriteFile(n.file, []byte(`{"id":1,"class":"login","at":"1999-12-31T23:59:59Z","by":"ann"}`+"\n"+`{"id":2,"cla`), 0o600); err != nil {
@@ -192,37 +191,36 @@ func TestLossesBeforeReplicationAreRecorded(t *testing.T) {
 	}
 }
 
-// Until the upgrade is finished, records are stored as older versions expect. Theirs and ours are then numbered.
+// Records from before format version 11 are moved from the shared entries to the log.
 func TestRecordsOfOlderVersionsAreMoved(t *testing.T) {
-	inCluster(t, formatversion.Audit-1, three, func(t *testing.T, c *testCluster) {
+	inCluster(t, three, func(t *testing.T, c *testCluster) {
 		n, other := c.nodes[0], c.nodes[1]
-		if err := n.queue.SetEntry(t.Context(), "audit/mail/0946684700000-ABCD2345", `{"at":"1999-12-31T23:58:20Z","node":"n9","by":"ann","what":"queue hold"}`, time.Time{}); err != nil {
+		if err := n.queue.SetEntry(t.Context(), "audit/mail/0946684700000-ABCD2345", `{"at":"1999-12-31T23:58:20Z","node":"n9","by":"ann","what":"queue hold"}`,
+			time.Time{}); err != nil {
 			t.Fatal(err)
 		}
-		n.Add(t.Context(), Record{By: "lena", Action: "reload"})
-		c.await("both records on another node", func() bool { all, _ := other.list(); return len(all) == 2 })
-		if _, _, err := other.RecordsAfter(t.Context(), Cursor{}); !errors.Is(err, ErrUnnumbered) || len(other.queue.ListEntries("audit/other/")) != 1 {
-			t.Errorf("After() = %v with the entries %v, want ErrUnnumbered and the new record in the old place", err, other.queue.ListEntries("audit/"))
-		}
-		c.level.Store(formatversion.Audit)
+		c.await("the record on another node", func() bool { all, _ := other.list(); return len(all) == 1 })
 		c.await("the entries to be deleted", func() bool { return len(other.queue.ListEntries("audit/")) == 0 })
-		if all, _ := other.list(); len(all) != 2 || all[0].Number != 1 || all[0].Class != Mail || all[1].Number != 2 || all[1].By != "lena" {
-			t.Errorf("after the upgrade, the log has %+v, want both records, numbered", all)
+		if all, _ := other.list(); len(all) != 1 || all[0].Number != 1 || all[0].Class != Mail || all[0].By != "ann" {
+			t.Errorf("the log has %+v, want the record, numbered", all)
 		}
 	})
 }
 
 // The leader collects the records of a witness, which sends none itself, and attributes them to it.
 func TestRecordsOfAWitnessAreCollected(t *testing.T) {
-	inCluster(t, formatversion.Newest, one, func(t *testing.T, c *testCluster) {
+	inCluster(t, one, func(t *testing.T, c *testCluster) {
 		n := c.nodes[0]
 		witness := New(Options{Node: "n1", Queue: n.queue})
 		for range maxBatch + 1 {
 			witness.Submit(Record{By: "lena", Action: "reload"})
 		}
-		leader := New(Options{Queue: n.queue, Witnesses: func() []string { return []string{"w"} }, Call: func(ctx context.Context, _, method string, request []byte) ([]byte, error) {
-			return witness.Handlers()[method](ctx, "n1", request)
-		}})
+		leader := New(Options{
+			Queue: n.queue, Witnesses: func() []string { return []string{"w"} },
+			Call: func(ctx context.Context, _, method string, request []byte) ([]byte, error) {
+				return witness.Handlers()[method](ctx, "n1", request)
+			},
+		})
 		c.await("the witness to have no waiting records", func() bool { leader.maintain(t.Context()); return len(witness.outbox.records()) == 0 })
 		if all, _ := n.list(); len(all) != maxBatch+1 || all[0].Node != "w" {
 			t.Errorf("the log has %+v, want %d records of the witness", all, maxBatch+1)

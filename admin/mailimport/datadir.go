@@ -116,29 +116,40 @@ func (d *dataDir) openRows() {
 }
 
 // openDatabase opens a database read-only. slot is the number of the mark that has its MANIFEST's length.
-func (d *dataDir) openDatabase(name string, slot uint16) (db *pebble.DB, err error) {
+func (d *dataDir) openDatabase(name string, slot uint16) (*pebble.DB, error) {
 	dir := filepath.Join(d.path, name)
+	db, err := d.openPebble(dir, vfs.Default)
+	if err == nil {
+		// Pebble takes a damaged record for the end of the MANIFEST. The WALs are checked as they are read.
+		d.addProblem(filesystem.Check(vfs.Default, dir, filesystem.Expected{Manifest: d.manifestLength(slot), WAL: 1<<64 - 1}))
+		return db, nil
+	}
+	err = fmt.Errorf("cannot open %s: %w", dir, err)
+	// The tables may be intact, and the log is no substitute for them: it is compacted within seconds.
+	for _, manifest := range listManifests(dir) {
+		if db, retryErr := d.openPebble(dir, manifestFS{vfs.Default, manifest}); retryErr == nil {
+			d.addProblem(fmt.Errorf("%w; it was read using %s, which may not be the current one", err, manifest))
+			return db, nil
+		}
+	}
+	return nil, err
+}
+
+// openPebble opens the database in dir read-only, and converts a panic to an error.
+func (d *dataDir) openPebble(dir string, disk vfs.FS) (db *pebble.DB, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			db = nil
 			err = fmt.Errorf("%v", p)
 		}
-		if err != nil {
-			err = fmt.Errorf("cannot open %s: %w", dir, err)
-		}
 	}()
 	o := &pebble.Options{
 		ReadOnly: true, DisableConsistencyCheck: true, CacheSize: cacheBytes, MaxOpenFiles: maxOpenFiles, Logger: quietLogger{},
-		FS:            sourceFS{FS: vfs.Default, onDamage: d.addProblem, onKey: d.recordWALKey},
+		FS:            sourceFS{FS: disk, onDamage: d.addProblem, onKey: d.recordWALKey},
 		EventListener: &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}}, // the reader gets an error
 	}
 	o.Levels[0].FilterPolicy = bloom.FilterPolicy(10)
-	db, err = pebble.Open(dir, o)
-	if err == nil {
-		// Pebble takes a damaged record for the end of the MANIFEST. The WALs are checked as they are read.
-		d.addProblem(filesystem.Check(vfs.Default, dir, filesystem.Expected{Manifest: d.manifestLength(slot), WAL: 1<<64 - 1}))
-	}
-	return db, err
+	return pebble.Open(dir, o)
 }
 
 // manifestLength returns the recorded length of a MANIFEST, or zero if that is unknown. It opens a copy of the
@@ -148,7 +159,9 @@ func (d *dataDir) manifestLength(slot uint16) (l filesystem.ManifestLength) {
 	if vfs.CopyAcrossFS(vfs.Default, filepath.Join(d.path, "marks", "files"), memory, "marks") != nil {
 		return l
 	}
-	f, err := raftlog.OpenMarkFile(raftlog.MarkFileOptions{FS: memory, Path: "marks", Log: slog.New(slog.DiscardHandler), Fail: func(err error) error { return err }})
+	f, err := raftlog.OpenMarkFile(raftlog.MarkFileOptions{
+		FS: memory, Path: "marks", Log: slog.New(slog.DiscardHandler), Fail: func(err error) error { return err },
+	})
 	if err != nil {
 		return l
 	}

@@ -28,7 +28,8 @@ type sourceFS struct {
 // Lock implements vfs.FS.
 func (sourceFS) Lock(string) (io.Closer, error) { return io.NopCloser(nil), nil }
 
-// Open implements vfs.FS.
+// Open implements vfs.FS. For a write-ahead log, it returns a copy in memory with only the intact records, so that Pebble
+// can replay what follows any damage. It reports the damage and the keys that the log sets, and leaves the file unchanged.
 func (s sourceFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
 	number, _, ok := wal.ParseLogFilename(filepath.Base(name))
 	if !ok {

@@ -40,6 +40,9 @@ type Options struct {
 	By string
 	// DryRun reads, compares and verifies, but adds nothing.
 	DryRun bool
+	// RecordCompleted adds the completed messages that the cluster has never seen to its history, so that a later import
+	// of another directory does not queue them.
+	RecordCompleted bool
 	// onlyMissing ignores the restored messages that the cluster already has.
 	onlyMissing bool
 }
@@ -55,6 +58,8 @@ type Result struct {
 	Completed []mail.MessageID `json:"completed,omitempty"`
 	// Updated lists the cluster's restored messages that were, or would be, updated with this directory's outcomes.
 	Updated []mail.MessageID `json:"updated,omitempty"`
+	// Recorded counts the completed messages that were added to the cluster's history.
+	Recorded int `json:"recorded,omitempty"`
 	// Unfinished lists the uploads that were never accepted.
 	Unfinished []mail.MessageID `json:"unfinished,omitempty"`
 	// Incomplete lists the messages that the cluster lacks and that cannot be added from this directory.
@@ -120,6 +125,10 @@ func Run(ctx context.Context, paths []string, o Options) ([]*Result, error) {
 		}
 	}
 	err := run.importMissing(ctx)
+	if err == nil && o.RecordCompleted {
+		err = run.recordCompleted(ctx)
+	}
+	// This comes last, so that it also covers the messages that another node has imported meanwhile.
 	if err == nil && !o.onlyMissing && len(run.importers) > 0 {
 		err = run.updateRestored(ctx)
 	}

@@ -113,7 +113,7 @@ func (x *outcomeMerger) match(n int) {
 
 // appendRecipient adds a pending recipient to m. parent is 1 + the index of the one that it replaces, or 0.
 func (x *outcomeMerger) appendRecipient(r mail.Recipient, item string, parent uint32) {
-	x.m.Recipients = append(x.m.Recipients, state.Recipient{Recipient: r, Origin: state.Origin{Parent: parent, Item: item}})
+	x.m.Recipients = append(x.m.Recipients, state.Recipient{Recipient: r, Parent: parent, Item: item})
 	x.match(len(x.m.Recipients) - 1)
 }
 

@@ -79,7 +79,10 @@ func replay(shard *storedShard, logOnly bool) *replica {
 func (r *replica) apply(term uint64, e event.Entry) (err error) {
 	defer recoverStateError(&err)
 	g := e.Groups[0]
-	if g.ID == "" || len(g.Events) == 0 || slices.Contains([]event.Kind{event.KindEntrySet, event.KindEntryDeleted, event.KindAudited, event.KindTotalsCopied, event.KindTotalsArchived}, g.Events[0].Kind()) {
+	if g.ID == "" || len(g.Events) == 0 ||
+		slices.Contains([]event.Kind{
+			event.KindEntrySet, event.KindEntryDeleted, event.KindAudited, event.KindTotalsCopied, event.KindTotalsArchived,
+		}, g.Events[0].Kind()) {
 		return nil
 	}
 	switch state.Apply(r, r, r.index, term, e)[0] {

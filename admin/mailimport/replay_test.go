@@ -91,7 +91,8 @@ func (s *source) accept(size int, treatments []event.PolicyAction, names ...stri
 	}
 	a := &event.Accepted{
 		ID: id, Size: int64(size), Digest: event.Digest{Sum: sha256.Sum256(text), Algorithm: event.SHA256},
-		Envelope: mail.Envelope{From: mail.Address{Local: "from", Domain: "a.example"}, Recipients: recipients(names...)}, PolicyActions: treatments, Content: text,
+		Envelope:      mail.Envelope{From: mail.Address{Local: "from", Domain: "a.example"}, Recipients: recipients(names...)},
+		PolicyActions: treatments, Content: text,
 	}
 	if size > event.MaxPartBytes {
 		for part := range slices.Chunk(text, event.MaxPartBytes) {

@@ -15,7 +15,7 @@ import (
 // updateRestored applies the outcomes in the directories to the messages that a restore, a recovery or an earlier
 // import has left in the state "restored".
 func (b *importRun) updateRestored(ctx context.Context) error {
-	request := api.ListRequest{Selection: api.Selection{Restored: true}}
+	request := api.ListRequest{Restored: true}
 	for {
 		page, err := b.o.Cluster.List(ctx, request)
 		if err != nil {

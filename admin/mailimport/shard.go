@@ -101,15 +101,18 @@ func (s *storedShard) Entries(after uint64) iter.Seq[raft.Log] {
 		if s.dir.log == nil {
 			return
 		}
-		all := s.dir.inWAL[s.ID]
+		all := s.dir.inWAL[s.ID] // may include entries that have been deleted
+		var retained indexRange
 		from, to := raftlog.EntryKeys(s.ID)
 		s.walk(s.dir.log, from, to, func(key []byte) {
 			if _, index, ok := raftlog.ParseEntryKey(key); ok {
 				all = all.including(index)
+				retained = retained.including(index)
 			}
 		})
-		if after > 0 && all.first > after+1 {
-			s.addProblem(fmt.Errorf("the state ends at entry %d, but the log begins at entry %d", after, all.first))
+		// Even a witness deletes entries only after its state has counted them as applied.
+		if applied := s.Applied(); retained.first > applied+1 {
+			s.addProblem(fmt.Errorf("the readable state ends at entry %d, but the log begins at entry %d; the mail in between is missing", applied, retained.first))
 		}
 		for index := max(all.first, after+1); index <= all.last; index++ {
 			entry, err := raftlog.ReadEntry(s.dir.log, s.dir.rows.Files, s.ID, index)

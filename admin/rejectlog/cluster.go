@@ -3,7 +3,6 @@ package rejectlog
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -45,8 +44,7 @@ func (l *Log) recordNoun() string {
 	return "rejections"
 }
 
-// searchNode runs a search on one node, locally or by RPC. An older version without the RPC counts as keeping
-// no rejections.
+// searchNode runs a search on one node, locally or by RPC.
 func (l *Log) searchNode(ctx context.Context, node string, alive bool, q searchRequest) (a searchResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, findTimeout)
 	defer cancel()
@@ -58,10 +56,7 @@ func (l *Log) searchNode(ctx context.Context, node string, alive bool, q searchR
 	default:
 		a, err = l.method().Call(ctx, l.o.Call, node, q)
 	}
-	switch {
-	case errors.Is(err, rpc.ErrNoMethod):
-		return searchResponse{Disabled: true}, nil
-	case err != nil:
+	if err != nil {
 		return a, fmt.Errorf("cannot list the %s recorded by %s: %w", l.recordNoun(), node, err)
 	}
 	return a, nil
@@ -83,6 +78,8 @@ type SearchResult struct {
 	Since time.Time
 	// Missing lists the nodes that did not respond, and why.
 	Missing []string
+	// Unlisted counts the rejections in floods that may match, but whose recipients were not stored.
+	Unlisted int
 }
 
 // Find searches all nodes for the newest rejections that match q and, unless before is zero, are older than
@@ -107,6 +104,7 @@ func (l *Log) Find(ctx context.Context, q syntax.Query, before time.Time, limit 
 			} else if !a.Disabled && a.Since.After(found.Since) {
 				found.Since = a.Since
 			}
+			found.Unlisted += a.Unlisted
 			found.Rejections = append(found.Rejections, a.Rejections...)
 		})
 	}

@@ -11,7 +11,9 @@ func TestEveryDiscardIsFoundFromAnyNode(t *testing.T) {
 		l.o.Discards = true
 	}
 	l := w.logs["n2"]
-	l.Add(Rejection{Rule: "a", To: []string{"old@us.example"}, Rewritten: []string{"Jörg@new.example"}, HeaderID: "<Inv-7@shop.example>", QueueID: "06h9agcppr01frnsjry9"})
+	l.Add(Rejection{
+		Rule: "a", To: []string{"old@us.example"}, Rewritten: []string{"Jörg@new.example"}, HeaderID: "<Inv-7@shop.example>", QueueID: "06h9agcppr01frnsjry9",
+	})
 	for n := range 2 * maxSimilar {
 		l.Add(Rejection{Rule: "b", From: "app@us.example", To: []string{fmt.Sprintf("u%d@b.example", n)}})
 	}

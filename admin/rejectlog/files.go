@@ -77,7 +77,8 @@ func (f *fileSet) all() []logFile {
 func (f *fileSet) write(lines []byte, last int64) error {
 	list := f.all()
 	// Close the current file if it has been pruned, is full or too old, or the clock has gone backward.
-	if n := len(list); f.current != nil && (n == 0 || list[n-1].size >= maxFileBytes || last < list[n-1].last || last-list[n-1].first > maxFileAge.Microseconds()) {
+	if n := len(list); f.current != nil &&
+		(n == 0 || list[n-1].size >= maxFileBytes || last < list[n-1].last || last-list[n-1].first > maxFileAge.Microseconds()) {
 		f.close()
 	}
 	if f.current == nil {

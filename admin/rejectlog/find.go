@@ -30,6 +30,8 @@ type searchResponse struct {
 	Since      time.Time   `json:"since"`
 	// Disabled means that the node keeps no rejections.
 	Disabled bool `json:"off,omitempty"`
+	// Unlisted is as in SearchResult. It is not set for OldestFirst.
+	Unlisted int `json:"unlisted,omitempty"`
 	// Through is a time up to which there are no further matches. It is set only for OldestFirst.
 	Through int64 `json:"through,omitempty"`
 }
@@ -40,6 +42,7 @@ type scanner struct {
 	discards bool
 	needle   []byte
 	found    []Rejection
+	unlisted int
 	// lines and lower are reusable buffers.
 	lines, lower []byte
 }
@@ -49,6 +52,7 @@ func (l *Log) searchLocal(ctx context.Context, q searchRequest) (searchResponse,
 	l.mu.Lock()
 	buffered := l.buffered
 	newest := l.newest
+	pending := l.pendingSummariesLocked()
 	l.mu.Unlock()
 	list := l.files.all() // the files hold everything that is not in buffered
 	period, _ := l.o.Retention()
@@ -58,6 +62,10 @@ func (l *Log) searchLocal(ctx context.Context, q searchRequest) (searchResponse,
 	}
 	search := scanner{searchRequest: q, discards: l.o.Discards, needle: []byte(longestLiteral(q.Query))}
 	search.narrowBounds(response.Since)
+	for i := range pending {
+		search.countUnlisted(&pending[i], pending[i].Count)
+	}
+	response.Unlisted = search.unlisted
 	if newest > 0 { // leave newer rejections to the next search
 		search.Before = min(search.Before, newest+1)
 	}
@@ -86,6 +94,7 @@ func (l *Log) searchLocal(ctx context.Context, q searchRequest) (searchResponse,
 		search.found[i].Node = l.o.Node
 	}
 	response.Rejections = search.found
+	response.Unlisted = search.unlisted
 	return response, nil
 }
 
@@ -137,6 +146,7 @@ func (s *scanner) searchFile(ctx context.Context, from *fileSet, logged logFile)
 // searchLines collects the matching lines. Each match narrows the time bounds, so that a line that moves from
 // the buffer to a file during the search is not found twice.
 func (s *scanner) searchLines(lines []byte) {
+	s.searchSummaries(lines)
 	candidates := s.candidates(lines)
 	if !s.OldestFirst {
 		slices.Reverse(candidates)

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"quorumta/mail"
+	"quorumta/queue/event"
 	"quorumta/queue/search/syntax"
 )
 
@@ -21,6 +22,9 @@ func (l *Log) canMatch(q syntax.Query) bool {
 	return !slices.ContainsFunc(q.Terms, func(t syntax.Term) bool {
 		switch t.Kind {
 		case syntax.Is:
+			if t.Text == syntax.Suppressed {
+				return !t.Negated && !l.o.Discards
+			}
 			return (t.Text == stateName(l.o.Discards)) == t.Negated
 		case syntax.ID, syntax.HeaderID:
 			return !t.Negated && !l.o.Discards
@@ -82,8 +86,8 @@ func (r *Rejection) matchesTerm(t *syntax.Term) bool {
 			return address == t.Text
 		}
 		address = mail.Fold(address)
-		at := strings.LastIndexByte(address, '@')
-		return address == t.Text || (at > 0 && !strings.Contains(t.Text, "@") && (syntax.IsInDomain(address[at+1:], t.Text) || address[:at] == t.Text))
+		local, domain, ok := strings.CutLast(address, "@")
+		return address == t.Text || (ok && local != "" && !strings.Contains(t.Text, "@") && (syntax.IsInDomain(domain, t.Text) || local == t.Text))
 	}
 	matchesClient := func() bool {
 		return r.Client == t.Text || syntax.IsInDomain(mail.Fold(r.ClientName), t.Text) || syntax.IsInDomain(mail.Fold(r.Helo), t.Text)
@@ -92,7 +96,8 @@ func (r *Rejection) matchesTerm(t *syntax.Term) bool {
 	case syntax.Accepted:
 		return !r.At.Before(t.From) && (t.Until.IsZero() || r.At.Before(t.Until))
 	case syntax.Address:
-		return matchesAddress(r.From) || slices.ContainsFunc(r.recipients(), matchesAddress) || syntax.MatchesLogin(r.Login, t.Text) || syntax.NormalizeMessageID(r.HeaderID) == t.Text
+		return matchesAddress(r.From) || slices.ContainsFunc(r.recipients(), matchesAddress) ||
+			syntax.MatchesLogin(r.Login, t.Text) || syntax.NormalizeMessageID(r.HeaderID) == t.Text
 	case syntax.HeaderID:
 		return syntax.NormalizeMessageID(r.HeaderID) == t.Text
 	case syntax.ID:
@@ -117,7 +122,7 @@ func (r *Rejection) matchesTerm(t *syntax.Term) bool {
 		return syntax.ContainsWords(syntax.Normalize(r.Reply), t.Text) || syntax.ContainsWords(syntax.Normalize(r.Rule), t.Text) ||
 			(t.Word != "" && r.matchesTerm(&syntax.Term{Kind: syntax.Address, Text: t.Word}))
 	case syntax.Is:
-		return t.Text == stateName(r.Discarded)
+		return t.Text == stateName(r.Discarded) || (t.Text == syntax.Suppressed && r.Discarded && r.Rule == event.SuppressionRule)
 	}
 	return false
 }

@@ -34,7 +34,8 @@ func newWorld(t *testing.T, names ...string) *world {
 
 func (w *world) start(name string) *Log {
 	l := New(Options{
-		Dir: filepath.Join(w.dir, name), Node: name, Retention: func() (time.Duration, bool) { return 24 * time.Hour, true }, OnWritten: func() {}, Now: func() time.Time { return w.now }, Log: slog.New(slog.DiscardHandler),
+		Dir: filepath.Join(w.dir, name), Node: name, Retention: func() (time.Duration, bool) { return 24 * time.Hour, true },
+		OnWritten: func() {}, Now: func() time.Time { return w.now }, Log: slog.New(slog.DiscardHandler),
 		Peers: func() map[string]bool {
 			others := map[string]bool{}
 			for other, l := range w.logs {
@@ -79,13 +80,19 @@ func (w *world) rules(text string) string {
 func TestFindSupportsMessageSearchTerms(t *testing.T) {
 	w := newWorld(t, "n1")
 	l := w.logs["n1"]
-	l.Add(Rejection{Rule: "a", From: "Ann@Partner.example", To: []string{"x@us.example", "Y@us.example"}, Reply: "550 5.7.1 Relaying denied", Client: "192.0.2.1", Helo: "mx.Partner.example"})
-	l.Add(Rejection{Rule: "b", From: "jörg@Bücher.example", To: []string{"new\nline\t@us.example"}, Reply: "451 Später", Client: "192.0.2.10", Login: "Jörg", App: "shop"})
+	l.Add(Rejection{
+		Rule: "a", From: "Ann@Partner.example", To: []string{"x@us.example", "Y@us.example"}, Reply: "550 5.7.1 Relaying denied",
+		Client: "192.0.2.1", Helo: "mx.Partner.example",
+	})
+	l.Add(Rejection{
+		Rule: "b", From: "jörg@Bücher.example", To: []string{"new\nline\t@us.example"}, Reply: "451 Später", Client: "192.0.2.10", Login: "Jörg", App: "shop",
+	})
 	l.Add(Rejection{Rule: "c", From: "<>", Reply: "554 listed \xff", Client: "2001:db8::1", ClientName: "bot.example"})
 	for range 2 { // first from the buffer, then from the file
 		for text, want := range map[string]string{
 			"": "c b a", "is:refused": "c b a", "-is:delivered": "c b a", "is:failed": "", "-is:refused": "", "subject:denied": "", "-host:x.example": "c b a",
-			"ann@partner.example": "a", "partner.example": "a", "ner.example": "", "y@US.example": "a", "to:us.example": "b a", "from:us.example": "", "-to:us.example": "c",
+			"ann@partner.example": "a", "partner.example": "a", "ner.example": "", "y@US.example": "a",
+			"to:us.example": "b a", "from:us.example": "", "-to:us.example": "c",
 			"192.0.2.1": "a", "client:2001:db8::1": "c", "client:bot.example": "c", "from:<>": "c", "login:JÖRG": "b", "app:shop": "b",
 			"JÖRG@xn--bcher-kva.example": "b", "bücher.example": "b", "spater": "b", `"relaying denied"`: "a", "reply:5.7.1": "a", "listed": "c", "b": "b",
 			"since:1h": "c b a", "until:2d": "",
@@ -96,7 +103,8 @@ func TestFindSupportsMessageSearchTerms(t *testing.T) {
 		}
 		w.must(l.flush())
 	}
-	if r := l.Find(t.Context(), w.query("app:shop"), time.Time{}, 1).Rejections[0]; r.To[0] != "new line @us.example" || r.From != "jörg@Bücher.example" || r.Node != "n1" || r.Count != 1 {
+	if r := l.Find(t.Context(), w.query("app:shop"), time.Time{}, 1).Rejections[0]; r.To[0] != "new line @us.example" ||
+		r.From != "jörg@Bücher.example" || r.Node != "n1" || r.Count != 1 {
 		t.Errorf("Find(app:shop) = %+v, want one record from n1 with its control characters replaced", r)
 	}
 }
@@ -116,7 +124,8 @@ func TestFloodIsSummarized(t *testing.T) {
 		all += r.Count
 	}
 	if len(found) != maxSimilar+1 || all != 5000 || found[0].To[0] != "4999@us.example" || found[0].Since.IsZero() || w.rules("partner.example") != "partner" {
-		t.Errorf("got %d records for %d rejections, the newest %+v, and %q for the partner; want the flood of 5000 summarized and the partner's record kept", len(found), all, found[0], w.rules("partner.example"))
+		t.Errorf("got %d records for %d rejections, the newest %+v, and %q for the partner; want the flood of 5000 summarized and the partner's record kept",
+			len(found), all, found[0], w.rules("partner.example"))
 	}
 }
 
@@ -134,7 +143,8 @@ func TestFilesAreBoundedInSizeAndAge(t *testing.T) {
 	l.Add(Rejection{Rule: "last"})
 	w.must(l.flush())
 	found := l.Find(t.Context(), w.query("first"), time.Time{}, 1)
-	if size := totalSize(w.start("n1").files.all()); size > 3*maxFileBytes || len(found.Rejections) > 0 || w.now.Sub(found.Since) > 100*time.Second || w.rules("last") != "last" {
+	if size := totalSize(w.start("n1").files.all()); size > 3*maxFileBytes || len(found.Rejections) > 0 ||
+		w.now.Sub(found.Since) > 100*time.Second || w.rules("last") != "last" {
 		t.Errorf("the files have %d bytes, the first record yields %+v and the last %q; want the size bounded and only the first deleted", size, found, w.rules("last"))
 	}
 	w.now = w.now.Add(26 * time.Hour)

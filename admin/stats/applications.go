@@ -97,7 +97,7 @@ func (c *counter) countForMetrics(e entry, r state.Reader) {
 	}
 	for i := range e.changes {
 		change := &e.changes[i]
-		if change.Copy || max(change.Messages, change.Delivered, change.Failed, change.Removed) <= 0 {
+		if change.Copy || max(change.Messages, change.Delivered, change.Failed, change.Removed, change.Dropped, change.Sandboxed) <= 0 {
 			continue
 		}
 		m := c.lookupMessage(change.ID, r)
@@ -109,7 +109,7 @@ func (c *counter) countForMetrics(e entry, r state.Reader) {
 			}
 			counts.delivered += int64(max(change.Delivered, 0))
 			counts.failed += int64(max(change.Failed, 0))
-			counts.removed += int64(max(change.Removed, 0))
+			counts.removed += int64(max(change.Removed, change.Dropped, change.Sandboxed, 0))
 		})
 	}
 }
@@ -140,7 +140,7 @@ func (c *Collector) RegisterApplicationMetrics(meter metric.Meter) error {
 	refused, err4 := meter.Int64ObservableCounter("quorumta_application_refused",
 		metric.WithDescription("Rejected and deferred senders, recipients and messages of an entry of applications: quota (any rate limit) or other; by application, reason"))
 	outcomes, err5 := meter.Int64ObservableCounter("quorumta_application_outcomes",
-		metric.WithDescription("Recipient outcomes of an entry of applications: delivered, deferred (per attempt), failed, removed; by application, outcome"))
+		metric.WithDescription("Recipient outcomes of an entry of applications: delivered, deferred (per attempt), failed, removed (also dropped or sandboxed); by application, outcome"))
 	if err := errors.Join(err1, err2, err3, err4, err5); err != nil {
 		return err
 	}

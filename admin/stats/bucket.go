@@ -32,7 +32,7 @@ var kindNames = [numKinds]string{"", "domain", "host", "client", "login", "sende
 
 // ParseKind returns the kind with the given API name. The name of All is "".
 func ParseKind(name string) (Kind, bool) {
-	if name == "app" { // clients of older releases, and those that may reach an older node, send this for api-key
+	if name == "app" { // clients of release 28b0bacb send this for api-key
 		return App, true
 	}
 	i := slices.Index(kindNames[:], name)

@@ -19,7 +19,9 @@ func clientsMessage(ip, local, domain string) *event.Accepted {
 
 func TestTallyReplacesManySendersWithTheirDomain(t *testing.T) {
 	tally, start := NewClientTally(2), time.Unix(1e9, 0)
-	for i, from := range [][2]string{{"a", "x.example"}, {"A", "X.example"}, {"b", "x.example"}, {"", ""}, {"1", "y.example"}, {"2", "y.example"}, {"3", "y.example"}, {"4", "y.example"}} {
+	for i, from := range [][2]string{
+		{"a", "x.example"}, {"A", "X.example"}, {"b", "x.example"}, {"", ""}, {"1", "y.example"}, {"2", "y.example"}, {"3", "y.example"}, {"4", "y.example"},
+	} {
 		tally.Add(clientsMessage("10.0.0.1", from[0], from[1]), start.Add(time.Duration(i)*time.Hour))
 	}
 	c := tally.Clients()[0]
@@ -41,7 +43,9 @@ func TestOnlyMailFromClientsCounts(t *testing.T) {
 }
 
 func TestSelectionRejectsInvalidNetworks(t *testing.T) {
-	for text, valid := range map[string]bool{"10.0.0.0/8": true, "10.0.0.1": true, "2001:db8::/32": true, "10.0.0.1/8": false, "office": false, "": false, "::ffff:10.0.0.1": false} {
+	for text, valid := range map[string]bool{
+		"10.0.0.0/8": true, "10.0.0.1": true, "2001:db8::/32": true, "10.0.0.1/8": false, "office": false, "": false, "::ffff:10.0.0.1": false,
+	} {
 		if _, err := NewClientSelection(nil, []string{text}); (err == nil) != valid {
 			t.Errorf("NewSelection(%q) = %v, want valid = %t", text, err, valid)
 		}

@@ -68,7 +68,10 @@ type Collector struct {
 // New returns a Collector. Its files are not loaded until Run.
 func New(o Options) *Collector {
 	s := newStore(o.Dir)
-	c := &Collector{o: o, store: s, live: newLiveCounter(), startedAt: o.Now(), counter: counter{store: s}, loaded: make(chan struct{}), applied: map[uint16][]entry{}, rejections: map[int64]*bucket{}}
+	c := &Collector{
+		o: o, store: s, live: newLiveCounter(), startedAt: o.Now(), counter: counter{store: s},
+		loaded: make(chan struct{}), applied: map[uint16][]entry{}, rejections: map[int64]*bucket{},
+	}
 	c.counter.applications = &c.applications
 	c.counter.ledTerms = map[uint16]uint64{}
 	return c

@@ -156,7 +156,7 @@ func (c *counter) evictCompleted(changes []state.Change) {
 	for i := range changes {
 		change := &changes[i]
 		if m := c.messages[change.ID]; m != nil {
-			m.queuedRecipients += int(min(change.Accepted, 0) - change.Delivered - change.Failed - change.Removed)
+			m.queuedRecipients += int(min(change.Accepted, 0) - change.Delivered - change.Failed - change.Removed - change.Dropped - change.Sandboxed)
 			if m.queuedRecipients <= 0 {
 				c.recipients -= len(m.domains)
 				delete(c.messages, change.ID)
@@ -259,6 +259,7 @@ func (c *counter) countChange(s *bucket, change *state.Change, m *message) {
 		m.eachDomain(func(domain string) { add(s.row(Name{Domain, domain})) })
 		return
 	}
+	m.markCopy(int(change.Recipient), change.Copy) // the mailbox of a sandbox is no blind copy in the events
 	host := change.Host
 	if change.Delivered == 0 && change.Failed == 0 {
 		host = ""

@@ -31,7 +31,7 @@ type SecondCounts struct {
 	Deferred  uint64 `json:"w,omitempty"`
 	Failed    uint64 `json:"f,omitempty"`
 	Rejected  uint64 `json:"r,omitempty"`
-	// NewLeaders counts the shards that got a new leader. Only Live sets it; the counts of older versions are ignored.
+	// NewLeaders counts the shards that got a new leader. Only Live sets it.
 	NewLeaders uint64 `json:"l,omitempty"`
 	// RetractedAccepted and RetractedFailed count the retractions of earlier counts. Live subtracts them.
 	RetractedAccepted uint64 `json:"ra,omitempty"`
@@ -82,7 +82,9 @@ type position struct {
 }
 
 func newLiveCounter() *liveCounter {
-	return &liveCounter{own: countsBySecond{}, copied: countsBySecond{}, last: map[uint16]position{}, leaders: map[uint16]Leader{}, copiedAt: map[string]int64{}}
+	return &liveCounter{
+		own: countsBySecond{}, copied: countsBySecond{}, last: map[uint16]position{}, leaders: map[uint16]Leader{}, copiedAt: map[string]int64{},
+	}
 }
 
 // count adds the records of a shard's entries, except for entries that are being applied a second time. now is in Unix
@@ -177,7 +179,7 @@ func (l *liveCounter) copyFrom(ctx context.Context, send rpc.Transport, node str
 	l.mu.Unlock()
 	remote, err := callSeconds.Call(ctx, send, node, from)
 	if err != nil {
-		return // the node is down, or runs an older version
+		return // the node is down
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -141,5 +141,6 @@ func (s *sampler) recordLength(collector *Collector, shard uint16) {
 		sample.add(scan.lastComplete, func(to, counted *Row) { to[Queue] = min(counted[Queue], total) })
 	}
 	*sample.row(Name{}) = Row{Queue: total, Sampled: 1}
-	collector.store.put(makeID(sourceQueue+strconv.Itoa(int(shard)), minuteOf(collector.o.Now())), encodedBucket{sample.weight, sample.encode(maxNamesPerMinute)})
+	collector.store.put(makeID(sourceQueue+strconv.Itoa(int(shard)), minuteOf(collector.o.Now())),
+		encodedBucket{sample.weight, sample.encode(maxNamesPerMinute)})
 }

@@ -71,9 +71,11 @@ func (w *world) sent(n int, from string, elapsed time.Duration) []entry {
 	id := mail.NewMessageID(w.now, 1, [5]byte{byte(n), byte(n >> 8)})
 	sender, err := mail.ParseAddress(from)
 	w.must(err)
-	a := &event.Accepted{ID: id, Size: 100, Client: event.Client{IP: "192.0.2.1", Login: "Lena"}, Envelope: mail.Envelope{From: sender, Recipients: []mail.Recipient{
-		{Address: mail.Address{Local: "a", Domain: "One.example"}}, {Address: mail.Address{Local: "b", Domain: "two.example"}},
-	}}}
+	a := &event.Accepted{
+		ID: id, Size: 100, Client: event.Client{IP: "192.0.2.1", Login: "Lena"}, Envelope: mail.Envelope{From: sender, Recipients: []mail.Recipient{
+			{Address: mail.Address{Local: "a", Domain: "One.example"}}, {Address: mail.Address{Local: "b", Domain: "two.example"}},
+		}},
+	}
 	accepted := w.now.Add(-elapsed)
 	return []entry{
 		{uint64(2 * n), []state.Record{{ID: id, At: accepted, Event: a}}, []state.Change{
@@ -114,8 +116,10 @@ func TestMailIsCountedUnderItsNames(t *testing.T) {
 	w.apply("n1", 1, 3)
 	w.keepers["n1"].CountRejection(NameOf(Client, "192.0.2.1"), NameOf(Login, ""))
 	for name, want := range map[Name][5]int64{
-		{}: {3, 6, 3, 3, 1}, NameOf(Client, "192.0.2.1"): {3, 6, 3, 3, 1}, NameOf(Login, "LENA"): {3, 6, 3, 3, 0}, NameOf(Sender, "Shop@us.example"): {3, 6, 3, 3, 0},
-		NameOf(Domain, "one.example."): {3, 3, 3, 0, 0}, NameOf(Domain, "two.example"): {3, 3, 0, 3, 0}, NameOf(Host, "mx.one.example"): {0, 0, 3, 0, 0}, NameOf(App, "shop"): {},
+		{}: {3, 6, 3, 3, 1}, NameOf(Client, "192.0.2.1"): {3, 6, 3, 3, 1},
+		NameOf(Login, "LENA"): {3, 6, 3, 3, 0}, NameOf(Sender, "Shop@us.example"): {3, 6, 3, 3, 0},
+		NameOf(Domain, "one.example."): {3, 3, 3, 0, 0}, NameOf(Domain, "two.example"): {3, 3, 0, 3, 0},
+		NameOf(Host, "mx.one.example"): {0, 0, 3, 0, 0}, NameOf(App, "shop"): {},
 	} {
 		for _, last := range []string{"hour", "day", "week"} {
 			r := w.total("n1", name, last)
@@ -208,7 +212,8 @@ func TestNamesAreBounded(t *testing.T) {
 	}
 	span, _ := ParseSpan("hour")
 	totals, err := k.Totals(t.Context(), Sender, span)
-	if late := totals.Current["late@us.example"]; err != nil || !totals.Partial || len(totals.Current) > maxNamesPerMinute || late == nil || late[Messages] != 600 {
+	if late := totals.Current["late@us.example"]; err != nil || !totals.Partial ||
+		len(totals.Current) > maxNamesPerMinute || late == nil || late[Messages] != 600 {
 		t.Errorf("Totals() has %d names, partial %t, late sender %v, error %v; want a partial result with 600 messages from the late sender", len(totals.Current), totals.Partial, late, err)
 	}
 	if size := len(k.store.data(makeID("mail-1", minuteOf(w.now)))); size > 16<<10 || w.total("n1", Name{}, "hour")[Messages] != 12_000 {

@@ -1,11 +1,9 @@
 package webui
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
@@ -33,14 +31,14 @@ type BulkProgress struct {
 	SkippedByReason map[string]int `json:"Left"`
 	// Unknown counts those among them on which it may have taken effect anyway.
 	Unknown int `json:"Unknown"`
-	// Changed names the first messages that it has changed.
+	// Changed names the messages that it has changed.
 	Changed []mail.MessageID `json:"changed,omitempty"`
 	// Partial names the first messages of which it has changed only some recipients, and PartialCount counts them all.
 	Partial      []api.PartialChange `json:"partial,omitempty"`
 	PartialCount int                 `json:"partial_count,omitempty"`
 	// InFlight counts the removed messages that were being sent.
 	InFlight int `json:"in_flight,omitempty"`
-	// NeedUpgrade names the first messages that it has skipped because the cluster's upgrade is not finished.
+	// NeedUpgrade is always empty, as in api.Result.
 	NeedUpgrade []mail.MessageID `json:"need_upgrade,omitempty"`
 	// Warnings lists the distinct warnings of the requests.
 	Warnings []string `json:"warnings,omitempty"`
@@ -60,8 +58,8 @@ const (
 	bulkConcurrency = 16
 	// maxReasons limits the distinct failure reasons that are kept.
 	maxReasons = 20
-	// maxNamedMessages limits the messages that a result names.
-	maxNamedMessages = 50
+	// maxPartialChanges limits the messages for which a result names the changed recipients.
+	maxPartialChanges = 50
 	// bulkWait is how long a request waits for its action before it redirects to a progress page.
 	bulkWait = 3 * time.Second
 )
@@ -120,9 +118,7 @@ func (w *bulkJobs) recordResult(progress *BulkProgress, id mail.MessageID, resul
 	progress.addDetails(result)
 	reason := skipReason(id, result, err)
 	if reason == "" {
-		if len(progress.Changed) < maxNamedMessages {
-			progress.Changed = append(progress.Changed, id)
-		}
+		progress.Changed = append(progress.Changed, id)
 		return
 	}
 	if result.OutcomeUnknown {
@@ -136,7 +132,7 @@ func (w *bulkJobs) recordResult(progress *BulkProgress, id mail.MessageID, resul
 
 // addDetails notes the messages that a request has changed in part, too late, or not yet.
 func (p *BulkProgress) addDetails(result api.Result) {
-	p.Partial = append(p.Partial, result.Partial[:min(len(result.Partial), maxNamedMessages-len(p.Partial))]...)
+	p.Partial = append(p.Partial, result.Partial[:min(len(result.Partial), maxPartialChanges-len(p.Partial))]...)
 	p.PartialCount += result.PartialCount
 	p.InFlight += result.InFlight
 	for _, text := range result.Warnings {
@@ -144,48 +140,6 @@ func (p *BulkProgress) addDetails(result api.Result) {
 			p.Warnings = append(p.Warnings, text)
 		}
 	}
-	p.NeedUpgrade = append(p.NeedUpgrade, result.NeedUpgrade[:min(len(result.NeedUpgrade), maxNamedMessages-len(p.NeedUpgrade))]...)
-}
-
-// describeDetails returns a line for each message that addDetails has noted.
-func (p *BulkProgress) describeDetails() (lines []presenter.Line) {
-	if p.InFlight > 0 {
-		lines = append(lines, presenter.NewLine("A delivery was in progress for ", presenter.FormatMessageCount(uint64(p.InFlight)), ", and may still succeed. The history shows the outcome."))
-	}
-	for _, text := range p.Warnings {
-		lines = append(lines, presenter.NewLine(presenter.DiagnosticText(toSentence(text))))
-	}
-	for _, change := range p.Partial {
-		lines = append(lines, presenter.NewLine(messageLink(change.ID), presenter.Untrusted(strings.TrimPrefix(change.String(), string(change.ID)))))
-	}
-	if more := p.PartialCount - len(p.Partial); more > 0 {
-		lines = append(lines, presenter.NewLine("Only the matching recipients were changed in another ", presenter.FormatMessageCount(uint64(more)), "."))
-	}
-	for _, id := range p.NeedUpgrade {
-		lines = append(lines, presenter.NewLine(messageLink(id), " was skipped until the upgrade is finished."))
-	}
-	return lines
-}
-
-// describeChanged returns links to the changed messages, of which there are total. The search that selected them may
-// not find them again.
-func (p *BulkProgress) describeChanged(total int) presenter.Line {
-	line := presenter.NewLine("Messages: ")
-	for i, id := range slices.Sorted(slices.Values(p.Changed)) {
-		if i > 0 {
-			line = presenter.NewLine(line, ", ")
-		}
-		line = presenter.NewLine(line, messageLink(id))
-	}
-	if more := total - len(p.Changed); more > 0 {
-		line = presenter.NewLine(line, " and ", presenter.FormatCount(uint64(more)), " more")
-	}
-	return presenter.NewLine(line, ".")
-}
-
-// messageLink returns a link to a message's page.
-func messageLink(id mail.MessageID) presenter.Piece {
-	return presenter.TextLink(presenter.MessageURL(string(id)), string(id))
 }
 
 // finish marks work as complete.
@@ -207,6 +161,7 @@ func (w *bulkJobs) finishWith(progress *BulkProgress, result api.Result) {
 		progress.SkippedByReason["resent, dismissed or expired after you opened the form"] = gone
 		progress.Processed += gone
 	}
+	progress.Changed = result.IDs
 	progress.Unknown = result.UnknownCount
 	progress.Error = result.Error
 	progress.addDetails(result)
@@ -234,7 +189,7 @@ func (s *Server) submitAction(v *pageRequest) (page, error) {
 	if !ok {
 		return problemPage(http.StatusNotFound, "Unknown action"), nil
 	}
-	ids, err := confirmedIDs(v)
+	picks, err := confirmedPicks(v)
 	if err != nil {
 		return page{}, err
 	}
@@ -243,15 +198,15 @@ func (s *Server) submitAction(v *pageRequest) (page, error) {
 	}
 	// Validate the form's input with a dry run on the first message.
 	if action.needsInput {
-		if _, err := action.predict(v.Context(), v.api, ids[0], v.PostForm); err != nil && !errors.Is(err, api.ErrNotFound) {
+		if _, err := action.predict(v.Context(), v.api, picks[0], v.PostForm); err != nil && !errors.Is(err, api.ErrNotFound) {
 			return page{}, err
 		}
 	}
-	progress := &BulkProgress{Action: name, ReturnURL: localPath(v.PostFormValue("back")), Total: len(ids), SkippedByReason: map[string]int{}}
-	if len(ids) == 1 {
-		progress.SingleID = string(ids[0])
+	progress := &BulkProgress{Action: name, ReturnURL: localPath(v.PostFormValue("back")), Total: len(picks), SkippedByReason: map[string]int{}}
+	if len(picks) == 1 {
+		progress.SingleID = string(picks[0].ID)
 	}
-	return s.startBulkJob(progress, func() { s.runAction(v, action, progress, ids) }), nil
+	return s.startBulkJob(progress, func() { s.runAction(v, action, progress, picks) }), nil
 }
 
 // startBulkJob calls run in the background, waits briefly for it, and returns a redirect to its progress or result.
@@ -278,12 +233,12 @@ func (s *Server) startBulkJob(progress *BulkProgress, run func()) page {
 
 // runAction applies an action to the messages concurrently, skipping those that have changed since the form
 // was opened.
-func (s *Server) runAction(v *pageRequest, action messageAction, progress *BulkProgress, ids []mail.MessageID) {
+func (s *Server) runAction(v *pageRequest, action messageAction, progress *BulkProgress, picks []presenter.Pick) {
 	ctx, cancel := s.backgroundContext(v, bulkTimeout)
 	defer cancel()
 	defer s.bulkJobs.finish(progress)
 	defer s.cache.invalidate()
-	if s.o.Records != nil && len(ids) > 1 {
+	if s.o.Records != nil && len(picks) > 1 {
 		var endBatch func()
 		ctx, endBatch = s.o.Records.BatchRecords(ctx)
 		defer endBatch()
@@ -291,7 +246,8 @@ func (s *Server) runAction(v *pageRequest, action messageAction, progress *BulkP
 	var workers sync.WaitGroup
 	defer workers.Wait()
 	semaphore := make(chan struct{}, bulkConcurrency)
-	for _, id := range ids {
+	for _, pick := range picks {
+		id := pick.ID
 		semaphore <- struct{}{}
 		workers.Go(func() {
 			defer func() { <-semaphore }()
@@ -305,66 +261,9 @@ func (s *Server) runAction(v *pageRequest, action messageAction, progress *BulkP
 					err = conflictErr
 					return
 				}
-				result, err = action.apply(attemptCtx, v.api, id, v.PostForm, false)
+				result, err = action.apply(attemptCtx, v.api, pick, v.PostForm, false)
 			})
 			s.bulkJobs.recordResult(progress, id, result, err)
 		})
 	}
-}
-
-// progressPage shows the progress or result of a bulk action.
-func (s *Server) progressPage(v *pageRequest) (page, error) {
-	node := v.PathValue("node")
-	progress := s.BulkProgress(v.PathValue("id"))
-	err := error(nil)
-	if node != s.o.Node {
-		progress, err = s.o.BulkProgress(v.Context(), node, v.PathValue("id"))
-	}
-	switch {
-	case err != nil:
-		return problemPage(http.StatusServiceUnavailable, "Cannot show the progress of this action", "The action was started on "+node+", which is not responding. The history of each message shows whether the action was applied."), nil
-	case progress == nil:
-		return problemPage(http.StatusNotFound, "The result of this action is no longer available", "The history of each message shows whether the action was applied."), nil
-	}
-	action := messageActions[progress.Action]
-	action.pastTense = cmp.Or(action.pastTense, retainedActions[progress.Action].pastTense)
-	main := notice{Actions: []presenter.Button{{Name: "Back", To: cmp.Or(progress.ReturnURL, "/"), Main: progress.Finished}, {Name: "Overview", To: "/"}}}
-	if strings.HasPrefix(progress.ReturnURL, "/messages") {
-		main.Actions[0].Name = "Back to the search"
-	}
-	if progress.SingleID != "" {
-		main.Actions[0] = presenter.Button{Name: "View message", To: presenter.MessageURL(progress.SingleID), Main: progress.Finished}
-	}
-	changedCount := progress.Processed
-	for _, n := range progress.SkippedByReason {
-		changedCount -= n
-	}
-	main.Left = describeReasons(progress.SkippedByReason)
-	main.Headline = presenter.NewLine(action.pastTense, ": ", presenter.FormatMessageCount(uint64(changedCount)))
-	if progress.Unknown > 0 {
-		main.Headline = presenter.NewLine(main.Headline, "; outcome unknown for ", presenter.FormatMessageCount(uint64(progress.Unknown)))
-	}
-	if progress.Error != "" {
-		main.Notes = []presenter.Line{presenter.NewLine("The action did not finish, and can be repeated: ", presenter.DiagnosticText(progress.Error))}
-	}
-	main.Notes = append(main.Notes, progress.describeDetails()...)
-	if progress.SingleID == "" && len(progress.Changed) > 0 {
-		main.Notes = append(main.Notes, progress.describeChanged(changedCount))
-	}
-	if !progress.Finished {
-		main.Headline = presenter.NewLine(action.pastTense, " so far: ", presenter.FormatCount(uint64(changedCount)), " of ", presenter.FormatMessageCount(uint64(progress.Total)))
-		main.Notes = []presenter.Line{presenter.NewLine("The action continues if you leave this page.")}
-	}
-	return page{name: "done", title: fmt.Sprint(action.pastTense, " ", changedCount), navEntry: "Messages", data: main, live: true, reload: !progress.Finished}, nil
-}
-
-// describeReasons returns a line for each reason and its number of messages, the most frequent first.
-func describeReasons(counts map[string]int) (lines []presenter.Line) {
-	reasons := slices.SortedFunc(maps.Keys(counts), func(a, b string) int {
-		return cmp.Or(cmp.Compare(counts[b], counts[a]), strings.Compare(a, b))
-	})
-	for _, reason := range reasons {
-		lines = append(lines, presenter.NewLine(presenter.FormatMessageCount(uint64(counts[reason])), ": ", presenter.DiagnosticText(reason)))
-	}
-	return lines
 }

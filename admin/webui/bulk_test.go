@@ -65,14 +65,16 @@ func TestLongActionProgressIsVisibleOnAnyNode(t *testing.T) {
 			t.Fatalf("POST /act/retry = %d to %s after %v, want a prompt redirect to the progress page: %s", w.Code, at, time.Since(start), w.Body)
 		}
 		for _, s := range []*Server{current, remote} {
-			if w := query(s, http.MethodGet, at, nil); !strings.Contains(w.Body.String(), "Retried so far: 0 of 2 messages") || !strings.Contains(w.Body.String(), `http-equiv="refresh"`) {
+			if w := query(s, http.MethodGet, at, nil); !strings.Contains(w.Body.String(), "Retried so far: 0 of 2 messages") ||
+				!strings.Contains(w.Body.String(), `http-equiv="refresh"`) {
 				t.Errorf("progress page on %s = %d %s, want 0 of 2 done and a refresh", s.o.Node, w.Code, w.Body)
 			}
 		}
 		close(release)
 		synctest.Wait()
 		for _, s := range []*Server{current, remote} {
-			if w := query(s, http.MethodGet, at, nil); !strings.Contains(w.Body.String(), "Retried: 2 messages") || strings.Contains(w.Body.String(), `http-equiv="refresh"`) {
+			if w := query(s, http.MethodGet, at, nil); !strings.Contains(w.Body.String(), "Retried: 2 messages") ||
+				strings.Contains(w.Body.String(), `http-equiv="refresh"`) {
 				t.Errorf("result page on %s = %d %s, want 2 done and no refresh", s.o.Node, w.Code, w.Body)
 			}
 			body := query(s, http.MethodGet, at, nil).Body.String()

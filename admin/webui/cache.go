@@ -64,6 +64,8 @@ type queryClass int
 const (
 	// slowQuery is for queries that are slow if the queue is large.
 	slowQuery queryClass = iota
+	// backlogQuery is for the count of waiting mail. The nodes limit how often they scan a large queue.
+	backlogQuery
 	// overviewQuery is for data that the overview requires. It comes from other nodes, which may be slow under full
 	// load.
 	overviewQuery
@@ -80,17 +82,22 @@ type cachePolicy struct{ fresh, stale, maxWait, retention time.Duration }
 
 var cachePolicies = map[queryClass]cachePolicy{
 	slowQuery:     {fresh: 15 * time.Second, stale: 20 * time.Second, maxWait: 60 * time.Millisecond, retention: time.Minute},
+	backlogQuery:  {maxWait: 60 * time.Millisecond, retention: time.Minute},
 	overviewQuery: {fresh: time.Second, stale: 5 * time.Second, maxWait: pageTimeout, retention: 5 * time.Second},
 	statsQuery:    {fresh: 10 * time.Second, stale: 10 * time.Second, maxWait: pageTimeout, retention: 20 * time.Second},
 	historyQuery:  {maxWait: 3 * time.Second, retention: time.Hour},
 }
 
-// policy returns the entry's cache policy. A seldom query that is quick, or has not run yet, is repeated
+// policy returns the entry's cache policy. A backlog, and a slow query that is quick or has not run yet, are repeated
 // sooner and waited for, so that pages do not lag behind the command line.
 func (e *cacheEntry) policy(p queryClass) cachePolicy {
 	t := cachePolicies[p]
-	if p == slowQuery && e.duration < quickQueryTime {
-		t.fresh = max(time.Second, pauseFactor*e.duration)
+	if p == backlogQuery || (p == slowQuery && e.duration < quickQueryTime) {
+		pause := pauseFactor * e.duration
+		if p == backlogQuery {
+			pause = min(backlogPauseFactor*e.duration, cachePolicies[slowQuery].fresh)
+		}
+		t.fresh = max(time.Second, pause)
 		t.stale = max(t.fresh, cachePolicies[overviewQuery].stale)
 		t.maxWait = max(t.maxWait, quickWait-time.Since(e.startedAt))
 	}
@@ -108,6 +115,8 @@ const (
 	quickQueryTime = 250 * time.Millisecond
 	pauseFactor    = 50
 	quickWait      = 500 * time.Millisecond
+	// A backlogQuery is repeated after backlogPauseFactor times its duration.
+	backlogPauseFactor = 4
 	// A historyQuery may run for historyTimeout, and is repeated after historyPauseFactor times its duration.
 	historyTimeout     = 30 * time.Minute
 	historyPauseFactor = 10

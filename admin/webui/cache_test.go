@@ -16,7 +16,7 @@ import (
 
 	"quorumta/admin/api"
 	"quorumta/admin/webui/auth"
-	"quorumta/mail"
+	"quorumta/admin/webui/presenter"
 )
 
 // visitor is a logged-in user of a web UI whose admin API is a test handler.
@@ -71,7 +71,7 @@ func TestOverviewIsServedFromCache(t *testing.T) {
 		v := loggingIn(t, auth.RoleViewer, func(w http.ResponseWriter, _ *http.Request) {
 			time.Sleep(300 * time.Millisecond)
 			w.Header().Set("Content-Type", "application/json")
-			_, _ = w.Write([]byte(`{"nodes":[{"name":"n1","alive":true,"version":"v` + strconv.FormatInt(version.Add(1), 10) + `"}]}`))
+			_, _ = w.Write([]byte(`{"nodes":[{"alive":true,"name":"v` + strconv.FormatInt(version.Add(1), 10) + `"}]}`))
 		}, nil)
 		defer v.cache.shutdown()
 		open := func(minimum, highest time.Duration) string {
@@ -90,7 +90,7 @@ func TestOverviewIsServedFromCache(t *testing.T) {
 		open(0, 0) // starts a refresh
 		time.Sleep(time.Second)
 		if now := open(0, 0); now == before || now == "" {
-			t.Errorf("version = %q, then %q, want a refreshed one", before, now)
+			t.Errorf("node name = %q, then %q, want a refreshed one", before, now)
 		}
 		time.Sleep(time.Hour)
 		open(300*time.Millisecond, 300*time.Millisecond)
@@ -161,7 +161,8 @@ func TestPanicsAreContained(t *testing.T) {
 	work, done := &BulkProgress{Action: "retry", SkippedByReason: map[string]int{}}, make(chan struct{})
 	v.bulkJobs.start(work, func() {
 		defer close(done)
-		v.runAction(&pageRequest{Request: httptest.NewRequest(http.MethodPost, "/", nil)}, messageActions["retry"], work, []mail.MessageID{"06h9agcppr01frnsjry9"})
+		v.runAction(&pageRequest{Request: httptest.NewRequest(http.MethodPost, "/", nil)},
+			messageActions["retry"], work, []presenter.Pick{{ID: "06h9agcppr01frnsjry9"}})
 	})
 	<-done
 	if work.SkippedByReason[errInternal.Error()] != 1 || !work.Finished {
@@ -181,7 +182,8 @@ func TestSuspendFormOffersLikelyScopeFirst(t *testing.T) {
 	}, host)
 	defer v.cache.shutdown()
 	for name, want := range map[string]string{
-		"campus.example": "domain site", "mx1.campus.example": "site domain", "192.0.2.14": "", "mx1.campus.example:25%20smtp%20try": "", "discard": "", "corp": "domain site",
+		"campus.example": "domain site", "mx1.campus.example": "site domain", "192.0.2.14": "",
+		"mx1.campus.example:25%20smtp%20try": "", "discard": "", "corp": "domain site",
 	} {
 		page := v.open("/site/" + name + "/suspend").Body.String()
 		got := []string{}

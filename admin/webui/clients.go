@@ -17,7 +17,7 @@ type clientsResult struct {
 func (s *Server) clientsPage(v *pageRequest) (page, error) {
 	s.recordRead(v, "clients", "")
 	result := cachedQuery(s, v, "clients", historyQuery, func(ctx context.Context) (*clientsResult, error) {
-		list, err := v.api.Clients(ctx, api.ClientsRequest{})
+		list, err := v.api.Call(ctx, api.ProcClientList, api.ClientsRequest{})
 		return &clientsResult{list, err}, nil
 	})
 	p := page{name: "clients", title: "Clients", navEntry: "Senders"}

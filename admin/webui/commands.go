@@ -11,7 +11,8 @@ import (
 
 // Advice comes from nodes of any version as plain text, so commands are recognized by their form.
 const (
-	commandNamePattern = `(?:cluster (?:config|certificate|upgrade|access)|cluster|queue|site|test|rate|dkim|user|api|suppression|encryption) [a-z-]+` +
+	commandNamePattern = `(?:cluster (?:config|certificate|upgrade|access)|app credential` +
+		`|cluster|queue|site|test|rate|dkim|user|api|suppression|encryption) [a-z-]+` +
 		`|(?:apply|audit|check|clients|events|init|recover|reload|report|search|serve|transcript|web)\b`
 	// A value is quoted, or ends before the punctuation of its sentence.
 	flagValuePattern = `(?:'[^']*'|"[^"]*"|[^\s“”()]*[\pL\d])`

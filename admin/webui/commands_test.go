@@ -32,12 +32,12 @@ func TestCommandsFromNodesAreSetAsCode(t *testing.T) {
 	}
 	var status api.Status
 	status.Nodes = []api.Node{{Name: "n1"}}
-	status.Nodes[0].Configuration = &api.Configuration{Edits: api.Edits{Unapplied: []string{"<file>"}}}
+	status.Nodes[0].Configuration = &api.Configuration{Unapplied: []string{"<file>"}}
 	const text = "correct <file>, or run quorumta apply --discard"
 	for name, data := range map[string]any{
 		"cluster": presenter.NewClusterPage(presenter.Clock{}, &status, false), "forecast": presenter.Preview{Notes: []string{text}},
 	} {
-		page, err := set.RenderMain(name, data)
+		page, err := set.RenderMain(name, layoutData{Main: data})
 		if got := string(page); err != nil || !strings.Contains(got, ">quorumta apply --discard</code>") || !strings.Contains(got, "&lt;file&gt;") {
 			t.Errorf("page %s = %s, %v, want the command as code and the name escaped", name, got, err)
 		}

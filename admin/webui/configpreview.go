@@ -33,7 +33,7 @@ type previewStore struct {
 	all []*preview
 }
 
-// preview is the state of one impact preview.
+// preview is the state of one impact preview, or a draft that has only been kept.
 type preview struct {
 	id, by string
 	draft  presenter.Draft
@@ -47,8 +47,10 @@ type preview struct {
 	// failure is why the latest push has failed, and pushed the number under which one has stored the configuration.
 	failure      presenter.Refusal
 	pushedNumber uint64
-	cancel       context.CancelFunc
-	done         chan struct{}
+	// unchanged is set if that push has stored nothing, because the configuration with the number is identical.
+	unchanged bool
+	cancel    context.CancelFunc
+	done      chan struct{}
 }
 
 // isExpired reports whether the preview is too old to be shown or pushed.
@@ -111,7 +113,7 @@ func draftOf(v *pageRequest) presenter.Draft {
 
 // draftErrorPage returns the form with a configuration that was neither previewed nor pushed, and the reason.
 func draftErrorPage(status int, draft presenter.Draft, headline, reason string) page {
-	main := presenter.Preview{Headline: presenter.NewLine(headline), Summary: reason, Draft: draft, Editable: true}
+	main := presenter.Preview{Headline: presenter.NewLine(headline), Summary: reason, Editor: &presenter.Editor{Draft: draft}}
 	p := newConfigPage("forecast", main.Headline, main)
 	p.status = status
 	return p
@@ -126,12 +128,14 @@ func (s *Server) beginPreview(v *pageRequest) (page, error) {
 	if err != nil || lookback <= 0 || strings.TrimSpace(draft.Text) == "" {
 		return draftErrorPage(http.StatusBadRequest, draft, "No configuration to preview", "Paste the new configuration, and choose the mail to replay."), nil
 	}
-	status, err := v.api.Status(v.Context())
+	status, err := v.api.Call(v.Context(), api.ProcClusterStatus, struct{}{})
 	if err != nil {
 		return draftErrorPage(http.StatusServiceUnavailable, draft, failed, err.Error()), nil
 	}
 	ctx, cancel := s.backgroundContext(v, previewTimeout)
-	f := &preview{id: strings.ToLower(rand.Text()), by: v.user.Name, draft: draft, base: status.NewestConfiguration(), cancel: cancel, done: make(chan struct{})}
+	f := &preview{
+		id: strings.ToLower(rand.Text()), by: v.user.Name, draft: draft, base: status.NewestConfiguration(), cancel: cancel, done: make(chan struct{}),
+	}
 	running := s.previews.add(f)
 	if running != nil && running.draft == draft {
 		cancel()
@@ -163,7 +167,7 @@ func awaitPreview(f *preview) page {
 	case <-f.done:
 	case <-time.After(bulkWait):
 	}
-	return page{redirectTo: "/config/try/" + f.id}
+	return page{redirectTo: f.resultURL()}
 }
 
 // runPreview validates a configuration as a push would and replays mail through it. It stores the progress and the
@@ -173,7 +177,9 @@ func (s *Server) runPreview(ctx context.Context, client *api.Client, id string, 
 	refusal := presenter.RefusalFromError("internal error; see the node’s log for details")
 	_ = goroutine.CatchPanic(s.o.Log, "configuration preview", func() {
 		locate := s.o.SourcePositions(q.Text)
-		checked, err := client.Push(ctx, api.PushRequest{Text: q.Text, CheckOnly: true})
+		checked, err := client.Call(ctx, api.ProcConfigurationPush, api.PushRequest{
+			Text: q.Text, CheckOnly: true, OnNode: true, PreviewMS: checkPreviewTime.Milliseconds(),
+		})
 		found := refusalOf(checked, err, locate)
 		result, err = s.o.Preview(ctx, q, func(p *api.PreviewPart) error {
 			s.previews.update(id, func(f *preview) { f.replayedUntil = p.ReplayedUntil.Time })
@@ -181,6 +187,9 @@ func (s *Server) runPreview(ctx context.Context, client *api.Client, id string, 
 		})
 		if err != nil && len(found.Reasons) == 0 { // otherwise validation has reported the cause
 			found = refusalOf(nil, err, locate)
+		}
+		if err == nil {
+			found.AddQuestions(result.Questions) // the chosen period may reach further back than the check
 		}
 		refusal = found
 	})
@@ -200,7 +209,7 @@ func refusalOf(done *api.PushResponse, err error, locate func(string) string) pr
 }
 
 // previewGoneText explains why a preview is unknown.
-const previewGoneText = "A preview stays for one hour on the node that ran it, and only the user who started it can see it."
+const previewGoneText = "A draft and its preview stay for one hour on the node that received them, and only their author can see them."
 
 // previewPage shows the progress of an impact preview, or its result.
 func (s *Server) previewPage(v *pageRequest) (page, error) {
@@ -208,26 +217,36 @@ func (s *Server) previewPage(v *pageRequest) (page, error) {
 	if f == nil {
 		return draftErrorPage(http.StatusNotFound, presenter.Draft{}, "Preview not found", previewGoneText), nil
 	}
-	status, err := v.api.Status(v.Context())
+	status, err := v.api.Call(v.Context(), api.ProcClusterStatus, struct{}{})
 	if err != nil {
 		return draftErrorPage(http.StatusServiceUnavailable, f.draft, "The cluster is not responding", err.Error()), nil
 	}
 	main := describePreview(v, f, status)
+	if v.FormValue("edited") != "" && f.pushedNumber == 0 {
+		main.Notice = presenter.NewLine("Nothing was pushed, because you had changed the text after its preview. ",
+			"This is the preview of the changed text. ", main.Notice)
+	}
 	p := newConfigPage("forecast", main.Headline, main)
-	p.reload = f.endedAt.IsZero()
 	p.live = true
 	return p, nil
 }
 
 // describePreview builds the page of a preview.
 func describePreview(v *pageRequest, f *preview, status *api.Status) (main presenter.Preview) {
+	editor := &presenter.Editor{Draft: f.draft, Kept: true}
 	switch {
+	case f.unchanged:
+		main.Headline = presenter.NewLine("Nothing was pushed, because this is identical to configuration ", presenter.VersionLink(f.pushedNumber))
+		main.Editor = editor
+		return main
 	case f.pushedNumber != 0:
 		main.Headline = presenter.NewLine("This configuration was pushed as ", presenter.VersionLink(f.pushedNumber))
 		main.Actions = []presenter.Button{{Name: "Configuration", To: "/config"}}
 		return main
 	case f.endedAt.IsZero():
-		main = presenter.Preview{Headline: presenter.NewLine("Replaying recorded mail"), Summary: "The preview continues if you leave this page.", Draft: f.draft, Editable: true}
+		main = presenter.Preview{
+			Headline: presenter.NewLine("Replaying recorded mail"), Summary: "The preview continues if you leave this page.", Running: true, Editor: editor,
+		}
 		if !f.replayedUntil.IsZero() {
 			main.Summary = "Replayed up to " + v.clock.At(f.replayedUntil) + ". " + main.Summary
 		}
@@ -237,8 +256,7 @@ func describePreview(v *pageRequest, f *preview, status *api.Status) (main prese
 	default:
 		main = presenter.NewPreviewPage(v.clock, f.result)
 	}
-	main.Draft = f.draft
-	main.Editable = true
+	main.Editor = editor
 	main.Refusal = f.refusal
 	if newest := status.NewestConfiguration(); newest != f.base && f.result != nil {
 		main.Headline = presenter.NewLine("The configuration has changed")
@@ -256,43 +274,73 @@ func describePreview(v *pageRequest, f *preview, status *api.Status) (main prese
 		main.Refusal = f.failure
 	}
 	if u := status.Unconfirmed; u != nil && u.RollbackReason == "" {
-		main.Notes = append(main.Notes, fmt.Sprintf("Configuration %d is still awaiting confirmation. Until it is confirmed or rolled back, a push with automatic rollback is refused, and one without replaces it.", u.Number))
+		main.Notice = presenter.NewLine("Configuration ", presenter.VersionLink(u.Number),
+			" is still awaiting confirmation. Confirm it or roll it back before you push this one.")
+		main.Unconfirmed = u.Number
+		return main
 	}
-	main.Push = v.URL.EscapedPath()
-	main.Cancel = "/config?draft=" + f.id
+	editor.Push = f.resultURL()
+	editor.Questions = f.refusal.Questions
 	return main
 }
 
-// pushConfig pushes a previewed configuration once, unless another has been pushed since the preview started. A
-// configuration that would lose mail needs the user's consent.
+// unansweredText says why a push with an open question has failed.
+const unansweredText = "It needs your consent, and you have not agreed to every point in the form below."
+
+// pushConfig pushes a previewed configuration once, unless another has been pushed since the preview started. The
+// user must have answered every question on its page. The answers apply only to that text, so an edited one is previewed instead.
 func (s *Server) pushConfig(v *pageRequest) (page, error) {
+	if f := s.previews.get(v.PathValue("id"), v.user.Name); f != nil && f.draft.Text != draftOf(v).Text {
+		p, err := s.beginPreview(v)
+		if p.redirectTo != "" {
+			p.redirectTo += "?edited=yes"
+		}
+		return p, err
+	}
 	return s.changeConfig(v, func(ctx context.Context, status *api.Status) (page, error) {
 		f := s.previews.get(v.PathValue("id"), v.user.Name)
 		previewed := page{redirectTo: v.URL.EscapedPath()}
 		switch {
 		case f == nil:
 			return draftErrorPage(http.StatusNotFound, draftOf(v), "The configuration was not pushed", previewGoneText+" Preview it again."), nil
+		case f.unchanged:
+			return previewed, nil
 		case f.pushedNumber != 0:
 			return page{redirectTo: "/config"}, nil
 		case f.result == nil, len(f.refusal.Reasons) > 0, status.NewestConfiguration() != f.base:
 			return previewed, nil
-		case f.result.LosesMail() && v.PostFormValue("accept_loss") == "":
-			s.previews.update(f.id, func(f *preview) {
-				f.failure = presenter.RefusalFromError("It would lose mail, and you have not agreed to that.")
-			})
-			return previewed, nil
 		}
 		timeout, _ := time.ParseDuration(v.PostFormValue("confirm")) // without a duration, no confirmation is required
-		done, err := v.api.Push(ctx, api.PushRequest{Text: f.draft.Text, ConfirmSeconds: int64(timeout / time.Second), ExpectedNumber: &f.base})
+		q := api.PushRequest{
+			Text: f.draft.Text, ConfirmSeconds: int64(timeout / time.Second), ExpectedNumber: &f.base, OnNode: true,
+			Accept: acceptedQuestions(v), PreviewMS: pushPreviewTime.Milliseconds(),
+		}
+		if slices.ContainsFunc(f.refusal.Questions, func(x api.Question) bool { return !q.Accepts(x.Name) }) {
+			s.previews.update(f.id, func(f *preview) { f.failure = presenter.RefusalFromError(unansweredText) })
+			return previewed, nil
+		}
+		done, err := v.api.Call(ctx, api.ProcConfigurationPush, q)
 		if errors.Is(err, api.ErrOutcomeUnknown) {
 			return draftErrorPage(http.StatusServiceUnavailable, f.draft, "The outcome is unknown", err.Error()), nil
 		}
 		if err != nil || done.Pushed.Number == 0 {
 			failure := refusalOf(done, err, s.o.SourcePositions(f.draft.Text))
-			s.previews.update(f.id, func(f *preview) { f.failure = failure })
+			if len(failure.Questions) > 0 { // newer mail has raised them
+				failure.Reasons = append(failure.Reasons, unansweredText)
+			}
+			s.previews.update(f.id, func(f *preview) {
+				f.failure = failure
+				f.refusal.AddQuestions(failure.Questions)
+			})
 			return previewed, nil
 		}
-		s.previews.update(f.id, func(f *preview) { f.pushedNumber = done.Pushed.Number })
+		s.previews.update(f.id, func(f *preview) {
+			f.pushedNumber = done.Pushed.Number
+			f.unchanged = done.Unchanged
+		})
+		if done.Unchanged {
+			return previewed, nil
+		}
 		return page{redirectTo: "/config"}, nil
 	})
 }

@@ -30,7 +30,7 @@ func checkUnchanged(ctx context.Context, v *pageRequest, id mail.MessageID) erro
 	if !ok {
 		return nil
 	}
-	show, err := v.api.Show(api.WithoutAudit(ctx), api.ShowRequest{ID: id})
+	show, err := v.api.Call(api.WithoutAudit(ctx), api.ProcQueueShow, api.ShowRequest{ID: id})
 	if err != nil {
 		return err
 	}

@@ -34,7 +34,9 @@ func TestConcurrentChangesAreNotOverwritten(t *testing.T) {
 		}))
 	}
 	s.o.Sites = func(context.Context, string) map[string]*api.Sites {
-		return map[string]*api.Sites{"n1": {Suspensions: []api.SiteSuspension{{Subject: "domain", Name: "x.example", By: "tom", At: api.Time{Time: times[since]}}}}}
+		return map[string]*api.Sites{
+			"n1": {Suspensions: []api.SiteSuspension{{Subject: "domain", Name: "x.example", By: "tom", At: api.Time{Time: times[since]}}}},
+		}
 	}
 	in := httptest.NewRecorder()
 	s.Handler().ServeHTTP(in, httptest.NewRequest(http.MethodGet, s.o.Auth.LoginLink("lena", auth.RoleAdmin), nil))
@@ -48,7 +50,8 @@ func TestConcurrentChangesAreNotOverwritten(t *testing.T) {
 	}
 	done := send(http.MethodPost, "/act/remove").Header().Get("Location")
 	s.bulkJobs.running.Wait()
-	if page := send(http.MethodGet, done).Body.String(); !strings.Contains(page, "Removed: 1 message") || !strings.Contains(page, "after you opened the form (released by tom)") {
+	if page := send(http.MethodGet, done).Body.String(); !strings.Contains(page, "Removed: 1 message") ||
+		!strings.Contains(page, "after you opened the form (released by tom)") {
 		t.Errorf("result page = %s, want 1 message removed and the other reported as released by tom", page)
 	}
 	if w := send(http.MethodPost, "/site/x.example/resume"); w.Code != http.StatusConflict || !strings.Contains(w.Body.String(), "tom suspended") {

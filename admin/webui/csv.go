@@ -23,7 +23,7 @@ func (s *Server) exportCSV(v *pageRequest) {
 	s.o.Log.InfoContext(v.Context(), "search", "by", v.user.Name, "query", query, "form", "csv")
 	s.recordRead(v, "export CSV", query)
 	req := api.SearchRequest{Query: query, Limit: 1000, Zone: v.clock.Zone.String()}
-	found, err := v.api.Search(v.Context(), req)
+	found, err := v.api.Call(v.Context(), api.ProcMessageSearch, req)
 	switch {
 	case isUnavailable(v, err):
 		s.writePage(v, errorPage(v, err))
@@ -44,7 +44,7 @@ func (s *Server) exportCSV(v *pageRequest) {
 		exportRejections(v, out, req, found.OnlyDiscarded)
 		return
 	}
-	_ = out.Write([]string{"id", "accepted", "state", "from", "to", "recipients", "subject", "host", "reply", "next"})
+	_ = out.Write([]string{"id", "accepted", "state", "from", "to", "recipients", "subject", "host", "reply", "next", "note"})
 	for rows := 0; ; {
 		for i := range found.Messages {
 			_ = out.Write(messageRow(v, &found.Messages[i]))
@@ -61,7 +61,7 @@ func (s *Server) exportCSV(v *pageRequest) {
 			_ = out.Write([]string{"incomplete", fmt.Sprintf("the export is limited to %d messages", maxExportRows)})
 			return
 		}
-		found, err = v.api.Search(v.Context(), req)
+		found, err = v.api.Call(v.Context(), api.ProcMessageSearch, req)
 		if err != nil {
 			_ = out.Write([]string{"incomplete", escapeCSVCell(err.Error())})
 			return
@@ -77,7 +77,7 @@ func exportRejections(v *pageRequest, out *csv.Writer, req api.SearchRequest, di
 	}
 	_ = out.Write([]string{when, "times", "node", "stage", "client", "client_name", "helo", "login", "from", "to", "rule", "reply"})
 	for rows := 0; rows < maxExportRows; {
-		found, err := v.api.Rejections(v.Context(), req)
+		found, err := v.api.Call(v.Context(), api.ProcRejectionSearch, req)
 		if err != nil {
 			_ = out.Write([]string{"incomplete", escapeCSVCell(err.Error())})
 			return
@@ -110,8 +110,9 @@ func messageRow(v *pageRequest, m *api.Found) []string {
 		next = m.Next.In(v.clock.Zone).Format(time.RFC3339)
 	}
 	return []string{
-		string(m.ID), m.At.In(v.clock.Zone).Format(time.RFC3339), m.State, escapeCSVCell(m.From), escapeCSVCell(strings.Join(m.To, " ")),
+		string(m.ID), m.At.In(v.clock.Zone).Format(time.RFC3339), string(m.State), escapeCSVCell(m.From), escapeCSVCell(strings.Join(m.To, " ")),
 		fmt.Sprint(m.Recipients), escapeCSVCell(m.Subject), escapeCSVCell(m.Host), escapeCSVCell(m.Reply), next,
+		escapeCSVCell(strings.Trim(m.Explanation()+", "+m.Note(), ", ")),
 	}
 }
 

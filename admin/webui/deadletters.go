@@ -1,16 +1,15 @@
 package webui
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 
 	"quorumta/admin/api"
 	"quorumta/admin/webui/presenter"
 	"quorumta/internal/goroutine"
-	"quorumta/mail"
 )
 
 // maxShownDeadLetters is the length of the list of dead letters, and maxExamples that on a confirmation page.
@@ -27,11 +26,11 @@ type retainedAction struct {
 var retainedActions = map[string]retainedAction{
 	"resend-failed": {
 		command: "queue resend", verb: "Resend", pastTense: "Resent", only: api.OnlyFailed,
-		effect: "Mail whose content is retained is queued again for its failed recipients, except those that have been resent before. A message that has been resent to another address is skipped.",
+		effect: "Mail whose content is retained is queued again for its failed recipients, except those that have been resent before.",
 	},
 	"resend-dead-letters": {
 		command: "queue resend", verb: "Resend", pastTense: "Resent", only: api.OnlyDeadLetters,
-		effect: "The dead letters are queued again for their failed recipients. Nobody gets a duplicate.",
+		effect: "The dead letters are queued again for their failed recipients. Recipients that were delivered get no duplicate.",
 	},
 	"dismiss": {
 		command: "queue dismiss", verb: "Dismiss", pastTense: "Dismissed",
@@ -39,15 +38,22 @@ var retainedActions = map[string]retainedAction{
 	},
 }
 
-// send performs the action on the confirmed messages. Without any, it predicts the result for the whole selection.
-func (a retainedAction) send(ctx context.Context, c *api.Client, sel api.Selection, confirmed []mail.MessageID, reason string) (api.Result, error) {
-	confirmation := api.Confirmation{ListIDs: true, ConfirmedIDs: confirmed}
-	dryRun := len(confirmed) == 0
+// send performs the action on the selected messages, or predicts its result. If there are picks, it leaves out all other
+// messages.
+func (a retainedAction) send(ctx context.Context, v *pageRequest, in scope, picks []presenter.Pick, op api.Operation) (api.Result, error) {
+	sel := in.selection(v)
+	isPartial := func(p presenter.Pick) bool { return p.Partial }
+	confirmation := api.Confirmation{ListIDs: true, MatchPartly: in.withPartial || slices.ContainsFunc(in.rows, isPartial)}
+	for _, p := range picks {
+		confirmation.ConfirmedIDs = append(confirmation.ConfirmedIDs, p.ID)
+	}
 	// Only the resend actions have a recipient filter.
 	if a.only == "" {
-		return c.Dismiss(ctx, api.DismissRequest{Selection: sel, Confirmation: confirmation, All: sel.Empty(), DryRun: dryRun, Reason: reason})
+		return v.api.Change(ctx, api.ProcDeadLetterDismiss, api.DismissRequest{Selection: sel, Confirmation: confirmation, All: sel.Empty(), Operation: op})
 	}
-	return c.ResendAll(ctx, api.ResendAllRequest{Selection: sel, Confirmation: confirmation, All: sel.Empty(), Only: a.only, DryRun: dryRun, Reason: reason})
+	return v.api.Change(ctx, api.ProcQueueResendAll, api.ResendAllRequest{
+		Selection: sel, Confirmation: confirmation, All: sel.Empty(), Only: a.only, Operation: op,
+	})
 }
 
 // backURL returns the page that lists the action's messages.
@@ -58,11 +64,6 @@ func (a retainedAction) backURL(query string) string {
 	return presenter.DeadLettersURL(query)
 }
 
-// querySelection returns the selection for the request's search query.
-func querySelection(v *pageRequest) api.Selection {
-	return api.Selection{Query: strings.TrimSpace(v.FormValue("q")), Zone: v.clock.Zone.String()}
-}
-
 // selectionErrorPage returns the response to a selection that failed with err.
 func selectionErrorPage(v *pageRequest, err error) (page, error) {
 	if isUnavailable(v, err) {
@@ -71,24 +72,31 @@ func selectionErrorPage(v *pageRequest, err error) (page, error) {
 	if errors.Is(err, errNotOperator) {
 		return problemPage(http.StatusForbidden, "Permission denied", toSentence(err.Error())), nil
 	}
-	return problemPage(http.StatusBadRequest, "Cannot select these messages", toSentence(err.Error())), nil
+	return problemPage(http.StatusBadRequest, "Cannot select these messages", toSentence(withoutCommands.Replace(err.Error()))), nil
 }
 
 // deadLettersPage lists the dead letters that match a query.
 func (s *Server) deadLettersPage(v *pageRequest) (page, error) {
-	sel := querySelection(v)
+	sel := scopeOf(v).selection(v)
 	sel.Query = presenter.PastedQuery(sel.Query)
-	found, err := v.api.DeadLetters(v.Context(), api.DeadLetterRequest{Selection: sel, Limit: maxShownDeadLetters})
+	list := func() (*api.DeadLetters, error) {
+		return v.api.Call(v.Context(), api.ProcDeadLetterList, api.DeadLetterRequest{Selection: sel, Limit: maxShownDeadLetters})
+	}
+	found, err := list()
+	if translated := presenter.TranslateTimes(sel.Query); translated != sel.Query && (err != nil || found.Total == 0) {
+		sel.Query = translated
+		found, err = list()
+	}
 	if err != nil {
 		return selectionErrorPage(v, err)
 	}
-	main := presenter.NewDeadLettersPage(v.clock, sel.Query, found)
+	main := presenter.NewDeadLettersPage(v.clock, sel.Query, found, v.canOperateOn)
 	if found.Total == 0 && sel.Query != "" {
-		if all, err := v.api.DeadLetters(api.WithoutAudit(v.Context()), api.DeadLetterRequest{Limit: suggestMessages}); err == nil {
+		if all, err := v.api.Call(api.WithoutAudit(v.Context()), api.ProcDeadLetterList, api.DeadLetterRequest{Limit: suggestMessages}); err == nil {
 			main.SuggestAddresses(all)
 		}
 	}
-	return page{name: "deadletters", title: "Dead letters", navEntry: "Messages", data: main}, nil
+	return page{name: "deadletters", title: "Dead letters", navEntry: "Dead letters", data: main}, nil
 }
 
 // previewRetainedAction serves the confirmation page of an action on retained mail, with the result of a dry run.
@@ -97,8 +105,11 @@ func (s *Server) previewRetainedAction(v *pageRequest) (page, error) {
 	if !ok {
 		return problemPage(http.StatusNotFound, "Unknown action"), nil
 	}
-	sel := querySelection(v)
-	done, err := a.send(v.Context(), v.api, sel, nil, "")
+	in := scopeOf(v)
+	if in.onlyRows && len(in.rows) == 0 {
+		return noRowsPage(a.backURL(in.query)), nil
+	}
+	done, err := a.send(v.Context(), v, in, in.rows, api.Operation{DryRun: true})
 	if err != nil && done.Changed == 0 {
 		return selectionErrorPage(v, err)
 	}
@@ -108,9 +119,9 @@ func (s *Server) previewRetainedAction(v *pageRequest) (page, error) {
 	}
 	f := form{
 		Question: presenter.NewLine("Nothing to ", strings.ToLower(a.verb)), Effect: a.effect, Error: done.Error, Destructive: a.only == "",
-		To: v.URL.EscapedPath(), Back: a.backURL(sel.Query), AuditNote: auditNotice(v),
-		Facts:  []presenter.Fact{{Label: "Selection", Text: presenter.NewLine(presenter.Untrusted(cmp.Or(sel.Query, "all")))}},
-		Hidden: []field{{Name: "q", Value: sel.Query}, {Name: "ids", Value: strings.Join(ids, " ")}},
+		To: v.URL.EscapedPath(), Back: a.backURL(in.query), AuditNote: auditNotice(v),
+		Facts:  []presenter.Fact{{Label: "Selected", Text: in.describe()}},
+		Hidden: append(in.fields(), field{Name: "ids", Value: strings.Join(ids, " ")}),
 	}
 	if len(ids) > 0 {
 		f.Question = presenter.NewLine(a.verb, " ", presenter.FormatMessageCount(uint64(len(ids))), "?")
@@ -120,12 +131,17 @@ func (s *Server) previewRetainedAction(v *pageRequest) (page, error) {
 	if rest := done.Changed - len(ids); rest > 0 {
 		f.Facts = append(f.Facts, limitFact(presenter.FormatMessageCount(uint64(rest))))
 	}
-	for _, m := range done.Messages[:min(len(done.Messages), maxExamples)] {
-		link := presenter.NameLink(presenter.MessageURL(string(m.ID)), cmp.Or(m.Subject, string(m.ID)))
-		f.Facts = append(f.Facts, presenter.Fact{Label: "Includes", Text: presenter.NewLine(link, " to ", presenter.Untrusted(m.Recipients[0].Address))})
+	if unmatched := len(in.rows) - done.Matched; unmatched > 0 {
+		count := presenter.FormatMessageCount(uint64(unmatched))
+		f.Facts = append(f.Facts, presenter.Fact{Label: "Skipped", Text: presenter.NewLine(count, ": not failed, or the content is not retained")})
 	}
+	var examples []api.Found
+	for _, m := range done.Messages[:min(len(done.Messages), maxExamples)] {
+		examples = append(examples, presenter.RetainedResult(&m, len(m.Recipients)))
+	}
+	f.Examples = presenter.MessageRows(v.clock, examples)
 	for _, note := range done.Notes() {
-		f.Facts = append(f.Facts, presenter.Fact{Label: "Note", Text: presenter.NewLine(presenter.DiagnosticText(note))})
+		f.Facts = append(f.Facts, presenter.Fact{Label: "Note", Text: presenter.NewLine(presenter.DiagnosticText(withoutCommands.Replace(note)))})
 	}
 	return s.formPage(v, f, a.verb, "Messages"), nil
 }
@@ -137,7 +153,7 @@ func (s *Server) submitRetainedAction(v *pageRequest) (page, error) {
 	if !ok {
 		return problemPage(http.StatusNotFound, "Unknown action"), nil
 	}
-	confirmed, err := confirmedIDs(v)
+	confirmed, err := confirmedPicks(v)
 	if err != nil {
 		return page{}, err
 	}
@@ -145,14 +161,15 @@ func (s *Server) submitRetainedAction(v *pageRequest) (page, error) {
 	if reason == "" {
 		return page{}, errNoReason
 	}
-	sel := querySelection(v)
-	progress := &BulkProgress{Action: name, ReturnURL: a.backURL(sel.Query), Total: len(confirmed), SkippedByReason: map[string]int{}}
+	in := scopeOf(v)
+	progress := &BulkProgress{Action: name, ReturnURL: a.backURL(in.query), Total: len(confirmed), SkippedByReason: map[string]int{}}
 	return s.startBulkJob(progress, func() {
 		ctx, cancel := s.backgroundContext(v, bulkTimeout)
 		defer cancel()
 		defer s.cache.invalidate()
 		done := api.Result{Error: errInternal.Error()}
-		_ = goroutine.CatchPanic(s.o.Log, "action "+name, func() { done, _ = a.send(ctx, v.api, sel, confirmed, reason) }) // done has the error
+		// done also has the request's error.
+		_ = goroutine.CatchPanic(s.o.Log, "action "+name, func() { done, _ = a.send(ctx, v, in, confirmed, api.Operation{Reason: reason}) })
 		s.bulkJobs.finishWith(progress, done)
 	}), nil
 }

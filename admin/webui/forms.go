@@ -8,6 +8,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -37,6 +38,9 @@ type form struct {
 	Button        string
 	Destructive   bool
 	AuditNote     presenter.Line
+	// Examples are the first messages that the action changes, and Gaps the reasons why it may miss others.
+	Examples []presenter.SearchRow
+	Gaps     []string
 }
 
 // field is a visible or hidden form field.
@@ -44,11 +48,30 @@ type field struct {
 	Name, Value, Label, Hint string
 	Required, Multiline      bool
 	Choices                  []field
+	// Checkboxes, if there are any, are the values of which the user can choose several.
+	Checkboxes []checkbox
+}
+
+// checkbox is one value of a field.
+type checkbox struct {
+	Value   string
+	Checked bool
+}
+
+// check selects the checkboxes with the given values, and clears the others.
+func (f *field) check(values []string) {
+	for i := range f.Checkboxes {
+		f.Checkboxes[i].Checked = slices.Contains(values, f.Checkboxes[i].Value)
+	}
 }
 
 // reasonField returns the field for the reason of an action.
 func reasonField(required bool) field {
-	return field{Name: "why", Label: "Reason", Hint: "Other operators can read this later.", Required: required}
+	need := "Optional. "
+	if required {
+		need = "Required. "
+	}
+	return field{Name: "why", Label: "Reason", Hint: need + "Other operators can read this later.", Required: required}
 }
 
 // auditNotice returns the sentence below a form that says whom the action is attributed to.
@@ -64,10 +87,14 @@ func (s *Server) formToken(v *pageRequest) []field {
 // formPage returns the confirmation page for f. After a refused submission, it has the user's input and the cause.
 func (s *Server) formPage(v *pageRequest, f form, title, navEntry string) page {
 	f.Hidden = append(f.Hidden, s.formToken(v)...)
-	f.Error = cmp.Or(v.refusal, f.Error)
+	f.Error = withoutCommands.Replace(cmp.Or(v.refusal, f.Error))
 	for i := range f.Fields {
-		if name := f.Fields[i].Name; v.PostForm.Has(name) {
-			f.Fields[i].Value = v.PostForm.Get(name)
+		input := &f.Fields[i]
+		if v.PostForm.Has(input.Name) {
+			input.Value = v.PostForm.Get(input.Name)
+		}
+		if v.refusal != "" {
+			input.check(v.PostForm[input.Name])
 		}
 	}
 	return page{name: "act", title: title, navEntry: navEntry, data: f}
@@ -110,18 +137,22 @@ func (s *Server) idempotentSubmit(show, submit pageFunc) pageFunc {
 		case state.Result != nil:
 			return state.Result.page(), nil
 		case !state.Granted:
-			return problemPage(http.StatusServiceUnavailable, "The outcome is unknown", "This form has already been submitted, and its action has not finished. The audit log shows the outcome."), nil
+			return problemPage(http.StatusServiceUnavailable, "The outcome is unknown",
+				"This form has already been submitted, and its action has not finished. The audit log shows the outcome."), nil
 		}
 		u.Result, err = s.runForm(v, submit)
-		u.Step = stepFinish
-		if err != nil {
-			u.Step = stepRelease
+		u.Step = stepRelease
+		var response page
+		if err == nil {
+			u.Step = stepFinish
+			response = u.Result.page()
+			u.Result.Notice.Secret = ""
 		}
 		_, _ = s.updateSubmissionLog(v, issuer, u) // if that fails, the form stays claimed
 		if err != nil {
 			return s.redisplayForm(v, show, err)
 		}
-		return u.Result.page(), nil
+		return response, nil
 	}
 }
 

@@ -55,7 +55,7 @@ func expectPage(t *testing.T, w *httptest.ResponseRecorder, status int, want ...
 	}
 }
 
-var changingProcedure = regexp.MustCompile(`(Act|Bounce|Reroute|Resend|ResendAll|Dismiss|Order|Remove|Drain|Start)$`)
+var changingProcedure = regexp.MustCompile(`(Act|Bounce|Reroute|Resend|ResendAll|Dismiss|Order|Remove|Drain|Start|CredentialAdd|CredentialRevoke)$`)
 
 // slowNode returns a visitor whose node takes a second for each change, and counts the changes.
 func slowNode(t *testing.T, changes *atomic.Int64) *visitor {
@@ -70,12 +70,19 @@ func slowNode(t *testing.T, changes *atomic.Int64) *visitor {
 		case procedure == "QueueShow":
 			return show
 		case procedure == string(api.ProcSuppressionList):
-			return api.Suppressions{Suppressions: []api.AppSuppression{{Suppression: api.Suppression{Address: "max@y.example"}}}}
+			return api.Suppressions{Suppressions: []api.AppSuppression{{Address: "max@y.example"}}}
+		case procedure == string(api.ProcApplicationList):
+			return api.ApplicationList{Applications: []api.ApplicationStatus{{Name: "shop"}}}
+		case procedure == string(api.ProcCredentialList):
+			return api.CredentialList{Credentials: []api.Credential{{ID: "k7w2mq5xj3ra", Application: "shop"}}}
 		case !changingProcedure.MatchString(procedure):
 			return api.Status{Nodes: []api.Node{{Name: "n1", Alive: true}}}
 		}
 		changes.Add(1)
 		time.Sleep(time.Second)
+		if strings.HasPrefix(procedure, "Credential") {
+			return api.CredentialChange{ID: "k7w2mq5xj3ra", Application: "shop", Secret: "the-secret"}
+		}
 		return api.ChangedResult(1)
 	})
 }
@@ -86,7 +93,9 @@ func TestEveryActionRunsOnce(t *testing.T) {
 		"/act/retry?q=x": "", "/act/hold?q=x": "", "/act/release?q=x": "", "/act/remove?q=x": "", "/act/bounce?q=x": "", "/act/undo-reroute?q=x": "",
 		"/act/reroute?q=x": "hosts=hop", "/retained/resend-dead-letters": "", "/retained/resend-failed?q=x": "", "/retained/dismiss": "",
 		"/message/" + string(storyID) + "/resend": "recipients=a@y.example", "/site/y.example/reroute": "hosts=hop", "/site/y.example/suspend": "",
-		"/of/login/bob/resume": "", "/app/shop/pause": "", "/app/shop/resume": "", "/app/shop/lift?address=max@y.example": "", "/node/n1/stop": "", "/transcripts": "kind=login&name=bob&seconds=60",
+		"/of/login/bob/resume": "", "/app/shop/pause": "", "/app/shop/resume": "", "/app/shop/lift?address=max@y.example": "",
+		"/app/shop/credentials/add": "for=1y", "/app/shop/credentials/k7w2mq5xj3ra/revoke": "",
+		"/node/n1/stop": "", "/transcripts": "kind=login&name=bob&seconds=60",
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var changes atomic.Int64
@@ -117,6 +126,18 @@ func TestEveryActionRunsOnce(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSecretIsShownOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const path = "/app/shop/credentials/add"
+		v := slowNode(t, new(atomic.Int64))
+		form := fill(v.open(path), "")
+		expectPage(t, v.submit(t.Context(), path, form), http.StatusOK, "k7w2mq5xj3ra", "the-secret")
+		if again := v.submit(t.Context(), path, form).Body.String(); strings.Contains(again, "the-secret") || !strings.Contains(again, "k7w2mq5xj3ra") {
+			t.Errorf("the repetition got %s, want the ID without the secret", again)
+		}
+	})
 }
 
 func TestFormRunsOnceAcrossNodes(t *testing.T) {

@@ -123,13 +123,15 @@ func (s *Server) otherNodes(path string) []navLink {
 
 // contentSecurityPolicyFor returns the Content-Security-Policy of a page that may probe other nodes and fail over to them.
 func contentSecurityPolicyFor(nodes []navLink) string {
-	sources := "'self'"
+	var sources strings.Builder
+	sources.WriteString("'self'")
 	for _, node := range nodes {
 		if u, err := url.Parse(node.To); err == nil && !strings.ContainsAny(u.Host, ";,'[") {
-			sources += " " + u.Scheme + "://" + u.Host
+			sources.WriteString(" " + u.Scheme + "://" + u.Host)
 		}
 	}
-	return strings.NewReplacer("connect-src 'self'", "connect-src "+sources, "form-action 'self'", "form-action "+sources).Replace(contentSecurityPolicy)
+	return strings.NewReplacer("connect-src 'self'", "connect-src "+sources.String(), "form-action 'self'", "form-action "+sources.String()).
+		Replace(contentSecurityPolicy)
 }
 
 // awaitMain is like renderMain, but calls onWait every liveInterval until it returns. A page can thus tell a slow

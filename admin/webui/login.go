@@ -29,11 +29,16 @@ func (s *Server) serveUnauthenticated(w http.ResponseWriter, r *http.Request, us
 		return
 	}
 	if r.Header.Get("Sec-Fetch-Site") == "cross-site" && r.Method == http.MethodGet {
-		s.render(w, audience{}, "login", http.StatusOK, layoutData{Title: "Redirecting…", Refresh: autoRefresh{To: r.URL.RequestURI()}, Main: loginForm{Headline: "Redirecting…"}})
+		s.render(w, audience{}, "login", http.StatusOK, layoutData{
+			Title: "Redirecting…", Refresh: autoRefresh{To: r.URL.RequestURI()}, Main: loginForm{Headline: "Redirecting…"},
+		})
 		return
 	}
 	form := loginForm{Back: r.URL.RequestURI()}
 	if r.Method != http.MethodGet {
+		if s.returnUnsentText(w, r) {
+			return
+		}
 		form = loginForm{Back: "/", Error: "Your session has ended, so the action was not carried out. Log in and submit it again."}
 		if from, err := url.Parse(r.Referer()); err == nil && from.Host == r.Host {
 			form.Back = localPath(from.RequestURI())
@@ -103,7 +108,9 @@ func (s *Server) startOpenID(w http.ResponseWriter, r *http.Request) {
 	}
 	if err := s.o.Auth.BeginOpenID(w, r, to); err != nil {
 		s.o.Log.WarnContext(r.Context(), "OpenID login to the web UI is unavailable", "error", err)
-		s.renderLogin(w, http.StatusBadGateway, loginForm{Back: to, Error: "The OpenID provider is not responding. Try again in a moment, or use another login method."})
+		s.renderLogin(w, http.StatusBadGateway, loginForm{
+			Back: to, Error: "The OpenID provider is not responding. Try again in a moment, or use another login method.",
+		})
 	}
 }
 
@@ -132,7 +139,9 @@ func (s *Server) redirectByPage(w http.ResponseWriter, to string) {
 // loginByLink starts a session from a link printed by "quorumta web".
 func (s *Server) loginByLink(w http.ResponseWriter, r *http.Request) {
 	if !s.o.Auth.LoginWithLink(w, r) {
-		s.renderLogin(w, http.StatusUnauthorized, loginForm{Back: "/", Error: "This login link is invalid, has expired or has already been used. Run “quorumta web” to get a new one."})
+		s.renderLogin(w, http.StatusUnauthorized, loginForm{
+			Back: "/", Error: "This login link is invalid, has expired or has already been used. Run “quorumta web” to get a new one.",
+		})
 		return
 	}
 	s.prefetchOverview(r)

@@ -36,11 +36,9 @@ type page struct {
 	name  string
 	data  any
 	title string
-	// navEntry is the active navigation entry.
+	// navEntry names the entry of the menu to which the page belongs.
 	navEntry string
 	query    string
-	// focusSearch focuses the search box.
-	focusSearch bool
 	// live enables live updates.
 	live bool
 	// reload makes the page reload soon, even without JavaScript.
@@ -61,24 +59,24 @@ type handler func(v *pageRequest)
 func (s *Server) requireRole(next handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		user := s.o.Auth.Authenticate(r)
-		role := s.routeRoles[r.Pattern]
+		role := s.routes[r.Pattern].role
 		switch admitted := s.mayRequest(audienceOf(user.Permissions), r.Pattern, r.URL); {
 		case user.IsZero():
 			s.serveUnauthenticated(w, r, user)
 			return
-		case !admitted && r.Pattern == "GET /{$}": // the overview is about the whole cluster
+		case !admitted && r.Pattern == "GET /{$}" && r.Context().Value(mainContentKey{}) == nil: // the overview is about the whole cluster
 			http.Redirect(w, r, teamHome(user.Permissions), http.StatusSeeOther)
 			return
 		case !admitted:
 			if r.Method == http.MethodPost && s.o.Records != nil {
-				s.o.Records.RecordDenial(r.Context(), user.Name, commandName(r), cmp.Or(r.PathValue("name"), r.PathValue("id")), roleNames[role])
+				s.o.Records.RecordDenial(r.Context(), user.Name, s.commandName(r), cmp.Or(r.PathValue("name"), r.PathValue("id")), api.RoleName(role))
 			}
 			v := &pageRequest{Request: r, user: user, clock: clockOf(r), w: w}
-			required := "This page requires the " + roleNames[role] + " role"
+			required := "This page requires the " + api.RoleName(role) + " role"
 			if len(user.Applications(role)) > 0 {
 				required += " for all applications"
 			}
-			s.writePage(v, problemPage(http.StatusForbidden, "Permission denied", required+". Your role is "+describeRole(user.Permissions)+"."))
+			s.writePage(v, problemPage(http.StatusForbidden, "Permission denied", required+". Your role is "+user.Describe()+"."))
 			return
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), pageTimeout)
@@ -87,28 +85,18 @@ func (s *Server) requireRole(next handler) http.Handler {
 	})
 }
 
-// routeCommands maps the routes of actions to the command names that appear in the audit log.
-var routeCommands = map[string]string{
-	"POST /message/{id}/resend": "queue resend", "POST /site/{name}/reroute": "site reroute", "POST /node/{name}/stop": "cluster drain",
-	"POST /app/{name}/lift": "suppression remove", "POST /app/{name}/pause": "site suspend", "POST /app/{name}/resume": "site resume",
-	"POST /config/try": "cluster config preview", "POST /config/try/{id}": "cluster config push",
-	"POST /config/version/{number}": "cluster config back",
-	"POST /config/confirm":          "cluster config confirm", "POST /transcripts": "transcript", "POST /transcript/{id}/stop": "transcript --stop",
-}
-
 // commandName returns the name under which the action that r requests appears in the audit log.
-func commandName(r *http.Request) string {
+func (s *Server) commandName(r *http.Request) string {
 	if operation := r.PathValue("order"); operation == "suspend" || operation == "resume" {
 		return "site " + operation
 	}
-	return cmp.Or(routeCommands[r.Pattern], messageActions[r.PathValue("act")].command, retainedActions[r.PathValue("action")].command, r.Pattern)
+	return cmp.Or(s.routes[r.Pattern].command, messageActions[r.PathValue("act")].command, retainedActions[r.PathValue("action")].command, r.Pattern)
 }
 
 // mainContentKey is the context key of the buffer that receives a page's main content during a live update.
 type mainContentKey struct{}
 
-// pageHandler adapts f to a handler that turns errors and panics into error pages, and renders the whole page or
-// only its main content.
+// pageHandler adapts f to a handler that turns errors and panics into error pages.
 func (s *Server) pageHandler(f pageFunc) handler {
 	return func(v *pageRequest) {
 		var p page
@@ -119,15 +107,10 @@ func (s *Server) pageHandler(f pageFunc) handler {
 				p = errorPage(v, err)
 			}
 		}) != nil {
-			p = problemPage(http.StatusInternalServerError, "Internal error", "This page failed because of a bug. See the log of "+s.o.Node+" for details. Mail delivery is not affected.")
+			p = problemPage(http.StatusInternalServerError, "Internal error",
+				"This page failed because of a bug. See the log of "+s.o.Node+" for details. Mail delivery is not affected.")
 		}
-		if part, ok := v.Context().Value(mainContentKey{}).(*[]byte); ok {
-			if set, err := s.openTemplates(audienceOf(v.user.Permissions)); p.live && err == nil {
-				*part, _ = set.RenderMain(p.name, p.data)
-			}
-			return
-		}
-		if p.redirectTo != "" {
+		if p.redirectTo != "" && !v.isLiveUpdate() {
 			http.Redirect(v.w, v.Request, p.redirectTo, http.StatusSeeOther)
 			return
 		}
@@ -147,7 +130,8 @@ func errorPage(v *pageRequest, err error) page {
 		return problemPage(http.StatusServiceUnavailable, "The outcome is unknown", err.Error(), "Check the Cluster page for the cause.")
 	}
 	if isUnavailable(v, err) {
-		return problemPage(http.StatusServiceUnavailable, "The cluster is not responding", err.Error(), "Check the Cluster page for the cause, or try again in a moment.")
+		return problemPage(http.StatusServiceUnavailable, "The cluster is not responding",
+			err.Error(), "Check the Cluster page for the cause, or try again in a moment.")
 	}
 	return problemPage(http.StatusBadGateway, "The request failed", err.Error())
 }
@@ -165,23 +149,30 @@ func problemPage(status int, headline string, notes ...string) page {
 type notice struct {
 	Headline presenter.Line     `json:"Headline"`
 	Notes    []presenter.Line   `json:"Notes"`
-	Left     []presenter.Line   `json:"Left"`
 	Actions  []presenter.Button `json:"Actions"`
+	// Secret is shown only in the response to the first submission of a form, and is never stored.
+	Secret string `json:"-"`
 }
 
-// writePage renders p with the navigation and footer, and writes it to the client.
+// writePage renders p with the navigation and footer, and writes it to the client. A live update gets only the main
+// content.
 func (s *Server) writePage(v *pageRequest, p page) {
+	if part, ok := v.Context().Value(mainContentKey{}).(*[]byte); ok {
+		isFinal := p.status == http.StatusForbidden || p.status == http.StatusNotFound // the user has lost access, or the subject is gone
+		if set, err := s.openTemplates(audienceOf(v.user.Permissions)); (p.live || isFinal) && err == nil {
+			*part, _ = set.RenderMain(p.name, layoutData{Main: p.data, Stale: s.isStale()})
+		}
+		return
+	}
+	p = withUnsentText(v, p)
 	f := layoutData{
-		Title: p.title, User: v.user.Name, Role: describeRole(v.user.Permissions), CanLogOut: v.user.CanLogOut, Query: p.query, FocusSearch: p.focusSearch,
-		Zone: v.clock.Zone.String(), AsOf: v.clock.WithSeconds(v.clock.Now), ZoneNote: v.clock.ZoneNote(), Node: s.o.Node, Main: p.data, Refresh: autoRefresh{Soon: p.reload},
+		Title: p.title, User: v.user.Name, Role: v.user.Describe(), CanLogOut: v.user.CanLogOut, Query: p.query,
+		Zone: v.clock.Zone.String(), AsOf: v.clock.WithSeconds(v.clock.Now), ZoneNote: v.clock.ZoneNote(),
+		Node: s.o.Node, Main: p.data, Refresh: autoRefresh{Soon: p.reload},
 	}
-	f.Pages = []navLink{
-		{Name: "Overview", To: "/"}, {Name: "Messages", To: "/messages"}, {Name: "Destinations", To: "/sites"}, {Name: "Senders", To: "/senders"},
-		{Name: "Charts", To: "/charts"}, {Name: "Report", To: "/report"}, {Name: "Cluster", To: "/cluster"}, {Name: "Apps", To: "/apps"}, {Name: "Audit", To: "/audit"},
-	}
-	for i := range f.Pages {
-		f.Pages[i].Current = f.Pages[i].Name == p.navEntry
-	}
+	f.Stale = s.isStale()
+	f.Menu = menu
+	f.MenuEntry = currentMenuEntry(v.URL, p.navEntry)
 	current := v.URL.RequestURI()
 	if p.live {
 		f.Live = "/live?page=" + url.QueryEscape(current)
@@ -190,6 +181,9 @@ func (s *Server) writePage(v *pageRequest, p page) {
 	v.w.Header().Set("Content-Security-Policy", contentSecurityPolicyFor(f.OtherNodes))
 	s.render(v.w, audienceOf(v.user.Permissions), p.name, p.status, f)
 }
+
+// isStale reports whether pages must warn that their content may be incomplete.
+func (s *Server) isStale() bool { return s.o.IsStale != nil && s.o.IsStale() }
 
 // render executes the named template for an audience and writes the result. A status of 0 means 200.
 func (s *Server) render(w http.ResponseWriter, a audience, name string, status int, f layoutData) {

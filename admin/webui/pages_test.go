@@ -20,7 +20,8 @@ func TestCSVCellsEscapeFormulas(t *testing.T) {
 // A login redirects only to pages of the web UI.
 func TestLoginRedirectsOnlyToLocalPaths(t *testing.T) {
 	for to, want := range map[string]string{
-		"/message/1?each=1": "/message/1?each=1", "": "/", "https://evil.example/": "/", "//evil.example/": "/", "/\\evil.example": "/", "/\t/evil.example": "/", "messages": "/",
+		"/message/1?each=1": "/message/1?each=1", "": "/", "https://evil.example/": "/",
+		"//evil.example/": "/", "/\\evil.example": "/", "/\t/evil.example": "/", "messages": "/",
 	} {
 		if got := localPath(to); got != want {
 			t.Errorf("localPath(%q) = %q, want %q", to, got, want)
@@ -28,10 +29,16 @@ func TestLoginRedirectsOnlyToLocalPaths(t *testing.T) {
 	}
 }
 
-// Recipients are edited as a list: a removed and an added line form a replacement.
+// Recipients are edited as a list: a changed line is a replacement.
 func TestRecipientsAreEditedAsAList(t *testing.T) {
 	for _, x := range []struct{ before, after, want string }{
-		{"a@x\nb@x", "a@x\nc@x\n\n", "b@x>c@x"}, {"a@x\nb@x", "b@x", "-a@x"}, {"a@x", "a@x\r\nb@x\r\nb@x", "+b@x"}, {"a@x", " a@x ", "the recipient list is unchanged"},
+		{"a@x\nb@x", "a@x\nc@x\n\n", "b@x>c@x"}, {"a@x\nb@x", "b@x", "-a@x"},
+		{"a@x", "a@x\r\nb@x\r\nb@x", "+b@x"}, {"a@x", " a@x ", "the recipient list is unchanged"},
+		{"ann@x\nbob@x", "bob@x\ncarl@x", "-ann@x+carl@x"},
+		{"ann@x\nbob@gmial.example", "bob@gmail.example", "bob@gmial.example>bob@gmail.example-ann@x"},
+		{"ann@x\nbbo@x", "bob@x\ncarl@y", "bbo@x>bob@x-ann@x+carl@y"},
+		{"ann@x\nbob@x", "carl@y", "-ann@x-bob@x+carl@y"},
+		{"u1@x\nu2@x", "u3@x", "-u1@x-u2@x+u3@x"},
 	} {
 		q, err := parseRecipientEdit("", url.Values{"before": {x.before}, "recipients": {x.after}})
 		got := ""

@@ -10,19 +10,36 @@ import (
 	"quorumta/admin/webui/auth"
 )
 
-// limitedRoutes lists the routes that are open to users who are limited to some applications, each with an
-// optional condition on the URL. These routes get all their data from the admin API, which enforces the limit.
-var limitedRoutes = map[string]func(*url.URL) bool{
-	"GET /messages": nil, "GET /messages.csv": nil, "GET /message/{id}": nil, "GET /audit": nil, "GET /clients": nil, "/": nil,
-	"GET /message/{id}/resend": nil, "POST /message/{id}/resend": nil, "GET /act": nil, "GET /done/{node}/{id}": nil,
-	"GET /dead-letters": nil, "GET /retained/{action}": nil, "POST /retained/{action}": nil,
-	"GET /record/{kind}/{node}/{cursor}": nil, "GET /report": nil, "GET /report.csv": nil,
-	"GET /apps": nil, "GET /app/{name}": nil, "GET /app/{name}/suppressions": nil,
-	"GET /app/{name}/pause": nil, "POST /app/{name}/pause": nil, "GET /app/{name}/resume": nil, "POST /app/{name}/resume": nil,
-	"GET /act/{act}": isNotReroute, "POST /act/{act}": isNotReroute,
-	"GET /charts":  func(u *url.URL) bool { return isByApplication(u, "of") && u.Query().Get("last") != api.PeriodLive },
-	"GET /senders": func(u *url.URL) bool { return isByApplication(u, "by") },
+// route says who may request a page, and how a denial is audited.
+type route struct {
+	// role is the minimum role.
+	role string
+	// admitsLimited reports whether a URL is open to users who have the role only for some applications. If it is nil,
+	// none is. An open page must get all its data from the admin API, which enforces the limit.
+	admitsLimited func(*url.URL) bool
+	// command names a denied action in the audit log, unless the URL does.
+	command string
 }
+
+// limitedTo returns r, open to users who are limited to applications at the URLs that satisfy admits.
+func (r route) limitedTo(admits func(*url.URL) bool) route {
+	r.admitsLimited = admits
+	return r
+}
+
+// named returns r with its command.
+func (r route) named(command string) route {
+	r.command = command
+	return r
+}
+
+// isApplicationChart reports whether a URL names a chart of the stored statistics of applications.
+func isApplicationChart(u *url.URL) bool {
+	return isByApplication(u, "of") && u.Query().Get("last") != api.PeriodLive
+}
+
+// isApplicationRanking reports whether a URL names the ranking of applications.
+func isApplicationRanking(u *url.URL) bool { return isByApplication(u, "by") }
 
 // isNotReroute reports whether an action's URL names an action that leaves routing as it is.
 func isNotReroute(u *url.URL) bool { return !strings.HasSuffix(u.Path, "reroute") }
@@ -51,15 +68,13 @@ func audienceOf(p api.Permissions) audience {
 	return audience{role: p.Role}
 }
 
-// mayRequest reports whether the audience may request u, which matches the route with the given pattern. A role that is
-// limited to applications suffices only for the routes in limitedRoutes.
+// mayRequest reports whether the audience may request u, which matches the route with the given pattern.
 func (s *Server) mayRequest(a audience, pattern string, u *url.URL) bool {
-	required := s.routeRoles[pattern]
-	if (api.Permissions{Role: a.role}).HasRole(required) {
+	r := s.routes[pattern]
+	if (api.Permissions{Role: a.role}).HasRole(r.role) {
 		return true
 	}
-	condition, allowsLimited := limitedRoutes[pattern]
-	return allowsLimited && api.Permissions{Role: a.limitedRole}.HasRole(required) && (condition == nil || condition(u))
+	return r.admitsLimited != nil && api.Permissions{Role: a.limitedRole}.HasRole(r.role) && r.admitsLimited(u)
 }
 
 // mayFollow reports whether the audience may follow a link. Links within the current page are always allowed.
@@ -105,22 +120,4 @@ func (v *pageRequest) canOperate() bool {
 // canOperateOn reports whether the user is an operator for the mail of an application.
 func (v *pageRequest) canOperateOn(application string) bool {
 	return v.user.HasRole(auth.RoleOperator) || slices.Contains(v.user.Operate, application)
-}
-
-// roleNames maps the stored value of a role to the name that users see.
-var roleNames = map[string]string{auth.RoleViewer: "viewer", auth.RoleOperator: "operator", auth.RoleAdmin: "admin"}
-
-// describeRole returns a user's permissions in words, such as "viewer; operator of shop".
-func describeRole(p api.Permissions) string {
-	var parts []string
-	if p.Role != "" {
-		parts = append(parts, roleNames[p.Role])
-	}
-	if len(p.Operate) > 0 && !p.HasRole(auth.RoleOperator) {
-		parts = append(parts, "operator of "+strings.Join(p.Applications(auth.RoleOperator), ", "))
-	}
-	if len(p.View) > 0 && !p.HasRole(auth.RoleViewer) {
-		parts = append(parts, "viewer of "+strings.Join(api.Permissions{View: p.View}.Applications(auth.RoleViewer), ", "))
-	}
-	return strings.Join(parts, "; ")
 }

@@ -10,10 +10,12 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"quorumta/admin"
 	"quorumta/admin/api"
 	"quorumta/admin/webui/auth"
 )
@@ -32,12 +34,15 @@ func sampleAPI(p api.Permissions) http.HandlerFunc {
 		"/v1/MessageSearch": api.Search{Messages: one()},
 		"/v1/QueueShow": api.ShowResponse{
 			Message: &api.Message{ID: id, Recipients: []api.Recipient{{Address: "b@y.example", State: "pending"}}},
-			History: []api.Event{{Event: "accepted", ID: id, At: now, Acceptance: &api.Acceptance{From: "a@x.example", To: []string{"b@y.example"}, Owner: "shop"}}},
+			History: []api.Event{
+				{Event: "accepted", ID: id, At: now, Acceptance: &api.Acceptance{From: "a@x.example", To: []string{"b@y.example"}, Owner: "shop"}},
+			},
 		},
 		"/v1/ChartShow": api.Chart{StepSeconds: 3600, AsOf: now, Points: []api.ChartPoint{{At: now}}},
 		"/v1/TopList":   api.TopResponse{Rows: []api.TopRow{{Name: name}}},
 		"/v1/ApplicationList": api.ApplicationList{Applications: []api.ApplicationStatus{{
-			Name: "shop", Suppressed: new(200), ApplicationDetails: &api.ApplicationDetails{SuppressedRecipients: []api.Suppression{{Address: "max+1@y.example"}}},
+			Name: "shop", Suppressed: new(200),
+			ApplicationDetails: &api.ApplicationDetails{SuppressedRecipients: []api.Suppression{{Address: "max+1@y.example"}}},
 		}}},
 		"/v1/ClusterStatus": api.Status{Nodes: []api.Node{{Name: "n1", Alive: true}, {Name: "n2", Alive: true}}},
 	}
@@ -62,10 +67,18 @@ var users = map[string]api.Permissions{
 // sharedUI returns a web UI for the test users, and a function that sends a request as one of them.
 func sharedUI(t *testing.T) (*Server, func(user, method, path string) *httptest.ResponseRecorder) {
 	t.Helper()
+	return sharedUIFor(t, users)
+}
+
+// sharedUIFor is like sharedUI for other users.
+func sharedUIFor(t *testing.T, users map[string]api.Permissions) (*Server, func(user, method, path string) *httptest.ResponseRecorder) {
+	t.Helper()
 	keys, log := auth.NewKeys(func(context.Context, []auth.Key) []auth.Key { return nil }), slog.New(slog.DiscardHandler)
 	s, err := New(Options{
 		Node: "n1", Keys: keys, Log: log, PeerURLs: func() map[string]string { return nil },
-		Auth:      auth.New(auth.Options{Keys: keys, Log: log, PermissionsOf: func(c *x509.Certificate) api.Permissions { return users[c.Subject.CommonName] }}),
+		Auth: auth.New(auth.Options{
+			Keys: keys, Log: log, PermissionsOf: func(c *x509.Certificate) api.Permissions { return users[c.Subject.CommonName] },
+		}),
 		ClientFor: func(_ string, p api.Permissions) *api.Client { return api.NewInProcessClient(sampleAPI(p)) },
 		Sites: func(context.Context, string) map[string]*api.Sites {
 			return map[string]*api.Sites{"n1": {Suspensions: []api.SiteSuspension{{Subject: "login", Name: unlimitedOnly}}}}
@@ -76,21 +89,30 @@ func sharedUI(t *testing.T) (*Server, func(user, method, path string) *httptest.
 	}
 	t.Cleanup(s.cache.shutdown)
 	return s, func(user, method, path string) *httptest.ResponseRecorder {
-		r, w, cert := httptest.NewRequest(method, path, nil), httptest.NewRecorder(), &x509.Certificate{}
-		cert.Subject.CommonName = user
-		r.TLS = &tls.ConnectionState{PeerCertificates: []*x509.Certificate{cert}, VerifiedChains: [][]*x509.Certificate{{cert}}}
-		s.Handler().ServeHTTP(w, r)
+		w := httptest.NewRecorder()
+		s.Handler().ServeHTTP(w, requestAs(user, method, path))
 		return w
 	}
+}
+
+// requestAs returns a request with the certificate of a test user.
+func requestAs(user, method, path string) *http.Request {
+	cert := &x509.Certificate{}
+	cert.Subject.CommonName = user
+	r := httptest.NewRequest(method, path, nil)
+	r.TLS = &tls.ConnectionState{PeerCertificates: []*x509.Certificate{cert}, VerifiedChains: [][]*x509.Certificate{{cert}}}
+	return r
 }
 
 // Every user follows every link. No page is denied, and a limited user never gets what others have put in the cache.
 func TestUsersSeeOnlyLinksThatTheyMayFollow(t *testing.T) {
 	_, send := sharedUI(t)
 	link := regexp.MustCompile(`(?:href|action)="(/[^"]*)"`)
+	searchQuery := regexp.MustCompile(`\bq=[^&]*`)
 	message := "/message/" + string(one()[0].ID)
 	for _, user := range []string{"admin", "operator", "viewer", "viewer and team operator", "team viewer", "team operator", "operator of another team"} {
 		seen := map[string]bool{}
+		followed := map[string]bool{} // without the search query, on which no permission depends
 		for todo := []string{"/messages"}; len(todo) > 0; todo = todo[1:] {
 			w := send(user, http.MethodGet, todo[0])
 			if w.Code == http.StatusForbidden || w.Code == http.StatusInternalServerError {
@@ -100,8 +122,11 @@ func TestUsersSeeOnlyLinksThatTheyMayFollow(t *testing.T) {
 				t.Errorf("%s: %s shows data of other applications", user, todo[0])
 			}
 			for _, m := range link.FindAllStringSubmatch(w.Body.String(), -1) {
-				if to := html.UnescapeString(m[1]); !seen[to] && !strings.HasPrefix(to, "/look/") {
-					seen[to], todo = true, append(todo, to)
+				to := html.UnescapeString(m[1])
+				seen[to] = true
+				if key := searchQuery.ReplaceAllString(to, "q="); !followed[key] && !strings.HasPrefix(to, "/look/") {
+					followed[key] = true
+					todo = append(todo, to)
 				}
 			}
 		}
@@ -121,13 +146,8 @@ func TestUsersSeeOnlyLinksThatTheyMayFollow(t *testing.T) {
 
 func TestRoutesAreClosedToLimitedUsersByDefault(t *testing.T) {
 	s, send := sharedUI(t)
-	for pattern := range limitedRoutes {
-		if s.routeRoles[pattern] == "" {
-			t.Errorf("limitedRoutes lists the unknown route %s", pattern)
-		}
-	}
-	for pattern := range s.routeRoles {
-		if _, open := limitedRoutes[pattern]; open || pattern == "GET /{$}" {
+	for pattern, r := range s.routes {
+		if r.admitsLimited != nil || pattern == "GET /{$}" {
 			continue
 		}
 		method, path, _ := strings.Cut(regexp.MustCompile(`{\w+}`).ReplaceAllString(pattern, "x"), " ")
@@ -148,11 +168,27 @@ func TestRoutesAreClosedToLimitedUsersByDefault(t *testing.T) {
 }
 
 func TestMessagesPageOpensWithLatestMail(t *testing.T) {
-	if text := opened(t, "/messages", &api.Search{Messages: one()}).Body.String(); !strings.Contains(text, "Latest mail") || !strings.Contains(text, "b@y.example") {
+	if text := opened(t, "/messages", &api.Search{Messages: one()}).Body.String(); !strings.Contains(text, "Latest mail") ||
+		!strings.Contains(text, "b@y.example") {
 		t.Errorf("GET /messages = %s, want the latest mail", text)
 	}
 	const want = "/messages?q=invoice+to%3Ab%40y.example+is%3Aheld"
 	if to := opened(t, "/messages?from=&to=b@y.example+&application=&is=held&since=&q=invoice").Header().Get("Location"); to != want {
 		t.Errorf("the form redirects to %s, want %s", to, want)
+	}
+}
+
+// The web UI names its actions as their procedures do, and offers each of them.
+func TestActionsMatchTheirProcedures(t *testing.T) {
+	wording := admin.AuditWording()
+	for name, action := range messageActions {
+		if wording[action.command] == "" || !slices.Contains(actionOrder, name) {
+			t.Errorf("the action %s is missing from actionOrder, or no procedure words its command %q", name, action.command)
+		}
+	}
+	for name, action := range retainedActions {
+		if wording[action.command] == "" {
+			t.Errorf("no procedure words the command %q of the action %s", action.command, name)
+		}
 	}
 }

@@ -14,27 +14,39 @@ import (
 	"quorumta/internal/goroutine"
 )
 
-// overviewData concurrently collects everything that the overview shows.
-func (s *Server) overviewData(v *pageRequest) *presenter.OverviewInput {
-	k := &presenter.OverviewInput{CanOperate: v.canOperate()}
+// overviewData concurrently collects everything that the overview shows. period is that of its chart.
+func (s *Server) overviewData(v *pageRequest, period string) *presenter.OverviewInput {
+	k := &presenter.OverviewInput{CanOperate: v.canOperate(), Period: period}
+	chartClass := statsQuery
+	if period == api.PeriodLive {
+		chartClass = overviewQuery
+	}
 	var all goroutine.Group
-	all.Go(func() { k.Status = cachedQuery(s, v, "status", overviewQuery, v.api.Status) })
 	all.Go(func() {
-		k.Totals = cachedQuery(s, v, "totals", overviewQuery, func(ctx context.Context) (*api.QueueTotals, error) { return v.api.Count(ctx, api.CountRequest{}) })
+		k.Status = cachedQuery(s, v, "status", overviewQuery, func(ctx context.Context) (*api.Status, error) {
+			return v.api.Call(ctx, api.ProcClusterStatus, struct{}{})
+		})
+	})
+	all.Go(func() {
+		k.Totals = cachedQuery(s, v, "totals", overviewQuery, func(ctx context.Context) (*api.QueueTotals, error) {
+			return v.api.Call(ctx, api.ProcQueueCount, api.CountRequest{})
+		})
 	})
 	all.Go(func() { k.Sites = s.allSites(v) })
 	all.Go(func() { k.InDoubt = s.search(v, "is:in-doubt") })
 	all.Go(func() { k.Held = s.search(v, "is:held") })
 	all.Go(func() { k.Backlog = s.backlog(v) })
-	all.Go(func() { k.Day = s.chart(v, api.ChartRequest{}, slowQuery) })
-	all.Go(func() { k.Live = s.chart(v, api.ChartRequest{Period: api.PeriodLive}, overviewQuery) })
+	all.Go(func() { k.Applications = s.cachedApplications(v, "") })
+	all.Go(func() { k.Chart = s.chart(v, api.ChartRequest{Period: period}, chartClass) })
 	all.Wait()
 	return k
 }
 
 // prefetchOverview warms the cache for the overview while the browser follows the redirect after a login.
 func (s *Server) prefetchOverview(r *http.Request) {
-	s.overviewData(&pageRequest{Request: r.WithContext(api.WithoutAudit(r.Context())), api: s.o.ClientFor("the view", api.Permissions{Role: auth.RoleViewer}), prefetch: true})
+	s.overviewData(&pageRequest{
+		Request: r.WithContext(api.WithoutAudit(r.Context())), api: s.o.ClientFor("the view", api.Permissions{Role: auth.RoleViewer}), prefetch: true,
+	}, api.PeriodLive)
 }
 
 // allSites returns every node's destinations from the cache, or nil if they are not available.
@@ -55,7 +67,7 @@ func (s *Server) allSites(v *pageRequest) presenter.SitesByNode {
 // for the query, so it is not audited. A page that shows more than counts and times from it must call recordRead.
 func (s *Server) search(v *pageRequest, query string) *api.Search {
 	return cachedQuery(s, v, "search "+query, slowQuery, func(ctx context.Context) (*api.Search, error) {
-		return v.api.Search(api.WithoutAudit(ctx), api.SearchRequest{Query: query, Limit: 100})
+		return v.api.Call(api.WithoutAudit(ctx), api.ProcMessageSearch, api.SearchRequest{Query: query, Limit: 100})
 	})
 }
 
@@ -68,8 +80,8 @@ func (s *Server) recordRead(v *pageRequest, command, query string) {
 
 // backlog returns the cached backlog by domain and next hop, or nil if it is not available.
 func (s *Server) backlog(v *pageRequest) *api.Backlog {
-	return cachedQuery(s, v, "backlog", slowQuery, func(ctx context.Context) (*api.Backlog, error) {
-		return v.api.Backlog(ctx, api.BacklogRequest{NextHops: true})
+	return cachedQuery(s, v, "backlog", backlogQuery, func(ctx context.Context) (*api.Backlog, error) {
+		return v.api.Call(ctx, api.ProcQueueBacklog, api.BacklogRequest{NextHops: true})
 	})
 }
 
@@ -77,7 +89,7 @@ func (s *Server) backlog(v *pageRequest) *api.Backlog {
 // available.
 func (s *Server) outcomes(v *pageRequest, domain string) *api.OutcomeList {
 	return cachedQuery(s, v, "outcomes "+domain, slowQuery, func(ctx context.Context) (*api.OutcomeList, error) {
-		return v.api.Outcomes(ctx, api.OutcomesRequest{Domain: domain})
+		return v.api.Call(ctx, api.ProcOutcomeList, api.OutcomesRequest{Domain: domain})
 	})
 }
 
@@ -100,7 +112,7 @@ type routeTrace struct {
 func (s *Server) showWithRoutes(v *pageRequest, q api.ShowRequest) *api.ShowResponse {
 	return cachedQuery(s, v, "routes "+string(q.ID), slowQuery, func(ctx context.Context) (*api.ShowResponse, error) {
 		q.Routes = true
-		return v.api.Show(api.WithoutAudit(ctx), q)
+		return v.api.Call(api.WithoutAudit(ctx), api.ProcQueueShow, q)
 	})
 }
 
@@ -211,4 +223,7 @@ func (s *Server) addRouteFacts(v *pageRequest, m *presenter.Message) {
 }
 
 // tlsPolicyLabels describes each TLS policy.
-var tlsPolicyLabels = map[string]string{"off": "Disabled", "try": "Opportunistic (used if the host offers it)", "require": "Required", "verify": "Required, with certificate verification", "dane": "Required, verified with DANE"}
+var tlsPolicyLabels = map[string]string{
+	"off": "Disabled", "try": "Opportunistic (used if the host offers it)", "require": "Required",
+	"verify": "Required, with certificate verification", "dane": "Required, verified with DANE",
+}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"quorumta/admin"
 	"quorumta/admin/api"
 	"quorumta/admin/webui/presenter"
 	"quorumta/mail"
@@ -34,7 +35,9 @@ func statsKind(parameter string) string {
 
 // chart returns cached counts over time, or nil if they are not available.
 func (s *Server) chart(v *pageRequest, q api.ChartRequest, p queryClass) *api.Chart {
-	return cachedQuery(s, v, fmt.Sprintf("chart %q %d", q, p), p, func(ctx context.Context) (*api.Chart, error) { return v.api.Chart(ctx, q) })
+	return cachedQuery(s, v, fmt.Sprintf("chart %q %d", q, p), p, func(ctx context.Context) (*api.Chart, error) {
+		return v.api.Call(ctx, api.ProcChartShow, q)
+	})
 }
 
 // maxRanked is the number of names that a page requests of a ranking.
@@ -43,7 +46,9 @@ const maxRanked = 1000
 // top returns a cached ranking, or nil if it is not available.
 func (s *Server) top(v *pageRequest, q api.TopRequest) *api.TopResponse {
 	s.recordRead(v, "top", "")
-	return cachedQuery(s, v, fmt.Sprint("top ", q), statsQuery, func(ctx context.Context) (*api.TopResponse, error) { return v.api.Top(ctx, q) })
+	return cachedQuery(s, v, fmt.Sprint("top ", q), statsQuery, func(ctx context.Context) (*api.TopResponse, error) {
+		return v.api.Call(ctx, api.ProcTopList, q)
+	})
 }
 
 // maySeeStats reports whether the user may see the charts and reports of the named application.
@@ -93,7 +98,9 @@ func (s *Server) sendersPage(v *pageRequest) (page, error) {
 	if v.visibleApplications() != nil {
 		by = "application"
 	}
-	q := api.TopRequest{GroupBy: cmp.Or(statsKind(v.FormValue("by")), by), Period: cmp.Or(v.FormValue("last"), "day"), Order: v.FormValue("order"), Limit: maxRanked}
+	q := api.TopRequest{
+		GroupBy: cmp.Or(statsKind(v.FormValue("by")), by), Period: cmp.Or(v.FormValue("last"), "day"), Order: v.FormValue("order"), Limit: maxRanked,
+	}
 	if !slices.Contains(statsKinds, q.GroupBy) || !slices.Contains(statsPeriods, q.Period) || !slices.Contains(statsOrders, q.Order) {
 		return noSuchPage(), nil
 	}
@@ -127,13 +134,13 @@ func (s *Server) auditPage(v *pageRequest) (page, error) {
 	if before, err := time.Parse(presenter.URLTimeLayout, v.FormValue("before")); err == nil {
 		q.Until = &api.Time{Time: before}
 	}
-	records, err := v.api.Audit(v.Context(), q)
+	records, err := v.api.Call(v.Context(), api.ProcAuditList, q)
 	if err != nil {
 		return page{}, err
 	}
-	main := presenter.NewAuditPage(v.clock, day, v.FormValue("class"), q.Query, records)
+	main := presenter.NewAuditPage(v.clock, day, v.FormValue("class"), q.Query, records, admin.AuditWording())
 	if v.visibleApplications() != nil { // a team sees only actions
 		main.Classes = nil
 	}
-	return page{name: "audit", title: "Audit log", navEntry: "Audit", data: main}, nil
+	return page{name: "audit", title: "Audit log", navEntry: "Audit log", data: main}, nil
 }

@@ -19,7 +19,7 @@ func (s *Server) rejectionPage(v *pageRequest) (page, error) {
 	if n, err := strconv.ParseInt(cursor, 10, 64); err != nil || n <= 0 || (kind != "refused" && kind != "discarded") {
 		return notFound, nil
 	}
-	found, err := v.api.Rejections(v.Context(), api.SearchRequest{Query: "is:" + kind, Cursor: cursor, Limit: 1})
+	found, err := v.api.Call(v.Context(), api.ProcRejectionSearch, api.SearchRequest{Query: "is:" + kind, Cursor: cursor, Limit: 1})
 	if err != nil {
 		return page{}, err
 	}

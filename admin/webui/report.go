@@ -29,7 +29,7 @@ func loadReport(v *pageRequest) (*api.MonthlyReport, time.Time, page) {
 		}
 		q.Applications = []string{name}
 	}
-	report, err := v.api.Report(v.Context(), q)
+	report, err := v.api.Call(v.Context(), api.ProcReportShow, q)
 	if err != nil {
 		return nil, month, errorPage(v, err)
 	}

@@ -1,24 +1,35 @@
 package webui
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"html"
+	"math/rand/v2"
 	"net/http"
 	"net/url"
+	"path"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"quorumta/admin/api"
+	"quorumta/mail"
 )
 
-// searchedNode is a fake admin API with a number of matching messages, and with rejections.
+// searchedNode is a fake admin API that pages through its messages and records, which are newest first.
 type searchedNode struct {
-	messages int
-	records  api.Rejections
+	exact, partial []api.Found
+	records        api.Rejections
+	// sealed makes the cursors of messages opaque, and shortPages limits their pages as a slow search does.
+	sealed     bool
+	shortPages int
+	// only, if set, is the only query that finds anything.
+	only string
 }
 
 // ServeHTTP implements http.Handler.
@@ -26,19 +37,78 @@ func (n *searchedNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	var q api.SearchRequest
 	_ = json.NewDecoder(r.Body).Decode(&q)
-	if strings.Contains(strings.ToLower(r.URL.Path), "refusal") {
-		_ = json.NewEncoder(w).Encode(n.records)
-		return
+	switch {
+	case n.only != "" && q.Query != n.only:
+		_, _ = w.Write([]byte("{}"))
+	case path.Base(r.URL.Path) == string(api.ProcRejectionSearch):
+		_ = json.NewEncoder(w).Encode(n.findRecords(q))
+	default:
+		_ = json.NewEncoder(w).Encode(n.findMessages(q))
 	}
-	var found api.Search
-	at, _ := strconv.Atoi(q.Cursor)
-	for ; !q.Partial && at < n.messages && len(found.Messages) < q.Limit; at++ {
-		found.Messages = append(found.Messages, one()...)
+}
+
+// findMessages returns a page of messages.
+func (n *searchedNode) findMessages(q api.SearchRequest) (found api.Search) {
+	all := n.partial
+	limit := q.Limit
+	if !q.Partial {
+		all = n.exact
+		limit = cmp.Or(n.shortPages, limit)
 	}
-	if !q.Partial && at < n.messages {
-		found.Cursor = strconv.Itoa(at)
+	cursor := mail.MessageID(strings.TrimPrefix(q.Cursor, "sealed."))
+	found.Messages = slices.DeleteFunc(slices.Clone(all), func(m api.Found) bool { return cursor != "" && m.ID >= cursor })
+	if len(found.Messages) > limit {
+		found.Messages = found.Messages[:limit]
+		found.Cursor = string(found.Messages[limit-1].ID)
 	}
-	_ = json.NewEncoder(w).Encode(found)
+	if n.sealed && found.Cursor != "" {
+		found.Cursor = "sealed." + found.Cursor
+	}
+	return found
+}
+
+// findRecords returns a page of rejections, and of discards if it is the first or the query asks for them.
+func (n *searchedNode) findRecords(q api.SearchRequest) (found api.Rejections) {
+	before, _ := strconv.ParseInt(q.Cursor, 10, 64)
+	page := func(all []api.Rejection) ([]api.Rejection, bool) {
+		older := slices.DeleteFunc(slices.Clone(all), func(r api.Rejection) bool { return before > 0 && r.At.UnixMicro() >= before })
+		return older[:min(len(older), q.Limit)], len(older) > q.Limit
+	}
+	onlyDiscards := strings.Contains(q.Query, "is:discarded")
+	if q.Cursor == "" || onlyDiscards {
+		found.Discards, found.MoreDiscards = page(n.records.Discards)
+	}
+	if !onlyDiscards {
+		var more bool
+		found.Rejections, more = page(n.records.Rejections)
+		if more {
+			found.Cursor = strconv.FormatInt(found.Rejections[q.Limit-1].At.UnixMicro(), 10)
+		}
+	}
+	return found
+}
+
+// addResults adds count results, each from the source that pick returns for it. They are numbered by their senders,
+// starting with the newest.
+func (n *searchedNode) addResults(count int, pick func() int) {
+	newest := time.Now().Truncate(time.Millisecond)
+	for i := range count {
+		at := api.Time{Time: newest.Add(-time.Duration(i) * time.Millisecond)}
+		from := fmt.Sprintf("s%d@x.example", i)
+		m := api.Found{ID: mail.NewMessageID(at.Time, uint16(i%3), [5]byte{1}), At: at, State: "deferred", From: from}
+		record := api.Rejection{At: at, Count: 1, From: from, Reply: "550 No"}
+		switch pick() {
+		case 0:
+			n.exact = append(n.exact, m)
+		case 1:
+			n.partial = append(n.partial, m)
+		case 2:
+			n.records.Rejections = append(n.records.Rejections, record)
+		default:
+			record.Discarded = true
+			n.records.Discards = append(n.records.Discards, record)
+		}
+	}
 }
 
 // page returns the text of a page.
@@ -48,27 +118,87 @@ func (n *searchedNode) page(t *testing.T, path string) string {
 	return html.UnescapeString(getAsAdmin(s, path).Body.String())
 }
 
+// olderLink matches the link to the next page of results.
+var olderLink = regexp.MustCompile(`href="([^"]*)">Show older`)
+
 func TestEveryPageOfASearchShowsTheTotal(t *testing.T) {
-	n := &searchedNode{messages: 250}
-	older := regexp.MustCompile(`href="([^"]*cursor=[^"]*)"`)
+	n := new(searchedNode)
+	n.addResults(250, func() int { return 0 })
 	path := "/messages?q=from:a@x.example"
 	for _, shown := range []string{"1 to 100", "101 to 200", "201 to 250"} {
 		page := n.page(t, path)
-		if !strings.Contains(page, "<h1>250 messages from") || !strings.Contains(page, "This page shows "+shown+".") {
+		if !strings.Contains(page, "<h1>250 messages from") || !strings.Contains(page, "This page shows messages "+shown+".") {
 			t.Fatalf("%s does not show %s of 250 messages:\n%s", path, shown, page)
 		}
-		if link := older.FindStringSubmatch(page); link != nil {
+		if link := olderLink.FindStringSubmatch(page); link != nil {
 			path = link[1]
 		}
 	}
-	n.messages = 2 * maxCounted
-	if page := n.page(t, "/messages?q=x"); !strings.Contains(page, "<h1>At least 10,100 messages") {
-		t.Errorf("an incomplete count is not marked:\n%s", page)
+	n = new(searchedNode)
+	n.addResults(maxCounted+2*countStep, func() int { return 0 })
+	synctest.Test(t, func(t *testing.T) { // the count also has a time limit
+		if page := n.page(t, "/messages?q=x"); !strings.Contains(page, "<h1>At least 10,100 messages") {
+			t.Errorf("an incomplete count is not marked:\n%s", page)
+		}
+	})
+}
+
+// However the sources interleave, the pages list each result once, newest first.
+func TestPagesMergeAllSourcesInTimeOrder(t *testing.T) {
+	const count = 450
+	rowSender := regexp.MustCompile(`<bdi>s(\d+)@x.example`)
+	for name, x := range map[string]struct {
+		node    searchedNode
+		sources []int
+	}{
+		"even":                {sources: []int{0, 1, 2, 3}},
+		"flood of rejections": {sources: []int{0, 2, 2, 2, 2, 2, 2, 2, 2, 3}},
+		"only discards":       {sources: []int{3}},
+		"mostly partial":      {sources: []int{1, 1, 1, 1, 1, 0}},
+		"slow search":         {searchedNode{shortPages: 30}, []int{0, 0, 2, 3}},
+		"encrypted cursors":   {searchedNode{shortPages: 30, sealed: true}, []int{0, 0, 1, 2}},
+	} {
+		random := rand.New(rand.NewPCG(1, 2))
+		x.node.addResults(count, func() int { return x.sources[random.IntN(len(x.sources))] })
+		listed := 0
+		for link := []string{"", "/messages?q=x"}; link != nil; {
+			page := x.node.page(t, link[1])
+			rows := rowSender.FindAllStringSubmatch(page, -1)
+			if len(rows) == 0 || len(rows) > searchPageSize {
+				t.Fatalf("%s: %s has %d rows", name, link[1], len(rows))
+			}
+			for _, row := range rows {
+				if row[1] != strconv.Itoa(listed) {
+					t.Fatalf("%s: %s lists result %s, want %d", name, link[1], row[1], listed)
+				}
+				listed++
+			}
+			link = olderLink.FindStringSubmatch(page)
+		}
+		if listed != count {
+			t.Errorf("%s: the pages list %d of %d results", name, listed, count)
+		}
+	}
+}
+
+// A spoken time finds mail at once, unless the words themselves do.
+func TestSpokenTimesAreSearched(t *testing.T) {
+	for _, x := range []struct{ typed, finding, want string }{
+		{"12pm", "12:00", "1 message around 12:00"}, {"around 12:00", "12:00", "1 message around 12:00"},
+		{"ann this morning", "ann today 0:00..12:00", "was read as a time"}, {"good morning", "good morning", "Did you mean"},
+	} {
+		page := (&searchedNode{exact: one(), only: x.finding}).page(t, "/messages?q="+url.QueryEscape(x.typed))
+		if !strings.Contains(page, x.want) || !strings.Contains(page, "b@y.example") {
+			t.Errorf("%s does not find the message with %q:\n%s", x.typed, x.want, page)
+		}
 	}
 }
 
 func TestRejectionsAndDiscardsCanBeOpenedAndSummarized(t *testing.T) {
-	record := api.Rejection{Cursor: "7", Node: "n2", At: api.Time{Time: time.Now()}, Count: 1, Stage: "rcpt", From: "shop@corp.example", To: []string{"anna@old.example"}, Rule: "secret-rule"}
+	record := api.Rejection{
+		Cursor: "7", Node: "n2", At: api.Time{Time: time.UnixMicro(6)}, Count: 1, Stage: "rcpt",
+		From: "shop@corp.example", To: []string{"anna@old.example"}, Rule: "secret-rule",
+	}
 	rejection, discard := record, record
 	rejection.Reply = "550 5.1.1 Moved away"
 	discard.Discarded = true

@@ -29,7 +29,10 @@ var errNotOperator = errors.New("this action requires the operator role for the 
 
 // selection is the set of messages that an action will apply to, as shown in its preview.
 type selection struct {
-	ids []string
+	picks []presenter.Pick
+	// examples are the first of them, and partial counts the partial matches among all.
+	examples []api.Found
+	partial  int
 	// skipped counts the other matches, by reason. more is set if the selection was cut off at maxSelected.
 	skipped map[string]int
 	more    bool
@@ -41,14 +44,16 @@ type selection struct {
 	multiRecipient int
 	// missing lists the shards that did not respond, and why.
 	missing []string
+	// dropped describes the matching mail in drop directories.
+	dropped []string
 	senders map[string]int
 	first   time.Time
 	last    time.Time
 	single  *api.ShowResponse
 }
 
-// selectMessages finds the queued messages that the request's ID or search query names, and that the action changes.
-func selectMessages(v *pageRequest, action messageAction) (m selection, err error) {
+// selectMessages finds the queued messages that the request's ID or scope names, and that the action changes.
+func selectMessages(v *pageRequest, action messageAction, in scope) (m selection, err error) {
 	m.senders = map[string]int{}
 	m.skipped = map[string]int{}
 	predictCtx, cancel := context.WithTimeout(v.Context(), predictionTimeout)
@@ -57,42 +62,94 @@ func selectMessages(v *pageRequest, action messageAction) (m selection, err erro
 		err = m.addNamed(predictCtx, v, action, mail.MessageID(id))
 		return m, err
 	}
-	query := v.FormValue("q")
-	if strings.TrimSpace(query) == "" {
+	if in.onlyRows {
+		err = m.addRows(predictCtx, v, action, in)
+		return m, err
+	}
+	if in.query == "" {
 		return m, errors.New("no messages are selected; search for the messages first")
 	}
-	for cursor := ""; ; {
-		found, err := v.api.Search(v.Context(), api.SearchRequest{Query: query, Cursor: cursor, Limit: 1000, Zone: v.clock.Zone.String()})
+	count := api.CountRequest{Query: in.query, Zone: v.clock.Zone.String(), WithDrops: true}
+	if totals, err := v.api.Call(api.WithoutAudit(predictCtx), api.ProcQueueCount, count); err == nil { // the search reports an invalid query
+		m.dropped = totals.Drops.Warnings()
+	}
+	err = m.addMatches(predictCtx, v, action, in.query, false)
+	if err == nil && in.withPartial && !m.more {
+		err = m.addMatches(predictCtx, v, action, in.query, true)
+	}
+	return m, err
+}
+
+// addMatches selects the exact or the partial matches of a query. The search for the latter has no index, so it covers
+// only the queue, and ends with ctx.
+func (m *selection) addMatches(ctx context.Context, v *pageRequest, action messageAction, query string, partial bool) error {
+	req := api.SearchRequest{Query: query, Limit: 1000, Zone: v.clock.Zone.String(), Partial: partial}
+	if partial {
+		req.Query += " is:open"
+	}
+	for {
+		found, err := v.api.Call(v.Context(), api.ProcMessageSearch, req)
 		if err != nil {
-			return m, err
+			return err
 		}
-		var queued []api.Found
-		for _, f := range found.Messages {
-			switch {
-			case !v.canOperateOn(f.Owner):
-				m.skipped["you are not an operator of the application"]++
-			case !f.Queued && slices.Contains([]string{"delivered", "failed", "expired", "bounced", "removed"}, f.State):
-				m.skipped[reasonGone]++
-			default:
-				queued = append(queued, f)
-			}
+		m.addFound(ctx, v, action, found, query, partial)
+		req.Cursor = found.Cursor
+		switch {
+		case req.Cursor == "" || m.more:
+			return nil
+		case partial && ctx.Err() != nil:
+			m.missing = append(m.missing, "older mail was not searched for parts of names; search for the whole name, or add a period")
+			return nil
 		}
-		m.add(predictCtx, v, action, queued, url.Values{"matching": {query}})
-		for _, missing := range found.Missing {
-			if !slices.Contains(m.missing, missing) {
-				m.missing = append(m.missing, missing)
-			}
+	}
+}
+
+// addRows selects the rows that the user has picked.
+func (m *selection) addRows(ctx context.Context, v *pageRequest, action messageAction, in scope) error {
+	if len(in.rows) > searchPageSize {
+		return errors.New("select at most " + presenter.FormatCount(searchPageSize) + " rows")
+	}
+	for _, row := range in.rows {
+		id, err := mail.ParseMessageID(string(row.ID))
+		if err != nil {
+			return err
 		}
-		cursor = found.Cursor
-		if cursor == "" || m.more {
-			return m, nil
+		found, err := v.api.Call(api.WithoutAudit(v.Context()), api.ProcMessageSearch, api.SearchRequest{Query: string(id)}) // the list was recorded
+		if err != nil {
+			return err
+		}
+		if len(found.Messages)+len(found.Missing) == 0 {
+			m.skipped[reasonGone]++
+		}
+		m.addFound(ctx, v, action, found, in.query, row.Partial)
+	}
+	return nil
+}
+
+// addFound selects those search results that the user can change. query restricts their recipients.
+func (m *selection) addFound(ctx context.Context, v *pageRequest, action messageAction, found *api.Search, query string, partial bool) {
+	var queued []api.Found
+	for _, f := range found.Messages {
+		switch {
+		case !v.canOperateOn(f.Owner):
+			m.skipped["you are not an operator of the application"]++
+		case !presenter.IsQueued(&f):
+			m.skipped[reasonGone]++
+		default:
+			queued = append(queued, f)
+		}
+	}
+	m.add(ctx, v, action, queued, url.Values{"matching": {query}}, partial)
+	for _, missing := range found.Missing {
+		if !slices.Contains(m.missing, missing) {
+			m.missing = append(m.missing, missing)
 		}
 	}
 }
 
 // addNamed selects one message by its ID.
 func (m *selection) addNamed(ctx context.Context, v *pageRequest, action messageAction, id mail.MessageID) (err error) {
-	m.single, err = v.api.Show(v.Context(), api.ShowRequest{ID: id})
+	m.single, err = v.api.Call(v.Context(), api.ProcQueueShow, api.ShowRequest{ID: id})
 	if err != nil {
 		return err
 	}
@@ -108,7 +165,7 @@ func (m *selection) addNamed(ctx context.Context, v *pageRequest, action message
 	if slices.ContainsFunc(queued.Recipients, func(r api.Recipient) bool { return r.State == "in_flight" }) {
 		f.State = "sending"
 	}
-	m.add(ctx, v, action, []api.Found{f}, nil)
+	m.add(ctx, v, action, []api.Found{f}, nil, false)
 	return nil
 }
 
@@ -125,7 +182,7 @@ func ownerOf(show *api.ShowResponse) string {
 // add selects those of the queued messages, newest first, that a dry run of the action with the given input does not
 // skip. It counts the skipped ones by reason. A message whose dry run times out or finds no quorum is selected, and
 // counted as unchecked.
-func (m *selection) add(ctx context.Context, v *pageRequest, action messageAction, queued []api.Found, input url.Values) {
+func (m *selection) add(ctx context.Context, v *pageRequest, action messageAction, queued []api.Found, input url.Values, partial bool) {
 	results := make([]api.Result, len(queued))
 	errs := make([]error, len(queued))
 	if !action.needsInput {
@@ -135,7 +192,7 @@ func (m *selection) add(ctx context.Context, v *pageRequest, action messageActio
 				for i := worker; i < len(queued); i += bulkConcurrency {
 					errs[i] = ctx.Err()
 					if errs[i] == nil {
-						results[i], errs[i] = action.predict(ctx, v.api, queued[i].ID, input)
+						results[i], errs[i] = action.predict(ctx, v.api, presenter.Pick{ID: queued[i].ID, Partial: partial}, input)
 					}
 				}
 			})
@@ -149,13 +206,19 @@ func (m *selection) add(ctx context.Context, v *pageRequest, action messageActio
 		case reason != "" && !unchecked:
 			m.skipped[reason]++
 			continue
-		case len(m.ids) == maxSelected:
+		case len(m.picks) == maxSelected:
 			m.more = true
 			return
 		case unchecked:
 			m.unchecked++
 		}
-		m.ids = append(m.ids, string(f.ID))
+		m.picks = append(m.picks, presenter.Pick{ID: f.ID, Partial: partial})
+		if len(m.examples) < maxExamples {
+			m.examples = append(m.examples, *f)
+		}
+		if partial {
+			m.partial++
+		}
 		m.senders[f.From]++
 		if f.State == "sending" {
 			m.inFlight++
@@ -163,10 +226,12 @@ func (m *selection) add(ctx context.Context, v *pageRequest, action messageActio
 		if f.Recipients > 1 {
 			m.multiRecipient++
 		}
-		if m.last.IsZero() {
+		if f.At.After(m.last) {
 			m.last = f.At.Time
 		}
-		m.first = f.At.Time
+		if m.first.IsZero() || f.At.Before(m.first) {
+			m.first = f.At.Time
+		}
 	}
 }
 
@@ -177,20 +242,22 @@ func skipReason(id mail.MessageID, result api.Result, err error) string {
 	case errors.Is(err, api.ErrNotFound):
 		return reasonGone
 	case err != nil:
-		return strings.ReplaceAll(err.Error(), string(id), "the message")
+		return strings.NewReplacer("message "+string(id), "the message", string(id), "the message").Replace(err.Error())
 	case len(result.Skipped) > 0:
-		return strings.Replace(result.Skipped[0].Reason, "quorumta queue remove", "Remove", 1)
+		return result.Skipped[0].Reason
 	}
 	return ""
 }
 
-// skippedFacts describes the matches that are not selected, and those that were not searched or checked.
+// skippedFacts describes the matches that are not selected, and those that were not checked.
 func (m *selection) skippedFacts() (all []presenter.Fact) {
-	if len(m.missing) > 0 {
-		all = append(all, presenter.Fact{Label: "Not searched", Text: presenter.NewLine(presenter.Untrusted(strings.Join(m.missing, "; ")))})
+	if len(m.dropped) > 0 {
+		all = append(all, presenter.Fact{Label: "Not in the queue yet", Text: presenter.NewLine(presenter.Untrusted(strings.Join(m.dropped, "; ")))})
 	}
 	if m.unchecked > 0 {
-		all = append(all, presenter.Fact{Label: "Not checked", Text: presenter.NewLine(presenter.FormatMessageCount(uint64(m.unchecked)), ", which the action may skip")})
+		all = append(all, presenter.Fact{
+			Label: "Not checked", Text: presenter.NewLine(presenter.FormatMessageCount(uint64(m.unchecked)), ", which the action may skip"),
+		})
 	}
 	for _, line := range describeReasons(m.skipped) {
 		all = append(all, presenter.Fact{Label: "Skipped", Text: line})
@@ -203,16 +270,8 @@ func (m *selection) skippedFacts() (all []presenter.Fact) {
 
 // limitFact says that the given messages exceed maxSelected.
 func limitFact(messages string) presenter.Fact {
-	return presenter.Fact{Label: "Skipped", Text: presenter.NewLine(messages, ", because one action is limited to ", presenter.FormatCount(maxSelected), ". Repeat the action for the rest")}
-}
-
-// confirmedIDs returns the messages that the submitted form lists.
-func confirmedIDs(v *pageRequest) (ids []mail.MessageID, err error) {
-	for id := range strings.FieldsSeq(v.PostFormValue("ids")) {
-		ids = append(ids, mail.MessageID(id))
+	return presenter.Fact{
+		Label: "Skipped", Text: presenter.NewLine(messages, ", because one action is limited to ",
+			presenter.FormatCount(maxSelected), ". Repeat the action for the rest"),
 	}
-	if len(ids) == 0 || len(ids) > maxSelected {
-		return nil, errors.New("select between 1 and " + presenter.FormatCount(maxSelected) + " messages")
-	}
-	return ids, nil
 }

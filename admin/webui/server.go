@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/url"
 	"sync"
 	"time"
 
@@ -32,6 +33,8 @@ type Options struct {
 	// Sites returns each node's destinations, or only those that match name. The value is nil for a node that
 	// does not respond before ctx is done.
 	Sites func(ctx context.Context, name string) map[string]*api.Sites
+	// IsStale, if not nil, reports whether the node may lack the latest state of a shard. It must not block.
+	IsStale func() bool
 	// UpdateForm calls Server.UpdateForm on another node.
 	UpdateForm func(ctx context.Context, node string, u FormUpdate) (FormState, error)
 	// BulkProgress fetches the progress of an action from the node that runs it. It returns nil if that node no longer
@@ -66,8 +69,8 @@ type Server struct {
 	// assets serves the style sheet, script and icon.
 	assets http.Handler
 	pages  *http.ServeMux
-	// routeRoles maps the pattern of each route in pages to its minimum role.
-	routeRoles map[string]string
+	// routes holds the routes in pages by their patterns.
+	routes map[string]route
 	// templates is guarded by templatesMu.
 	templates   map[audience]*templateSet
 	templatesMu sync.Mutex
@@ -81,6 +84,8 @@ type Server struct {
 	previews    previewStore
 	// configSlot is a semaphore for changes of the configuration.
 	configSlot chan struct{}
+	// unsentForms is a semaphore for the forms that arrive without a session.
+	unsentForms chan struct{}
 	// resendMu is held while a message is being resent.
 	resendMu sync.Mutex
 	// lifetime is canceled when Serve returns, which stops background work.
@@ -100,9 +105,9 @@ const (
 // New parses the templates and returns a Server.
 func New(o Options) (*Server, error) {
 	s := &Server{
-		o: o, routeRoles: map[string]string{}, templates: map[audience]*templateSet{},
+		o: o, routes: map[string]route{}, templates: map[audience]*templateSet{},
 		streams: make(chan struct{}, maxStreams), perUser: clientlimit.NewLimit(maxStreamsPerUser), configSlot: make(chan struct{}, 1),
-		submissions: submissionLog{byKey: map[string]*submission{}, completeSince: time.Now()},
+		submissions: submissionLog{byKey: map[string]*submission{}, completeSince: time.Now()}, unsentForms: make(chan struct{}, maxUnsentForms),
 	}
 	var err error
 	s.assets, err = s.openTemplates(audience{})
@@ -133,7 +138,10 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	}
 	h := &http.Server{
 		Handler: s.Handler(), ReadHeaderTimeout: 10 * time.Second, ReadTimeout: 30 * time.Second, WriteTimeout: time.Minute, IdleTimeout: 2 * time.Minute,
-		MaxHeaderBytes: 32 << 10, HTTP2: &http.HTTP2Config{MaxConcurrentStreams: 20, MaxReceiveBufferPerConnection: 64 << 10, MaxReceiveBufferPerStream: 64 << 10}, ErrorLog: slog.NewLogLogger(s.o.Log.Handler(), slog.LevelDebug),
+		MaxHeaderBytes: 32 << 10, HTTP2: &http.HTTP2Config{
+			MaxConcurrentStreams: 20, MaxReceiveBufferPerConnection: 64 << 10, MaxReceiveBufferPerStream: 64 << 10,
+		},
+		ErrorLog:    slog.NewLogLogger(s.o.Log.Handler(), slog.LevelDebug),
 		BaseContext: func(net.Listener) context.Context { return ctx },
 	}
 	var keys sync.WaitGroup
@@ -207,10 +215,16 @@ func (s *Server) Handler() http.Handler {
 	mux.HandleFunc("GET /login/openid/back", s.finishOpenID)
 	mux.HandleFunc("GET /enter", s.loginByLink)
 	mux.Handle("POST /resume", limitBody(maxLoginBytes, http.HandlerFunc(s.resumeSession)))
+	mux.Handle("POST /resume/draft", limitBody(maxLoginBytes+maxFormBytes, draftReceiver{s.o.Auth, &s.previews}))
+	mux.Handle("GET /session", sessionCheck{s.o.Auth})
 	mux.HandleFunc("GET /leave", s.logout)
+	for _, path := range []string{"/enter", "/leave", "/login/openid/back"} { // a link preview must not start or end a session
+		mux.HandleFunc("HEAD "+path, s.showLogin)
+	}
 	mux.Handle("/", limitBody(maxFormBytes, s.pages))
 	originCheck := http.NewCrossOriginProtection()
 	originCheck.AddInsecureBypassPattern("POST /resume") // its token names the only origin that may post it
+	originCheck.AddInsecureBypassPattern("POST /resume/draft")
 	guarded := goroutine.RecoverHandler(func() *slog.Logger { return s.o.Log }, originCheck.Handler(mux))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
@@ -224,60 +238,69 @@ func (s *Server) Handler() http.Handler {
 	})
 }
 
-// authenticatedRoutes returns the routes that require a login, each with its minimum role. Users who are
-// limited to some applications reach only those in limitedRoutes.
+// authenticatedRoutes returns the routes that require a login, each with the users who may request it.
 func (s *Server) authenticatedRoutes() *http.ServeMux {
 	mux := http.NewServeMux()
-	handle := func(pattern, role string, h handler) {
-		s.routeRoles[pattern] = role
+	handle := func(pattern string, r route, h handler) {
+		s.routes[pattern] = r
 		mux.Handle(pattern, s.requireRole(h))
 	}
-	add := func(pattern, role string, f pageFunc) { handle(pattern, role, s.pageHandler(f)) }
-	action := func(path string, show, submit pageFunc) {
-		add("GET "+path, auth.RoleOperator, show)
-		add("POST "+path, auth.RoleOperator, s.idempotentSubmit(show, submit))
+	add := func(pattern string, r route, f pageFunc) { handle(pattern, r, s.pageHandler(f)) }
+	action := func(path string, r route, show, submit pageFunc) {
+		add("GET "+path, r, show)
+		add("POST "+path, r, s.idempotentSubmit(show, submit))
 	}
-	add("GET /{$}", auth.RoleViewer, s.overviewPage)
-	add("GET /messages", auth.RoleViewer, s.messagesPage)
-	handle("GET /messages.csv", auth.RoleViewer, s.exportCSV)
-	add("GET /message/{id}", auth.RoleViewer, s.messagePage)
-	action("/message/{id}/resend", s.previewResend, s.submitResend)
-	add("GET /record/{kind}/{node}/{cursor}", auth.RoleViewer, s.rejectionPage)
-	add("GET /dead-letters", auth.RoleViewer, s.deadLettersPage)
-	action("/retained/{action}", s.previewRetainedAction, s.submitRetainedAction)
-	add("GET /charts", auth.RoleViewer, s.chartsPage)
-	add("GET /report", auth.RoleViewer, s.reportPage)
-	handle("GET /report.csv", auth.RoleViewer, s.exportReport)
-	add("GET /senders", auth.RoleViewer, s.sendersPage)
-	add("GET /clients", auth.RoleViewer, s.clientsPage)
-	add("GET /audit", auth.RoleViewer, s.auditPage)
-	add("GET /sites", auth.RoleViewer, s.sitesPage)
-	add("GET /site/{name}", auth.RoleViewer, s.sitePage)
-	add("GET /cluster", auth.RoleViewer, s.clusterPage)
-	add("GET /config", auth.RoleAdmin, s.configPage)
-	add("POST /config/try", auth.RoleAdmin, s.beginPreview)
-	add("GET /config/try/{id}", auth.RoleAdmin, s.previewPage)
-	add("POST /config/try/{id}", auth.RoleAdmin, s.pushConfig)
-	add("POST /config/confirm", auth.RoleAdmin, s.confirmConfig)
-	add("GET /config/version/{number}", auth.RoleAdmin, s.versionPage)
-	add("POST /config/version/{number}", auth.RoleAdmin, s.rollBackConfig)
-	add("GET /apps", auth.RoleViewer, s.appsPage)
-	add("GET /app/{name}", auth.RoleViewer, s.appPage)
-	add("GET /app/{name}/suppressions", auth.RoleViewer, s.suppressionsPage)
-	action("/app/{name}/pause", s.previewPause, s.submitPause)
-	action("/app/{name}/resume", s.previewEndPause, s.submitEndPause)
-	action("/app/{name}/lift", s.previewUnsuppress, s.submitUnsuppress)
-	add("GET /act", auth.RoleOperator, s.chooseAction)
-	action("/act/{act}", s.previewAction, s.submitAction)
-	add("GET /done/{node}/{id}", auth.RoleOperator, s.progressPage)
-	action("/site/{name}/reroute", s.previewReroute, s.submitReroute)
-	action("/site/{name}/{order}", s.previewSuspension, s.submitSuspension)
-	action("/of/{subject}/{name}/{order}", s.previewSuspension, s.submitSuspension)
-	add("GET /transcripts", auth.RoleOperator, s.capturesPage)
-	add("POST /transcripts", auth.RoleOperator, s.idempotentSubmit(s.capturesPage, s.startCapture))
-	add("GET /transcript/{id}", auth.RoleOperator, s.transcriptPage)
-	add("POST /transcript/{id}/stop", auth.RoleOperator, s.idempotentSubmit(s.transcriptPage, s.stopCapture))
-	action("/node/{name}/stop", s.previewStop, s.stopNode)
-	add("/", auth.RoleViewer, func(*pageRequest) (page, error) { return noSuchPage(), nil })
+	viewers := route{role: auth.RoleViewer}
+	operators := route{role: auth.RoleOperator}
+	admins := route{role: auth.RoleAdmin}
+	anyURL := func(*url.URL) bool { return true }
+	teamViewers := viewers.limitedTo(anyURL)
+	teamOperators := operators.limitedTo(anyURL)
+	add("GET /{$}", viewers, s.overviewPage)
+	add("GET /messages", teamViewers, s.messagesPage)
+	handle("GET /messages.csv", teamViewers, s.exportCSV)
+	add("GET /message/{id}", teamViewers, s.messagePage)
+	action("/message/{id}/resend", teamOperators.named("queue resend"), s.previewResend, s.submitResend)
+	add("GET /record/{kind}/{node}/{cursor}", teamViewers, s.rejectionPage)
+	add("GET /dead-letters", teamViewers, s.deadLettersPage)
+	action("/retained/{action}", teamOperators, s.previewRetainedAction, s.submitRetainedAction)
+	add("GET /charts", viewers.limitedTo(isApplicationChart), s.chartsPage)
+	add("GET /report", teamViewers, s.reportPage)
+	handle("GET /report.csv", teamViewers, s.exportReport)
+	add("GET /senders", viewers.limitedTo(isApplicationRanking), s.sendersPage)
+	add("GET /clients", teamViewers, s.clientsPage)
+	add("GET /audit", teamViewers, s.auditPage)
+	add("GET /sites", viewers, s.sitesPage)
+	add("GET /site/{name}", viewers, s.sitePage)
+	add("GET /cluster", viewers, s.clusterPage)
+	add("GET /config", admins, s.configPage)
+	add("POST /config/try", admins.named("cluster config preview"), s.beginPreview)
+	add("GET /config/try/{id}", admins, s.previewPage)
+	add("POST /config/try/{id}", admins.named("cluster config push"), s.pushConfig)
+	add("POST /config/confirm", admins.named("cluster config confirm"), s.confirmConfig)
+	add("GET /config/version/{number}", admins, s.versionPage)
+	add("POST /config/version/{number}", admins.named("cluster config back"), s.rollBackConfig)
+	add("GET /apps", teamViewers, s.appsPage)
+	add("GET /app/{name}", teamViewers, s.appPage)
+	add("GET /app/{name}/suppressions", teamViewers, s.suppressionsPage)
+	action("/app/{name}/pause", teamOperators.named("app pause"), s.previewPause, s.submitPause)
+	action("/app/{name}/resume", teamOperators.named("app resume"), s.previewEndPause, s.submitEndPause)
+	credentials := credentialPages{s}
+	action("/app/{name}/credentials/add", teamOperators.named("app credential add"), credentials.previewAddCredential, credentials.submitAddCredential)
+	action("/app/{name}/credentials/{id}/revoke", teamOperators.named("app credential revoke"),
+		credentials.previewRevokeCredential, credentials.submitRevokeCredential)
+	action("/app/{name}/lift", operators.named("suppression remove"), s.previewUnsuppress, s.submitUnsuppress)
+	add("GET /act", teamOperators, s.chooseAction)
+	action("/act/{act}", operators.limitedTo(isNotReroute), s.previewAction, s.submitAction)
+	add("GET /done/{node}/{id}", teamOperators, s.progressPage)
+	action("/site/{name}/reroute", operators.named("site reroute"), s.previewReroute, s.submitReroute)
+	action("/site/{name}/{order}", operators, s.previewSuspension, s.submitSuspension)
+	action("/of/{subject}/{name}/{order}", operators, s.previewSuspension, s.submitSuspension)
+	add("GET /transcripts", operators, s.capturesPage)
+	add("POST /transcripts", operators.named("transcript"), s.idempotentSubmit(s.capturesPage, s.startCapture))
+	add("GET /transcript/{id}", operators, s.transcriptPage)
+	add("POST /transcript/{id}/stop", operators.named("transcript --stop"), s.idempotentSubmit(s.transcriptPage, s.stopCapture))
+	action("/node/{name}/stop", operators.named("cluster drain"), s.previewStop, s.stopNode)
+	add("/", teamViewers, func(*pageRequest) (page, error) { return noSuchPage(), nil })
 	return mux
 }

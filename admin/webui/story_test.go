@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -40,7 +41,7 @@ func TestBulkRemovalWarnsAndKeepsItsRecipientFilter(t *testing.T) {
 			t.Errorf("the confirmation lacks %q:\n%s", want, page)
 		}
 	}
-	form := url.Values{"ids": {string(storyID) + " " + string(storyID)}, "why": {"gone"}, "matching": {"to:gone.example"}}
+	form := url.Values{"ids": {string(storyID) + " 06h9agcppr01frnsjry8"}, "why": {"gone"}, "matching": {"to:gone.example"}}
 	r, w := httptest.NewRequest(http.MethodPost, "/act/remove", strings.NewReader(form.Encode())), httptest.NewRecorder()
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	r.AddCookie(v.cookies[0])
@@ -54,7 +55,8 @@ func TestBulkRemovalWarnsAndKeepsItsRecipientFilter(t *testing.T) {
 // failedShow returns a retained message whose only recipient does not exist.
 func failedShow() *api.ShowResponse {
 	const to = "gone-ana@bank.example"
-	return &api.ShowResponse{RetainedUntil: &api.Time{}, Recipients: []api.RecipientState{{Address: to, State: "failed"}}, History: []api.Event{
+	recipients := []api.RecipientState{{Address: to, State: "failed", Reply: "550 5.1.1 No such user"}}
+	return &api.ShowResponse{RetainedUntil: &api.Time{}, Recipients: recipients, History: []api.Event{
 		{Event: "accepted", ID: storyID, Acceptance: &api.Acceptance{From: "tom@shop.example", To: []string{to}}},
 		{Event: "failed", ID: storyID, Recipient: to, AttemptDetails: &api.AttemptDetails{Reply: "550 5.1.1 No such user"}},
 	}}
@@ -75,10 +77,20 @@ func TestOnlyDeliveredAddressesAreSuggested(t *testing.T) {
 	}
 }
 
+func TestReplyCodesAppearOnlyInDetails(t *testing.T) {
+	page := answering(t, func(string) any { return failedShow() }).open("/message/" + string(storyID)).Body.String()
+	visible := regexp.MustCompile(`(?s)<details.*?</details>`).ReplaceAllString(page, "")
+	if strings.Contains(visible, "5.1.1") || !strings.Contains(visible, "No such user") || !strings.Contains(page, "<q><bdi>550 5.1.1 No such user") {
+		t.Errorf("want the reply's words in the history, and its codes only in the details:\n%s", page)
+	}
+}
+
 func TestResendFormShowsEarlierResends(t *testing.T) {
 	show := failedShow()
 	show.Recipients[0].Resent = api.ResentDelivered
-	show.Resends = []api.Resend{{ID: storyID, By: "lena", Recipients: []api.ResentRecipient{{Address: show.Recipients[0].Address, Outcome: api.ResentDelivered}}}}
+	show.Resends = []api.Resend{
+		{ID: storyID, By: "lena", Recipients: []api.ResentRecipient{{Address: show.Recipients[0].Address, Outcome: api.ResentDelivered}}},
+	}
 	page := answering(t, func(string) any { return show }).open("/message/" + string(storyID) + "/resend").Body.String()
 	for _, want := range []string{"has already been resent", "delivered to gone-ana@bank.example", "required></textarea>"} {
 		if !strings.Contains(page, want) {

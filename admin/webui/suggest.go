@@ -18,13 +18,9 @@ const (
 	suggestDomains  = 1000
 )
 
-// suggestQueries returns variants of a query that found nothing, with its times in the search syntax, with its
-// first address replaced by similar addresses from the history, or with a word less.
+// suggestQueries returns variants of a query that found nothing, with its first address replaced by similar addresses
+// from the history, or with a word less.
 func (s *Server) suggestQueries(v *pageRequest, query string, interpretation []string) (found []string) {
-	found = presenter.SuggestTimes(query)
-	if found != nil {
-		return found
-	}
 	words := strings.Fields(query)
 	for i, word := range words {
 		key := ""
@@ -61,7 +57,8 @@ func (s *Server) suggestRecipients(v *pageRequest, m *presenter.Message) {
 		all := presenter.Suggest(m.Failure.Unknown, s.recentAddresses(ctx, v, domain, " is:delivered"))
 		// Those messages may have been delivered only to their other recipients.
 		all = slices.DeleteFunc(all, func(address string) bool {
-			found, err := v.api.Search(api.WithoutAudit(ctx), api.SearchRequest{Query: presenter.Term("to", address) + " is:delivered", Limit: 1})
+			found, err := v.api.Call(api.WithoutAudit(ctx), api.ProcMessageSearch,
+				api.SearchRequest{Query: presenter.Term("to", address) + " is:delivered", Limit: 1})
 			return err != nil || len(found.Messages) == 0
 		})
 		return &all, nil
@@ -74,7 +71,8 @@ func (s *Server) suggestRecipients(v *pageRequest, m *presenter.Message) {
 // recentAddresses returns the recipient addresses at a domain in the newest messages. more is appended to the
 // search query.
 func (s *Server) recentAddresses(ctx context.Context, v *pageRequest, domain, more string) (all []string) {
-	found, err := v.api.Search(api.WithoutAudit(ctx), api.SearchRequest{Query: presenter.Term("to", domain) + more, Limit: suggestMessages})
+	found, err := v.api.Call(api.WithoutAudit(ctx), api.ProcMessageSearch,
+		api.SearchRequest{Query: presenter.Term("to", domain) + more, Limit: suggestMessages})
 	if err != nil {
 		return nil
 	}
@@ -94,7 +92,7 @@ func (s *Server) recentDomains(ctx context.Context, v *pageRequest) (all []strin
 		return nil // outcomes are not counted by application
 	}
 	since := api.Time{Time: v.clock.Now.AddDate(0, 0, -7)}
-	found, err := v.api.Outcomes(ctx, api.OutcomesRequest{Since: &since, Limit: suggestDomains})
+	found, err := v.api.Call(ctx, api.ProcOutcomeList, api.OutcomesRequest{Since: &since, Limit: suggestDomains})
 	if err != nil {
 		return nil
 	}

@@ -32,13 +32,13 @@ func (s *Server) suppressionsPage(v *pageRequest) (page, error) {
 	}
 	main := newSuppressionList(name, nil)
 	main.Query = strings.TrimSpace(v.FormValue("q"))
-	q := api.SuppressionListRequest{SuppressionFilter: api.SuppressionFilter{App: name}, Cursor: v.FormValue("after")}
+	q := api.SuppressionListRequest{App: name, Cursor: v.FormValue("after")}
 	if strings.LastIndexByte(main.Query, '@') > 0 {
 		q.Addresses = []string{main.Query}
 	} else {
 		q.Domain = strings.TrimPrefix(main.Query, "@")
 	}
-	found, err := v.api.Suppressions(v.Context(), q)
+	found, err := v.api.Call(v.Context(), api.ProcSuppressionList, q)
 	switch {
 	case errors.Is(err, api.ErrInvalidRequest):
 		main.Error = toSentence(err.Error())
@@ -55,17 +55,19 @@ func (s *Server) suppressionsPage(v *pageRequest) (page, error) {
 		main.Links = []presenter.Button{{Name: "Show more", To: main.URL + "?" + url.Values{"q": {main.Query}, "after": {found.Cursor}}.Encode()}}
 	}
 	main.Links = append(main.Links, presenter.Button{Name: "Back", To: presenter.AppURL(name)})
-	return page{name: "suppressions", title: "Suppressed recipients", navEntry: "Apps", data: main}, nil
+	return page{name: "suppressions", title: "Suppressed recipients", navEntry: "Applications", data: main}, nil
 }
 
 // findSuppression returns the filter for the suppression that the request names, and the suppression.
 func findSuppression(v *pageRequest) (api.SuppressionFilter, api.Suppression, error) {
 	address := strings.TrimSpace(v.FormValue("address"))
 	filter := api.SuppressionFilter{App: v.PathValue("name"), Addresses: []string{address}}
-	found, err := v.api.Suppressions(api.WithoutAudit(v.Context()), api.SuppressionListRequest{SuppressionFilter: filter})
+	found, err := v.api.Call(api.WithoutAudit(v.Context()), api.ProcSuppressionList, api.SuppressionListRequest{SuppressionFilter: filter})
 	switch {
 	case err != nil:
 		return filter, api.Suppression{}, err
+	case len(found.Suppressions) == 0 && len(found.Stale) > 0:
+		return filter, api.Suppression{}, fmt.Errorf("whether the address %s is suppressed is unknown: %w", address, api.ErrNoQuorum)
 	case len(found.Suppressions) == 0:
 		return filter, api.Suppression{}, fmt.Errorf("the address %s is not suppressed for %s", address, filter.App)
 	}
@@ -89,7 +91,7 @@ func (s *Server) previewUnsuppress(v *pageRequest) (page, error) {
 		f.Facts = []presenter.Fact{{Label: "Suppressed", Text: presenter.NewLine(v.clock.At(found.Since.Time), ": ", presenter.Untrusted(found.Reason))}}
 		f.Hidden = []field{address}
 	}
-	return s.formPage(v, f, "Remove a suppression", "Apps"), nil
+	return s.formPage(v, f, "Remove a suppression", "Applications"), nil
 }
 
 // submitUnsuppress removes a suppression, unless it is newer than the form.
@@ -101,7 +103,7 @@ func (s *Server) submitUnsuppress(v *pageRequest) (page, error) {
 	if openedAt, ok := formOpenedAt(v); ok && found.Since.After(openedAt) {
 		return page{}, conflictError("the address was suppressed after you opened the form")
 	}
-	done, err := v.api.RemoveSuppressions(v.Context(), api.SuppressionRemoveRequest{SuppressionFilter: filter, Reason: reasonOf(v)})
+	done, err := v.api.Change(v.Context(), api.ProcSuppressionRemove, api.SuppressionRemoveRequest{SuppressionFilter: filter, Reason: reasonOf(v)})
 	if err != nil {
 		return page{}, err
 	}

@@ -77,6 +77,42 @@ func (o suspensionTarget) describe() presenter.Line {
 	return presenter.NewLine("mail ", cmp.Or(subjectPhrases[o.subject], "to "), presenter.Untrusted(o.name))
 }
 
+// describeQueued says how many queued messages, held ones included, the target selects now.
+func (o suspensionTarget) describeQueued(v *pageRequest) presenter.Line {
+	selection := map[string]api.Selection{
+		"site": {Query: presenter.Term("hop", o.name)}, "sender": {Query: presenter.Term("from", o.name)},
+		"domain": {Domain: o.name}, "login": {Login: o.name}, "application": {App: o.name},
+	}[o.subject]
+	totals, err := v.api.Call(api.WithoutAudit(v.Context()), api.ProcQueueCount, api.CountRequest{Selection: selection})
+	if err != nil {
+		return presenter.NewLine("Unknown, because the queue could not be counted")
+	}
+	l := presenter.NewLine(presenter.FormatMessageCount(totals.Total))
+	if len(totals.Stale) > 0 {
+		l = presenter.NewLine("At least ", l)
+	}
+	if totals.Held > 0 {
+		l = presenter.NewLine(l, ", of which ", presenter.Plural(totals.Held, "is", "are"), " held")
+	}
+	return l
+}
+
+// facts returns what the form for a suspension says about its mail. scopes is the result of scopeChoices, or nil.
+func (o suspensionTarget) facts(v *pageRequest, scopes []field) (all []presenter.Fact) {
+	if len(scopes) < 2 {
+		all = append(all, presenter.Fact{Label: "Queued now", Text: o.describeQueued(v)})
+	} else {
+		all = append(all, presenter.Fact{Label: "Queued for this domain", Text: suspensionTarget{"domain", o.name}.describeQueued(v)},
+			presenter.Fact{Label: "Queued for this host", Text: o.describeQueued(v)})
+	}
+	if o.subject == "sender" && !strings.Contains(o.name, "@") {
+		all = append(all, presenter.Fact{Label: "Subdomains", Text: presenter.NewLine("Included")})
+	} else if o.subject == "domain" || len(scopes) > 1 {
+		all = append(all, presenter.Fact{Label: "Subdomains", Text: presenter.NewLine("Not included")})
+	}
+	return all
+}
+
 // pageURL returns the path of the page that shows the suspension.
 func (o suspensionTarget) pageURL() string {
 	if o.subject == "site" || o.subject == "domain" {
@@ -93,20 +129,24 @@ func (s *Server) previewSuspension(v *pageRequest) (page, error) {
 		return noSuchPage(), nil
 	}
 	f := form{
-		Question: presenter.NewLine("Suspend ", target.describe(), "?"), Effect: "On all nodes, matching mail is still accepted but stays in the queue. This includes mail that arrives later. No delivery attempts are made.",
-		To: v.URL.EscapedPath(), Back: target.pageURL(), Button: "Suspend " + target.describe().String(),
+		Question: presenter.NewLine("Suspend ", target.describe(), "?"),
+		Effect:   "On all nodes, matching mail is still accepted but stays in the queue. This includes mail that arrives later. No delivery attempts are made.",
+		To:       v.URL.EscapedPath(), Back: target.pageURL(), Button: "Suspend " + target.describe().String(),
 		Fields:    []field{durationField(), reasonField(true)},
 		AuditNote: auditNotice(v),
 	}
-	if choices := []field(nil); target.subject == "site" && !resume {
-		choices = s.scopeChoices(v, target.name)
-		if len(choices) > 1 {
-			f.Fields = append([]field{{Name: "of", Label: "Scope", Choices: choices}}, f.Fields...)
+	if !resume {
+		var scopes []field
+		if target.subject == "site" {
+			scopes = s.scopeChoices(v, target.name)
 		}
-	}
-	if resume {
+		if len(scopes) > 1 {
+			f.Fields = append([]field{{Name: "of", Label: "Scope", Choices: scopes}}, f.Fields...)
+		}
+		f.Facts = target.facts(v, scopes)
+	} else {
 		f.Question = presenter.NewLine("Resume ", target.describe(), "?")
-		f.Effect = "Delivery of the queued mail starts immediately."
+		f.Effect = "Delivery of the queued mail starts immediately. Held mail stays held."
 		f.Button = "Resume " + target.describe().String()
 		f.Fields = []field{reasonField(false)}
 	}
@@ -142,7 +182,7 @@ func (s *Server) submitSuspension(v *pageRequest) (page, error) {
 	}
 	var total api.Result
 	for _, q.Subject = range targets {
-		done, err := v.api.Suspend(v.Context(), q)
+		done, err := v.api.Change(v.Context(), api.ProcSiteSuspend, q)
 		if err != nil {
 			return page{}, err
 		}
@@ -191,7 +231,7 @@ func resultPage(result *api.Result, next string) page {
 // previewStop serves the confirmation page for stopping a node.
 func (s *Server) previewStop(v *pageRequest) (page, error) {
 	name := v.PathValue("name")
-	status, err := v.api.Status(v.Context())
+	status, err := v.api.Call(v.Context(), api.ProcClusterStatus, struct{}{})
 	if err != nil {
 		return page{}, err
 	}
@@ -220,7 +260,7 @@ func (s *Server) previewStop(v *pageRequest) (page, error) {
 
 // stopNode tells a node to drain and exit.
 func (s *Server) stopNode(v *pageRequest) (page, error) {
-	if err := v.api.Drain(v.Context(), v.PathValue("name"), false); err != nil {
+	if _, err := v.api.Change(v.Context(), api.ProcClusterDrain, api.DrainRequest{Node: v.PathValue("name")}); err != nil {
 		return page{}, err
 	}
 	return page{redirectTo: "/cluster"}, nil

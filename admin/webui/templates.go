@@ -26,10 +26,11 @@ type layoutData struct {
 	// User and Role are the user's name and role, or "" before login.
 	User, Role string
 	CanLogOut  bool
-	Pages      []navLink
-	// Query is the text in the search box, and FocusSearch focuses the box.
-	Query       string
-	FocusSearch bool
+	// MenuEntry is the name of the current entry of Menu.
+	Menu      []menuGroup
+	MenuEntry string
+	// Query is the text in the search box.
+	Query string
 	// Live is the URL of the page's update stream.
 	Live string
 	Zone string
@@ -39,8 +40,11 @@ type layoutData struct {
 	OtherNodes []navLink
 	// Refresh makes the browser load a page automatically.
 	Refresh autoRefresh
-	// Main is the data for the page's own template.
-	Main any
+	// Stale adds a warning that the page may be incomplete.
+	Stale bool
+	// Main is the data for the page's own template, and Content the result, which RenderPage fills in.
+	Main    any
+	Content template.HTML
 }
 
 // autoRefresh describes automatic navigation: immediately to the page To, or, with Soon, a reload for browsers
@@ -50,11 +54,10 @@ type autoRefresh struct {
 	Soon bool
 }
 
-// navLink is a navigation link. Here marks the current page.
+// navLink is a link to another node.
 type navLink struct {
-	Name    string `json:"Name"`
-	To      string `json:"To"`
-	Current bool   `json:"Current"`
+	Name string `json:"Name"`
+	To   string `json:"To"`
 }
 
 // templateSet holds the parsed templates of all pages. It is safe for concurrent use.
@@ -112,12 +115,22 @@ func parseTemplates(mayFollow func(url string) bool) (*templateSet, error) {
 
 // RenderPage renders a complete page, including its frame.
 func (s *templateSet) RenderPage(name string, f layoutData) ([]byte, error) {
+	content, err := s.RenderMain(name, f)
+	if err != nil {
+		return nil, err
+	}
+	f.Content = template.HTML(content) //nolint:gosec // the output of a template
 	return s.execute(name, "frame.html", f)
 }
 
-// RenderMain renders only the main content of a page.
-func (s *templateSet) RenderMain(name string, data any) ([]byte, error) {
-	return s.execute(name, "main", data)
+// RenderMain renders only the main content of a page, followed by the legend of its states.
+func (s *templateSet) RenderMain(name string, f layoutData) ([]byte, error) {
+	content, err := s.execute(name, "content", f)
+	if err != nil {
+		return nil, err
+	}
+	legend, err := s.execute(name, "legend", explainedStates(content))
+	return append(content, legend...), err
 }
 
 // execute renders the template named part of the given page.
@@ -151,7 +164,8 @@ func (s *templateSet) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // pieceTags holds the HTML tags around each kind of piece. bdi keeps untrusted right-to-left text from reordering
 // ours.
 var pieceTags = map[presenter.Kind][2]string{
-	presenter.Name: {"<bdi>", "</bdi>"}, presenter.Strong: {"<b><bdi>", "</bdi></b>"}, presenter.Reply: {"<q><bdi>", "</bdi></q>"}, presenter.Anchor: {"<bdi>", "</bdi>"},
+	presenter.Name: {"<bdi>", "</bdi>"}, presenter.Strong: {"<b><bdi>", "</bdi></b>"},
+	presenter.Reply: {"<q><bdi>", "</bdi></q>"}, presenter.Anchor: {"<bdi>", "</bdi>"},
 	presenter.Diagnostic: {"<bdi>", "</bdi>"},
 }
 
@@ -190,7 +204,8 @@ const firstRightToLeft = 0x590
 func withBreakOpportunities(name string) template.HTML {
 	var b strings.Builder
 	// Keep the domain on the right in any script, or it could be mistaken for the local part.
-	isRightToLeftAddress := strings.Contains(name, "@") && !strings.Contains(name, " ") && strings.ContainsFunc(name, func(r rune) bool { return r >= firstRightToLeft })
+	isRightToLeftAddress := strings.Contains(name, "@") && !strings.Contains(name, " ") &&
+		strings.ContainsFunc(name, func(r rune) bool { return r >= firstRightToLeft })
 	if isRightToLeftAddress {
 		b.WriteString(`<span dir="ltr">`)
 	}

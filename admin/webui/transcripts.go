@@ -11,7 +11,7 @@ import (
 
 // capturesPage offers to start a capture, and lists the existing ones.
 func (s *Server) capturesPage(v *pageRequest) (page, error) {
-	list, err := v.api.Captures(v.Context())
+	list, err := v.api.Call(v.Context(), api.ProcTranscriptList, struct{}{})
 	if err != nil {
 		return page{}, err
 	}
@@ -24,7 +24,7 @@ func (s *Server) capturesPage(v *pageRequest) (page, error) {
 	main.Name = v.FormValue("name")
 	main.Error = v.refusal
 	main.AuditNote = auditNotice(v)
-	return page{name: "captures", title: "SMTP transcripts", navEntry: "Senders", data: main}, nil
+	return page{name: "captures", title: "SMTP transcripts", navEntry: "Transcripts", data: main}, nil
 }
 
 // startCapture starts the capture that the form describes, and redirects to its transcript.
@@ -39,7 +39,7 @@ func (s *Server) startCapture(v *pageRequest) (page, error) {
 	case "next-hop":
 		q.NextHop = name
 	}
-	t, err := v.api.StartCapture(v.Context(), q)
+	t, err := v.api.Call(v.Context(), api.ProcTranscriptStart, q)
 	if err != nil {
 		return page{}, err
 	}
@@ -48,20 +48,19 @@ func (s *Server) startCapture(v *pageRequest) (page, error) {
 
 // transcriptPage shows the sessions of a capture as they happen.
 func (s *Server) transcriptPage(v *pageRequest) (page, error) {
-	t, err := v.api.Transcript(v.Context(), api.TranscriptRequest{Capture: v.PathValue("id")})
+	t, err := v.api.Call(v.Context(), api.ProcTranscriptShow, api.TranscriptRequest{Capture: v.PathValue("id")})
 	switch {
 	case isUnavailable(v, err):
 		return page{}, err
 	case err != nil:
 		return problemPage(http.StatusNotFound, "This transcript is not available", toSentence(err.Error())), nil
 	}
-	return page{
-		name: "transcript", title: "SMTP transcript", navEntry: "Senders", data: presenter.NewTranscriptPage(v.clock, t), live: t.Running || v.isLiveUpdate(),
-	}, nil
+	data := presenter.NewTranscriptPage(v.clock, t)
+	return page{name: "transcript", title: "SMTP transcript", navEntry: "Transcripts", data: data, live: t.Running || v.isLiveUpdate()}, nil
 }
 
 // stopCapture ends a capture, and redirects to its transcript.
 func (s *Server) stopCapture(v *pageRequest) (page, error) {
-	_, err := v.api.StopCapture(v.Context(), api.TranscriptRequest{Capture: v.PathValue("id")})
+	_, err := v.api.Call(v.Context(), api.ProcTranscriptStop, api.TranscriptRequest{Capture: v.PathValue("id")})
 	return page{redirectTo: presenter.TranscriptURL(v.PathValue("id"))}, err
 }

@@ -87,8 +87,10 @@ func TestUnavailableShardsAreReported(t *testing.T) {
 		status int
 		want   string
 	}{
-		{"/messages?q=x", nil, http.StatusServiceUnavailable, "is not responding"}, {"/messages.csv?q=x", nil, http.StatusServiceUnavailable, "is not responding"},
-		{"/act/retry?q=x", nil, http.StatusServiceUnavailable, "is not responding"}, {"/act/retry", unresponsive, http.StatusBadRequest, "search for the messages first"},
+		{"/messages?q=x", nil, http.StatusServiceUnavailable, "is not responding"},
+		{"/messages.csv?q=x", nil, http.StatusServiceUnavailable, "is not responding"},
+		{"/act/retry?q=x", nil, http.StatusServiceUnavailable, "is not responding"},
+		{"/act/retry", unresponsive, http.StatusBadRequest, "search for the messages first"},
 		{"/act/retry?q=x", unresponsive, http.StatusOK, "the search is incomplete"}, {"/act/retry?q=x", some, http.StatusOK, "shard 2 does not answer"},
 		{"/messages.csv?q=x", unresponsive, http.StatusOK, "incomplete,shard 2 does not answer"},
 	} {
@@ -138,14 +140,16 @@ func TestCSVExportOfRejectionsIsExact(t *testing.T) {
 func TestCSVExportHasOneHeaderRow(t *testing.T) {
 	w := opened(t, "/messages.csv?q=x", &api.Search{Cursor: "06h9agcppr01frnsjrz0"}, &api.Search{Messages: one(), Cursor: "06h9agcppr01frnsjry9"}, nil)
 	rows := strings.Split(strings.TrimSpace(w.Body.String()), "\n")
-	if len(rows) != 3 || !strings.HasPrefix(rows[0], "\ufeffid,") || !strings.HasPrefix(rows[1], "06h9agcppr01frnsjry9,") || !strings.HasPrefix(rows[2], "incomplete,") {
+	if len(rows) != 3 || !strings.HasPrefix(rows[0], "\ufeffid,") ||
+		!strings.HasPrefix(rows[1], "06h9agcppr01frnsjry9,") || !strings.HasPrefix(rows[2], "incomplete,") {
 		t.Errorf("CSV rows = %q, want the header, one message and an incomplete row", rows)
 	}
 }
 
 // A crafted link to a confirmation page cannot point its buttons at another site.
 func TestForeignBackURLIsIgnored(t *testing.T) {
-	if w := opened(t, "/act/retry?q=x&back=https://evil.example/", &api.Search{Messages: one()}); w.Code != http.StatusOK || strings.Contains(w.Body.String(), "evil") {
+	if w := opened(t, "/act/retry?q=x&back=https://evil.example/", &api.Search{Messages: one()}); w.Code != http.StatusOK ||
+		strings.Contains(w.Body.String(), "evil") {
 		t.Errorf("GET with a foreign back URL = %d %s, want 200 without that URL", w.Code, w.Body)
 	}
 }
@@ -155,7 +159,8 @@ func TestOversizedLoginFormIsRejected(t *testing.T) {
 	h := server(t, nil).Handler()
 	for _, announced := range []bool{true, false} {
 		read := 0
-		r := httptest.NewRequest(http.MethodPost, "/login", io.TeeReader(strings.NewReader("password="+strings.Repeat("x", maxFormBytes)), writer(func(b []byte) { read += len(b) })))
+		r := httptest.NewRequest(http.MethodPost,
+			"/login", io.TeeReader(strings.NewReader("password="+strings.Repeat("x", maxFormBytes)), writer(func(b []byte) { read += len(b) })))
 		if announced {
 			r.ContentLength = maxFormBytes
 		}
@@ -288,9 +293,12 @@ func TestADomainWithoutMailHasAPage(t *testing.T) {
 	}
 }
 
-func TestPartialMatchesOfferNoBulkAction(t *testing.T) {
+func TestPartialMatchesAreChangedOnlyOnRequest(t *testing.T) {
 	page := opened(t, "/messages?q=harbour", &api.Search{}, &api.Search{Messages: one(), Cursor: string(one()[0].ID)}, &api.Search{}).Body.String()
-	for text, want := range map[string]bool{"1 partial match so far": true, "b@y.example": true, "searched only in mail accepted": true, "/act?": false} {
+	for text, want := range map[string]bool{
+		"At least 1 partial match": true, "b@y.example": true, "searched only in mail accepted": true,
+		`"/act?q=harbour"`: false, `"/act?q=harbour&amp;partial=1"`: true, `value="` + string(storyID) + `~"`: true,
+	} {
 		if strings.Contains(page, text) != want {
 			t.Errorf("the page contains %q = %t, want %t:\n%s", text, !want, want, page)
 		}
@@ -303,6 +311,16 @@ func TestEmptySearchOffersShorterOnesAndShowsItsPeriod(t *testing.T) {
 	for _, want := range []string{">yesterday garcia</bdi></a> or <a", "selected>yesterday<"} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %s:\n%s", want, page)
+		}
+	}
+}
+
+func TestPagesWarnWithoutQuorum(t *testing.T) {
+	for _, stale := range []bool{false, true} {
+		s := server(t, []*api.Search{{Messages: one()}})
+		s.o.IsStale = func() bool { return stale }
+		if body := getAsAdmin(s, "/messages?q=x").Body.String(); strings.Contains(body, "the current state is unknown") != stale {
+			t.Errorf("stale %t: the page is\n%s", stale, body)
 		}
 	}
 }

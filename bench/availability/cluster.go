@@ -82,6 +82,11 @@ func (n node) shutDown(ctx context.Context) error {
 	return n.machine.stopKeepalived(ctx)
 }
 
+func (n node) survive(ctx context.Context) error {
+	_, err := n.Command(ctx, "cluster", "survive", "--for", "3d")
+	return err
+}
+
 func (n node) isEmpty(ctx context.Context) bool {
 	var count harness.QueueCount
 	return n.Query(ctx, &count, "queue", "count") == nil && count.Total == 0 && len(count.Stale) == 0

@@ -20,6 +20,9 @@ const (
 	rebootOffset = 5 * time.Second
 )
 
+// SurviveEvent is the name of the event in which an operator intervenes.
+const SurviveEvent = "survive"
+
 // event is something that happens to a relay. It always affects the machine that holds the address.
 type event struct {
 	name, description string
@@ -49,6 +52,7 @@ var events = []event{
 	{name: "all-paused", description: "All machines pause", run: pauseAllMachines},
 	{name: "reboots", description: "Two reboots overlap", run: rebootFirstSite, extraDuration: shutdownTime + rebootOffset},
 	{name: "partition", description: "Brief partition", run: partition},
+	{name: SurviveEvent, description: "First site is lost, and the operator runs `survive`", run: loseFirstSiteAndSurvive},
 }
 
 func restart(ctx context.Context, r *relay) error { return r.addressHolder.server.restart(ctx) }
@@ -139,6 +143,18 @@ func partition(ctx context.Context, r *relay) error {
 
 func loseFirstSite(ctx context.Context, r *relay) error {
 	return interrupt(ctx, r.o.Outage, r.firstSite()...)
+}
+
+// loseFirstSiteAndSurvive is loseFirstSite with an operator who reacts after a quarter of the outage.
+func loseFirstSiteAndSurvive(ctx context.Context, r *relay) error {
+	lost := make(chan error, 1)
+	go func() { lost <- loseFirstSite(ctx, r) }()
+	err := timeutil.SleepErr(ctx, r.o.Outage/4)
+	if err == nil {
+		err = r.secondSite().server.survive(ctx)
+		r.commandEnded = time.Now()
+	}
+	return errors.Join(err, <-lost)
 }
 
 func loseSecondSite(ctx context.Context, r *relay) error {

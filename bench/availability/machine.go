@@ -26,6 +26,8 @@ type server interface {
 	restart(context.Context) error
 	// shutDown stops the server and keepalived in the order that suits the server.
 	shutDown(context.Context) error
+	// survive runs the command, if one is needed, that lets the server carry on without the others.
+	survive(context.Context) error
 	// isEmpty reports whether the server's queue is known to be empty.
 	isEmpty(context.Context) bool
 }

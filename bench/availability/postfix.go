@@ -109,6 +109,9 @@ func (p postfix) shutDown(ctx context.Context) error {
 	return err
 }
 
+// survive does nothing, because Postfix needs no quorum.
+func (postfix) survive(context.Context) error { return nil }
+
 func (p postfix) isEmpty(ctx context.Context) bool {
 	out, err := p.run(ctx, "postqueue", "-c", p.etc, "-j")
 	return err == nil && len(out) == 0

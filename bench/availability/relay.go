@@ -33,7 +33,9 @@ type relay struct {
 	// addressHolder has the address before the event. Its keepalived has been running since checksBegan.
 	addressHolder *machine
 	checksBegan   time.Time
-	tally         Tally
+	// commandEnded is when the operator's command returned, or zero if the event has none.
+	commandEnded time.Time
+	tally        Tally
 }
 
 func (r *relay) firstSite() []*machine { return r.machines[:len(r.machines)-1] }
@@ -154,6 +156,7 @@ func (r *relay) waitForDelivery(ctx context.Context, sent []submission, timeout 
 			return nil
 		})
 		r.tally = newTally(sent, arrived, timeout)
+		r.tally.countAfterCommand(sent, r.commandEnded, timeout)
 		if err != nil || (queuesEmpty && (expired || r.tally.Lost == 0)) {
 			return err
 		}

@@ -131,10 +131,10 @@ func (c *Command) measure(ctx context.Context) (r StarvationReport, err error) {
 
 // address returns the nth address after --address, with port 25.
 func (c *Command) address(n int) string {
-	i := strings.LastIndexByte(c.Address, '.')
+	network, host, _ := strings.CutLast(c.Address, ".")
 	var last int
-	_, _ = fmt.Sscan(c.Address[i+1:], &last)
-	return fmt.Sprintf("%s.%d:25", c.Address[:i], last+n)
+	_, _ = fmt.Sscan(host, &last)
+	return fmt.Sprintf("%s.%d:25", network, last+n)
 }
 
 // host returns the nth address without its port.

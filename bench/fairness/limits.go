@@ -60,7 +60,8 @@ func (r limitsReport) Print(w io.Writer) error {
 	fmt.Fprintln(t, "LIMIT\tALLOWED\tPEAK\tMEAN")
 	fmt.Fprintf(t, "concurrent connections\t%d\t%d\t\n", r.Connections, r.PeakConnections)
 	fmt.Fprintf(t, "messages in any minute\t%d\t%d\t%.1f\n", r.PerMinute, r.Minute, r.Mean)
-	fmt.Fprintf(t, "\nleadership transfers: %d; delivered: %d; within %.0f %% of the limits: %v\n", r.LeadershipTransfers, r.Delivered, 100*rateTolerance, r.OK())
+	fmt.Fprintf(t, "\nleadership transfers: %d; delivered: %d; within %.0f %% of the limits: %v\n",
+		r.LeadershipTransfers, r.Delivered, 100*rateTolerance, r.OK())
 	return t.Flush()
 }
 

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
-	"syscall"
 	"time"
 
 	"quorumta/bench/harness"
@@ -43,7 +42,7 @@ func (c *Command) measureCluster(ctx context.Context) (all []sharingResult, err 
 		return nil, err
 	}
 	for _, connections := range c.limits() {
-		if err := reloadLimit(t, limit, connections); err != nil {
+		if err := applyLimit(ctx, t, limit, connections); err != nil {
 			return all, err
 		}
 		limit = connections
@@ -68,21 +67,18 @@ func (c *Command) measureCluster(ctx context.Context) (all []sharingResult, err 
 	return append(all, s), nil
 }
 
-// reloadLimit changes the connection limit on all nodes.
-func reloadLimit(t *harness.Trial, from, to int) error {
-	for _, n := range t.Cluster.Nodes {
-		config, err := os.ReadFile(n.Config)
-		if err != nil {
-			return err
-		}
-		if err := os.WriteFile(n.Config, bytes.Replace(config, siteRule(from), siteRule(to), 1), 0o600); err != nil {
-			return err
-		}
-		if err := n.Signal(syscall.SIGHUP); err != nil {
-			return err
-		}
+// applyLimit changes the connection limit on all nodes.
+func applyLimit(ctx context.Context, t *harness.Trial, from, to int) error {
+	n := t.Cluster.Nodes[0]
+	config, err := os.ReadFile(n.Config)
+	if err != nil {
+		return err
 	}
-	return nil
+	if err := os.WriteFile(n.Config, bytes.Replace(config, siteRule(from), siteRule(to), 1), 0o600); err != nil {
+		return err
+	}
+	_, err = n.Command(ctx, "apply", "--force")
+	return err
 }
 
 // settleTime is how long a relay gets to apply a limit and open its connections.

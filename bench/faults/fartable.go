@@ -22,13 +22,14 @@ func PrintWANResults(w io.Writer, medians []throughput.Result, delays map[string
 		for n < len(medians) && medians[n].Workload == workload {
 			n++
 		}
-		of := slices.Clone(medians[:n])
+		results := slices.Clone(medians[:n])
 		medians = medians[n:]
-		slices.SortFunc(of, func(a, b throughput.Result) int { return cmp.Compare(delays[a.Subject], delays[b.Subject]) })
-		for _, r := range of {
+		slices.SortFunc(results, func(a, b throughput.Result) int { return cmp.Compare(delays[a.Subject], delays[b.Subject]) })
+		for _, r := range results {
 			trip := 2 * delays[r.Subject]
 			fmt.Fprintf(t, "%s\t%s\t%d\t%.0f\t%.0f\t%.0f %%\t%.1f\t%s\t%.1f\t%s\t%.2f\t%d\t%d\t%d\t\n", workload, r.Subject, r.Round, r.AcceptRate, r.RelayRate,
-				100*r.RelayRate/of[0].RelayRate, r.Latency.P50, formatRoundTrips(r.Latency.P50, trip), r.Latency.P99, formatRoundTrips(r.Latency.P99, trip),
+				100*r.RelayRate/results[0].RelayRate, r.Latency.P50, formatRoundTrips(r.Latency.P50, trip),
+				r.Latency.P99, formatRoundTrips(r.Latency.P99, trip),
 				r.CPU(), r.Accepted-r.Delivered, r.Copies, r.Refused)
 		}
 	}

@@ -102,7 +102,7 @@ func TestResultIsOKOnlyIfGuaranteesHeld(t *testing.T) {
 			t.Errorf("%s: OK() = true, want false", desc)
 		}
 	}
-	if !(Result{Outcome: Outcome{Transient: 5, Unknown: 5, Duplicates: 5, InDoubt: 5}}).OK() {
+	if !(Result{Transient: 5, Unknown: 5, Duplicates: 5, InDoubt: 5}).OK() {
 		t.Error("OK() = false with only deferrals and in-doubt duplicates, want true")
 	}
 }

@@ -102,7 +102,8 @@ func describeFailure(r Result) string {
 		}
 	}
 	if len(words) == 0 {
-		return fmt.Sprintf("lost %d, 5xx %d, unexpected %d, duplicates not in doubt %d, differences %d", r.Lost, r.Permanent, r.Unexpected, r.UnexplainedDuplicates, r.Differences)
+		return fmt.Sprintf("lost %d, 5xx %d, unexpected %d, duplicates not in doubt %d, differences %d",
+			r.Lost, r.Permanent, r.Unexpected, r.UnexplainedDuplicates, r.Differences)
 	}
 	return strings.ReplaceAll(strings.Join(words, "; "), "\n", "; ")
 }

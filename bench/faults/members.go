@@ -193,7 +193,8 @@ func (r *round) forceLogCompaction(ctx context.Context) error {
 	}
 	report := l.Run(ctx)
 	if want := missedCount * int64(shards); report.Acknowledged < want {
-		return fmt.Errorf("%s accepted only %d of %d large messages in %v: %v", author.Name, report.Acknowledged, want, missedTimeout, report.Rejections[:min(3, len(report.Rejections))])
+		return fmt.Errorf("%s accepted only %d of %d large messages in %v: %v",
+			author.Name, report.Acknowledged, want, missedTimeout, report.Rejections[:min(3, len(report.Rejections))])
 	}
 	return nil
 }

@@ -12,7 +12,8 @@ import (
 func TestMixedRoundUsesTheFallbackQueue(t *testing.T) {
 	binary := testenv.Binary(t)
 	report, err := Run(t.Context(), Options{
-		Binary: binary, OldBinary: binary, Mixed: true, Dir: t.TempDir(), Faults: []string{"kill-majority"}, Seed: 2, Duration: 12 * time.Second, Rate: 20, LoopbackOnly: true,
+		Binary: binary, OldBinary: binary, Mixed: true, Dir: t.TempDir(), Faults: []string{"kill-majority"},
+		Seed: 2, Duration: 12 * time.Second, Rate: 20, LoopbackOnly: true,
 	}, func(line string) { t.Log(line) })
 	if err != nil {
 		t.Fatal(err)

@@ -42,8 +42,8 @@ func TestMonthReportsUnmetExpectations(t *testing.T) {
 		{"upgraded", Result{Alerts: []string{"QuorumtaNodeDown"}}, ""},
 		{"kill-leader", Result{}, "none of the expected alerts fired: QuorumtaNodeDown"},
 		{"backed-up", Result{Refusals: map[string]int{later: 2}}, "2 times " + later},
-		{"backed-up", Result{Outcome: Outcome{Transient: 3}}, "3 messages were rejected although the cluster had quorum"},
-		{"recovered", Result{Alerts: []string{"QuorumtaNodeDown"}, Outcome: Outcome{Transient: 3}, Refusals: map[string]int{later: 2}}, ""},
+		{"backed-up", Result{Transient: 3}, "3 messages were rejected although the cluster had quorum"},
+		{"recovered", Result{Alerts: []string{"QuorumtaNodeDown"}, Transient: 3, Refusals: map[string]int{later: 2}}, ""},
 	} {
 		c.result.Unmet = expectations[c.fault].unmet(c.result)
 		if got := strings.Join(c.result.Unmet, "; "); got != c.unmet || c.result.OK() != (c.unmet == "") {

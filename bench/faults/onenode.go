@@ -31,19 +31,44 @@ func oneNodeFaults() []fault {
 	byMX := func(*Options) {}
 	smarthost := func(o *Options) { o.smarthost = true }
 	return []fault{
-		{name: "node-firewalled", description: "a firewall resets one leader's connections to the next hop", needs: needsNamespaces, prepare: byMX, inject: onLeader(firewall("-p tcp --dport 25 -j REJECT --reject-with tcp-reset"))},
-		{name: "node-blackholed", description: "a firewall drops one leader's packets to the next hop", needs: needsNamespaces, prepare: byMX, inject: onLeader(firewall("-p tcp --dport 25 -j DROP"))},
-		{name: "node-resolver-down", description: "one leader cannot reach its DNS resolver", needs: needsNamespaces, prepare: byMX, inject: onLeader(firewall("-p udp --dport 53 -j REJECT"))},
-		{name: "node-nxdomain", description: "the resolver tells one leader that no domain exists", needs: needsNamespaces, prepare: byMX, inject: onLeader(denyDomains)},
-		{name: "node-lookup-fails", description: "one leader cannot read a file that a router looks up", prepare: func(o *Options) { o.forwardFile = true }, inject: onLeader(removeForwardFile)},
-		{name: "node-ca-bundle", description: "one leader's CA bundle lacks the issuer of the next hop's certificate", needs: needsNamespaces, prepare: func(o *Options) { o.hop = verifiedHop }, inject: onLeader(replaceBundle)},
-		{name: "node-lmtp-down", description: "the LMTP server on one leader's machine stops", prepare: func(o *Options) { o.hop = lmtpHop }, inject: onLeader(stopLMTPServer)},
+		{
+			name: "node-firewalled", description: "a firewall resets one leader's connections to the next hop",
+			needs: needsNamespaces, prepare: byMX, inject: onLeader(firewall("-p tcp --dport 25 -j REJECT --reject-with tcp-reset")),
+		},
+		{
+			name: "node-blackholed", description: "a firewall drops one leader's packets to the next hop",
+			needs: needsNamespaces, prepare: byMX, inject: onLeader(firewall("-p tcp --dport 25 -j DROP")),
+		},
+		{
+			name: "node-resolver-down", description: "one leader cannot reach its DNS resolver",
+			needs: needsNamespaces, prepare: byMX, inject: onLeader(firewall("-p udp --dport 53 -j REJECT")),
+		},
+		{
+			name: "node-nxdomain", description: "the resolver tells one leader that no domain exists",
+			needs: needsNamespaces, prepare: byMX, inject: onLeader(denyDomains),
+		},
+		{
+			name: "node-lookup-fails", description: "one leader cannot read a file that a router looks up",
+			prepare: func(o *Options) { o.forwardFile = true }, inject: onLeader(removeForwardFile),
+		},
+		{
+			name: "node-ca-bundle", description: "one leader's CA bundle lacks the issuer of the next hop's certificate",
+			needs: needsNamespaces, prepare: func(o *Options) { o.hop = verifiedHop }, inject: onLeader(replaceBundle),
+		},
+		{
+			name: "node-lmtp-down", description: "the LMTP server on one leader's machine stops",
+			prepare: func(o *Options) { o.hop = lmtpHop }, inject: onLeader(stopLMTPServer),
+		},
 		{name: "node-refused", description: "the smarthost refuses to relay for one leader", prepare: smarthost, inject: onLeader(refuseToRelay)},
-		{name: "node-refused-witness", description: "the smarthost refuses one leader in a cluster with two full nodes and a witness", inject: refusedWithWitness, prepare: func(o *Options) {
-			o.smarthost = true
-			o.Nodes = 2
-		}},
-		{name: "node-refused-upgrade", description: "the smarthost refuses one leader while another node still runs an older binary (--old)", prepare: smarthost, inject: refusedDuringUpgrade, oldBinary: true},
+		{name: "node-refused-witness", description: "the smarthost refuses one leader in a cluster with two full nodes and a witness",
+			inject: refusedWithWitness, prepare: func(o *Options) {
+				o.smarthost = true
+				o.Nodes = 2
+			}},
+		{
+			name: "node-refused-upgrade", description: "the smarthost refuses one leader while another node still runs an older binary (--old)",
+			prepare: smarthost, inject: refusedDuringUpgrade, oldBinary: true,
+		},
 	}
 }
 

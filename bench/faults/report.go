@@ -119,14 +119,16 @@ func (r Result) progressLine() string {
 	if !r.OK() {
 		label = "NOT OK"
 	}
-	text := fmt.Sprintf("%s: %s: acknowledged %d, lost %d, duplicates %d (%d not in doubt), 4xx %d, 5xx %d, gap %.2f s, wait %s, failover %s, %.0f s",
-		r.Fault, label, r.Acknowledged, r.Lost, r.Duplicates, r.UnexplainedDuplicates, r.Transient, r.Permanent, r.GapSeconds, formatSeconds(r.MaxWaitSeconds), formatSeconds(r.FailoverSeconds), r.DurationSeconds)
+	var text strings.Builder
+	text.WriteString(fmt.Sprintf("%s: %s: acknowledged %d, lost %d, duplicates %d (%d not in doubt), 4xx %d, 5xx %d, gap %.2f s, wait %s, failover %s, %.0f s",
+		r.Fault, label, r.Acknowledged, r.Lost, r.Duplicates, r.UnexplainedDuplicates, r.Transient, r.Permanent,
+		r.GapSeconds, formatSeconds(r.MaxWaitSeconds), formatSeconds(r.FailoverSeconds), r.DurationSeconds))
 	for _, more := range []string{r.Note, strings.Join(r.Alerts, " "), r.Problem, strings.Join(r.Unmet, "; ")} {
 		if more != "" {
-			text += ": " + more
+			text.WriteString(": " + more)
 		}
 	}
-	return text
+	return text.String()
 }
 
 // Report holds the results of all rounds, in order.
@@ -156,7 +158,8 @@ func (r Report) Print(w io.Writer) error {
 			continue
 		}
 		fmt.Fprintf(t, "%s\t%s\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%.2f s\t%s\t%s\n", f.Fault, f.Victim, f.Acknowledged, f.Lost,
-			f.Transient, f.Permanent, f.Unknown, f.Duplicates, f.UnexplainedDuplicates, f.InDoubt, f.Differences, f.GapSeconds, formatSeconds(f.FailoverSeconds), formatSeconds(f.MaxWaitSeconds))
+			f.Transient, f.Permanent, f.Unknown, f.Duplicates, f.UnexplainedDuplicates, f.InDoubt,
+			f.Differences, f.GapSeconds, formatSeconds(f.FailoverSeconds), formatSeconds(f.MaxWaitSeconds))
 	}
 	if err := t.Flush(); err != nil {
 		return err

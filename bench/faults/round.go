@@ -72,7 +72,7 @@ func (tb *testbed) runRound(ctx context.Context, f fault, random *rand.Rand) Res
 	recovering, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	r := &round{testbed: tb, random: random, startedAt: time.Now()}
-	result := Result{Fault: f.name, FailoverSeconds: -1, Outcome: Outcome{MaxWaitSeconds: -1}}
+	result := Result{Fault: f.name, FailoverSeconds: -1, MaxWaitSeconds: -1}
 	err := r.run(recovering, f, &result)
 	if err == nil {
 		// Reading the whole history may be slow, and does not count as recovery time.

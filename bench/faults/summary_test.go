@@ -30,13 +30,13 @@ func TestQuantiles(t *testing.T) {
 func twoReports() []Report {
 	return []Report{
 		{Seed: 1, Nodes: 3, Rate: 50, RoundSeconds: 15, Results: []Result{
-			{Fault: "kill-leader", GapSeconds: 0.2, FailoverSeconds: 1, Outcome: Outcome{MaxWaitSeconds: 0.5, Acknowledged: 1200, Duplicates: 2}},
-			{Fault: "cut-off", GapSeconds: 0.1, FailoverSeconds: -1, Outcome: Outcome{Acknowledged: 900}},
+			{Fault: "kill-leader", GapSeconds: 0.2, FailoverSeconds: 1, MaxWaitSeconds: 0.5, Acknowledged: 1200, Duplicates: 2},
+			{Fault: "cut-off", GapSeconds: 0.1, FailoverSeconds: -1, Acknowledged: 900},
 			{Fault: "disk-full", SkipReason: "no disks", FailoverSeconds: -1},
 		}},
 		{Seed: 2, Nodes: 3, Rate: 50, RoundSeconds: 15, Results: []Result{
-			{Fault: "kill-leader", GapSeconds: 0.4, FailoverSeconds: 2, Outcome: Outcome{Acknowledged: 1000, Duplicates: 1}},
-			{Fault: "kill-leader", GapSeconds: 60, FailoverSeconds: -1, Problem: "no leader", Outcome: Outcome{Acknowledged: 10}},
+			{Fault: "kill-leader", GapSeconds: 0.4, FailoverSeconds: 2, Acknowledged: 1000, Duplicates: 1},
+			{Fault: "kill-leader", GapSeconds: 60, FailoverSeconds: -1, Problem: "no leader", Acknowledged: 10},
 		}},
 	}
 }

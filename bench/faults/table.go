@@ -102,7 +102,10 @@ func allFaults() []fault {
 		{name: "remote-silent", description: "the next hop accepts connections but never responds", inject: remoteUnresponsive},
 		{name: "remote-4xx", description: "the next hop defers all mail with 451", inject: remoteDefers},
 		{name: "remote-closes", description: "the next hop receives messages but disconnects after the final dot for 30% of them", inject: remoteCloses},
-		{name: "submitted-again", description: "1,000 clients are disconnected after the final dot and resubmit to another node, while two leaders are killed", inject: resubmitAcrossKills, resubmits: true},
+		{
+			name: "submitted-again", description: "1,000 clients are disconnected after the final dot and resubmit to another node, while two leaders are killed",
+			inject: resubmitAcrossKills, resubmits: true,
+		},
 		{name: "rolling-restart", description: "rolling restart of all nodes with SIGTERM", inject: rollingRestart},
 		{name: "disk-wiped", description: "a leader loses its data, is refused by the cluster, and rejoins", inject: diskWiped},
 		{name: "disk-damaged", description: "a bit is flipped in a file of a stopped leader", inject: diskDamaged},
@@ -114,9 +117,15 @@ func allFaults() []fault {
 		{name: "upgraded", description: "rolling upgrade from an older binary (--old)", inject: upgrade, oldBinary: true},
 		{name: "member-joins", description: "a new node joins, receives replicas and leaves", inject: memberJoins},
 		{name: "member-moves", description: "a node is stopped and restarted at a different address", needs: needsNamespaces, inject: memberMoves},
-		{name: "member-replaced", description: "a leader's machine is lost, and a replacement takes over its name", needs: needsNamespaces, inject: memberReplaced},
+		{
+			name: "member-replaced", description: "a leader's machine is lost, and a replacement takes over its name",
+			needs: needsNamespaces, inject: memberReplaced,
+		},
 		{name: "restored", description: "all machines are lost, and a new cluster restores the queue from a backup", inject: restore, replacesCluster: true},
-		{name: "recovered", description: "all nodes but one are lost; the survivor recovers the queue, and new nodes join", needs: needsNamespaces, inject: recoverFromOne, replacesCluster: true},
+		{
+			name: "recovered", description: "all nodes but one are lost; the survivor recovers the queue, and new nodes join",
+			needs: needsNamespaces, inject: recoverFromOne, replacesCluster: true,
+		},
 	}, oneNodeFaults()...)
 }
 

@@ -94,8 +94,10 @@ func (tb *testbed) start(ctx context.Context) error {
 	for i := 1; i <= tb.o.Nodes; i++ {
 		tb.members = append(tb.members, &member{name: "n" + strconv.Itoa(i)})
 	}
-	to := harness.TrialOptions{Binary: cmp.Or(tb.o.initialBinary, tb.o.Binary), Dir: filepath.Join(tb.dir, "cluster"), Nodes: tb.o.Nodes, Trust: harness.LoopbackNetwork,
-		Sink: sink.Mode{Delay: sink.Duration(hopDelay)}, Edit: tb.configure, Smarthost: tb.o.Month || tb.o.smarthost}
+	to := harness.TrialOptions{
+		Binary: cmp.Or(tb.o.initialBinary, tb.o.Binary), Dir: filepath.Join(tb.dir, "cluster"), Nodes: tb.o.Nodes, Trust: harness.LoopbackNetwork,
+		Sink: sink.Mode{Delay: sink.Duration(hopDelay)}, Edit: tb.configure, Smarthost: tb.o.Month || tb.o.smarthost,
+	}
 	if requirement(needsNamespaces).missing(tb.o.LoopbackOnly) == nil {
 		if err := tb.createNetwork(ctx, &to); err != nil {
 			return err

@@ -203,7 +203,9 @@ func (o zoneOptions) injectFault(ctx context.Context, z *zoneCluster) error {
 
 // calibrateRate measures the maximum rate and returns the fraction o.Share of it.
 func (o zoneOptions) calibrateRate(ctx context.Context, t *harness.Trial) (float64, error) {
-	r, err := t.Load(ctx, load.Options{Targets: t.Cluster.SMTPAddresses()[:2], Sessions: o.Clients, Size: o.Size, Duration: probeDuration, ConnectTimeout: probeDuration})
+	r, err := t.Load(ctx, load.Options{
+		Targets: t.Cluster.SMTPAddresses()[:2], Sessions: o.Clients, Size: o.Size, Duration: probeDuration, ConnectTimeout: probeDuration,
+	})
 	if err != nil {
 		return 0, err
 	}

@@ -43,6 +43,9 @@ type ClusterOptions struct {
 	Smarthost string
 	// CheckNextHops keeps the periodic checks of next hops. Their sessions would disturb counts at a next hop.
 	CheckNextHops bool
+	// LoadEdits removes cluster.managed_by, so that each node loads its own edits, as in a cluster that an earlier release
+	// has created.
+	LoadEdits bool
 	// Edit, if not nil, changes a node's generated configuration before its first start.
 	Edit func(node string, config []byte) []byte
 	// Env is added to the processes' environment.
@@ -402,6 +405,9 @@ func (n *Node) editConfig(o ClusterOptions) error {
 	if o.Smarthost == "" { // the test's mail hosts have private addresses
 		text = bytes.Replace(text, []byte(", ignore_target_hosts: [private]"), nil, 1)
 	}
+	if o.LoadEdits {
+		text = WithoutManagedBy(text)
+	}
 	if o.Edit != nil {
 		text = o.Edit(n.Name, text)
 	}
@@ -416,6 +422,11 @@ func (n *Node) editConfig(o ClusterOptions) error {
 func WithLocalPaths(config []byte) []byte {
 	config = regexp.MustCompile(`(?m)^  queue: /run/quorumta/.*\n`).ReplaceAll(config, nil)
 	return regexp.MustCompile(`(?m)^(data: |  socket: )/(var/lib|run)/quorumta/`).ReplaceAll(config, []byte("$1"))
+}
+
+// WithoutManagedBy removes cluster.managed_by from a generated configuration.
+func WithoutManagedBy(config []byte) []byte {
+	return regexp.MustCompile(`(?m)^  managed_by: .*\n`).ReplaceAll(config, nil)
 }
 
 // WithLogKeep sets cluster.log_keep to size, unless the configuration has inherited a value.

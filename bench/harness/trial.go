@@ -140,12 +140,25 @@ func (t *Trial) NewLoad(o load.Options) (*load.Load, error) {
 	return load.New(o)
 }
 
-// WaitEmpty waits until the queue is empty.
+// doubtRetryInterval is how long the queue may stand still before WaitEmpty retries the mail in doubt.
+const doubtRetryInterval = 5 * time.Second
+
+// WaitEmpty waits until the queue is empty. It retries mail in doubt, which would otherwise wait for five minutes.
 func (t *Trial) WaitEmpty(ctx context.Context) error {
+	var last QueueCount
+	changedAt := time.Now()
 	return t.wait(ctx, "an empty queue", func() (bool, error) {
 		var c QueueCount
 		if err := t.Cluster.Query(ctx, &c, "queue", "count"); err != nil {
 			return false, nil
+		}
+		if c.Total != last.Total {
+			last = c
+			changedAt = time.Now()
+		} else if time.Since(changedAt) >= doubtRetryInterval {
+			changedAt = time.Now()
+			var ignored any
+			_ = t.Cluster.Query(ctx, &ignored, "queue", "retry", "--search", "is:in-doubt") // it fails if there is none
 		}
 		return c.Total == 0 && len(c.Stale) == 0, nil
 	})

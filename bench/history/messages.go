@@ -108,7 +108,8 @@ func (m *messageGenerator) events(n int) []event.Group {
 	// A fixed fraction of the messages is greylisted once, and another fails permanently.
 	if info.number%deferred == 1 {
 		greylisted := mail.Reply{Code: 451, Enhanced: "4.7.1", Text: fmt.Sprintf("Greylisted, see ticket %d", info.number)}
-		groups = append(groups, groupAfter(0, &event.Deferred{Recipients: recipients, Attempt: newAttempt(1, greylisted), Error: event.ErrorRecipient, Due: at}),
+		groups = append(groups,
+			groupAfter(0, &event.Deferred{Recipients: recipients, Attempt: newAttempt(1, greylisted), Error: event.ErrorRecipient, Due: at}),
 			groupAfter(0, &event.Claimed{Number: 2, Recipients: recipients, By: process}))
 		number = 2
 	}
@@ -117,5 +118,7 @@ func (m *messageGenerator) events(n int) []event.Group {
 		return append(groups, groupAfter(0, &event.Failed{Recipients: recipients, Attempt: newAttempt(number, full), Error: event.ErrorRecipient}))
 	}
 	okReply := mail.Reply{Code: 250, Enhanced: "2.0.0", Text: fmt.Sprintf("Ok: queued as 4X%xyZ", info.number)}
-	return append(groups, groupAfter(0, &event.Delivered{Recipients: recipients, Attempt: newAttempt(number, okReply), DKIM: "mail._domainkey." + info.from.Domain}))
+	return append(groups, groupAfter(0, &event.Delivered{
+		Recipients: recipients, Attempt: newAttempt(number, okReply), DKIM: "mail._domainkey." + info.from.Domain,
+	}))
 }

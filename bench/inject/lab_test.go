@@ -104,7 +104,9 @@ func (l lab) dial(t *testing.T, timeout time.Duration) (net.Conn, error) {
 		f := os.NewFile(uintptr(fd), "socket")
 		defer f.Close()
 		err = errors.Join(
-			unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_SNDTIMEO, &unix.Timeval{Sec: int64(timeout / time.Second), Usec: int64(timeout % time.Second / time.Microsecond)}),
+			unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_SNDTIMEO, &unix.Timeval{
+				Sec: int64(timeout / time.Second), Usec: int64(timeout % time.Second / time.Microsecond),
+			}),
 			unix.Connect(fd, &unix.SockaddrInet4{Port: int(to.Port()), Addr: to.Addr().As4()}),
 		)
 		if err != nil {

@@ -79,7 +79,7 @@ func (l *ShaperCommand) Run() error {
 		Flags: unix.SCHED_FLAG_RESET_ON_FORK, Priority: 10}, 0)
 	var lines []linkShaper
 	for i, number := range l.Queue {
-		lines = append(lines, linkShaper{LinkShape: s, nfQueue: nfQueue{fd: 3 + i, number: number}}) // after standard error
+		lines = append(lines, linkShaper{LinkShape: s, fd: 3 + i, number: number}) // after standard error
 	}
 	for {
 		select {

@@ -7,7 +7,7 @@ import (
 
 func TestOrderedLinkKeepsPacketOrder(t *testing.T) {
 	now := time.Now()
-	l := linkShaper{LinkShape: LinkShape{Delay: 10 * time.Millisecond, Jitter: 50 * time.Millisecond, Ordered: true}}
+	l := linkShaper{Delay: 10 * time.Millisecond, Jitter: 50 * time.Millisecond, Ordered: true}
 	last := now
 	for i := range 100 {
 		sent := now.Add(time.Duration(i) * time.Millisecond)
@@ -21,7 +21,7 @@ func TestOrderedLinkKeepsPacketOrder(t *testing.T) {
 
 func TestRateLimitedLinkDropsOverflow(t *testing.T) {
 	now := time.Now()
-	l := linkShaper{LinkShape: LinkShape{Rate: 150_000}} // 100 packets a second
+	l := linkShaper{Rate: 150_000} // 100 packets a second
 	accepted := 0
 	for range 100 {
 		due, ok := l.schedule(1500, now)

@@ -40,12 +40,12 @@ func parseMetrics(text string) Metrics {
 		if strings.HasPrefix(line, "#") {
 			continue
 		}
-		at := strings.LastIndexByte(line, ' ')
-		if at < 0 {
+		series, value, ok := strings.CutLast(line, " ")
+		if !ok {
 			continue
 		}
-		name, _, _ := strings.Cut(line[:at], "{")
-		if v, err := strconv.ParseFloat(strings.TrimSpace(line[at:]), 64); err == nil {
+		name, _, _ := strings.Cut(series, "{")
+		if v, err := strconv.ParseFloat(strings.TrimSpace(value), 64); err == nil {
 			p[name] += v
 		}
 	}

@@ -101,7 +101,11 @@ func (runs availabilityRuns) table(title string) string {
 	t := newMarkdownTable(1, title, "Refused", "Refused, impatient", "Lost", "Duplicated", "Longest delay (s)")
 	for _, name := range availability.Events() {
 		c, p := runs.total(name)
-		t.add(runs.results(name)[0].Description, compareCounts(c.RefusedWithLongTimeout, p.RefusedWithLongTimeout), compareCounts(c.Refused, p.Refused),
+		refused := compareCounts(c.RefusedWithLongTimeout, p.RefusedWithLongTimeout)
+		if c.SentAfterCommand > 0 {
+			refused += fmt.Sprintf("; %d of %d after the command", c.RefusedAfterCommand, c.SentAfterCommand)
+		}
+		t.add(runs.results(name)[0].Description, refused, compareCounts(c.Refused, p.Refused),
 			compareCounts(c.Lost, p.Lost), compareCounts(c.Duplicated, p.Duplicated), fmt.Sprintf("%.1f/%.1f", c.DelaySeconds, p.DelaySeconds))
 	}
 	return t.String()

@@ -75,7 +75,8 @@ func sumRounds(runs []FaultRun) (sum faults.SummaryRow) {
 // of an aborted round is not checked.
 func describeLoss(sum faults.SummaryRow) string {
 	if sum.FailedRounds > 0 {
-		return fmt.Sprintf("%s failed, and at least %s of the %s acknowledged messages were lost", formatInteger(sum.FailedRounds), formatInteger(sum.Lost), formatInteger(sum.Acknowledged))
+		return fmt.Sprintf("%s failed, and at least %s of the %s acknowledged messages were lost",
+			formatInteger(sum.FailedRounds), formatInteger(sum.Lost), formatInteger(sum.Acknowledged))
 	}
 	return fmt.Sprintf("none of the %s acknowledged messages was lost", formatInteger(sum.Acknowledged))
 }
@@ -89,7 +90,8 @@ func describeFaultRuns(runs []FaultRun) string {
 		settings = append(settings, fmt.Sprintf("%d nodes at %g messages/s in rounds of %g seconds", run.Nodes, run.Rate, run.RoundSeconds))
 	}
 	sum := sumRounds(runs)
-	text := fmt.Sprintf("The runs covered %d faults, on %s. **In %s rounds, %s.** ", len(rowsByFault(runs)), joinDistinct(settings), formatInteger(sum.Rounds), describeLoss(sum))
+	text := fmt.Sprintf("The runs covered %d faults, on %s. **In %s rounds, %s.** ",
+		len(rowsByFault(runs)), joinDistinct(settings), formatInteger(sum.Rounds), describeLoss(sum))
 	if sum.FailedRounds > 0 {
 		text += fmt.Sprintf("There were %d 5xx replies, %d deliveries of rejected messages, %d diverged replicas and %d duplicates that were not recorded as in doubt.",
 			sum.Permanent, sum.Unexpected, sum.Differences, sum.UnexplainedDuplicates)

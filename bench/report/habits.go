@@ -10,7 +10,7 @@ import (
 // TunedPostfixSubject names the Postfix whose settings suit the next hop's habit.
 const TunedPostfixSubject = "postfix-tuned"
 
-// rateHabit is the habit that the README quotes.
+// rateHabit is the habit behind the README's statement that delivery needs no tuning.
 const rateHabit = "rate"
 
 // habitSubjects are the subjects that the manual compares, in the order of its columns.
@@ -37,7 +37,7 @@ type HabitResult struct {
 	Connections  int64   `json:"connections"`
 }
 
-// check returns an error unless every subject ran with each measured habit, and with the one that the README quotes.
+// check returns an error unless every subject ran with each measured habit, and with rateHabit.
 func (h Habits) check() error {
 	for _, habit := range append(h.names(), rateHabit) {
 		for _, subject := range habitSubjects {
@@ -85,25 +85,10 @@ func (h Habits) section() string {
 	return joinParagraphs(describeRuns(h.Provenance), t.String())
 }
 
-// overview returns the README's comparison for a next hop with a rate limit.
-func (h Habits) overview() string {
-	ours := h.result(rateHabit, clusterSubject)
-	return fmt.Sprintf("To a next hop that %s, quorumta delivered %s. A Postfix that was tuned for it delivered %s, and one with default settings %s.",
-		ours.Description, ours.progress(), h.result(rateHabit, TunedPostfixSubject).progress(), h.result(rateHabit, postfixSubject).progress())
-}
-
 // cell formats the duration of a run and the next hop's refusals.
 func (r HabitResult) cell() string {
 	if r.Arrived < r.Messages {
 		return fmt.Sprintf("%s had arrived after %.0f (%s)", formatInteger(r.Arrived), r.Seconds, formatInteger(r.Refusals))
 	}
 	return fmt.Sprintf("%.1f (%s)", r.Seconds, formatInteger(r.Refusals))
-}
-
-// progress states how many of the messages arrived in what time.
-func (r HabitResult) progress() string {
-	if r.Arrived < r.Messages {
-		return fmt.Sprintf("only %s of %s in the %.0f s of the test", formatInteger(r.Arrived), formatInteger(r.Messages), r.Seconds)
-	}
-	return fmt.Sprintf("all %s messages in %.0f s", formatInteger(r.Messages), r.Seconds)
 }

@@ -49,9 +49,7 @@ func (r *Reports) texts() map[string]string {
 	return map[string]string{
 		"throughput-headline": r.throughputHeadline(),
 		"overview":            r.overview(),
-		"overview-habits":     r.habits.overview(),
-		"overview-source":     r.overviewSource(),
-		"overview-refusals":   r.availability.refusalTable(),
+		"overview-refusals":   r.availability.overviewRefusals(),
 		"overview-rates":      r.overviewRates(),
 		"availability":        r.availability.section(),
 		"chart":               r.chart(),

@@ -27,10 +27,10 @@ func exampleRecord(minute int) harness.Provenance {
 
 // exampleFaultRun returns a run in which every fault passes, with times that are proportional to the seed.
 func exampleFaultRun(seed int) FaultRun {
-	run := FaultRun{Provenance: exampleRecord(seed), Report: faults.Report{Seed: uint64(seed), Nodes: 3, Rate: 20, RoundSeconds: 10}}
+	run := FaultRun{Provenance: exampleRecord(seed), Seed: uint64(seed), Nodes: 3, Rate: 20, RoundSeconds: 10}
 	for _, name := range faults.Names() {
 		run.Results = append(run.Results, faults.Result{Fault: name, GapSeconds: float64(seed) / 10, FailoverSeconds: float64(seed),
-			Outcome: faults.Outcome{Acknowledged: 1000, MaxWaitSeconds: float64(seed) / 100}})
+			Acknowledged: 1000, MaxWaitSeconds: float64(seed) / 100})
 	}
 	return run
 }
@@ -41,7 +41,10 @@ func exampleComparison(cells ...throughput.Workload) Comparison {
 	for round := 1; round <= 3; round++ {
 		for i, cell := range cells {
 			c.Results = append(c.Results,
-				throughput.Result{Subject: clusterSubject, Round: round, Workload: cell, RelayRate: float64(round * cell.Sessions * 20), Nodes: []throughput.NodeUsage{{CPU: 1.5 * float64(i+1)}}},
+				throughput.Result{
+					Subject: clusterSubject, Round: round, Workload: cell, RelayRate: float64(round * cell.Sessions * 20),
+					Nodes: []throughput.NodeUsage{{CPU: 1.5 * float64(i+1)}},
+				},
 				throughput.Result{Subject: postfixSubject, Round: round, Workload: cell, RelayRate: float64(cell.Sessions * 10)})
 		}
 	}
@@ -53,8 +56,12 @@ func exampleAvailability() Availability {
 	a := Availability{Provenance: exampleRecord(0), OutageSeconds: 15}
 	for i, name := range availability.Events() {
 		a.Results = append(a.Results, availability.Result{Event: name, Description: name, Load: float64(i),
-			Cluster: availability.Tally{Sent: 100, Refused: i, RefusedWithLongTimeout: i / 2, DelaySeconds: 2}, Postfix: availability.Tally{Sent: 100, Refused: 4, RefusedWithLongTimeout: 1, Lost: 1, DelaySeconds: 3}})
+			Cluster: availability.Tally{Sent: 100, Refused: i, RefusedWithLongTimeout: i / 2, DelaySeconds: 2},
+			Postfix: availability.Tally{Sent: 100, Refused: 4, RefusedWithLongTimeout: 1, Lost: 1, DelaySeconds: 3}})
 	}
+	survive := &a.Results[slices.Index(availability.Events(), availability.SurviveEvent)].Cluster
+	survive.SentAfterCommand = 50
+	survive.RefusedAfterCommand = 1
 	return a
 }
 
@@ -81,37 +88,17 @@ func TestHabitsNeedEverySubject(t *testing.T) {
 	wantError(t, err, "no result of quorumta-3 for the habit rate")
 }
 
-func TestOverviewNamesEveryBuildAndCPU(t *testing.T) {
-	for name, record := range map[string]func(*Reports) *harness.Provenance{
-		"throughput":   func(r *Reports) *harness.Provenance { return r.throughput.Provenance },
-		"habits":       func(r *Reports) *harness.Provenance { return &r.habits.Provenance },
-		"availability": func(r *Reports) *harness.Provenance { return &r.availability[1].Provenance },
-		"faults":       func(r *Reports) *harness.Provenance { return &r.faults[1].Provenance },
-		"failover":     func(r *Reports) *harness.Provenance { return &r.failover[1].Provenance },
-	} {
-		r := exampleReports(t)
-		record(r).Commit = "4567cdef"
-		record(r).Machine.Model = "Other"
-		text := r.overviewSource()
-		for _, want := range []string{"0123abcd", "4567cdef", "2 Example cores", "2 Other cores"} {
-			if !strings.Contains(text, want) {
-				t.Errorf("with a %s run from elsewhere, %q lacks %q", name, text, want)
-			}
-		}
-	}
-}
-
 func TestAvailabilityShowsUnfavorableRows(t *testing.T) {
 	r := exampleReports(t)
 	const page = "<!-- measured: availability -->\n<!-- end --><!-- measured: overview --><!-- end --><!-- measured: overview-refusals --><!-- end -->"
 	text, err := r.Render(page)
 	for _, want := range []string{
 		"| power | **120/3** | **150/12** | 0/3 | **3/0** | 9.0/3.0 |\n| pause | **9/3** | **21/12** | 0/3 | 0/0 | 2.0/3.0 |\n",
-		"| partition | **15/3** | **33/12** | 0/3 | 0/0 | 2.0/3.0 |\n\n| With the fallback queue |",
+		"| partition | **15/3** | **33/12** | 0/3 | 0/0 | 2.0/3.0 |\n",
+		"| survive | **18/3**; 3 of 150 after the command | **36/12** | 0/3 | 0/0 | 2.0/3.0 |\n\n| With the fallback queue |",
 		"| restart | 0/3 | 0/12 |", "| power | **9/3** | **18/12** | 0/3 | 0/0 | 2.0/3.0 |",
-		"3 runs of 100 to 100 messages", "0.0 to 11.0",
-		"lost 0 of 300 messages and Postfix lost 3,", "quorumta lost 0 of 3,300 and Postfix lost 33.", "one server fails | 1,500 | 12 | 12 | 15 |",
-		"down or cut off | 1,500 | 168 | 57 | 15 |", "disks pause | 600 | 21 | 21 | 6 |",
+		"3 runs of 100 to 100 messages", "0.0 to 12.0",
+		"lost 0 of 300 messages and Postfix lost 3.", "refused 168 of 1,500 times, or 57 times with the fallback queue; Postfix refused it 15 times.",
 	} {
 		if err != nil || !strings.Contains(text, want) {
 			t.Errorf("the section lacks %q: %v\n%s", want, err, text)
@@ -183,8 +170,8 @@ func TestFiguresFollowFromReports(t *testing.T) {
 	rounds := 3 * len(faults.Names())
 	for _, c := range []struct{ name, want string }{
 		{"faults", fmt.Sprintf("In %d rounds, none of the %d,000 acknowledged", rounds, rounds)},
-		{"overview-rates", "4.0 times that of one tuned Postfix with a single SMTP session, and 4.0 times with 50 sessions (2,000 messages of 10 KB per second)"},
-		{"overview", fmt.Sprintf("In %d rounds of power cuts, hung disks, partitions and other faults, none of the %d,000 acknowledged", rounds, rounds)},
+		{"overview-rates", "4.0 times that of one tuned Postfix with a single SMTP session, and 4.0 times with 50 sessions."},
+		{"overview", fmt.Sprintf("Under power cuts, hung disks, partitions and other faults, none of the %d,000 acknowledged", rounds)},
 		{"overview", "within 3.0 s"},
 		{"throughput-headline", "2 Example cores relay 2,000 messages per second (10 KB each, 50 sessions). That is 4.0 times"},
 		{"chart", "bar [40, 400, 2000, 8000, 40000]\n    line [10, 100, 500, 2000, 10000]"},
@@ -200,9 +187,6 @@ func TestFiguresFollowFromReports(t *testing.T) {
 		{"history", "200 bytes of history and 50 bytes of search index"},
 		{"history-bytes", "250 bytes"},
 		{"habits", "| is slow | 2,000 | – | 9.9 (0) | 31.2 (0) | 17.3 (0) |\n| has a limit | 600 | 42 | 45.8 (25) | 70 had arrived after 100 (530) | 75.9 (0) |"},
-		{"overview-habits", "that has a limit, quorumta delivered all 600 messages in 46 s."},
-		{"overview-habits", "tuned for it delivered all 600 messages in 76 s, and one with default settings only 70 of 600 in the 100 s"},
-		{"overview-source", "was commit `0123abcd`, and all servers shared 2 Example cores."},
 	} {
 		if !strings.Contains(texts[c.name], c.want) {
 			t.Errorf("%s lacks %q:\n%s", c.name, c.want, texts[c.name])
@@ -237,7 +221,7 @@ func TestOverviewQuotesTheWorstLatency(t *testing.T) {
 	for i, result := range r.throughput.Results {
 		r.throughput.Results[i].Latency.P50 = latencies[result.Subject][result.Workload.Sessions]
 	}
-	const want = "in 2 of 7 workloads; at worst it takes 80 ms instead of 50 ms, with 200 sessions."
+	const want = "takes 80 ms instead of 50 ms."
 	if text := r.overviewRates(); !strings.Contains(text, want) {
 		t.Errorf("%q lacks %q", text, want)
 	}
@@ -251,14 +235,11 @@ func TestTablesNameExistingFaults(t *testing.T) {
 	}
 }
 
-func TestEveryEventIsInOneRowOfTheOverview(t *testing.T) {
-	var got []string
-	for _, row := range failureRows {
-		got = append(got, row.events...)
-	}
-	slices.Sort(got)
-	if want := slices.Sorted(slices.Values(availability.Events())); !slices.Equal(got, want) {
-		t.Errorf("the rows have the events %q, want %q", got, want)
+func TestOverviewNamesExistingEvents(t *testing.T) {
+	for _, event := range quorumLossEvents {
+		if !slices.Contains(availability.Events(), event) {
+			t.Errorf("there is no event %q", event)
+		}
 	}
 }
 

@@ -51,7 +51,7 @@ func TestManualMatchesStoredReports(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	required := []string{root + "README.md", root + "docs/internals/measurements.md"}
+	required := []string{root + "README.md", root + "docs/internals/measurements.md", root + "docs/internals/sizing.md"}
 	for _, page := range slices.Concat(required, pages) {
 		checkGenerated(t, page, func(text []byte) ([]byte, error) {
 			if slices.Contains(required, page) && !generatedTextPattern.Match(text) {

@@ -94,7 +94,9 @@ func median(sorted []float64) float64 { return (sorted[(len(sorted)-1)/2] + sort
 
 // section describes the run, and has a table with one row per workload.
 func (c Comparison) section() string {
-	headings := []string{"Size × sessions", "Messages/s", "× Postfix", "Latency p50, p99 (ms)", "Postfix latency (ms)", "CPU per message (ms)", "Write amplification"}
+	headings := []string{
+		"Size × sessions", "Messages/s", "× Postfix", "Latency p50, p99 (ms)", "Postfix latency (ms)", "CPU per message (ms)", "Write amplification",
+	}
 	hasBaseline := slices.ContainsFunc(c.Results, func(r throughput.Result) bool { return r.Subject == baselineSubject })
 	if hasBaseline {
 		headings = append(headings, "× baseline")
@@ -117,7 +119,8 @@ func (c Comparison) section() string {
 		}
 	}
 	return joinParagraphs(describeRuns(*c.Provenance), t.String(),
-		fmt.Sprintf("The cluster is ahead of Postfix in %d of these %d workloads. Its median latency is higher than Postfix's in %d.", ahead, len(workloads), c.countSlowerReplies()))
+		fmt.Sprintf("The cluster is ahead of Postfix in %d of these %d workloads. Its median latency is higher than Postfix's in %d.",
+			ahead, len(workloads), c.countSlowerReplies()))
 }
 
 // countSlowerReplies returns the number of workloads in which the cluster's median latency is higher than Postfix's.

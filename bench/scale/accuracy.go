@@ -71,9 +71,11 @@ func (f *PreviewAccuracyCommand) Measure(ctx context.Context, dir string, out io
 	}
 	defer b.hops.close()
 	b.base = baseRules(b.hops.addresses)
-	b.Trial, err = harness.StartTrial(ctx, harness.TrialOptions{Binary: f.Binary, Dir: filepath.Join(dir, "cluster"), Nodes: f.Nodes, Trust: harness.LoopbackNetwork, Edit: func(_ string, config []byte) []byte {
-		return withRules(config, b.base.String())
-	}})
+	b.Trial, err = harness.StartTrial(ctx, harness.TrialOptions{
+		Binary: f.Binary, Dir: filepath.Join(dir, "cluster"), Nodes: f.Nodes, Trust: harness.LoopbackNetwork, Edit: func(_ string, config []byte) []byte {
+			return withRules(config, b.base.String())
+		},
+	})
 	if err != nil {
 		return all, err
 	}

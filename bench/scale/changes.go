@@ -36,15 +36,16 @@ func baseRules(hops []string) ruleConfig {
 
 // String formats the rules as YAML.
 func (r ruleConfig) String() string {
-	text := "limits: {" + strings.Join(r["limits"], ", ") + "}\n"
+	var text strings.Builder
+	text.WriteString("limits: {" + strings.Join(r["limits"], ", ") + "}\n")
 	for _, key := range []string{"lookups", "rates", "rewrites", "routers", "policy", "  connect", "  rcpt", "  content"} {
 		if key == "policy" {
-			text += "policy:\n"
+			text.WriteString("policy:\n")
 		} else if rows := r[strings.TrimSpace(key)]; len(rows) > 0 {
-			text += key + ":\n    - " + strings.Join(rows, "\n    - ") + "\n"
+			text.WriteString(key + ":\n    - " + strings.Join(rows, "\n    - ") + "\n")
 		}
 	}
-	return text
+	return text.String()
 }
 
 // configEdit prepends row to the entries of key, or replaces the entry that contains instead.

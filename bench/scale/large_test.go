@@ -35,7 +35,9 @@ func TestSmallScenariosComplete(t *testing.T) {
 
 // A row fails if it exceeds a time or memory limit or delays background mail.
 func TestRowIsOKOnlyWithinLimits(t *testing.T) {
-	good := scenarioResult{Duration: time.Second, TimeLimit: time.Minute, Memory: 100 * megabyte, Background: backgroundSummary{Sent: 4, Slowest: time.Second / 10}}
+	good := scenarioResult{
+		Duration: time.Second, TimeLimit: time.Minute, Memory: 100 * megabyte, Background: backgroundSummary{Sent: 4, Slowest: time.Second / 10},
+	}
 	if !good.OK() || !(largeReport{good}).OK() {
 		t.Error("OK() = false for a row within all limits")
 	}

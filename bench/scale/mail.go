@@ -50,10 +50,12 @@ func generateMessages(random *rand.Rand, n int) (messages []testMessage) {
 	for i := range n {
 		message := testMessage{client: byte(1 + random.IntN(6)), from: pickRandom(random, testSenders), announce: random.IntN(2) == 0}
 		for j := range pickRandom(random, []int{1, 1, 1, 2, 4}) {
-			message.to = append(message.to, fmt.Sprintf("%sr%dx%d@%s", pickRandom(random, []string{"", "", "", "team-"}), i, j, pickRandom(random, testDomains)))
+			message.to = append(message.to,
+				fmt.Sprintf("%sr%dx%d@%s", pickRandom(random, []string{"", "", "", "team-"}), i, j, pickRandom(random, testDomains)))
 		}
 		message.content = fmt.Sprintf("From: %s\r\nSubject: %s\r\nX-Team: %s\r\nContent-Type: multipart/mixed; boundary=b\r\n\r\n--b\r\n\r\n%s", message.from,
-			pickRandom(random, testSubjects), pickRandom(random, []string{"north", "south"}), strings.Repeat("A line of the text, as long as lines are.\r\n", random.IntN(200)))
+			pickRandom(random, testSubjects), pickRandom(random, []string{"north", "south"}),
+			strings.Repeat("A line of the text, as long as lines are.\r\n", random.IntN(200)))
 		if name := pickRandom(random, attachmentNames); name != "" {
 			message.content += "--b\r\nContent-Disposition: attachment; filename=" + name + "\r\n\r\ndata\r\n"
 		}

@@ -85,7 +85,8 @@ func MeasureSearches(ctx context.Context, nodes []*harness.Node, samples []Sampl
 		median := latencies[len(latencies)/2]
 		tooSlow = tooSlow || (search.timeLimit > 0 && median > search.timeLimit)
 		ms := func(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
-		fmt.Fprintf(w, "%s\t%d\t%.0f\t%.0f\t%.0f\t\n", search.name, matchCounts[len(matchCounts)/2], ms(median), ms(latencies[len(latencies)-1]), ms(search.timeLimit))
+		fmt.Fprintf(w, "%s\t%d\t%.0f\t%.0f\t%.0f\t\n",
+			search.name, matchCounts[len(matchCounts)/2], ms(median), ms(latencies[len(latencies)-1]), ms(search.timeLimit))
 	}
 	if err := w.Flush(); err != nil || !tooSlow {
 		return err

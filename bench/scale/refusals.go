@@ -45,9 +45,11 @@ func (c *RejectionsCommand) Run(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	t, err := harness.StartTrial(ctx, harness.TrialOptions{Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Trust: harness.LoopbackNetwork, Edit: func(_ string, config []byte) []byte {
-		return bytes.Replace(config, []byte("\n  rcpt:"), []byte("\n  rcpt:\n    - {name: unknown, if: 'rcpt.domain == \"us.example\"', do: reject}\n#"), 1)
-	}})
+	t, err := harness.StartTrial(ctx, harness.TrialOptions{
+		Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Trust: harness.LoopbackNetwork, Edit: func(_ string, config []byte) []byte {
+			return bytes.Replace(config, []byte("\n  rcpt:"), []byte("\n  rcpt:\n    - {name: unknown, if: 'rcpt.domain == \"us.example\"', do: reject}\n#"), 1)
+		},
+	})
 	if err != nil {
 		return err
 	}
@@ -66,7 +68,8 @@ func (c *RejectionsCommand) Run(ctx context.Context) error {
 		return err
 	}
 	logBytes := rejectionLogBytes(t)
-	fmt.Printf("%d rejections use %.1f MB on all disks, and %v of CPU time each\nfinding the rejection that preceded them takes %v (median of 5)\n", c.Count, float64(logBytes)/1e6, cpuPerRejection, searchTime.Round(time.Millisecond))
+	fmt.Printf("%d rejections use %.1f MB on all disks, and %v of CPU time each\nfinding the rejection that preceded them takes %v (median of 5)\n",
+		c.Count, float64(logBytes)/1e6, cpuPerRejection, searchTime.Round(time.Millisecond))
 	relativeRate, standardError, err := c.measureRelayShare(ctx, t)
 	if err != nil {
 		return err

@@ -45,9 +45,12 @@ func (c *ReplayCommand) Run(ctx context.Context) error {
 	if err := history.Write(ctx, backup, history.Options{Messages: c.Messages, Shards: c.Nodes, From: now.Add(-24 * time.Hour), Until: now}); err != nil {
 		return err
 	}
-	t, err := harness.StartTrial(ctx, harness.TrialOptions{Binary: c.Binary, Dir: filepath.Join(dir, "cluster"), Nodes: c.Nodes, Trust: harness.LoopbackNetwork, Backup: backup, Edit: func(_ string, config []byte) []byte {
-		return withRules(config, fiftyRulesFor(smarthostOf(config)))
-	}})
+	t, err := harness.StartTrial(ctx, harness.TrialOptions{
+		Binary: c.Binary, Dir: filepath.Join(dir, "cluster"), Nodes: c.Nodes,
+		Trust: harness.LoopbackNetwork, Backup: backup, Edit: func(_ string, config []byte) []byte {
+			return withRules(config, fiftyRulesFor(smarthostOf(config)))
+		},
+	})
 	if err != nil {
 		return err
 	}
@@ -64,7 +67,8 @@ func (c *ReplayCommand) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("replayed in %.0f s while relaying %.0f of the %.0f messages per second offered (%.1f %%); full load is %.0f\n", elapsed.Seconds(), rate, fullLoadReport.Rate/2, 200*rate/fullLoadReport.Rate, fullLoadReport.Rate)
+	fmt.Printf("replayed in %.0f s while relaying %.0f of the %.0f messages per second offered (%.1f %%); full load is %.0f\n",
+		elapsed.Seconds(), rate, fullLoadReport.Rate/2, 200*rate/fullLoadReport.Rate, fullLoadReport.Rate)
 	// maxReplayTime applies to a million messages.
 	if elapsed > maxReplayTime*time.Duration(c.Messages)/1_000_000 || rate < (1-maxThroughputLoss)*fullLoadReport.Rate/2 {
 		return errors.New("the impact preview took too long or slowed down new mail too much")

@@ -80,7 +80,8 @@ func (r largeReport) Print(w io.Writer) error {
 			fmt.Fprintf(w, "%s, %d: %s\n", row.Name, row.Size, row.Failure)
 		}
 	}
-	_, err := fmt.Fprintf(w, "\ngood: within the time limit, at most %d MB, and no background message refused or delayed by more than %v\n", maxMemoryBytes/megabyte, maxBackgroundDelay)
+	_, err := fmt.Fprintf(w, "\ngood: within the time limit, at most %d MB, and no background message refused or delayed by more than %v\n",
+		maxMemoryBytes/megabyte, maxBackgroundDelay)
 	return err
 }
 

@@ -71,13 +71,16 @@ func (c *LargeCommand) runScenario(ctx context.Context, w scenario) (row scenari
 	var prepareErr error
 	starting, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
-	b.Trial, err = harness.StartTrial(starting, harness.TrialOptions{Binary: c.Binary, Dir: filepath.Join(dir, "cluster"), Nodes: 1, Trust: harness.LoopbackNetwork, Edit: func(_ string, config []byte) []byte {
-		config = harness.PrependRouter(config, fmt.Sprintf("{name: beside, if: rcpt.domain == %q, hosts: [%q]}", backgroundDomain, b.backgroundHop.Address()))
-		if w.prepare != nil {
-			config, prepareErr = w.prepare(b, config)
-		}
-		return config
-	}})
+	b.Trial, err = harness.StartTrial(starting, harness.TrialOptions{
+		Binary: c.Binary, Dir: filepath.Join(dir, "cluster"), Nodes: 1, Trust: harness.LoopbackNetwork, Edit: func(_ string, config []byte) []byte {
+			config = harness.PrependRouter(config,
+				fmt.Sprintf("{name: beside, if: rcpt.domain == %q, hosts: [%q]}", backgroundDomain, b.backgroundHop.Address()))
+			if w.prepare != nil {
+				config, prepareErr = w.prepare(b, config)
+			}
+			return config
+		},
+	})
 	err = errors.Join(prepareErr, err)
 	if err != nil {
 		return row, err

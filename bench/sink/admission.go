@@ -31,7 +31,8 @@ type Rate struct {
 // validate returns an error if r is neither zero nor complete.
 func (r Rate) validate() error {
 	if r != (Rate{}) && (r.Messages <= 0 || r.Per <= 0 || !slices.Contains([]Window{Sliding, Fixed, Bucket}, r.Window)) {
-		return fmt.Errorf("invalid rate of %d per %s in window %q: expected positive values and sliding, fixed or bucket", r.Messages, time.Duration(r.Per), r.Window)
+		return fmt.Errorf("invalid rate of %d per %s in window %q: expected positive values and sliding, fixed or bucket",
+			r.Messages, time.Duration(r.Per), r.Window)
 	}
 	return nil
 }
@@ -84,9 +85,9 @@ func (a *admission) allowMessage(r Rate, now time.Time) bool {
 	return true
 }
 
-// isGreylisted reports whether the first attempt from sender to recipient was less than delay ago. If there was none,
+// applyGreylisting reports whether the first attempt from sender to recipient was less than delay ago. If there was none,
 // it records now as the first attempt.
-func (a *admission) isGreylisted(sender, recipient string, delay time.Duration, now time.Time) bool {
+func (a *admission) applyGreylisting(sender, recipient string, delay time.Duration, now time.Time) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.firstSeen == nil {
@@ -99,13 +100,13 @@ func (a *admission) isGreylisted(sender, recipient string, delay time.Duration, 
 	return now.Sub(a.firstSeen[key]) < delay
 }
 
-// isGreylisted reports whether greylisting defers a recipient of the current transaction.
-func (s *session) isGreylisted(m Mode, recipient []byte) bool {
+// applyGreylisting reports whether greylisting defers a recipient of the current transaction.
+func (s *session) applyGreylisting(m Mode, recipient []byte) bool {
 	if m.Greylist == 0 {
 		return false
 	}
 	sender, _, _ := bytes.Cut(s.from, []byte(">"))
-	return s.sink.admission.isGreylisted(string(sender), string(recipient), time.Duration(m.Greylist), time.Now())
+	return s.sink.admission.applyGreylisting(string(sender), string(recipient), time.Duration(m.Greylist), time.Now())
 }
 
 // refuseExcessConnection replies 421 if the session exceeds the mode's connection limit, and reports whether it did.

@@ -50,7 +50,7 @@ func TestGreylistingEndsForEachPair(t *testing.T) {
 		at        int64
 		want      bool
 	}{{"a", 0, true}, {"a", 59, true}, {"a", 60, false}, {"b", 60, true}} {
-		if got := a.isGreylisted("sender", c.recipient, time.Minute, time.Unix(c.at, 0)); got != c.want {
+		if got := a.applyGreylisting("sender", c.recipient, time.Minute, time.Unix(c.at, 0)); got != c.want {
 			t.Errorf("%s at %d s: greylisted = %t, want %t", c.recipient, c.at, got, c.want)
 		}
 	}

@@ -236,7 +236,7 @@ func (s *session) rcpt(rest []byte) {
 		s.reply("550 5.1.1 User unknown")
 	case len(s.to) >= maxRecipients:
 		s.reply("452 4.5.3 Too many recipients")
-	case s.isGreylisted(m, after[:end]):
+	case s.applyGreylisting(m, after[:end]):
 		s.sink.tally.update(func(t *Stats) { t.Deferred++ })
 		s.reply("450 4.2.0 Greylisted, try again later")
 	case m.appliesAt(AtRcpt, s.from) && m.triggers(Defer):

@@ -80,7 +80,8 @@ func TestCopiesAreCounted(t *testing.T) {
 			t.Fatalf("reply to the final dot = %s, want 250", got)
 		}
 	}
-	if got := exchange(t, nc, r, "MAIL FROM:<>\r\nRCPT TO:<r1@x.example>\r\nBDAT 25\r\nX-Bench-ID: elsewhere\r\n\r\nBDAT 3 LAST\r\nx\r\n", 4); got != "250 250 250 250" {
+	if got := exchange(t, nc, r, "MAIL FROM:<>\r\nRCPT TO:<r1@x.example>\r\nBDAT 25\r\nX-Bench-ID: elsewhere\r\n\r\nBDAT 3 LAST\r\nx\r\n",
+		4); got != "250 250 250 250" {
 		t.Fatalf("replies to the BDAT transaction = %s, want 250 250 250 250", got)
 	}
 	if got := exchange(t, nc, r, pipelined+"no id\r\n\r\n.\r\n", 5); got != "250 250 250 354 250" {
@@ -122,11 +123,10 @@ func TestErrorsAndUnknownRecipient(t *testing.T) {
 
 func TestModesAtRunTime(t *testing.T) {
 	s := start(t, Options{})
-	control := httptest.NewServer(s.Control())
-	defer control.Close()
+	control := httptest.NewTestServer(t, s.Control()).Client()
 	post := func(mode string, status int) {
 		t.Helper()
-		res, err := http.Post(control.URL+"/mode", "application/json", strings.NewReader(mode))
+		res, err := control.Post("http://sink/mode", "application/json", strings.NewReader(mode))
 		if err != nil {
 			t.Fatal(err)
 		}

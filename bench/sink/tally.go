@@ -115,10 +115,10 @@ func (t *tally) update(f func(*Stats)) {
 // splitLocked splits an ID such as "run-123" into the interned run and the number. An ID without such a number is
 // interned whole, and its number is the constant plain.
 func (t *tally) splitLocked(id string) (run, number uint32) {
-	if i := strings.LastIndexByte(id, '-'); i > 0 {
-		n, err := strconv.ParseUint(id[i+1:], 10, 32)
-		if err == nil && uint32(n) != plain && strconv.FormatUint(n, 10) == id[i+1:] {
-			return t.internLocked(id[:i]), uint32(n)
+	if prefix, digits, ok := strings.CutLast(id, "-"); ok && prefix != "" {
+		n, err := strconv.ParseUint(digits, 10, 32)
+		if err == nil && uint32(n) != plain && strconv.FormatUint(n, 10) == digits {
+			return t.internLocked(prefix), uint32(n)
 		}
 	}
 	return t.internLocked(id), plain

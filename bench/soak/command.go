@@ -92,7 +92,8 @@ func (r Report) Print(w io.Writer) error {
 		}
 		fmt.Fprintf(w, "  %s %s %s: %d %s\n", rejection.At.Format(time.TimeOnly), rejection.Target, rejection.Stage, rejection.Code, rejection.Text)
 	}
-	fmt.Fprintf(w, "the next hop deferred %d times and rejected %d times; %d bounces arrived, and %d were due\n", r.Deferred, r.Rejected, r.Bounces, r.BouncesDue)
+	fmt.Fprintf(w, "the next hop deferred %d times and rejected %d times; %d bounces arrived, and %d were due\n",
+		r.Deferred, r.Rejected, r.Bounces, r.BouncesDue)
 	r.Disk.print(w)
 	return r.Verdict.Print(w)
 }

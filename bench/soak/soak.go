@@ -250,7 +250,8 @@ func (o Options) runOutages(ctx context.Context, t *harness.Trial) ([]NodeRestar
 		}
 		action.ReadyAt = time.Now()
 		actions = append(actions, action)
-		o.Logf(fmt.Sprintf("%s %s, back after %.1f s", action.Node, map[bool]string{true: "killed", false: "restarted"}[action.Kill], action.ReadyAt.Sub(action.At).Seconds()))
+		o.Logf(fmt.Sprintf("%s %s, back after %.1f s",
+			action.Node, map[bool]string{true: "killed", false: "restarted"}[action.Kill], action.ReadyAt.Sub(action.At).Seconds()))
 	}
 	<-ctx.Done()
 	return actions, nil

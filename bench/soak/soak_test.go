@@ -62,7 +62,8 @@ func TestLevelDetectsGrowth(t *testing.T) {
 		steady = append(steady, ResourceSample{Memory: 100, Goroutines: 50 + i*10})
 	}
 	if !level.HasLeveledOff() || grows.HasLeveledOff() || steady.HasLeveledOff() {
-		t.Errorf("Level() = %v for stable usage, %v for growing memory and %v for growing goroutines, want true, false, false", level.HasLeveledOff(), grows.HasLeveledOff(), steady.HasLeveledOff())
+		t.Errorf("Level() = %v for stable usage, %v for growing memory and %v for growing goroutines, want true, false, false",
+			level.HasLeveledOff(), grows.HasLeveledOff(), steady.HasLeveledOff())
 	}
 	if got := grows.PeakInThird(0).Memory; got != 900 {
 		t.Errorf("Third(0).Memory = %d, want 900", got)

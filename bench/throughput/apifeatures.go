@@ -47,7 +47,9 @@ func (r *featureRelay) call(ctx context.Context, method string, request jsonObje
 
 // newRequest returns a small message for MessageSend.
 func (r *featureRelay) newRequest() jsonObject {
-	return jsonObject{"from": featureSender, "to": r.addresses(1), "subject": r.word(), "text": r.text(smallSize / 2), "headers": jsonObject{"X-Bench-ID": r.benchID()}}
+	return jsonObject{
+		"from": featureSender, "to": r.addresses(1), "subject": r.word(), "text": r.text(smallSize / 2), "headers": jsonObject{"X-Bench-ID": r.benchID()},
+	}
 }
 
 // sendAll calls MessageSend for n messages from several sessions, and waits for their delivery.

@@ -20,13 +20,15 @@ func TestSignatureVerifiesAgainstSiteDNS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	results, err := dkim.VerifyWithOptions(strings.NewReader(fields+"X-Other: 1\r\n"+from+"\r\n"+body), &dkim.VerifyOptions{LookupTXT: func(name string) ([]string, error) {
-		resp, err := dns.Exchange(new(dns.Msg).SetQuestion(dns.Fqdn(name), dns.TypeTXT), s.DNS)
-		if err != nil || len(resp.Answer) != 1 {
-			t.Fatalf("TXT query for %s = %v, %v, want one record", name, resp, err)
-		}
-		return []string{strings.Join(resp.Answer[0].(*dns.TXT).Txt, "")}, nil
-	}})
+	results, err := dkim.VerifyWithOptions(strings.NewReader(fields+"X-Other: 1\r\n"+from+"\r\n"+body), &dkim.VerifyOptions{
+		LookupTXT: func(name string) ([]string, error) {
+			resp, err := dns.Exchange(new(dns.Msg).SetQuestion(dns.Fqdn(name), dns.TypeTXT), s.DNS)
+			if err != nil || len(resp.Answer) != 1 {
+				t.Fatalf("TXT query for %s = %v, %v, want one record", name, resp, err)
+			}
+			return []string{strings.Join(resp.Answer[0].(*dns.TXT).Txt, "")}, nil
+		},
+	})
 	if err != nil || len(results) != 1 || results[0].Err != nil {
 		t.Errorf("DKIM verification = %+v, %v, want one valid signature", results, err)
 	}

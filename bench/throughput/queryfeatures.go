@@ -65,7 +65,10 @@ func queueScenario() featureScenario {
 		{via: "command", name: "queue list without a match", work: commandStep("queue list --domain nowhere.example")},
 		{via: "sendmail", name: "mailq", work: listingStep("mailq"), postfix: listingStep("mailq")},
 		{via: "command", name: "cluster backup", work: backup},
-		{via: "command", name: "cluster restore", prepare: prepareRestore(backup), work: scriptStep("quorumta cluster restore backup --config restored/n1/quorumta.yaml")},
+		{
+			via: "command", name: "cluster restore",
+			prepare: prepareRestore(backup), work: scriptStep("quorumta cluster restore backup --config restored/n1/quorumta.yaml"),
+		},
 		{via: "command", name: "queue retry --all", work: commandStep("queue retry --all")},
 		{via: "command", name: "queue hold --all", work: hold, postfix: hold},
 		{via: "command", name: "queue release --all", prepare: hold, work: commandStep("queue release --all"), postfix: scriptStep("postsuper -H ALL")},
@@ -127,7 +130,9 @@ func stayIdle(ctx context.Context, r *featureRelay, _ int) error {
 // prepareRestore returns a step that runs backup, and configures a node in the directory "restored".
 func prepareRestore(backup featureStep) featureStep {
 	return func(ctx context.Context, r *featureRelay, size int) error {
-		c, err := harness.NewCluster(ctx, harness.ClusterOptions{Binary: r.o.Cluster.Binary, Dir: filepath.Join(r.dir, "restored"), Nodes: 1, Trust: harness.LoopbackNetwork, Smarthost: r.hop.Address()})
+		c, err := harness.NewCluster(ctx, harness.ClusterOptions{
+			Binary: r.o.Cluster.Binary, Dir: filepath.Join(r.dir, "restored"), Nodes: 1, Trust: harness.LoopbackNetwork, Smarthost: r.hop.Address(),
+		})
 		if err != nil {
 			return err
 		}

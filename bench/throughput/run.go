@@ -92,7 +92,9 @@ func Run(ctx context.Context, name string, s harness.Subject, h *Hop, c Workload
 		return Result{}, err
 	}
 	if o.WarmUp > 0 {
-		if _, _, err := sendWorkload(ctx, s, h, c, Options{Duration: o.WarmUp, Drain: o.Drain, HopRefuses: o.HopRefuses, Sign: o.Sign, Dial: o.Dial}); err != nil {
+		if _, _, err := sendWorkload(ctx, s, h, c, Options{
+			Duration: o.WarmUp, Drain: o.Drain, HopRefuses: o.HopRefuses, Sign: o.Sign, Dial: o.Dial,
+		}); err != nil {
 			return Result{}, fmt.Errorf("%s: warm-up: %w", name, err)
 		}
 	}

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"quorumta/internal/formatversion"
 )
 
 // Role is an administrator's permission level. Each role includes the ones before it.
@@ -68,19 +66,14 @@ type Access struct {
 	By string `json:"by,omitempty"`
 }
 
-var errOldFormat = fmt.Errorf("the cluster's upgrade is not finished: this feature needs format version %d. Check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", formatversion.Certificates)
-
 // ErrBootstrapping is returned for decisions that must wait until a new cluster has chosen its format version,
 // which takes about a second.
 var ErrBootstrapping = errors.New("the cluster is still bootstrapping: try again in a moment")
 
-// requireCertifiedVersion returns an error if the map's format version is below formatversion.Certificates.
-func (m Map) requireCertifiedVersion() error {
-	switch {
-	case m.FormatVersion == 0:
+// requireBootstrapped returns ErrBootstrapping until the cluster has chosen its format version.
+func (m Map) requireBootstrapped() error {
+	if m.FormatVersion == 0 {
 		return ErrBootstrapping
-	case m.FormatVersion < formatversion.Certificates:
-		return errOldFormat
 	}
 	return nil
 }
@@ -90,10 +83,10 @@ func (m Map) Grant(a Access, now time.Time) ([]Event, error) {
 	a.GrantedAt = now.Unix()
 	_, isMemberName := m.Member(a.Name)
 	events := m.expiredAccessEvents(now)
-	if err := m.requireCertifiedVersion(); err != nil {
+	if err := m.requireBootstrapped(); err != nil {
 		return nil, err
 	}
-	if err := m.checkRole(a); err != nil {
+	if err := checkRole(a); err != nil {
 		return nil, err
 	}
 	existing := slices.IndexFunc(m.Access, func(x Access) bool { return bytes.Equal(x.Hash, a.Hash) })
@@ -120,18 +113,14 @@ func (a Access) permitsSame(b Access) bool {
 }
 
 // checkRole returns an error unless the role, applications and privileges of a can be granted.
-func (m Map) checkRole(a Access) error {
+func checkRole(a Access) error {
 	switch role, limited := a.Role.Unlimited(); {
 	case !slices.Contains(roles, role), limited != (len(a.Applications) > 0):
 		return fmt.Errorf("unknown role %q: use viewer, operator or admin", a.Role)
 	case limited && role == RoleAdmin:
 		return errors.New("an admin cannot be limited to applications: use the viewer or operator role")
-	case limited && m.FormatVersion < formatversion.LimitedAccess:
-		return fmt.Errorf("the cluster's upgrade is not finished: limiting access to applications needs format version %d. Check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", formatversion.LimitedAccess)
 	case len(a.Allow) > 0 && a.Role != RoleOperator.Limited():
 		return errors.New("--allow applies only to an operator who is limited to applications: use it with --role operator and --app")
-	case len(a.Allow) > 0 && m.FormatVersion < formatversion.Privileges:
-		return fmt.Errorf("the cluster's upgrade is not finished: --allow needs format version %d. Check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", formatversion.Privileges)
 	}
 	return nil
 }
@@ -154,7 +143,7 @@ func (m Map) HasAccess(name string) bool {
 
 // Revoke returns the events that revoke all certificates and tokens issued for the name so far.
 func (m Map) Revoke(name, by string, now time.Time) ([]Event, error) {
-	if err := m.requireCertifiedVersion(); err != nil {
+	if err := m.requireBootstrapped(); err != nil {
 		return nil, err
 	}
 	var events []Event
@@ -229,8 +218,8 @@ const maxAuthorities = 4
 // CAs equal expected, which detects a concurrent rotation. It is idempotent.
 func (m Map) Trust(expected, authorities [][]byte) ([]Event, error) {
 	switch {
-	case m.requireCertifiedVersion() != nil:
-		return nil, m.requireCertifiedVersion()
+	case m.requireBootstrapped() != nil:
+		return nil, m.requireBootstrapped()
 	case len(authorities) == 0 || len(authorities) > maxAuthorities:
 		return nil, fmt.Errorf("cannot trust %d CAs: the cluster must trust from 1 to %d CAs", len(authorities), maxAuthorities)
 	case slices.EqualFunc(authorities, m.Authorities, bytes.Equal):

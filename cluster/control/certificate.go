@@ -5,8 +5,6 @@ import (
 	"crypto/x509/pkix"
 	"slices"
 	"time"
-
-	"quorumta/internal/formatversion"
 )
 
 const (
@@ -41,7 +39,8 @@ func (c Certificate) Subject() pkix.Name {
 	return s
 }
 
-// ReadCertificate extracts the identity from a certificate. It does not verify the certificate.
+// ReadCertificate extracts the identity from a certificate. It does not verify the certificate. Those that name an
+// incarnation or an administrator come from our CA, which backdates them, so their issue time is later than NotBefore.
 func ReadCertificate(x *x509.Certificate) Certificate {
 	c := Certificate{
 		Name: x.Subject.CommonName, Incarnation: x.Subject.SerialNumber,
@@ -115,17 +114,4 @@ func (m Map) Inherit(previous Map) Map {
 		}
 	}
 	return m
-}
-
-// stripUnsupported clears the fields of x that the map's format version lacks, because older binaries may
-// still be members.
-func (m Map) stripUnsupported(x Member) Member {
-	if m.FormatVersion < formatversion.Certificates {
-		x.CertifiedIncarnation = ""
-		x.Issued = 0
-		x.Zone = ""
-		x.AcceptsNoMail = false
-		x.Witness = false
-	}
-	return x
 }

@@ -3,8 +3,6 @@ package control
 import (
 	"fmt"
 	"slices"
-
-	"quorumta/internal/formatversion"
 )
 
 // Cordon returns the event that cordons or uncordons a member. It is idempotent.
@@ -17,9 +15,6 @@ func (m Map) Cordon(name string, cordoned bool) ([]Event, error) {
 		return nil, nil
 	case !cordoned:
 		return []Event{{Kind: Uncordoned, Name: name}}, nil
-	}
-	if err := m.checkFormatVersion(formatversion.Cordon, "cordoning a node"); err != nil {
-		return nil, err
 	}
 	return []Event{{Kind: Cordoned, Name: name}}, nil
 }

@@ -9,8 +9,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"quorumta/internal/formatversion"
 )
 
 // maxTokens limits the number of unused join tokens.
@@ -26,16 +24,13 @@ func (m Map) Join(member Member, alive func(name string) bool) ([]Event, error) 
 		return nil, fmt.Errorf("node %q cannot join: its join request must have a node ID, an address, and a name without slashes or spaces", member.Name)
 	}
 	if member.MaxFormatVersion < m.FormatVersion {
-		return nil, fmt.Errorf("node %s cannot join: its version of quorumta is too old (it supports format version %d, but the cluster uses %d); upgrade the node", member.Name, member.MaxFormatVersion, m.FormatVersion)
+		return nil, fmt.Errorf("node %s cannot join: its version of quorumta is too old (it supports format version %d, but the cluster uses %d); upgrade the node",
+			member.Name, member.MaxFormatVersion, m.FormatVersion)
 	}
 	if member.Witness && m.FormatVersion == 0 {
 		return nil, fmt.Errorf("node %s cannot join as a witness until all initial members have started: %w", member.Name, ErrBootstrapping)
 	}
-	if member.Witness && m.FormatVersion < formatversion.Certificates {
-		return nil, fmt.Errorf("node %s cannot join: a witness requires format version %d; check quorumta cluster upgrade status, and finish the upgrade", member.Name, formatversion.Certificates)
-	}
 	member.Leaving = false
-	member = m.stripUnsupported(member)
 	for _, other := range m.Members {
 		if other.Name != member.Name && other.Address == member.Address {
 			return nil, fmt.Errorf("node %s cannot join: %s already has the address %s; to replace that node, run quorumta init --join with --name %s",
@@ -62,7 +57,6 @@ func (m Map) Join(member Member, alive func(name string) bool) ([]Event, error) 
 // Announce returns the event that updates a member's own details, such as its address, version or zone. It
 // returns none if they are unchanged.
 func (m Map) Announce(member Member) ([]Event, error) {
-	member = m.stripUnsupported(member)
 	old, exists := m.Member(member.Name)
 	switch {
 	case !exists || old.Incarnation != member.Incarnation:
@@ -75,7 +69,8 @@ func (m Map) Announce(member Member) ([]Event, error) {
 
 // differs reports whether m, a member's description of itself, has anything to update in its map entry old.
 func (m Member) differs(old Member) bool {
-	return m.Address != old.Address || m.Version != old.Version || m.MaxFormatVersion != old.MaxFormatVersion || m.Zone != old.Zone || m.AcceptsNoMail != old.AcceptsNoMail ||
+	return m.Address != old.Address || m.Version != old.Version || m.MaxFormatVersion != old.MaxFormatVersion ||
+		m.Zone != old.Zone || m.AcceptsNoMail != old.AcceptsNoMail ||
 		(old.Issued == 0 && m.Issued != 0) || m.hasRenewedCertificate(old)
 }
 
@@ -89,7 +84,7 @@ func (m Member) hasRenewedCertificate(old Member) bool {
 // them.
 func (m Map) NeedsAnnouncement(x Member) bool {
 	old, exists := m.Member(x.Name)
-	return m.Version != 0 && exists && old.RaftID() == x.RaftID() && m.stripUnsupported(x).differs(old)
+	return m.Version != 0 && exists && old.RaftID() == x.RaftID() && x.differs(old)
 }
 
 // Remove returns the event that marks a member as leaving. Unless force is set, a majority of the remaining
@@ -147,31 +142,19 @@ func (m Map) RaiseReplicas(count int) ([]Event, error) {
 	case count != 3 && count != 5:
 		return nil, fmt.Errorf("invalid number of replicas %d: use 3 or 5", count)
 	}
-	if err := m.checkFormatVersion(formatversion.RaisedReplicas, "raising the number of replicas"); err != nil {
-		return nil, err
-	}
 	return []Event{{Kind: ReplicasRaised, Count: count}}, nil
 }
 
-// checkFormatVersion returns an error if the cluster has not reached the format version that an operation requires.
-func (m Map) checkFormatVersion(required int, operation string) error {
-	switch {
-	case m.FormatVersion == 0:
-		return fmt.Errorf("%s is not possible until all initial members have started: %w", operation, ErrBootstrapping)
-	case m.FormatVersion < required:
-		return fmt.Errorf("%s requires format version %d; check quorumta cluster upgrade status, and finish the upgrade", operation, required)
+// Upgrade returns the event that raises the format version to the given one, or, if that is 0, to the newest one that
+// all members support. Older binaries cannot be members afterward.
+func (m Map) Upgrade(version int) ([]Event, error) {
+	if version == 0 {
+		version = lowestFormatVersion(m.Members)
 	}
-	return nil
-}
-
-// Upgrade returns the event that raises the format version to the newest one that all members support. Older
-// binaries cannot be members afterward.
-func (m Map) Upgrade() ([]Event, error) {
-	lowest := lowestFormatVersion(m.Members)
-	if lowest <= m.FormatVersion {
+	if version <= m.FormatVersion {
 		return nil, nil
 	}
-	return []Event{{Kind: Upgraded, Count: lowest}}, nil
+	return []Event{{Kind: Upgraded, Count: version}}, nil
 }
 
 // Skip returns the event that makes all replicas of a shard skip an entry. stopped maps member names to the

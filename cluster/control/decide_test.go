@@ -114,7 +114,7 @@ func TestTokensAreUsedOnce(t *testing.T) {
 
 func TestUpgradeStopsAtLowestMemberVersion(t *testing.T) {
 	m := founded(t)
-	if events, _ := m.Upgrade(); m.FormatVersion != 1 || len(events) != 0 {
+	if events, _ := m.Upgrade(0); m.FormatVersion != 1 || len(events) != 0 {
 		t.Errorf("with n3 at version 1: Level = %d and Upgrade() = %+v, want 1 and no events", m.FormatVersion, events)
 	}
 	x := member("n3", "c", 2)
@@ -123,7 +123,7 @@ func TestUpgradeStopsAtLowestMemberVersion(t *testing.T) {
 		t.Fatal(err)
 	}
 	m = change(t, m, events)
-	if events, _ = m.Upgrade(); len(events) != 1 || events[0].Count != 2 {
+	if events, _ = m.Upgrade(0); len(events) != 1 || events[0].Count != 2 {
 		t.Errorf("Upgrade() with all at version 2 = %+v, want one event for version 2", events)
 	}
 	x.Incarnation = "other"

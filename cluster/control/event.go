@@ -34,18 +34,18 @@ const (
 	TokenRemoved   Kind = "token_gone" // Token: used or expired
 	Upgraded       Kind = "upgraded"   // Count: the format version
 	Skipped        Kind = "skipped"    // Shard, Index
-	Granted        Kind = "granted"    // Access (format version 7)
-	Revoked        Kind = "revoked"    // Access; without a hash, init's admin certificates issued before GrantedAt (format version 7)
-	AuthoritiesSet Kind = "trusted"    // Authorities: the new set (format version 7)
-	ItemStored     Kind = "kept"       // Item, Content (format version 7)
-	ItemDropped    Kind = "dropped"    // Item: its number (format version 7)
+	Granted        Kind = "granted"    // Access
+	Revoked        Kind = "revoked"    // Access; without a hash, init's admin certificates issued before GrantedAt
+	AuthoritiesSet Kind = "trusted"    // Authorities: the new set
+	ItemStored     Kind = "kept"       // Item, Content
+	ItemDropped    Kind = "dropped"    // Item: its number
 
-	KeysChanged Kind = "keyed"       // ActiveKey, Keys: their new values (format version 11); RetiredKeys: additions (format version 12)
-	Reencrypted Kind = "reencrypted" // Item: its number, new key and Private; Content (format version 11)
+	KeysChanged Kind = "keyed"       // ActiveKey, Keys: their new values; RetiredKeys: additions
+	Reencrypted Kind = "reencrypted" // Item: its number, new key and Private; Content
 
-	Cordoned       Kind = "cordoned"        // Name (format version 12)
-	Uncordoned     Kind = "uncordoned"      // Name (format version 12)
-	ReplicasRaised Kind = "replicas_raised" // Count: the number of replicas per shard (format version 12)
+	Cordoned       Kind = "cordoned"        // Name
+	Uncordoned     Kind = "uncordoned"      // Name
+	ReplicasRaised Kind = "replicas_raised" // Count: the number of replicas per shard
 )
 
 // Event is one change to the cluster map.

@@ -39,7 +39,8 @@ func TestRandomHistoriesKeepInvariantsAndConverge(t *testing.T) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 			h := &history{
 				t: t, rand: rand.New(rand.NewPCG(seed, 1)), process: map[string]string{}, last: map[string]string{},
-				config: map[control.ShardID][]controller.ConfigServer{}, full: map[control.ShardID]bool{}, ended: map[control.ShardID]uint64{}, used: map[control.ShardID]bool{},
+				config: map[control.ShardID][]controller.ConfigServer{}, full: map[control.ShardID]bool{},
+				ended: map[control.ShardID]uint64{}, used: map[control.ShardID]bool{},
 			}
 			h.found(1 + h.rand.IntN(5))
 			for range 300 {
@@ -64,7 +65,7 @@ func (h *history) found(count int) {
 
 func (h *history) newcomer(name string) control.Member {
 	h.generated++
-	return control.Member{Name: name, Incarnation: fmt.Sprint("i", h.generated), Address: name + ":1", MaxFormatVersion: formatversion.Certificates}
+	return control.Member{Name: name, Incarnation: fmt.Sprint("i", h.generated), Address: name + ":1", MaxFormatVersion: formatversion.Released}
 }
 
 func (h *history) boot(x control.Member) {

@@ -25,18 +25,20 @@ type Item struct {
 	Number uint64 `json:"number,omitempty"`
 	// Hash is the SHA-256 of its unencrypted content.
 	Hash []byte `json:"hash,omitempty"`
-	// Key is the key with which its stored content is encrypted, or 0. (Format version 11.)
+	// Key is the key with which its stored content is encrypted, or 0.
 	Key encryption.KeyID `json:"key,omitempty"`
 	// Label is metadata from the item's owner that can be read without fetching the content.
 	Label string `json:"label,omitempty"`
-	// Private, if set, is stored in place of Hash and Label, and holds them encrypted. (Format version 12.)
+	// Private, if set, is stored in place of Hash and Label, and holds them encrypted.
 	Private []byte `json:"private,omitempty"`
 	// By names the item's author, and At is its creation time in Unix seconds. StoreItem replaces a zero At with
 	// the current time.
 	By string `json:"by,omitempty"`
 	At int64  `json:"at,omitempty"`
-	// Reason is the author's explanation. Like By, it is never encrypted. (Format version 14.)
+	// Reason is the author's explanation. Like By, it is never encrypted.
 	Reason string `json:"reason,omitempty"`
+	// Drops asks StoreItem to drop these older versions, instead of the oldest ones. It is never stored.
+	Drops []uint64 `json:"drops,omitempty"`
 }
 
 // Empty reports whether the item has only a label. Such an item is never encrypted.
@@ -71,8 +73,8 @@ func (m Map) NewestItem(name string) (newest Item) {
 	return newest
 }
 
-// CheckItemsSupported returns an error if the cluster's format version does not support items yet.
-func (m Map) CheckItemsSupported() error { return m.requireCertifiedVersion() }
+// CheckItemsSupported returns an error while the cluster is bootstrapping, and cannot store items yet.
+func (m Map) CheckItemsSupported() error { return m.requireBootstrapped() }
 
 // StoreItem returns the events that store a new version of an item and drop old ones, so that no more than retain
 // remain. It returns ErrVersionConflict unless currentNumber is the number of the newest version. If item.Key is set, item and
@@ -86,8 +88,8 @@ func (m Map) StoreItem(item Item, content []byte, currentNumber uint64, retain i
 		size -= encryptionAllowance
 	}
 	switch {
-	case m.requireCertifiedVersion() != nil:
-		return nil, m.requireCertifiedVersion()
+	case m.requireBootstrapped() != nil:
+		return nil, m.requireBootstrapped()
 	case item.Name == "" || retain < 1:
 		return nil, errors.New("internal error: cannot store a configuration, certificate or token: its name or retention count is missing")
 	case size > MaxItemBytes:
@@ -97,6 +99,8 @@ func (m Map) StoreItem(item Item, content []byte, currentNumber uint64, retain i
 	case newest.Number != currentNumber:
 		return nil, fmt.Errorf("%s: %w", item.Name, ErrVersionConflict)
 	}
+	drops := item.Drops
+	item.Drops = nil
 	item.Number = 0
 	item.Hash = hash
 	if item.At == 0 {
@@ -104,13 +108,16 @@ func (m Map) StoreItem(item Item, content []byte, currentNumber uint64, retain i
 	}
 	var events []Event
 	versionCount := 0
-	for i := len(m.Items) - 1; i >= 0; i-- {
-		if m.Items[i].Name != item.Name {
+	for _, v := range slices.Backward(m.Items) {
+		if v.Name != item.Name {
 			continue
 		}
-		versionCount++
-		if versionCount >= retain {
-			events = append(events, Event{Kind: ItemDropped, Item: &Item{Name: item.Name, Number: m.Items[i].Number}})
+		requested := slices.Contains(drops, v.Number)
+		if !requested {
+			versionCount++
+		}
+		if requested || versionCount >= retain {
+			events = append(events, Event{Kind: ItemDropped, Item: &Item{Name: item.Name, Number: v.Number}})
 		}
 	}
 	return append(events, Event{Kind: ItemStored, Item: &item, Content: content}), nil

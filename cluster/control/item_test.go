@@ -39,9 +39,6 @@ func TestItemsAreVersionedAndRetained(t *testing.T) {
 	if err := keep(m.NewestItem("configuration").Number, strings.Repeat("x", control.MaxItemBytes+1), "anna"); err == nil {
 		t.Error("StoreItem() of oversized content succeeded, want an error")
 	}
-	if _, err := threeMemberMap(t, 6).StoreItem(control.Item{Name: "x"}, nil, 0, 1, now); err == nil || !strings.Contains(err.Error(), "upgrade finish") {
-		t.Errorf("StoreItem() at format version 6 = %v, want advice to finish the upgrade", err)
-	}
 	events, _ := m.StoreItem(control.Item{Name: "x"}, []byte("secret"), 0, 1, now)
 	if redacted := (control.Change{Events: events}).Redacted(); strings.Contains(redacted, "c2VjcmV0") || !strings.Contains(redacted, `"kept"`) {
 		t.Errorf("Redacted() = %s, want the event without its content", redacted)

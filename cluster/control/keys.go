@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"quorumta/internal/encryption"
-	"quorumta/internal/formatversion"
 )
 
 // PlaceholderIncarnation is the incarnation of an initial member that the others did not wait for.
@@ -80,8 +79,8 @@ func (m Map) NextKey(keysByMember map[string][]encryption.KeyID) (encryption.Key
 	if next == 0 {
 		return 0, nil
 	}
-	if m.FormatVersion < formatversion.Encryption {
-		return next, fmt.Errorf("encryption needs format version %d; check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", formatversion.Encryption)
+	if err := m.requireBootstrapped(); err != nil {
+		return next, err
 	}
 	return next, m.checkActivation(next, keysByMember, m.PreferredKey)
 }
@@ -149,9 +148,7 @@ func (m Map) NextKeys(reports KeyReports) []Event {
 		case k.State == KeyNeeded:
 			k.State = KeyLogged
 		case reports.MembersKnown && !slices.Contains(reports.Logged, k.ID):
-			if m.FormatVersion >= formatversion.RetiredKeys {
-				retired = append(retired, k.ID)
-			}
+			retired = append(retired, k.ID)
 			continue
 		}
 		keys = append(keys, k)

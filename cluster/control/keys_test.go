@@ -24,7 +24,7 @@ func holding(keys ...keyIDs) control.KeyReports {
 
 // PROTOCOL 67.
 func TestKeyBecomesActiveOnlyOnAllFullNodes(t *testing.T) {
-	off := threeMemberMap(t, formatversion.Encryption)
+	off := threeMemberMap(t, formatversion.Released)
 	one, two := keyIDs{1}, keyIDs{1, 2}
 	on := applyDecision(t, off, off.NextKeys(holding(one, one, one)), nil)
 	for name, c := range map[string]struct {
@@ -37,7 +37,6 @@ func TestKeyBecomesActiveOnlyOnAllFullNodes(t *testing.T) {
 		"one lacks it":         {off, holding(one, nil, one), 0, "n2 lacks it"},
 		"one has a wrong key":  {off, holding(one, one, keyIDs{9}), 0, "n3 lacks it"},
 		"one is down":          {off, holding(one, one), 0, "n3 is down"},
-		"an old format":        {threeMemberMap(t, formatversion.Encryption-1), holding(one, one, one), 0, "upgrade finish"},
 		"a rotation":           {on, holding(two, two, two), 2, ""},
 		"half a rotation":      {on, holding(two, two, one), 1, "n3 lacks it"},
 		"another order":        {on, holding(two, two, keyIDs{2, 1}), 1, "n3 lists another key last"},
@@ -54,7 +53,7 @@ func TestKeyBecomesActiveOnlyOnAllFullNodes(t *testing.T) {
 
 func TestKeyIsRetiredOnlyWhenNothingUsesIt(t *testing.T) {
 	both := keyIDs{1, 2}
-	start := threeMemberMap(t, formatversion.Encryption).WithKeys(keyIDs{2, 1})
+	start := threeMemberMap(t, formatversion.Released).WithKeys(keyIDs{2, 1})
 	for name, c := range map[string]struct {
 		edit func(*control.Map, *control.KeyReports)
 		want control.KeyState
@@ -85,7 +84,7 @@ func TestKeyIsRetiredOnlyWhenNothingUsesIt(t *testing.T) {
 }
 
 func TestOnlyALostKeyCanBeAbandoned(t *testing.T) {
-	m, fresh := threeMemberMap(t, formatversion.Encryption).WithKeys(keyIDs{1}), keyIDs{2}
+	m, fresh := threeMemberMap(t, formatversion.Released).WithKeys(keyIDs{1}), keyIDs{2}
 	m.Items = []control.Item{{Name: "token", Number: 1, Key: 1}}
 	for name, f := range map[string]control.KeyReports{"a node has it": holding(fresh, keyIDs{1}, fresh), "a node is down": holding(fresh, fresh)} {
 		if _, err := m.AbandonKey(1, f.ByMember); err == nil {
@@ -109,7 +108,7 @@ func TestOnlyALostKeyCanBeAbandoned(t *testing.T) {
 // PROTOCOL 68: witnesses have no admin role, and cannot form the control group's quorum by themselves.
 func TestEncryptionRestrictsWitnesses(t *testing.T) {
 	for full := 1; full <= 3; full++ {
-		m := threeMemberMap(t, formatversion.Encryption)
+		m := threeMemberMap(t, formatversion.Released)
 		for _, name := range []string{"u", "v", "w"} {
 			events, err := m.Join(control.Member{Name: name, Incarnation: "i", Address: name + ":1", MaxFormatVersion: m.FormatVersion, Witness: true}, nobody)
 			m = applyDecision(t, m, events, err)

@@ -25,12 +25,11 @@ func TestLimitedAccessFailsClosed(t *testing.T) {
 		hash    string
 		granted bool
 	}{
-		{"limited", formatversion.LimitedAccess, RoleOperator.Limited(), shop, "new", true},
-		{"before the upgrade is finished", formatversion.LimitedAccess - 1, RoleOperator.Limited(), shop, "new", false},
-		{"applications lost", formatversion.LimitedAccess, RoleOperator.Limited(), nil, "new", false},
-		{"applications with an unlimited role", formatversion.LimitedAccess, RoleOperator, shop, "new", false},
-		{"limited admin", formatversion.LimitedAccess, RoleAdmin.Limited(), shop, "new", false},
-		{"key that is already unlimited", formatversion.LimitedAccess, RoleOperator.Limited(), shop, "old", false},
+		{"limited", formatversion.Released, RoleOperator.Limited(), shop, "new", true},
+		{"applications lost", formatversion.Released, RoleOperator.Limited(), nil, "new", false},
+		{"applications with an unlimited role", formatversion.Released, RoleOperator, shop, "new", false},
+		{"limited admin", formatversion.Released, RoleAdmin.Limited(), shop, "new", false},
+		{"key that is already unlimited", formatversion.Released, RoleOperator.Limited(), shop, "old", false},
 	} {
 		m := Map{FormatVersion: c.level, Access: []Access{existing}}
 		events, err := m.Grant(Access{Name: "ann", Role: c.role, Applications: c.apps, Hash: []byte(c.hash), Expires: 2000}, now)
@@ -49,8 +48,8 @@ func TestGrantOfPrivileges(t *testing.T) {
 		hash    string
 		granted bool
 	}{
-		{formatversion.Privileges, RoleOperator, "new", true}, {formatversion.Privileges - 1, RoleOperator, "new", false},
-		{formatversion.Privileges, RoleViewer, "new", false}, {formatversion.Privileges, RoleOperator, "old", false},
+		{formatversion.Released, RoleOperator, "new", true},
+		{formatversion.Released, RoleViewer, "new", false}, {formatversion.Released, RoleOperator, "old", false},
 	} {
 		m := Map{FormatVersion: c.level, Access: []Access{existing}}
 		a := Access{Name: "ann", Role: c.role.Limited(), Applications: shop, Allow: []string{"new-recipients"}, Hash: []byte(c.hash), Expires: 2000}

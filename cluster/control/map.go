@@ -42,27 +42,27 @@ type Map struct {
 	// Tokens lists the unused join tokens.
 	Tokens []Token `json:"tokens,omitempty"`
 	// FormatVersion is the newest format version that may be written. It starts as the newest that all initial members
-	// support. While it is 0, that is unknown, and only the oldest format may be written.
+	// support. While it is 0, that is unknown.
 	FormatVersion int `json:"level"`
 	// Skips lists the entries that no replica applies (PROTOCOL 22).
 	Skips []Skip `json:"skips,omitempty"`
-	// Access lists the administrators' permissions. (Format version 7.)
+	// Access lists the administrators' permissions.
 	Access []Access `json:"access,omitempty"`
 	// InitialAdminCutoff is the earliest issue time, in Unix seconds, at which a FirstAdministrator certificate is still
-	// accepted; 0 accepts all. (Format version 7.)
+	// accepted; 0 accepts all.
 	InitialAdminCutoff int64 `json:"initial,omitempty"`
 	// Authorities holds the DER certificates of the trusted CAs, newest last. There are several during a
-	// rotation. If it is empty, members trust their configured CA. (Format version 7.)
+	// rotation. If it is empty, members trust their configured CA.
 	Authorities [][]byte `json:"authorities,omitempty"`
-	// Items lists the stored cluster objects, newest last. (Format version 7.)
+	// Items lists the stored cluster objects, newest last.
 	Items []Item `json:"items,omitempty"`
 	// ActiveKey is the key that encrypts new data, or 0 if encryption is off. Keys lists all keys that the cluster's
-	// data may use, oldest first (PROTOCOL 67). (Format version 11.)
+	// data may use, oldest first (PROTOCOL 67).
 	ActiveKey encryption.KeyID `json:"active_key,omitempty"`
 	Keys      []Key            `json:"keys,omitempty"`
-	// RetiredKeys lists the keys that have left Keys, oldest first. (Format version 12.)
+	// RetiredKeys lists the keys that have left Keys, oldest first.
 	RetiredKeys []encryption.KeyID `json:"retired_keys,omitempty"`
-	// AwaitsKey is set if the cluster was bootstrapped for encryption and has no active key yet. (Format version 11.)
+	// AwaitsKey is set if the cluster was bootstrapped for encryption and has no active key yet.
 	AwaitsKey bool `json:"awaits_key,omitempty"`
 }
 
@@ -79,18 +79,17 @@ type Member struct {
 	// Leaving is set while its replicas move away. It is dropped when it has none left.
 	Leaving bool `json:"leaving,omitempty"`
 	// CertifiedIncarnation and Issued describe the certificate with which this incarnation joined: the incarnation that
-	// it names, and its issue time in Unix seconds, or 0 if unknown. (Format version 7.)
+	// it names, and its issue time in Unix seconds, or 0 if unknown.
 	CertifiedIncarnation string `json:"certified,omitempty"`
 	Issued               int64  `json:"issued,omitempty"`
-	// Zone names its failure zone, whose members may fail together. It may be empty. (Format version 7.)
+	// Zone names its failure zone, whose members may fail together. It may be empty.
 	Zone string `json:"zone,omitempty"`
-	// AcceptsNoMail is set if it accepts no mail from clients. (Format version 7.)
+	// AcceptsNoMail is set if it accepts no mail from clients.
 	AcceptsNoMail bool `json:"quiet,omitempty"`
-	// Witness is set if it votes and stores recent log entries, but holds no queue (PROTOCOL 48). (Format
-	// version 7.)
+	// Witness is set if it votes and stores recent log entries, but holds no queue (PROTOCOL 48).
 	Witness bool `json:"witness,omitempty"`
 	// Cordoned is set if an operator has excluded it from leading and delivering. It still votes, and leads a
-	// shard that has no other candidate. (Format version 12.)
+	// shard that has no other candidate.
 	Cordoned bool `json:"cordoned,omitempty"`
 }
 
@@ -137,7 +136,8 @@ func Bootstrap(members []Member, replication, shards int) Map {
 	m := Map{Members: slices.Clone(members), Replication: replication, WantShards: shards, NextShardID: 1}
 	slices.SortFunc(m.Members, byName)
 	for i, x := range m.Members {
-		m.Members[i] = m.stripUnsupported(x) // an initial member may run an older version
+		// The members announce their other details later, so that all of them derive the same first map.
+		m.Members[i] = Member{Name: x.Name, Incarnation: x.Incarnation, Address: x.Address, Version: x.Version, MaxFormatVersion: x.MaxFormatVersion}
 	}
 	m.FormatVersion = lowestFormatVersion(m.Members)
 	if m.Replication == 0 {

@@ -257,7 +257,8 @@ func (p *plan) nextReplicas(s Shard, r Report) []string {
 		// Remove a dead voter, or else the one whose removal leaves the best spread across zones, or else the most
 		// loaded.
 		return withoutID(r.Voters, slices.MaxFunc(r.Voters, func(a, b string) int {
-			return cmp.Or(p.liveness(b)-p.liveness(a), p.m.ZoneImbalance(withoutID(r.Voters, b))-p.m.ZoneImbalance(withoutID(r.Voters, a)), load[NameOf(a)]-load[NameOf(b)])
+			return cmp.Or(p.liveness(b)-p.liveness(a), p.m.ZoneImbalance(withoutID(r.Voters, b))-p.m.ZoneImbalance(withoutID(r.Voters, a)),
+				load[NameOf(a)]-load[NameOf(b)])
 		}))
 	}
 	return r.Voters

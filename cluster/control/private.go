@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"quorumta/internal/encryption"
-	"quorumta/internal/formatversion"
 )
 
 // An item's hash confirms a guess at its content, and so does a label such as a configuration's digest. Witnesses
@@ -53,22 +52,18 @@ func (m Map) DecryptItemMetadata(ring *encryption.Ring) Map {
 	return m
 }
 
-// EncryptItem is Item.Encrypt, and also encrypts the hash and the label if the format version allows it. x must not
-// be IsMetadataEncrypted.
-func (m Map) EncryptItem(x Item, key *encryption.Key, content []byte) (Item, []byte) {
+// EncryptWithMetadata is Encrypt, and also encrypts the hash and the label. x must not be IsMetadataEncrypted.
+func (x Item) EncryptWithMetadata(key *encryption.Key, content []byte) (Item, []byte) {
 	x, content = x.Encrypt(key, content)
-	x.Private = nil
-	if m.FormatVersion >= formatversion.PrivateItems {
-		x.Private = key.Seal(x.privateContext(), slices.Concat(x.Hash, []byte(x.Label)))
-	}
+	x.Private = key.Seal(x.privateContext(), slices.Concat(x.Hash, []byte(x.Label)))
 	return x, content
 }
 
-// NeedsEncryption reports whether EncryptItem must be applied to a stored item to put all of it under the active key.
+// NeedsEncryption reports whether EncryptWithMetadata must be applied to a stored item to put all of it under the active key.
 func (m Map) NeedsEncryption(x Item) bool {
 	if x.Empty() {
 		return false
 	}
 	privateKey, _ := encryption.SealingKeyID(x.Private)
-	return x.Key != m.ActiveKey || (m.FormatVersion >= formatversion.PrivateItems && privateKey != m.ActiveKey)
+	return x.Key != m.ActiveKey || privateKey != m.ActiveKey
 }

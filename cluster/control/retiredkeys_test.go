@@ -65,13 +65,6 @@ func TestRotationResumesAfterDisksAreRolledBack(t *testing.T) {
 	}
 }
 
-func TestOlderFormatRecordsNoRetiredKeys(t *testing.T) {
-	m := settleKeys(t, threeMemberMap(t, 11).WithKeys(keyIDs{2, 1}), keyIDs{1, 2})
-	if len(m.Keys) != 1 || len(m.RetiredKeys) > 0 {
-		t.Errorf("the keys are %v and the retired keys %v, want only the active one", m.Keys, m.RetiredKeys)
-	}
-}
-
 func TestLastHolderOfAKeyCannotLeave(t *testing.T) {
 	m := threeMemberMap(t, 12).WithKeys(keyIDs{2, 1})
 	held := holding(keyIDs{1, 2}, keyIDs{2}, keyIDs{2}).ByMember

@@ -32,7 +32,7 @@ func TestWitnessIsPlacedOnlyWhereNeeded(t *testing.T) {
 		var members, witnesses []control.Member
 		for word := range strings.FieldsSeq(c.members) {
 			name, zone, _ := strings.Cut(word, "/")
-			x := control.Member{Name: name, Incarnation: "i", Address: name + ":1", MaxFormatVersion: formatversion.Certificates, Zone: zone, Witness: name >= "v"}
+			x := control.Member{Name: name, Incarnation: "i", Address: name + ":1", MaxFormatVersion: formatversion.Released, Zone: zone, Witness: name >= "v"}
 			if x.Witness {
 				witnesses = append(witnesses, x)
 			} else {

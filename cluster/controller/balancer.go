@@ -67,7 +67,7 @@ type BalancerOptions struct {
 	// Cordoned reports whether a member should lead only if no other can.
 	Cordoned func(name string) bool
 	// Call calls an RPC method on another node.
-	Call func(ctx context.Context, node, method string, request, resp any) error
+	Call rpc.Transport
 	Log  *slog.Logger
 }
 
@@ -156,7 +156,8 @@ func (m *Balancer) isEligible(name string, g GroupStatus) bool {
 	o, alive := m.o.Peers.Get(name)
 	at := o.Report.Shards[g.Shard]
 	return alive && time.Since(o.AliveSince) >= minUptime &&
-		!o.Report.Draining && !(o.Report.Witness && g.Shard != 0) && !o.Report.SlowDisk && !o.Report.SlowerThanPeers && !o.Report.LowOnDisk && !o.Report.LacksKeys && !at.Stopped &&
+		!o.Report.Draining && !(o.Report.Witness && g.Shard != 0) && !o.Report.SlowDisk &&
+		!o.Report.SlowerThanPeers && !o.Report.LowOnDisk && !o.Report.LacksKeys && !at.Stopped &&
 		at.Applied+maxTransferLag >= g.Commit && m.voterID(g, name) != ""
 }
 
@@ -241,7 +242,7 @@ func (m *Balancer) transfer(ctx context.Context, shard uint16, to string, before
 func (m *Balancer) notifyTarget(ctx context.Context, shard uint16, to string) {
 	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
 	defer cancel()
-	if _, err := TransferNoticeRPC.CallUntyped(ctx, m.o.Call, to, shard); err != nil {
+	if _, err := TransferNoticeRPC.Call(ctx, m.o.Call, to, shard); err != nil {
 		m.o.Log.Info("failed to announce a leadership transfer to its target", "shard", shard, "to", to, "err", err)
 	}
 }

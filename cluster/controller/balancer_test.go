@@ -91,9 +91,9 @@ func withMover(t *testing.T, shards []uint16, f func(s *fixture)) {
 				return s.full
 			},
 			Leaving: func(name string) bool { return name == s.leaving },
-			Call: func(_ context.Context, node, method string, request, _ any) error {
-				s.noticed = append(s.noticed, fmt.Sprint(request, " ", node))
-				return nil
+			Call: func(_ context.Context, node, _ string, request []byte) ([]byte, error) {
+				s.noticed = append(s.noticed, fmt.Sprintf("%s %s", request, node))
+				return []byte("{}"), nil
 			},
 		})
 		ctx, cancel := context.WithCancel(t.Context())

@@ -102,7 +102,7 @@ func (c *Controller) execute(ctx context.Context, command Command) error {
 		case ActionCordon, ActionUncordon:
 			return m.Cordon(command.Name, command.Action == ActionCordon)
 		case ActionUpgrade:
-			return m.Upgrade()
+			return m.Upgrade(command.Count)
 		case ActionSkip:
 			return m.Skip(command.Shard, command.Index, command.Force, c.o.Observation.poisonedReplicas(command.Shard))
 		case ActionAnnounce:

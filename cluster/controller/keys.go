@@ -43,7 +43,7 @@ func (c *Controller) reencryptOne(m control.Map) []control.Event {
 		}
 		x = x.DecryptMetadata(c.o.Ring())
 		if content, err := c.o.Content(x); err == nil && !x.IsMetadataEncrypted() {
-			x, content = m.EncryptItem(x, key, content)
+			x, content = x.EncryptWithMetadata(key, content)
 			return []control.Event{{Kind: control.Reencrypted, Item: &x, Content: content}}
 		}
 	}
@@ -71,7 +71,7 @@ func (c *Controller) storeItem(m control.Map, command Command) ([]control.Event,
 			if err != nil {
 				return nil, err
 			}
-			x, content = m.EncryptItem(x, key, content)
+			x, content = x.EncryptWithMetadata(key, content)
 		}
 	}
 	return m.DecryptItemMetadata(ring).StoreItem(x, content, command.Index, command.Count, c.o.Now())

@@ -76,6 +76,12 @@ func (rc *Reconciler) Reconcile(ctx context.Context, m control.Map) {
 	rc.deleteReleased(ctx, m)
 }
 
+// OpenControl opens only the replica of the control group, if m assigns one to this node.
+func (rc *Reconciler) OpenControl(m control.Map) {
+	m.Shards = nil
+	rc.openAssigned(m)
+}
+
 // reopenSealed reopens the replicas of newly sealed shards, so that no earlier proposal is still in flight. A
 // shard is deleted if its leader finds it empty after that.
 func (rc *Reconciler) reopenSealed(m control.Map) {

@@ -41,7 +41,7 @@ func checkReplacement(m control.Map, joining control.Member, live map[string]hea
 		}
 		if working := len(g.Replicas) - 1 - len(unusable); len(unusable) > 0 && 2*working <= len(g.Replicas) {
 			return fmt.Errorf("node %[1]s cannot join: shard %[2]d has no quorum without the old data of %[1]s, because its replica on %[3]s has stopped or is still empty. "+
-				"Put the old data directory back, start %[1]s, and repair %[3]s first. If that data is lost or the shard still has no leader, run quorumta recover",
+				"Start %[1]s with its old data directory, and repair %[3]s first. If that data is lost or the shard still has no leader, run quorumta recover",
 				joining.Name, g.ID, strings.Join(unusable, " and "))
 		}
 	}

@@ -199,3 +199,42 @@ func TestLargeSetDoesNotEvictOthers(t *testing.T) {
 		t.Errorf("%d of 1000 accounts are left, want at least 990", kept)
 	}
 }
+
+// An owner that was stalled does not know that another member has stood in for it.
+func TestOwnerLearnsOfMissedCounts(t *testing.T) {
+	inCluster(t, 3, func(t *testing.T, w *testCluster) {
+		k := Key{"accounts", "bob"}
+		order := w.node("n1").membership.Load().order[bucketOf(k)]
+		owner := w.node(order[0].Name)
+		standIn := w.node(order[1].Name)
+		fits := func(n *testNode, amount int64) bool {
+			x, err := n.Add(t.Context(), k, amount, time.Hour, 20)
+			return err == nil && !x.Exceeded
+		}
+		fits(owner, 5)
+		for _, m := range order[1:] {
+			w.node(m.Name).backOffMember(order[0].Name, errShortResponse)
+		}
+		if !fits(standIn, 12) || fits(owner, 4) || !fits(owner, 3) || fits(standIn, 1) {
+			t.Error("the members did not admit exactly 20")
+		}
+	})
+}
+
+func TestQueryOfAGenerousLimitNeedsNoRPC(t *testing.T) {
+	inCluster(t, 3, func(t *testing.T, w *testCluster) {
+		for _, name := range w.names {
+			add := func(n int64) {
+				if x, err := w.node(name).Add(t.Context(), Key{"accounts", "bob"}, n, time.Hour, 1e6); err != nil || x.Exceeded {
+					t.Fatalf("Add() = %+v, %v", x, err)
+				}
+			}
+			add(1)
+			before := time.Now()
+			add(0)
+			if time.Since(before) > 0 {
+				t.Errorf("%s has waited for another member", name)
+			}
+		}
+	})
+}

@@ -25,7 +25,7 @@ type credit struct {
 // take counts o locally if the key has enough credit. Otherwise it ends the credit and moves the unreported
 // amount to o.Unreported.
 func (c *credits) take(o *op) (used int64, ok bool) {
-	if o.Amount <= 0 || o.Limit < 0 { // a query, a refund, or no limit
+	if o.Amount < 0 || o.Limit < 0 { // a refund, or no limit
 		return 0, false
 	}
 	c.mu.Lock()
@@ -34,7 +34,7 @@ func (c *credits) take(o *op) (used int64, ok bool) {
 	if x == nil {
 		return 0, false
 	}
-	if o.Amount > x.remaining || x.windowMillis != o.WindowMillis || x.limit != o.Limit || time.Now().After(x.expiresAt) {
+	if max(o.Amount, 1) > x.remaining || x.windowMillis != o.WindowMillis || x.limit != o.Limit || time.Now().After(x.expiresAt) {
 		o.Unreported = x.unreported
 		delete(c.keys, o.Key)
 		return 0, false
@@ -44,8 +44,8 @@ func (c *credits) take(o *op) (used int64, ok bool) {
 	return x.used + x.unreported, true
 }
 
-// grant stores the allowance in an owner's response. A concurrent request may have been granted one too, whose
-// unreported amount is carried over.
+// grant stores the credit that a key's owner has granted in result. If a concurrent request has stored one too, the amount
+// that was used from it but not yet reported is deducted from the new credit.
 func (c *credits) grant(o *op, result *opResult) {
 	if result.Credit <= 0 {
 		return

@@ -19,6 +19,8 @@
 //     counted locally (see below) is lost.
 //   - If a node joins or returns, the others send it the buckets of which it is the owner or copy, within
 //     about a second. Until then it queries each key that it does not know.
+//   - A node that was only stalled has outdated records. The copy's response to a count says so, and the owner
+//     then decides again.
 //   - During a partition each side counts separately, starting from what was known before. Afterward the rows
 //     of both sides add up.
 //   - The same applies if two nodes briefly both consider themselves the owner.
@@ -38,7 +40,7 @@
 // The owner timestamps counts with the time on which the nodes agree. Clocks may still differ by a minute.
 // When the owner changes, windows shift by the difference, but nothing is lost.
 //
-// # MemoryBytes
+// # Memory
 //
 // The size of a bucket is limited. When it is full, the largest set loses the records that have used the least
 // of their limit or expire soonest. A client that sends from a million addresses therefore cannot evict the

@@ -42,6 +42,9 @@ type opResult struct {
 type recordUpdate struct {
 	record
 	WantsRecord bool `json:"want,omitempty"`
+	// ByOthers, if set, is what the sender knows other processes to have counted. A node that knows more returns its
+	// record.
+	ByOthers *int64 `json:"others,omitempty"`
 }
 
 // executeLocally executes operations on this node as their owner. It first fetches missing records from its
@@ -50,14 +53,52 @@ func (c *Counters) executeLocally(ctx context.Context, ops []op) []opResult {
 	v := c.membership.Load()
 	c.replicate(ctx, v, c.missingRecords(v, ops))
 	responses := make([]opResult, len(ops))
+	byOthers := make([]*int64, len(ops))
 	var updates []recordUpdate
 	for i := range ops {
 		if x, changed := c.executeOp(v, &ops[i], &responses[i]); changed {
-			updates = append(updates, recordUpdate{record: x})
+			byOthers[i] = x.ByOthers
+			updates = append(updates, x)
+		}
+	}
+	c.replicate(ctx, v, updates)
+	updates = nil
+	for i := range ops {
+		if byOthers[i] != nil {
+			updates = append(updates, c.reconsider(v, ops[i], &responses[i], *byOthers[i])...)
 		}
 	}
 	c.replicate(ctx, v, updates)
 	return responses
+}
+
+// reconsider repeats a count that would not have fit if this node had known what its partner has since reported. That
+// happens after another member has stood in for it. byOthers is what it knew. It returns the changes to replicate.
+func (c *Counters) reconsider(v *membership, o op, result *opResult, byOthers int64) (updates []recordUpdate) {
+	b := c.buckets[bucketOf(o.Key)]
+	var missed int64
+	b.mu.Lock()
+	if r := b.records[o.Key]; r != nil {
+		missed = r.countedByOthers(c.o.Boot, c.o.Now().UnixMilli()) - byOthers
+	}
+	b.mu.Unlock()
+	if missed <= 0 {
+		return nil
+	}
+	result.Credit = 0
+	result.Used += missed
+	if result.Used <= o.Limit {
+		return nil
+	}
+	o.Unreported = 0
+	refund := op{Key: o.Key, Kind: opCount, Amount: -o.Amount, WindowMillis: o.WindowMillis, Limit: -1}
+	for _, next := range []op{refund, o} {
+		*result = opResult{}
+		if x, changed := c.executeOp(v, &next, result); changed {
+			updates = append(updates, x)
+		}
+	}
+	return updates
 }
 
 // missingRecords returns a query for each key that this node lacks and that its partner may have.
@@ -72,7 +113,7 @@ func (c *Counters) missingRecords(v *membership, ops []op) []recordUpdate {
 		b := c.buckets[at]
 		b.mu.Lock()
 		if b.records[ops[i].Key] == nil && b.receivedFrom[m.Name] != m.Boot {
-			list = append(list, recordUpdate{record: record{Key: ops[i].Key}, WantsRecord: true})
+			list = append(list, recordUpdate{Key: ops[i].Key, WantsRecord: true})
 		}
 		b.mu.Unlock()
 	}
@@ -80,7 +121,7 @@ func (c *Counters) missingRecords(v *membership, ops []op) []recordUpdate {
 }
 
 // executeOp executes one operation and fills in result. If the record has changed, it returns the change.
-func (c *Counters) executeOp(v *membership, o *op, result *opResult) (change record, changed bool) {
+func (c *Counters) executeOp(v *membership, o *op, result *opResult) (change recordUpdate, changed bool) {
 	b := c.buckets[bucketOf(o.Key)]
 	now := c.o.Now().UnixMilli()
 	b.mu.Lock()
@@ -93,17 +134,20 @@ func (c *Counters) executeOp(v *membership, o *op, result *opResult) (change rec
 		r.dropFuture(now)
 		switch o.Kind {
 		case opCount:
-			change, changed = r.count(o, result, c.o.Boot, now)
+			change.record, changed = r.count(o, result, c.o.Boot, now)
+			if o.Amount > 0 && o.Limit >= 0 && !result.OverLimit {
+				change.ByOthers = new(r.countedByOthers(c.o.Boot, now))
+			}
 			if len(v.usable) > 1 {
 				// Together, the members may count 1% of the remaining capacity locally.
 				result.Credit = max(o.Limit-result.Used, 0) / int64(100*v.memberCount)
 			}
 		case opSeen:
-			change = r.markSeen(o, result, now)
+			change.record = r.markSeen(o, result, now)
 			changed = true
 		case opReset:
 			r.clear(now)
-			change = r.clone()
+			change.record = r.clone()
 			changed = true
 		}
 	})
@@ -133,7 +177,9 @@ func (r *record) count(o *op, result *opResult, boot uint64, now int64) (change 
 	if counted != 0 {
 		touched := r.add(boot, counted, now)
 		result.Used = r.used(o.WindowMillis, now)
-		change = record{Key: r.Key, WindowMillis: r.WindowMillis, Limit: r.Limit, ExpiresAt: r.ExpiresAt, Rows: []nodeCounts{{Boot: boot, Slots: []slot{touched}}}}
+		change = record{
+			Key: r.Key, WindowMillis: r.WindowMillis, Limit: r.Limit, ExpiresAt: r.ExpiresAt, Rows: []nodeCounts{{Boot: boot, Slots: []slot{touched}}},
+		}
 	}
 	if result.OverLimit {
 		result.FitsAt = r.fitsAt(max(o.Amount, 1), now)

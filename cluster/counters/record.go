@@ -79,13 +79,29 @@ func (r *record) add(boot uint64, n, now int64) slot {
 func (r *record) used(window, now int64) int64 {
 	var sum int64
 	for _, x := range r.Rows {
-		for _, s := range x.Slots {
-			if s.expiry(window) > now {
-				sum += s.Added - s.Refunded
-			}
-		}
+		sum += x.total(window, now)
 	}
 	return max(sum, 0)
+}
+
+// countedByOthers returns the part of the current total that was not counted by the process with the given boot ID.
+func (r *record) countedByOthers(boot uint64, now int64) (sum int64) {
+	for _, x := range r.Rows {
+		if x.Boot != boot {
+			sum += x.total(r.WindowMillis, now)
+		}
+	}
+	return sum
+}
+
+// total returns the row's sum within the window that ends now.
+func (n *nodeCounts) total(window, now int64) (sum int64) {
+	for _, s := range n.Slots {
+		if s.expiry(window) > now {
+			sum += s.Added - s.Refunded
+		}
+	}
+	return sum
 }
 
 // fitsAt returns when n more will fit within the limit, or 0 if they never will.

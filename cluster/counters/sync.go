@@ -14,7 +14,7 @@ type syncRequest struct {
 	CompleteBuckets []int          `json:"whole,omitempty"`
 }
 
-// syncResponse holds the records that a syncRequest queried.
+// syncResponse holds the records that the sender of a syncRequest needs.
 type syncResponse struct {
 	Records []record `json:"records,omitempty"`
 }
@@ -113,18 +113,22 @@ func (c *Counters) mergeRecord(from string, x *record) {
 	b.trimLocked(c.o.MemoryBytes/numBuckets, now)
 }
 
-// serveSync serves a syncRequest: it merges the updates and returns the queried records.
+// serveSync serves a syncRequest: it merges the updates and returns the records that are queried, or of
+// which the sender has missed counts.
 func (c *Counters) serveSync(_ context.Context, x syncRequest) (syncResponse, error) {
 	var k syncResponse
+	now := c.o.Now().UnixMilli()
 	for i := range x.Records {
 		r := &x.Records[i]
 		if !r.WantsRecord {
 			c.mergeRecord(x.From, &r.record)
+		}
+		if !r.WantsRecord && r.ByOthers == nil {
 			continue
 		}
 		b := c.buckets[bucketOf(r.Key)]
 		b.mu.Lock()
-		if stored := b.records[r.Key]; stored != nil {
+		if stored := b.records[r.Key]; stored != nil && (r.WantsRecord || stored.countedByOthers(x.Boot, now) > *r.ByOthers) {
 			k.Records = append(k.Records, stored.clone())
 		}
 		b.mu.Unlock()
@@ -140,7 +144,8 @@ func (c *Counters) serveSync(_ context.Context, x syncRequest) (syncResponse, er
 	return k, nil
 }
 
-// RPC timeouts. An owner contacts its partner at most twice before it responds, and the client waits for both.
+// RPC timeouts. An owner that has missed no counts contacts its partner at most twice before it responds, and the client
+// waits for both.
 const (
 	opTimeout     = time.Second
 	updateTimeout = 400 * time.Millisecond

@@ -43,7 +43,8 @@ func (s sharedSnapshots) Pin(ctx context.Context, index uint64) ([]byte, int64, 
 	}
 	if m.Header.Applied < index {
 		s.pins.Release(s.shard, m.ID)
-		return nil, 0, fmt.Errorf("the replica of shard %d is inconsistent: its data ends at log entry %d, but its snapshot was taken at entry %d", s.shard, m.Header.Applied, index)
+		return nil, 0, fmt.Errorf("the replica of shard %d is inconsistent: its data ends at log entry %d, but its snapshot was taken at entry %d",
+			s.shard, m.Header.Applied, index)
 	}
 	if m.Size() <= maxUnchunkedBytes {
 		s.pins.Release(s.shard, m.ID) // an open view blocks the reclaimer

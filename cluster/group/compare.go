@@ -68,7 +68,7 @@ func (r *replica) compareBeforeSend(peer raft.ServerID) error {
 		return raft.ErrTransportShutdown
 	}
 	err := r.compareWith(r.closing, peer, true)
-	if refused := (*wire.CallError)(nil); errors.As(err, &refused) {
+	if _, refused := errors.AsType[*wire.CallError](err); refused {
 		r.g.peerHistories.Extend(peer)
 		return nil
 	}

@@ -124,7 +124,9 @@ func hasID(id raft.ServerID) func(raft.Server) bool {
 
 // reconfigure performs one change of the Raft configuration. nextServers computes the resulting configuration, and
 // submit submits the change to Raft.
-func (g *Group) reconfigure(ctx context.Context, nextServers func([]raft.Server) ([]raft.Server, error), submit func(r *raft.Raft, base uint64) raft.Future) error {
+func (g *Group) reconfigure(
+	ctx context.Context, nextServers func([]raft.Server) ([]raft.Server, error), submit func(r *raft.Raft, base uint64) raft.Future,
+) error {
 	r, err := g.replica()
 	if err != nil {
 		return err

@@ -196,9 +196,6 @@ func TestRemovedReplicaCausesNoElection(t *testing.T) {
 		if gone.g.Leader() == gone.o.Self {
 			t.Error("the removed replica considers itself the leader")
 		}
-		if s := gone.g.AssessLeader(ctx, first.o.Self); s.Agrees {
-			t.Error("AssessLeader() of the removed replica agrees that the leader is dead")
-		}
 	})
 }
 

@@ -9,7 +9,7 @@
 // Package transport has some of the guards. The others are listed here, and each has a test that fails without
 // it:
 //
-//   - A failed leader is replaced without a random timeout (election.go, failover.go).
+//   - A failed leader is replaced without a random timeout (election.go).
 //   - A leader whose disk stalls offers leadership to another replica (stepdown.go, succession.go).
 //   - A replica that has lost the end of its log does not vote (open.go).
 //   - A replica that was rolled back or has diverged stops (guard.go, compare.go).

@@ -29,6 +29,10 @@ const (
 	settleTime = 25 * time.Millisecond
 	// pollPause separates two polls of the other voters.
 	pollPause = 10 * time.Millisecond
+	// A process that is being killed can lose its connections a moment before its listener, so it is probed
+	// several times.
+	maxLeaderProbes = 6
+	probePause      = 20 * time.Millisecond
 )
 
 // suspicion is a follower's finding that the leader of a term has failed.
@@ -42,9 +46,6 @@ type suspicion struct {
 	// responded is set if the node answered the probe, and said that it is not the leader.
 	responded bool
 }
-
-// electsEarly reports whether every member waits for earlier leases when it becomes the leader.
-func (g *Group) electsEarly() bool { return g.o.EarlyElections != nil && g.o.EarlyElections() }
 
 // percentOfTimeout returns a percentage of this replica's heartbeat timeout.
 func (r *replica) percentOfTimeout(percent time.Duration) time.Duration {
@@ -70,11 +71,7 @@ func (r *replica) watchLeader(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if !r.g.electsEarly() {
-			if lost != "" {
-				r.startFailover(ctx, lost)
-			}
-		} else if s := r.checkLeader(ctx, lost); s != nil {
+		if s := r.checkLeader(ctx, lost); s != nil {
 			r.suspicion.Store(s)
 			r.replaceLeader(ctx, s)
 		}
@@ -117,6 +114,20 @@ func (r *replica) checkLeader(ctx context.Context, lost raft.ServerID) *suspicio
 	}
 	s.at = time.Now()
 	return s
+}
+
+// refusesConnections reports whether the leader's port refuses connections, which shows that its process is
+// gone.
+func (r *replica) refusesConnections(ctx context.Context, leader raft.ServerID) bool {
+	for range maxLeaderProbes {
+		if r.g.o.Peers.RefusesConnections(ctx, leader) {
+			return true
+		}
+		if !timeutil.Sleep(ctx, probePause) {
+			return false
+		}
+	}
+	return false
 }
 
 // probeLeader asks a silent leader whether it still leads. A broken connection is not a response, so it retries

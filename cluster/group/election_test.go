@@ -15,7 +15,7 @@ import (
 	"quorumta/test/sim"
 )
 
-// connectPromises enables early elections, and serves Options.Promises over the replica's port.
+// connectPromises serves Options.Promises over the replica's port.
 func (b *testReplica) connectPromises() {
 	const method = "test.promises"
 	b.port.Handle(method, func(_ context.Context, _ string, request []byte) ([]byte, error) {
@@ -25,7 +25,6 @@ func (b *testReplica) connectPromises() {
 		}
 		return json.Marshal(p)
 	})
-	b.o.EarlyElections = func() bool { return !b.older.Load() }
 	b.o.Promises = func(ctx context.Context, voter raft.ServerID, term uint64) (p Promises, err error) {
 		name, _, _ := strings.Cut(string(voter), "/")
 		response, err := b.port.Call(ctx, name, method, binary.BigEndian.AppendUint64(nil, term))
@@ -75,9 +74,6 @@ func TestFailedLeaderIsReplacedBeforeItsLeaseEnds(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			withPeers(t, func(t *testing.T, net *sim.Network, g *testPeers) {
-				for _, b := range g.all {
-					b.older.Store(false)
-				}
 				first := leader(t, g.all)
 				time.Sleep(3 * time.Second)
 				test.fail(net, g, first)

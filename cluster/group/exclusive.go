@@ -106,7 +106,7 @@ func (r *replica) startExclusivity(ctx context.Context, term uint64) {
 	e := &exclusivity{term: term, reached: make(chan struct{}), cancel: cancel, done: ctx.Done()}
 	r.exclusivity.Store(e)
 	voters := r.voters()
-	if len(voters) == 1 || r.g.o.Promises == nil { // a leader never removes itself, so a sole voter has no predecessor left
+	if len(voters) == 1 { // a leader never removes itself, so a sole voter has no predecessor left
 		close(e.reached)
 		return
 	}
@@ -218,8 +218,8 @@ func (r *replica) requestPromises(ctx context.Context, voter raft.ServerID, term
 }
 
 // leasesEnd returns the time by which every earlier lease has ended; known is false until a majority of the
-// voters has sent a final report. Promises to a leader that has itself reported do not count, because it has
-// ended its lease.
+// voters has sent a final report. A lease needs the promises of a majority, so it ends once those of a majority have
+// expired. Promises to a leader that has itself reported do not count, because it has ended its lease.
 func leasesEnd(reports map[raft.ServerID]promiseReport, voters int) (end time.Time, known bool) {
 	var ends []time.Time
 	for _, report := range reports {

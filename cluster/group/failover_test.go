@@ -2,7 +2,6 @@ package group
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"testing"
@@ -20,8 +19,6 @@ type testPeers struct {
 	mu      sync.Mutex // guards the rest
 	dead    raft.ServerID
 	closing int // how many probes the dead replica's port still accepts
-	queried int // calls of AssessLeader
-	waits   []time.Duration
 }
 
 func (g *testPeers) RefusesConnections(_ context.Context, id raft.ServerID) bool {
@@ -34,23 +31,6 @@ func (g *testPeers) RefusesConnections(_ context.Context, id raft.ServerID) bool
 	return g.closing < 0
 }
 
-func (g *testPeers) AssessLeader(ctx context.Context, id raft.ServerID, _ uint16, dead raft.ServerID) (LeaderAssessment, error) {
-	g.mu.Lock()
-	g.queried++
-	if len(g.waits) > 0 {
-		wait := g.waits[0]
-		g.waits = g.waits[1:]
-		g.mu.Unlock()
-		return LeaderAssessment{Agrees: true, LeaseRemaining: wait}, nil
-	}
-	g.mu.Unlock()
-	i := slices.IndexFunc(g.all, func(b *testReplica) bool { return b.o.Self == id })
-	if i < 0 {
-		return LeaderAssessment{}, errors.New("no such peer")
-	}
-	return g.all[i].g.AssessLeader(ctx, dead), nil
-}
-
 // kill stops a replica like kill -9. Its port still accepts closing probes.
 func (g *testPeers) kill(net *sim.Network, b *testReplica, closing int) {
 	g.mu.Lock()
@@ -60,13 +40,12 @@ func (g *testPeers) kill(net *sim.Network, b *testReplica, closing int) {
 	b.halt()
 }
 
-// withPeers runs f with three running replicas that share a testPeers. They do not elect early.
+// withPeers runs f with three running replicas that share a testPeers.
 func withPeers(t *testing.T, f func(t *testing.T, net *sim.Network, g *testPeers)) {
 	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*testReplica) {
 		g := &testPeers{all: all}
 		for _, b := range all {
 			b.o.Peers = g
-			b.older.Store(true)
 			var err error
 			if b.g, err = New(b.o); err != nil {
 				t.Fatal(err)
@@ -95,36 +74,4 @@ func TestFailoverIsFastWhilePortCloses(t *testing.T) {
 			}
 		})
 	}
-}
-
-// The replica that should win waits until the others' promises to the leader have expired, even if they were
-// renewed meanwhile. They would deny their votes.
-func TestFailoverWaitsForOtherPromises(t *testing.T) {
-	withPeers(t, func(t *testing.T, net *sim.Network, g *testPeers) {
-		first := leader(t, g.all)
-		time.Sleep(3 * time.Second)
-		i := slices.Index(g.all, first)
-		other := g.all[(i+1)%3]
-		r, err := other.g.replica()
-		if err != nil {
-			t.Fatal(err)
-		}
-		r.failover.Store(&failover{leader: first.o.Self}) // prevent an automatic failover
-		third := g.all[(i+2)%3]
-		third.stop()
-		third.stop = nil
-		g.kill(net, first, 0)
-		const more = 700 * time.Millisecond
-		g.waits = []time.Duration{0, more, more, 0}
-		start := time.Now()
-		if !r.runFailover(context.Background(), first.o.Self) {
-			t.Fatal("runFailover() = false, want true")
-		}
-		if elapsed := time.Since(start); elapsed < more+candidateHeadStart {
-			t.Errorf("the campaign started after %v, before the other replica's wait of %v had ended", elapsed, more)
-		}
-		if len(g.waits) != 0 {
-			t.Errorf("unused responses = %v, want the other replica to be polled again", g.waits)
-		}
-	})
 }

@@ -71,15 +71,12 @@ type Options struct {
 	// connection from a peer breaks, and does not block.
 	Connect func(lost func(peer string)) *wire.Layer
 	Peers   Peers
-	// Promises calls Group.Promises on another voter. EarlyElections reports whether every member supports that, so that
-	// a failed leader may be replaced before its lease has ended (PROTOCOL 26). Both may be nil.
-	Promises       func(ctx context.Context, voter raft.ServerID, term uint64) (Promises, error)
-	EarlyElections func() bool
+	// Promises calls Group.Promises on another voter, so that a failed leader may be replaced before its lease has ended
+	// (PROTOCOL 26).
+	Promises func(ctx context.Context, voter raft.ServerID, term uint64) (Promises, error)
 	// HeartbeatTimeout is Raft's heartbeat and election timeout, the minimum time that a follower waits for an
-	// unresponsive leader. A leader may request up to MaxTimeout (PROTOCOL 50) once AdaptiveTimeout reports that
-	// every member supports such requests.
+	// unresponsive leader. A leader may request up to MaxHeartbeatTimeout (PROTOCOL 50).
 	HeartbeatTimeout, MaxHeartbeatTimeout time.Duration
-	AdaptiveTimeout                       func() bool
 	// TrailingBytes is how much log is retained before a snapshot. A snapshot is taken whenever the log has
 	// grown by SnapshotBytes.
 	TrailingBytes int64
@@ -91,8 +88,6 @@ type Options struct {
 	// Restricted reports whether the replica, although it has a Machine, must hand over leadership like a witness
 	// (PROTOCOL 68). Nil means never.
 	Restricted func() bool
-	// Cordoned, if set, reports whether this replica should win a failover only if no other has an equally long log.
-	Cordoned func() bool
 	// RejectAppends reports whether the replica should reject entries because its disk is nearly full and the others
 	// form a quorum without it. Nil means never.
 	RejectAppends func() bool
@@ -114,8 +109,6 @@ type Peers interface {
 	// RefusesConnections reports whether a connection to the peer is refused, which shows that its machine is up and its
 	// process is gone.
 	RefusesConnections(ctx context.Context, peer raft.ServerID) bool
-	// AssessLeader requests the peer's assessment of a leader that is suspected to be dead.
-	AssessLeader(ctx context.Context, peer raft.ServerID, shard uint16, dead raft.ServerID) (LeaderAssessment, error)
 }
 
 // Group is one shard on this node. Its methods are safe for concurrent use.
@@ -222,8 +215,8 @@ func (g *Group) Run(ctx context.Context) {
 		if runErr == nil {
 			continue
 		}
-		var reopen *reopenError
-		if !errors.As(runErr, &reopen) {
+		reopen, isReopen := errors.AsType[*reopenError](runErr)
+		if !isReopen {
 			g.reportDisqualified(runErr)
 			g.waitForResume(ctx, runErr)
 			continue

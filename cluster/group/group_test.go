@@ -77,10 +77,6 @@ type noPeers struct{}
 
 func (noPeers) RefusesConnections(context.Context, raft.ServerID) bool { return false }
 
-func (noPeers) AssessLeader(context.Context, raft.ServerID, uint16, raft.ServerID) (LeaderAssessment, error) {
-	return LeaderAssessment{}, errors.New("not asked")
-}
-
 // testReplica is one replica of shard 1, with its store and port.
 type testReplica struct {
 	t       *testing.T
@@ -95,9 +91,7 @@ type testReplica struct {
 	passive bool
 	// unassigned makes Options.IsAssigned return false.
 	unassigned atomic.Bool
-	// older makes Options.EarlyElections return false.
-	older atomic.Bool
-	stop  func()
+	stop       func()
 	// stopGroup stops the replica but not its port, which cannot be started again.
 	stopGroup func()
 }
@@ -157,13 +151,15 @@ func newMember(t *testing.T, net *sim.Network, name string, names, founders []st
 	}
 	var err error
 	meter := noop.NewMeterProvider().Meter("")
-	b.port, err = wire.New(wire.Options{Self: name + "/i", Cluster: "c", Listen: name + ":1", Members: members, Network: net.Host(name), Log: log, Meter: meter})
+	b.port, err = wire.New(wire.Options{
+		Self: name + "/i", Cluster: "c", Listen: name + ":1", Members: members, Network: net.Host(name), Log: log, Meter: meter,
+	})
 	must(err)
 	b.store, err = store.Open(store.Options{Dir: "d", FS: errorfs.Wrap(fs, &b.disk), MemoryBytes: 8 << 20, Log: log, OnFatal: func(err error) { t.Error(err) }})
 	must(err)
 	b.o = Options{
 		Shard: 1, Self: raft.ServerID(name + "/i"), Flush: b.store.FlushState, StoreErr: func() error { return nil },
-		Machine: b.machine, Peers: noPeers{}, HeartbeatTimeout: time.Second, MaxHeartbeatTimeout: MaxTimeout, AdaptiveTimeout: func() bool { return true }, TrailingBytes: 1 << 20, SnapshotBytes: 1 << 30,
+		Machine: b.machine, Peers: noPeers{}, HeartbeatTimeout: time.Second, MaxHeartbeatTimeout: MaxTimeout, TrailingBytes: 1 << 20, SnapshotBytes: 1 << 30,
 		Connect:              func(lost func(string)) *wire.Layer { return b.port.Open(1, lost) },
 		MajorityHasSlowDisks: func() bool { return false }, Passive: func() bool { return b.passive }, Log: log, Meter: meter,
 	}

@@ -29,7 +29,7 @@ type historyGuard struct {
 var _ transport.Guard = historyGuard{}
 
 // CheckRequest implements transport.Guard. It stops the replica if the leader's entries contradict its own.
-// That needs no cooperation from the leader, which may be an older version.
+// That needs no cooperation from the leader.
 func (d historyGuard) CheckRequest(rpc raft.RPC) error {
 	g := d.r.g
 	if err := g.disqualification(); err != nil {
@@ -121,7 +121,7 @@ func (d historyGuard) AfterAppend(peer raft.ServerID, args *raft.AppendEntriesRe
 func divergenceError(peer raft.ServerID, conflict error) error {
 	return fmt.Errorf("%w, probably because disks were restored from snapshots (compared with %s, %w). It may hold the only copy of some messages. "+
 		`If several nodes were rolled back, follow "VM snapshots and file-level backups" in docs/backup.md. `+
-		"Otherwise stop the node, move its data directory aside, run quorumta cluster join, start the node, then run quorumta queue import on the old directory",
+		"Otherwise run quorumta cluster rejoin",
 		ErrDiverged, peer, conflict)
 }
 

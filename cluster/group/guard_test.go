@@ -168,7 +168,7 @@ func TestForkedReplicaStopsAndKeepsItsData(t *testing.T) {
 	}
 }
 
-// A leader of an older version does not compare histories, so the follower checks its requests.
+// A follower checks the leader's requests, even if the leader has not compared their histories.
 func TestContradictingRequestStopsTheReplica(t *testing.T) {
 	for name, change := range map[string]func(*raft.AppendEntriesRequest, *raft.Log){
 		"a newer term below the commit index": func(req *raft.AppendEntriesRequest, _ *raft.Log) {

@@ -114,7 +114,9 @@ type onceCloser struct {
 func (o onceCloser) Close() error { return o.close() }
 
 // Create implements raft.SnapshotStore. The result is a *manifestSink.
-func (s manifestSnapshotStore) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
+func (s manifestSnapshotStore) Create(
+	version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, trans raft.Transport,
+) (raft.SnapshotSink, error) {
 	sink, err := s.snapshotStore.Create(version, index, term, configuration, configurationIndex, trans)
 	if err != nil {
 		return nil, err
@@ -136,7 +138,8 @@ type manifestSink struct {
 // LastIncluded returns the index and term of the snapshot's last entry.
 func (s *manifestSink) LastIncluded() (index, term uint64) { return s.index, s.term }
 
-// Write implements raft.SnapshotSink.
+// Write implements raft.SnapshotSink. It fails if the replica must reject the snapshot. The first bytes show whether the
+// data is a manifest, which is buffered until Close, or a stream, which is passed on.
 func (s *manifestSink) Write(b []byte) (int, error) {
 	if s.isStream {
 		return s.SnapshotSink.Write(b)
@@ -160,7 +163,7 @@ func (s *manifestSink) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// Close implements raft.SnapshotSink.
+// Close implements raft.SnapshotSink. If the sink has received a manifest, it first adopts the downloaded snapshot.
 func (s *manifestSink) Close() error {
 	if len(s.head) > 0 {
 		if err := s.adoptDownload(); err != nil {

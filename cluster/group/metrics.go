@@ -77,7 +77,8 @@ func newInstruments(m metric.Meter, shard uint16) (*instruments, error) {
 	i.leader = gauge("quorumta_raft_has_leader", "1 while this node knows the shard's leader; by shard")
 	i.lag = gauge("quorumta_raft_apply_lag_entries", "Raft log entries that are committed but not yet applied on this node; by shard")
 	i.stranded = gauge("quorumta_raft_witness_lacking", "Replicas that still need log entries that this witness has already discarded; by shard")
-	i.witnessLeading = gauge("quorumta_raft_witness_leading", "1 while this witness has the newest log and has not handed leadership to a full replica; by shard")
+	i.witnessLeading = gauge("quorumta_raft_witness_leading",
+		"1 while this witness has the newest log and has not handed leadership to a full replica; by shard")
 	i.diverged = gauge("quorumta_raft_diverged", "1 while this node's replica is stopped because it differs from the others; by shard")
 	i.rolledBack = gauge("quorumta_raft_rolled_back", "1 for an hour after this node's replica returned with fewer entries than it had acknowledged; by shard")
 	if err := errors.Join(errs...); err != nil {

@@ -37,6 +37,18 @@ func Bootstrap(o Options, servers []raft.Server) error {
 	return nil
 }
 
+// FixedConfiguration returns the servers of a shard whose Raft configuration has never changed.
+func FixedConfiguration(o Options) ([]raft.Server, error) {
+	if snapshots, err := o.Snapshots.List(); err == nil && len(snapshots) > 0 {
+		return snapshots[0].Configuration.Servers, nil
+	}
+	var first raft.Log
+	if err := o.Entries.GetLog(1, &first); err != nil {
+		return nil, fmt.Errorf("cannot read the members of shard %d: %w", o.Shard, err)
+	}
+	return raft.DecodeConfiguration(first.Data).Servers, nil
+}
+
 // slowOpening is how long opening a replica may take before a warning is logged.
 const slowOpening = 10 * time.Second
 

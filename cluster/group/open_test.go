@@ -14,8 +14,10 @@ import (
 )
 
 func (b *testReplica) journal() *guardedLogStore {
-	return &guardedLogStore{shardLog: b.o.Entries, Mark: b.o.HighWaterMark, Snapshots: b.o.Snapshots, LastApplied: b.o.State.Applied, Uncache: b.o.Entries.Uncache,
-		BeforeStore: func() error { return nil }, OnSnapshotInstalled: func() {}, IsLeader: func() bool { return false }}
+	return &guardedLogStore{
+		shardLog: b.o.Entries, Mark: b.o.HighWaterMark, Snapshots: b.o.Snapshots, LastApplied: b.o.State.Applied, Uncache: b.o.Entries.Uncache,
+		BeforeStore: func() error { return nil }, OnSnapshotInstalled: func() {}, IsLeader: func() bool { return false },
+	}
 }
 
 // fill appends entries of a term up to last.
@@ -55,7 +57,8 @@ func TestFollowerUncachesAppliedEntries(t *testing.T) {
 		b.fill(1, 5)
 		cached := func(index uint64) bool { // reads of a cached entry share memory
 			var first, second raft.Log
-			if err := errors.Join(b.o.Entries.GetLog(index, &first), b.o.Entries.GetLog(index, &second)); err != nil || string(first.Data) != fmt.Sprint(index) {
+			if err := errors.Join(b.o.Entries.GetLog(index, &first), b.o.Entries.GetLog(index, &second)); err != nil ||
+				string(first.Data) != fmt.Sprint(index) {
 				t.Fatalf("GetLog(%d) = %q, %v, want its index as data", index, first.Data, err)
 			}
 			return &first.Data[0] == &second.Data[0]
@@ -203,9 +206,6 @@ func TestClosedGroupReturnsErrNotLeader(t *testing.T) {
 		}
 		if _, ok := b.g.Term(); ok || b.g.Leader() != "" {
 			t.Error("Term() or Leader() reports a leader in a closed group")
-		}
-		if s := b.g.AssessLeader(context.Background(), "n1/i"); s.Agrees {
-			t.Error("AssessLeader() agrees in a closed group")
 		}
 	})
 }

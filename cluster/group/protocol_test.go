@@ -127,10 +127,11 @@ func TestLeaderToleratesShortSilence(t *testing.T) {
 func TestPausedLeaderRegainsLeadership(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*testReplica) {
 		for _, b := range all {
-			b.older.Store(true) // or they would elect another leader
 			b.run()
 		}
 		first := leader(t, all)
+		followers := without(all, first)
+		net.Partition(followers[0].name, followers[1].name) // or they would elect another leader
 		time.Sleep(2 * time.Second)
 		term := first.g.Status().Term
 		for range 8 {

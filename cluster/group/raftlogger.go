@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 )
 
 // raftLogger forwards Raft's log to slog one level lower, because Raft's errors, such as a failed heartbeat,
@@ -56,10 +57,10 @@ var networkFailurePrefixes = []string{
 	"failed to decode incoming", "failed to flush response",
 }
 
-// isRoutineError reports whether a Raft error message is one that every shard logs several times a second
-// while a member restarts. The leader logs the outage separately.
+// isRoutineError reports whether a Raft error message is about the snapshot of an idle shard, or is one that every
+// shard logs several times a second while a member restarts. The leader logs the outage separately.
 func isRoutineError(msg string, args []any) bool {
-	if strings.HasPrefix(msg, "peer has newer term") {
+	if strings.HasPrefix(msg, "peer has newer term") || slices.Contains(args, any(raft.ErrNothingNewToSnapshot)) {
 		return true
 	}
 	if !slices.ContainsFunc(networkFailurePrefixes, func(begin string) bool { return strings.HasPrefix(msg, begin) }) {

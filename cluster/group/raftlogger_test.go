@@ -10,9 +10,11 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/hashicorp/raft"
 )
 
-// Raft's errors about a restarting member are logged at debug level. Other errors remain warnings.
+// Raft's errors about a restarting member or an idle shard are logged at debug level. Other errors remain warnings.
 func TestPeerRestartLogsNoWarning(t *testing.T) {
 	var out bytes.Buffer
 	log := newRaftLogger(slog.New(slog.NewTextHandler(&out, nil)))
@@ -23,6 +25,7 @@ func TestPeerRestartLogsNoWarning(t *testing.T) {
 		log.Error("failed to heartbeat to", "peer", "n2", "error", err)
 	}
 	log.Error("peer has newer term, stopping replication", "peer", "n2")
+	log.Error("failed to take snapshot", "error", raft.ErrNothingNewToSnapshot)
 	if out.Len() > 0 {
 		t.Errorf("routine errors logged %s, want nothing", out.String())
 	}

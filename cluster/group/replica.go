@@ -42,7 +42,6 @@ type replica struct {
 	promises          promiseLedger
 	disconnectedPeers chan raft.ServerID        // peers whose connection broke
 	suspicion         atomic.Pointer[suspicion] // the latest one, which may have ended
-	failover          atomic.Pointer[failover]  // the failover in progress, while elections cannot be early
 
 	leadershipChanged chan bool     // from Raft: leadership won or lost
 	reopen            chan string   // reasons to reopen the replica
@@ -116,9 +115,11 @@ func (g *Group) open() (*replica, error) {
 	r.timeoutRequests = newTimeoutRequester(r.lease, r.agent.Call, transport.ExchangeTimeout)
 	var started atomic.Pointer[raft.Raft] // requests may arrive before NewRaft returns
 	r.transport = r.newTransport(stream, &started, config.Logger)
-	log := &guardedLogStore{shardLog: g.o.Entries, Mark: g.o.HighWaterMark, Snapshots: g.o.Snapshots, BeforeStore: begin, RejectAppends: g.pausedForSpace, FirstNeeded: g.witnessRetention(&started),
+	log := &guardedLogStore{shardLog: g.o.Entries, Mark: g.o.HighWaterMark, Snapshots: g.o.Snapshots,
+		BeforeStore: begin, RejectAppends: g.pausedForSpace, FirstNeeded: g.witnessRetention(&started),
 		LastApplied: g.o.State.Applied, Uncache: g.o.Entries.Uncache, OnStored: r.transport.RecordStored,
-		OnSnapshotInstalled: func() { r.requestReopen("a snapshot was installed over a longer log") }, IsLeader: func() bool { return isLeader(started.Load()) }}
+		OnSnapshotInstalled: func() { r.requestReopen("a snapshot was installed over a longer log") },
+		IsLeader:            func() bool { return isLeader(started.Load()) }}
 	r.raft, err = raft.NewRaft(config, g.fsm, g.logStore(log), g.newStableStore(stream), r.agent.Store(), r.transport)
 	if err != nil {
 		r.cancel()
@@ -260,7 +261,6 @@ func (r *replica) run(ctx context.Context) error {
 
 // runPeriodicChecks polls the conditions for which there is no notification, and updates the metrics.
 func (r *replica) runPeriodicChecks() {
-	r.finishFailover()
 	r.campaignIfSoleVoter()
 	r.updateRoundTrip()
 	r.watchWitness()

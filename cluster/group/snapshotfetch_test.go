@@ -231,7 +231,7 @@ func TestOutdatedSnapshotIsNotInstalled(t *testing.T) {
 		send := func(index, term uint64) (resp raft.InstallSnapshotResponse, err error) {
 			self := first.o.Self
 			return resp, leading.transport.InstallSnapshot(follower.o.Self, raft.ServerAddress(follower.o.Self), &raft.InstallSnapshotRequest{
-				RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte(self), Addr: []byte(self)}, SnapshotVersion: 1,
+				ProtocolVersion: 3, ID: []byte(self), Addr: []byte(self), SnapshotVersion: 1,
 				Term: term, LastLogIndex: index, LastLogTerm: term, Size: int64(stream.Len()),
 				Configuration: raft.EncodeConfiguration(raft.Configuration{Servers: leading.latestServers()}), ConfigurationIndex: 1,
 			}, &resp, bytes.NewReader(stream.Bytes()))

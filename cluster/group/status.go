@@ -48,7 +48,7 @@ func (g *Group) Status() Status {
 		if g.stopErr != nil {
 			s.StopReason = g.stopErr.Error()
 		}
-		if poison := (*EntryPanicError)(nil); errors.As(g.stopErr, &poison) {
+		if poison, ok := errors.AsType[*EntryPanicError](g.stopErr); ok {
 			s.PoisonIndex = poison.Index
 		}
 		return s

@@ -72,7 +72,8 @@ func (r *replica) stepDown(ctx context.Context, term uint64) bool {
 	}
 	to, err := r.offerLeadership(ctx, term, candidates)
 	r.g.metrics.countStepDown()
-	r.g.o.Log.Warn("the disk is unresponsive; offering leadership to another replica", "shard", r.g.o.Shard, "term", term, "age", r.g.OldestPendingIO(), "to", to, "err", err)
+	r.g.o.Log.Warn("the disk is unresponsive; offering leadership to another replica", "shard", r.g.o.Shard,
+		"term", term, "age", r.g.OldestPendingIO(), "to", to, "err", err)
 	return true
 }
 

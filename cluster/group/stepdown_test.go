@@ -284,7 +284,10 @@ func TestSyncedBeforeAcknowledged(t *testing.T) {
 			synced := 0
 			last, _ := first.o.Entries.Tail()
 			for _, b := range all {
-				s, err := store.Open(store.Options{Dir: "d", FS: b.fs.CrashClone(vfs.CrashCloneCfg{}), MemoryBytes: 8 << 20, Log: slog.New(slog.DiscardHandler), OnFatal: func(err error) { t.Error(err) }})
+				s, err := store.Open(store.Options{
+					Dir: "d", FS: b.fs.CrashClone(vfs.CrashCloneCfg{}), MemoryBytes: 8 << 20,
+					Log: slog.New(slog.DiscardHandler), OnFatal: func(err error) { t.Error(err) },
+				})
 				if err != nil {
 					t.Fatal(err)
 				}

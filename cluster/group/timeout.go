@@ -47,7 +47,7 @@ func (r *replica) negotiateTimeoutLoop(ctx context.Context) {
 	for timeutil.Sleep(ctx, timeutil.UntilAlignedTick(watchInterval)) {
 		term := r.activeTerm.Load()
 		// A follower that restarts knows only its latest timeout, so that must cover every valid lease.
-		if term == 0 || !r.isRaftLeader(term) || !r.isExclusive(term) || !r.g.o.AdaptiveTimeout() {
+		if term == 0 || !r.isRaftLeader(term) || !r.isExclusive(term) {
 			continue
 		}
 		if term != ledTerm {
@@ -57,7 +57,8 @@ func (r *replica) negotiateTimeoutLoop(ctx context.Context) {
 		before := estimator.Timeout()
 		latency, known := r.quorumLatency()
 		if known && estimator.Update(time.Now(), latency) != before {
-			r.g.o.Log.Info("adjusted the heartbeat timeout to the round-trip time", "shard", r.g.o.Shard, "round_trip", latency, "from", before, "to", estimator.Timeout())
+			r.g.o.Log.Info("adjusted the heartbeat timeout to the round-trip time", "shard", r.g.o.Shard,
+				"round_trip", latency, "from", before, "to", estimator.Timeout())
 		}
 		r.timeoutRequests.SetWanted(term, estimator.Timeout())
 		for _, id := range r.voters() {

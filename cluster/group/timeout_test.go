@@ -71,19 +71,10 @@ func TestFarReplicasKeepTheirLeader(t *testing.T) {
 }
 
 // No two replicas ever have a valid lease at once, whatever the changes in latency, partitions and restarts.
-// A leader of an older version does not wait for earlier leases, so withheld votes alone must ensure that.
 func TestNoTwoLeasesRun(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
-	t.Run("older version", func(t *testing.T) { checkLeasesDoNotOverlap(t, true) })
-	t.Run("early elections", func(t *testing.T) { checkLeasesDoNotOverlap(t, false) })
-}
-
-func checkLeasesDoNotOverlap(t *testing.T, older bool) {
 	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*testReplica) {
 		for _, b := range all {
-			if b.older.Store(older); older {
-				b.g.o.Promises = nil
-			}
 			b.run()
 		}
 		leader(t, all)

@@ -61,7 +61,8 @@ func TestPromiseAcceptsLatestRequestAndPersists(t *testing.T) {
 			t.Fatalf("IsRequest(%+v) = false, want true", c.timeoutRequest)
 		}
 		if err := p.Handle(t.Context(), v, b); errors.Is(err, errStaleTimeoutRequest) != c.late || p.Timeout() != c.stored || v.waits != c.stored {
-			t.Errorf("Handle(%+v) = %v with Timeout() = %s and timeout %s, want late = %t and %s", c.timeoutRequest, err, p.Timeout(), v.waits, c.late, c.stored)
+			t.Errorf("Handle(%+v) = %v with Timeout() = %s and timeout %s, want late = %t and %s",
+				c.timeoutRequest, err, p.Timeout(), v.waits, c.late, c.stored)
 		}
 	}
 	again, err := openTimeoutPromise(store, time.Second)
@@ -92,7 +93,7 @@ func (c *closingVoter) Term() (uint64, error) {
 // A replica that is closed while storing a promise does not confirm it, because it may have been reopened with
 // the old timeout.
 func TestAClosedReplicaPromisesNothing(t *testing.T) {
-	c := &closingVoter{voter: voter{term: 5}, memStore: memStore{}}
+	c := &closingVoter{term: 5, memStore: memStore{}}
 	p, err := openTimeoutPromise(c, time.Second)
 	if err != nil {
 		t.Fatal(err)

@@ -31,9 +31,6 @@ func (g *Group) neverLeads() bool {
 	return g.isWitness() || (g.o.Restricted != nil && g.o.Restricted())
 }
 
-// isLastChoice reports whether this replica should win a failover only if no other has an equally long log.
-func (g *Group) isLastChoice() bool { return g.neverLeads() || (g.o.Cordoned != nil && g.o.Cordoned()) }
-
 // avoidsLeadership reports whether this replica should lead only when no other can.
 func (g *Group) avoidsLeadership() bool { return g.neverLeads() || g.o.Passive() }
 
@@ -65,7 +62,7 @@ func (r *replica) transferFromWitness(ctx context.Context, term uint64) {
 			_, err := r.await(ctx, func() raft.Future { return r.raft.LeadershipTransferToServer(to, raft.ServerAddress(to)) })
 			r.transfers.End()
 			r.g.o.Log.Info("the witness is transferring leadership", "shard", r.g.o.Shard, "term", term, "to", to, "err", err)
-			if watchdog.isStuck(err, r.heartbeatTimeout()+2*transport.ExchangeTimeout) {
+			if watchdog.updateStuck(err, r.heartbeatTimeout()+2*transport.ExchangeTimeout) {
 				r.requestReopen("a leadership transfer is stuck in Raft")
 			}
 		}
@@ -82,9 +79,9 @@ type transferWatchdog struct {
 	lastUnblocked time.Time // when Raft last returned any other result
 }
 
-// isStuck records the result of a transfer attempt, and reports whether Raft has returned only
+// updateStuck records the result of a transfer attempt, and reports whether Raft has returned only
 // ErrLeadershipTransferInProgress for longer than timeout.
-func (w *transferWatchdog) isStuck(err error, timeout time.Duration) bool {
+func (w *transferWatchdog) updateStuck(err error, timeout time.Duration) bool {
 	if !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 		w.lastUnblocked = time.Now()
 	}

@@ -107,8 +107,8 @@ func TestWatchdogDetectsStuckTransfer(t *testing.T) {
 			stuck bool
 		}{{nil, false}, {busy, false}, {busy, false}, {errors.New("no"), false}, {busy, false}, {busy, false}, {busy, true}} {
 			time.Sleep(4 * time.Second)
-			if got := j.isStuck(step.err, 10*time.Second); got != step.stuck {
-				t.Errorf("step %d: isStuck() = %t, want %t", i, got, step.stuck)
+			if got := j.updateStuck(step.err, 10*time.Second); got != step.stuck {
+				t.Errorf("step %d: updateStuck() = %t, want %t", i, got, step.stuck)
 			}
 		}
 	})

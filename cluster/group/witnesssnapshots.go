@@ -39,7 +39,9 @@ var (
 )
 
 // Create implements raft.SnapshotStore.
-func (s metadataSnapshots) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
+func (s metadataSnapshots) Create(
+	version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, trans raft.Transport,
+) (raft.SnapshotSink, error) {
 	to, err := s.Store.Create(version, index, term, configuration, configurationIndex, trans)
 	if err != nil {
 		return nil, err

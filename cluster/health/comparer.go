@@ -11,6 +11,8 @@ import (
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
+
+	"quorumta/internal/rpc"
 )
 
 const (
@@ -23,7 +25,7 @@ const (
 
 // ErrDiverged is the reason for stopping a replica that differs from a majority.
 var ErrDiverged = errors.New("the replica differs from a majority of the others; " +
-	"to rebuild it, move the data directory aside, run quorumta cluster join, start the node, then run quorumta queue import on the old directory")
+	"to rebuild it, run quorumta cluster rejoin")
 
 // ComparedReplicas gives access to this node's replicas. It must be safe for concurrent use.
 type ComparedReplicas interface {
@@ -46,7 +48,7 @@ type ComparerOptions struct {
 	Voters   func(shard uint16) []ComparedVoter
 	Replicas ComparedReplicas
 	// Call calls an RPC method on any node, including this one.
-	Call func(ctx context.Context, node, method string, request, resp any) error
+	Call rpc.Transport
 	// ScrubInterval is the interval between comparisons of complete states.
 	ScrubInterval time.Duration
 	Log           *slog.Logger
@@ -164,7 +166,7 @@ func (c *Comparer) compareAndNotify(ctx context.Context, r CompareRequest) error
 			for _, name := range diverged {
 				v.Diverged = v.Diverged || name == replica.Node
 			}
-			if _, err := VerdictRPC.CallUntyped(ctx, c.o.Call, replica.Node, v); err != nil {
+			if _, err := VerdictRPC.Call(ctx, c.o.Call, replica.Node, v); err != nil {
 				c.o.Log.Info("failed to send the result of a replica comparison to a node", "shard", r.Shard, "member", replica.Node, "err", err)
 			}
 		})

@@ -184,7 +184,7 @@ func (c *Comparer) queryVoter(ctx context.Context, v ComparedVoter, request Chec
 		ctx, cancel = context.WithTimeout(ctx, replicaTimeout+responseSlack)
 		defer cancel()
 	}
-	result, err := DigestAtRPC.CallUntyped(ctx, c.o.Call, v.Node, request)
+	result, err := DigestAtRPC.Call(ctx, c.o.Call, v.Node, request)
 	if err != nil {
 		result = ReplicaDigest{Error: err.Error()}
 	}

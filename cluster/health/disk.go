@@ -208,7 +208,8 @@ func (w *DiskMonitor) logFreeSpace(ctx context.Context) {
 		return
 	}
 	if low {
-		w.o.Log.Warn("the disk is nearly full: free up space; this node will not lead shards until then", "dir", w.o.Dir, "free", w.FreeBytes(), "free_disk", w.o.MinFreeBytes)
+		w.o.Log.Warn("the disk is nearly full: free up space; this node will not lead shards until then", "dir", w.o.Dir,
+			"free", w.FreeBytes(), "free_disk", w.o.MinFreeBytes)
 		w.lowSpace.Record(ctx, 1)
 		return
 	}

@@ -50,7 +50,9 @@ type peerState struct {
 
 // NewPeerMonitor returns an empty PeerMonitor. fetchReport fetches a member's report. onReport is called with each report, concurrently
 // for different members.
-func NewPeerMonitor(fetchReport func(ctx context.Context, name string) (Report, error), onReport func(ctx context.Context, name string, r Report)) *PeerMonitor {
+func NewPeerMonitor(
+	fetchReport func(ctx context.Context, name string) (Report, error), onReport func(ctx context.Context, name string, r Report),
+) *PeerMonitor {
 	return &PeerMonitor{fetchReport: fetchReport, onReport: onReport, others: map[string]*peerState{}}
 }
 

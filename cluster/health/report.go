@@ -35,8 +35,7 @@ type Report struct {
 	KeyUse    *KeyUse            `json:"key_use,omitempty"`
 	// MemoryKeys lists those of Keys that the node would lose in a restart.
 	MemoryKeys []encryption.KeyID `json:"memory_keys,omitempty"`
-	// SharedSettings holds the settings that must be the same on all members, by configuration key. Older versions omit
-	// it.
+	// SharedSettings holds the settings that must be the same on all members, by configuration key.
 	SharedSettings map[string]string `json:"alike,omitempty"`
 	// MapVersion is the version of the node's newest cluster map.
 	MapVersion uint64                   `json:"map"`
@@ -63,8 +62,7 @@ type ReplicaReport struct {
 	Lost bool `json:"lost,omitempty"`
 	// StrandedVoters lists the Raft IDs of voters that need entries that this witness has discarded.
 	StrandedVoters []string `json:"lacking,omitempty"`
-	// Checksum covers the data that nodes without a replica cache. Only a leader reports it, and older
-	// versions do not.
+	// Checksum covers the data that nodes without a replica cache. Only a leader reports it.
 	Checksum uint64 `json:"checksum,omitempty"`
 	// Leadership is set while the node is the shard's active leader.
 	Leadership *LeaderStatus `json:"office,omitempty"`

@@ -29,8 +29,7 @@ func (d SettingDifference) String() string {
 	return strings.Join(all, ", ")
 }
 
-// SettingDifferences returns the settings that differ between live members, sorted by key. Older versions do not
-// report their settings and are ignored.
+// SettingDifferences returns the settings that differ between live members, sorted by key.
 func SettingDifferences(nodes []NodeStatus) (all []SettingDifference) {
 	settings := map[string][]SettingValue{}
 	for _, n := range nodes {

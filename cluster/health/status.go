@@ -146,7 +146,9 @@ type ShardObservation struct {
 
 // ObservationFromReport builds a ShardObservation from the report of the shard's leader.
 func ObservationFromReport(leader string, replica ReplicaReport) ShardObservation {
-	s := ShardObservation{Leader: leader, Term: replica.Term, Commit: replica.Commit, Applied: replica.Applied, Heartbeat: time.Duration(replica.HeartbeatMS) * time.Millisecond}
+	s := ShardObservation{
+		Leader: leader, Term: replica.Term, Commit: replica.Commit, Applied: replica.Applied, Heartbeat: time.Duration(replica.HeartbeatMS) * time.Millisecond,
+	}
 	if replica.Leadership != nil {
 		s.Voters = replica.Leadership.Voters
 		s.Nonvoters = replica.Leadership.Nonvoters

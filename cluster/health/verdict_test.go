@@ -2,6 +2,7 @@ package health
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"log/slog"
 	"slices"
@@ -81,10 +82,16 @@ func TestPassedCheckpointIsRetried(t *testing.T) {
 				},
 				applied: 9,
 			},
-			Call: func(ctx context.Context, node, _ string, request, resp any) error {
-				found, err := behind.DigestAt(ctx, request.(CheckpointRequest))
-				*resp.(*ReplicaDigest) = found
-				return err
+			Call: func(ctx context.Context, _, _ string, body []byte) ([]byte, error) {
+				var request CheckpointRequest
+				if err := json.Unmarshal(body, &request); err != nil {
+					return nil, err
+				}
+				found, err := behind.DigestAt(ctx, request)
+				if err != nil {
+					return nil, err
+				}
+				return json.Marshal(found)
 			},
 			Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
 		}

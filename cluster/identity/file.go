@@ -40,8 +40,7 @@ func verifyChecksum(path string, text []byte) (content []byte, hasChecksum bool,
 
 // checksumError returns the error for a corrupt file.
 func checksumError(path string) error {
-	return fmt.Errorf("%s is damaged (checksum mismatch). To rejoin as a new node, "+
-		"move the data directory aside, run quorumta cluster join, start the node, then run quorumta queue import on the old directory", path)
+	return fmt.Errorf("%s is damaged (checksum mismatch). To rebuild the node, run quorumta cluster rejoin", path)
 }
 
 // path returns the path of a file in the data directory.

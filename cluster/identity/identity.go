@@ -29,6 +29,8 @@ type Options struct {
 	Restored bool
 	// Recovered marks a new identity as the result of a disaster recovery.
 	Recovered bool
+	// AwaitsSecondZone lets a recovered node acknowledge mail in one zone until RecordSecondZone is called.
+	AwaitsSecondZone bool
 	// Standalone is set for a standalone node, which generates both its cluster ID and its incarnation.
 	Standalone bool
 	// Witness is set if the node is a witness. This cannot change later.
@@ -57,10 +59,12 @@ type record struct {
 
 	// Recovered is set if the directory is the result of a disaster recovery.
 	Recovered bool `json:"recovered,omitempty"`
+	// AwaitsSecondZone is set from a disaster recovery until the cluster is replicated across zones again.
+	AwaitsSecondZone bool `json:"awaits_second_zone,omitempty"`
 
 	// Obsolete is set once the node has learned that it must never run again.
 	Obsolete Obsolescence `json:"obsolete,omitzero"`
-	// DuplicateOf is the only form of Obsolete that older versions know. It names the member that revealed that
+	// DuplicateOf replaces Obsolete in older files. It names the member that revealed that
 	// this directory duplicates a running node or cluster.
 	DuplicateOf string `json:"duplicate_of,omitempty"`
 
@@ -108,7 +112,7 @@ func Open(o Options) (*Identity, error) {
 		return nil, fmt.Errorf("cannot read the node's identity file: %w", err)
 	}
 	if names, err := o.FS.List(o.Dir); err == nil && slices.Contains(names, "log") {
-		return nil, fmt.Errorf("%s contains data, but the node's identity file \"id\" is missing: restore the file, or move the data directory aside, run quorumta cluster join, start the node, then run quorumta queue import on the old directory", o.Dir)
+		return nil, fmt.Errorf("%s contains data, but the node's identity file \"id\" is missing: restore the file, or run quorumta cluster rejoin", o.Dir)
 	}
 	if o.Standalone {
 		o.Cluster = rand.Text()
@@ -119,11 +123,12 @@ func Open(o Options) (*Identity, error) {
 	}
 	if o.Cluster == "" || o.Incarnation == "" {
 		return nil, fmt.Errorf("the data directory %s is empty, but this node has run before. Check that its disk is mounted. "+
-			"If the data is lost, rejoin the cluster with quorumta cluster join --config FILE. "+
+			"If the data is lost, run quorumta cluster rejoin --config FILE. "+
 			"If this was the only node, restore a backup, or run quorumta cluster bootstrap --config FILE to start with an empty queue", o.Dir)
 	}
 	i.fresh = true
 	i.id = record{Cluster: o.Cluster, Node: o.Name, Incarnation: o.Incarnation, Replicas: map[uint16]Stage{}, Witness: o.Witness, Recovered: o.Recovered}
+	i.id.AwaitsSecondZone = o.AwaitsSecondZone
 	if o.Restored {
 		i.id.RestoreID = NewIncarnation()
 	}
@@ -168,14 +173,14 @@ func (i *Identity) checkOptions() error {
 	case id.Node != o.Name:
 		return fmt.Errorf("%s belongs to node %s, but this node is %s: give each node its own data directory", o.Dir, id.Node, o.Name)
 	case o.Cluster != "" && o.Cluster != id.Cluster:
-		return fmt.Errorf("%s belongs to cluster %s, but first-start.json is for cluster %s; reinstall the files that quorumta init generated for the directory's cluster, or move the directory aside, rejoin, and run quorumta queue import on it",
+		return fmt.Errorf("%s belongs to cluster %s, but first-start.json is for cluster %s; reinstall the files that quorumta init generated for the directory's cluster, or run quorumta cluster rejoin",
 			o.Dir, id.Cluster, o.Cluster)
 	case o.Witness && !id.Witness:
 		return fmt.Errorf("%s belongs to a full node and cannot be used by a witness: remove %s from the cluster, and add the witness with another, empty directory", o.Dir, o.Name)
 	case id.Witness && !o.Witness:
 		return fmt.Errorf("%s belongs to a witness and holds no queue: set cluster.witness: true, or remove %s from the cluster and add it again with another, empty directory", o.Dir, o.Name)
 	case o.Incarnation != "" && o.Incarnation != id.Incarnation:
-		return fmt.Errorf("%s belongs to a different node with the same name, %s: use this node's own data directory, or move this one aside, rejoin, and run quorumta queue import on it", o.Dir, o.Name)
+		return fmt.Errorf("%s belongs to a different node with the same name, %s: use this node's own data directory, or run quorumta cluster rejoin", o.Dir, o.Name)
 	}
 	return nil
 }
@@ -218,6 +223,22 @@ func (i *Identity) ConfirmRestores(list string) error {
 
 // Recovered reports whether the directory is the result of a disaster recovery.
 func (i *Identity) Recovered() bool { return i.id.Recovered }
+
+// AwaitsSecondZone reports whether the identity was created with that option, and RecordSecondZone has not been called.
+func (i *Identity) AwaitsSecondZone() bool {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return i.id.AwaitsSecondZone
+}
+
+// RecordSecondZone durably records that the cluster has been replicated across zones since its recovery.
+func (i *Identity) RecordSecondZone() error {
+	return i.update(func(id *record) bool {
+		wasWaiting := id.AwaitsSecondZone
+		id.AwaitsSecondZone = false
+		return wasWaiting
+	})
+}
 
 // Addresses returns the addresses that UpdateAddresses stored last. The caller must not modify the result.
 func (i *Identity) Addresses() map[string]string {
@@ -305,9 +326,9 @@ func (i *Identity) update(f func(*record) bool) error {
 	i.id.Admitted = id.Admitted
 	i.id.Departed = id.Departed
 	i.id.Restores = id.Restores
+	i.id.AwaitsSecondZone = id.AwaitsSecondZone
 	// The other fields never change.
 	i.id.Obsolete = id.Obsolete
-	i.id.DuplicateOf = id.DuplicateOf
 	i.id.Addresses = id.Addresses
 	i.mu.Unlock()
 	return nil

@@ -137,7 +137,7 @@ func TestOpenRejectsAnotherOwnersDirectory(t *testing.T) {
 		{func(o *Options) { o.Name = "n2" }, "belongs to node n1"},
 		{func(o *Options) { o.Cluster = "c2" }, "belongs to cluster c1"},
 		{func(o *Options) { o.Incarnation = "i2" }, "a different node with the same name"},
-		{func(o *Options) { o.FS, o.Cluster = vfs.NewMem(), "" }, "cluster join"},
+		{func(o *Options) { o.FS, o.Cluster = vfs.NewMem(), "" }, "cluster rejoin"},
 	} {
 		o := owner(files)
 		c.change(&o)

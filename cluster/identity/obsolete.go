@@ -14,6 +14,8 @@ const (
 	SecondCluster Cause = "second_cluster"
 	// RolledBack means that the directory has returned to a time when the node needed no other vote.
 	RolledBack Cause = "rolled_back"
+	// Superseded means that a disaster recovery on another member has replaced the cluster.
+	Superseded Cause = "superseded"
 )
 
 // Obsolescence records why a data directory must not be used by a node again. The zero value means that it may.
@@ -38,9 +40,6 @@ func (i *Identity) MarkObsolete(o Obsolescence) error {
 			return false
 		}
 		id.Obsolete = o
-		if o.Cause != Removed && o.Cause != Replaced {
-			id.DuplicateOf = o.By // keeps the node stopped after a downgrade
-		}
 		return true
 	})
 }

@@ -200,25 +200,6 @@ func TestChecksumTravelsWithEntry(t *testing.T) {
 	}
 }
 
-// Older binaries cannot read bulk files, so none is written until Options.UseBulkFiles allows it.
-func TestBulkFilesAreUsedOnlyWhenAllowed(t *testing.T) {
-	o := options(t, vfs.NewMem())
-	allowed := false
-	o.UseBulkFiles = func() bool { return allowed }
-	s := openWith(t, o)
-	defer mustClose(t, s)
-	l := logOf(t, s)
-	store(t, l, newEntry(1, 1, 100_000))
-	if files := largeFiles(t, s); len(files) > 0 {
-		t.Errorf("bulk files = %v, want none", files)
-	}
-	allowed = true
-	store(t, l, newEntry(2, 1, 100_000))
-	if files := largeFiles(t, s); len(files) != 1 {
-		t.Errorf("bulk files = %v, want one", files)
-	}
-}
-
 // With enough memory, a batch of a few ordinary messages needs only the WAL. Entries that were written with a
 // lower threshold stay readable.
 func TestBulkThresholdFollowsMemory(t *testing.T) {

@@ -526,7 +526,8 @@ func TestStoreSoonIsReadableBeforeSync(t *testing.T) {
 			t.Errorf("LastIndex() = %d, want 5 with all entries readable", last)
 		}
 		if l.Synced() != 1 || done.Load() != 0 || len(awaited) != 0 || time.Duration(l.OldestWriteNanos()) != 3*time.Second {
-			t.Errorf("during the sync: Synced() = %d, %d done calls, %d finished waits, Oldest() = %v, want 1, 0, 0, 3s", l.Synced(), done.Load(), len(awaited), time.Duration(l.OldestWriteNanos()))
+			t.Errorf("during the sync: Synced() = %d, %d done calls, %d finished waits, Oldest() = %v, want 1, 0, 0, 3s",
+				l.Synced(), done.Load(), len(awaited), time.Duration(l.OldestWriteNanos()))
 		}
 		lastAfterCrash(t, mem, 1)
 		hang.Store(false)

@@ -70,7 +70,8 @@ func (s *Store) failBackground(op string, err error) {
 		s.o.Log.Error("a compaction read a file that is already known to be damaged", "err", err)
 		return
 	}
-	if info := pebble.ExtractDataCorruptionInfo(err); info != nil && len(info.Bounds.Start) >= statedb.PrefixLen && len(info.Bounds.End.Key) >= statedb.PrefixLen {
+	if info := pebble.ExtractDataCorruptionInfo(err); info != nil &&
+		len(info.Bounds.Start) >= statedb.PrefixLen && len(info.Bounds.End.Key) >= statedb.PrefixLen {
 		if shard := statedb.ShardOf(info.Bounds.Start); statedb.ShardOf(info.Bounds.End.Key) == shard {
 			if text, ok := s.droppedDamage.Load(shard); ok && strings.Contains(text.(string), info.Path) {
 				s.o.Log.Info("a damaged file was removed together with its shard", "shard", shard, "err", err)
@@ -103,7 +104,7 @@ func (s *Store) findDamagedShards() error {
 		found = found || err != nil
 	}
 	if !found {
-		s.o.Log.Error("a file is damaged in a part that no shard uses; when convenient, move the data directory aside, run quorumta cluster join, start the node, then run quorumta queue import on the old directory", "found", text)
+		s.o.Log.Error("a file is damaged in a part that no shard uses; when convenient, run quorumta cluster rejoin", "found", text)
 		return nil
 	}
 	return s.damageRecords().remove(unknownShard)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"path"
 	"slices"
@@ -291,9 +292,7 @@ func (d damage) do(b []byte) []byte {
 func judge(t testing.TB, img image, want contents, file string, d damage) (refused bool) {
 	t.Helper()
 	damaged := image{}
-	for p, b := range img {
-		damaged[p] = b
-	}
+	maps.Copy(damaged, img)
 	damaged[file] = d.do(img[file])
 	if bytes.Equal(damaged[file], img[file]) {
 		return false
@@ -308,7 +307,8 @@ func judge(t testing.TB, img image, want contents, file string, d damage) (refus
 	}
 	for shard := range want {
 		if got[shard] != want[shard] {
-			t.Errorf("%s of %s at %d of %d: shard %d has silently changed:\n%s\nbefore:\n%s", d.mode, file, d.at, len(img[file]), shard, got[shard], want[shard])
+			t.Errorf("%s of %s at %d of %d: shard %d has silently changed:\n%s\nbefore:\n%s",
+				d.mode, file, d.at, len(img[file]), shard, got[shard], want[shard])
 		}
 	}
 	return false

@@ -44,6 +44,12 @@ func AwaitUnlocked(ctx context.Context, dir string, log *slog.Logger) error {
 	}
 }
 
+// IsInUse reports whether another process has locked the data directory.
+func IsInUse(dir string) bool {
+	_, locked := lockHolder(dir)
+	return locked
+}
+
 // inUseError returns the error for a data directory that another process has locked.
 func inUseError(dir string) error {
 	holder, _ := lockHolder(dir)

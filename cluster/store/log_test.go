@@ -295,7 +295,7 @@ func TestAVoteThatWasCutOffIsNone(t *testing.T) {
 	query := func(index, term uint64) {
 		t.Helper()
 		err := theirs.RequestVote("n1", address, &raft.RequestVoteRequest{
-			RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte("n2"), Addr: []byte("n2")}, Term: 5, LastLogIndex: index, LastLogTerm: term,
+			ProtocolVersion: 3, ID: []byte("n2"), Addr: []byte("n2"), Term: 5, LastLogIndex: index, LastLogTerm: term,
 		}, &resp)
 		if err != nil {
 			t.Fatal(err)

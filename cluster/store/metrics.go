@@ -36,12 +36,13 @@ func (s *Store) PublishMetrics(m metric.Meter) (stop func() error, err error) {
 		size:      gauge("quorumta_raft_store_disk_bytes", "By", "Disk space used by the Raft log, the queue state and large message content; by store"),
 		memtables: gauge("quorumta_raft_store_memtable_bytes", "By", "Size of the storage engine's memtables (data not yet flushed to table files); by store"),
 		debt:      gauge("quorumta_raft_store_debt_bytes", "By", "Estimated amount of data awaiting compaction in the storage engine; by store"),
-		written:   counter("quorumta_raft_store_written_bytes", "By", "Bytes that the storage engine wrote to disk, for the write-ahead log (wal), flushes and compactions; by store, what"),
-		cache:     gauge("quorumta_raft_store_cache_bytes", "By", "Size of the storage engine's block cache; by store"),
-		free:      gauge("quorumta_raft_disk_free_bytes", "By", "Free space on the file system that holds the data directory"),
-		reserve:   gauge("quorumta_raft_disk_reserve_bytes", "By", "Disk space that must stay free so that delivery results can be recorded"),
-		stalls:    counter("quorumta_raft_store_stalls", "1", "Writes that stalled while waiting for a flush or compaction"),
-		filled:    counter("quorumta_raft_disk_full", "1", "Writes that failed or had to wait because the disk was full"),
+		written: counter("quorumta_raft_store_written_bytes", "By",
+			"Bytes that the storage engine wrote to disk, for the write-ahead log (wal), flushes and compactions; by store, what"),
+		cache:   gauge("quorumta_raft_store_cache_bytes", "By", "Size of the storage engine's block cache; by store"),
+		free:    gauge("quorumta_raft_disk_free_bytes", "By", "Free space on the file system that holds the data directory"),
+		reserve: gauge("quorumta_raft_disk_reserve_bytes", "By", "Disk space that must stay free so that delivery results can be recorded"),
+		stalls:  counter("quorumta_raft_store_stalls", "1", "Writes that stalled while waiting for a flush or compaction"),
+		filled:  counter("quorumta_raft_disk_full", "1", "Writes that failed or had to wait because the disk was full"),
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, fmt.Errorf("cannot register metrics: %w", err)

@@ -66,7 +66,8 @@ func (st *State) replace(in *snapshot.Reader, head statedb.Head) error {
 // CheckOrigin returns ErrForeign if the stream belongs to another shard or cluster.
 func (st *State) CheckOrigin(h snapshot.Header) error {
 	if cluster := st.head.Load().Cluster; h.Shard != st.shard || h.Cluster != cluster {
-		return fmt.Errorf("%w: the snapshot belongs to shard %d of cluster %q, not to shard %d of cluster %q", ErrForeign, h.Shard, h.Cluster, st.shard, cluster)
+		return fmt.Errorf("%w: the snapshot belongs to shard %d of cluster %q, not to shard %d of cluster %q",
+			ErrForeign, h.Shard, h.Cluster, st.shard, cluster)
 	}
 	return nil
 }

@@ -50,7 +50,8 @@ func (s *Store) State(shard uint16, cluster string) (*State, error) {
 		}
 	}
 	if storedCluster := st.head.Load().Cluster; storedCluster != cluster {
-		return nil, fmt.Errorf("cannot open the data of shard %d: %w: the data directory belongs to cluster %q, not %q", shard, ErrForeign, storedCluster, cluster)
+		return nil, fmt.Errorf("cannot open the data of shard %d: %w: the data directory belongs to cluster %q, not %q",
+			shard, ErrForeign, storedCluster, cluster)
 	}
 	s.states[shard] = st
 	return st, nil

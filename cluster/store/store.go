@@ -47,9 +47,6 @@ type Options struct {
 	// be recorded. 0 disables it.
 	BallastBytes int64
 	Log          *slog.Logger
-	// UseBulkFiles reports whether large values may be stored in bulk files, which older binaries cannot read. If it
-	// is nil, they may.
-	UseBulkFiles func() bool
 	// FormatVersion returns the cluster's format version, which limits the file formats written. If it is nil, the
 	// newest is used.
 	FormatVersion func() int
@@ -109,9 +106,6 @@ func (s *Store) openShard(shard uint16) (*raftlog.Log, *State) {
 
 // Open opens or creates the store. The error names the damaged file if Pebble identifies one.
 func Open(o Options) (*Store, error) {
-	if o.UseBulkFiles == nil {
-		o.UseBulkFiles = func() bool { return true }
-	}
 	if o.OnSynced == nil {
 		o.OnSynced = func(time.Duration) {}
 	}
@@ -311,7 +305,6 @@ func (s *Store) Log(shard uint16) (*raftlog.Log, error) {
 		Fail:            func(err error) error { return s.failRead("log", shard, err) },
 		CacheLimitBytes: func() int64 { return s.recentBytes() / max(s.logCount.Load(), 1) },
 		Bulk:            s.db.Files,
-		UseBulkFiles:    s.o.UseBulkFiles,
 
 		MinBulkBytes: s.minBulkBytes(),
 	})
@@ -344,7 +337,8 @@ func (s *Store) Mark(shard uint16) (*raftlog.HighWaterMark, error) {
 	storedWrites := l.StableWrites()
 	markedWrites := m.StableWrites()
 	if storedWrites < markedWrites {
-		return nil, fmt.Errorf("shard %d: expected %d saved votes and Raft terms, but found only %d in %s: %w", shard, markedWrites, storedWrites, s.path("log"), ErrVoteLost)
+		return nil, fmt.Errorf("shard %d: expected %d saved votes and Raft terms, but found only %d in %s: %w",
+			shard, markedWrites, storedWrites, s.path("log"), ErrVoteLost)
 	}
 	l.OnStableWrite(m.RecordStableWrites)
 	if expected {

@@ -78,7 +78,8 @@ func pebbleUsage(m *pebble.Metrics) PebbleUsage {
 	for _, formatVersion := range m.Levels {
 		u.Flushed += formatVersion.TableBytesFlushed + formatVersion.BlobBytesFlushed
 		// Pebble v2.1.7 counts the blobs of a flush as compacted too.
-		u.Compacted += formatVersion.TableBytesCompacted + formatVersion.BlobBytesCompacted - min(formatVersion.BlobBytesFlushed, formatVersion.BlobBytesCompacted)
+		u.Compacted += formatVersion.TableBytesCompacted +
+			formatVersion.BlobBytesCompacted - min(formatVersion.BlobBytesFlushed, formatVersion.BlobBytesCompacted)
 	}
 	return u
 }

@@ -74,8 +74,8 @@ type connPool struct {
 	idle map[raft.ServerAddress][]*appendConn
 }
 
-// get removes and returns an idle connection to the peer, or returns nil.
-func (l *connPool) get(peer raft.ServerAddress) *appendConn {
+// take removes and returns an idle connection to the peer, or returns nil.
+func (l *connPool) take(peer raft.ServerAddress) *appendConn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	idle := l.idle[peer]

@@ -81,7 +81,8 @@ func TestResignEndsLeaseAndStopsSending(t *testing.T) {
 		if err := from.AppendEntries("n2/i", "n2/i", heartbeat(5), &raft.AppendEntriesResponse{}); !errors.Is(err, errSteppedDown) {
 			t.Errorf("AppendEntries() = %v, want errResigned", err)
 		}
-		if err := from.InstallSnapshot("n2/i", "n2/i", &raft.InstallSnapshotRequest{Term: 5}, &raft.InstallSnapshotResponse{}, nil); !errors.Is(err, errSteppedDown) {
+		if err := from.InstallSnapshot("n2/i", "n2/i", &raft.InstallSnapshotRequest{Term: 5},
+			&raft.InstallSnapshotResponse{}, nil); !errors.Is(err, errSteppedDown) {
 			t.Errorf("InstallSnapshot() = %v, want errResigned", err)
 		}
 		if err := from.checkMaySend(6); err != nil {

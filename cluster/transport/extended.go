@@ -26,8 +26,6 @@ import (
 //
 // The response is a plain frame with the length of each entry's data, followed by all the data. It is empty if
 // the entries have not arrived within the timeout.
-//
-// Every member with a known zone supports this, because both features require format version 7.
 const extendedBit = 1 << 31
 
 // The flags in the flags byte of an extended frame. They can be combined, and their values must never change.

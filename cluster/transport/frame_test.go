@@ -13,8 +13,8 @@ import (
 // sampleAppend returns an append that uses every field.
 func sampleAppend() *raft.AppendEntriesRequest {
 	return &raft.AppendEntriesRequest{
-		RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte("n1/i"), Addr: []byte("n1/i")},
-		Term:      5, PrevLogEntry: 9, PrevLogTerm: 4, LeaderCommitIndex: 8,
+		ProtocolVersion: 3, ID: []byte("n1/i"), Addr: []byte("n1/i"),
+		Term: 5, PrevLogEntry: 9, PrevLogTerm: 4, LeaderCommitIndex: 8,
 		Entries: []*raft.Log{
 			{Index: 10, Term: 4, Type: raft.LogCommand, Data: []byte("first"), AppendedAt: time.Unix(7, 8).UTC()},
 			{Index: 11, Term: 5, Type: raft.LogNoop},

@@ -65,7 +65,9 @@ func TestIdleFollowerIsContactedOncePerInterval(t *testing.T) {
 	withIdleFollower(t, receive, func(leader *Transport) {
 		end := time.Now().Add(time.Minute)
 		var timers sync.WaitGroup
-		for timeout, args := range map[time.Duration]*raft.AppendEntriesRequest{50 * time.Millisecond: emptyAppend(10, 10), 100 * time.Millisecond: heartbeat(5)} {
+		for timeout, args := range map[time.Duration]*raft.AppendEntriesRequest{
+			50 * time.Millisecond: emptyAppend(10, 10), 100 * time.Millisecond: heartbeat(5),
+		} {
 			timers.Go(func() { // as in Raft
 				for time.Now().Before(end) {
 					time.Sleep(timeout + rand.N(timeout))
@@ -80,7 +82,8 @@ func TestIdleFollowerIsContactedOncePerInterval(t *testing.T) {
 		synctest.Wait()
 	})
 	if requests > 610 || heartbeats < 200 || longestGap.Truncate(10*time.Millisecond) > maxContactInterval {
-		t.Errorf("%d requests in a minute, %d of them heartbeats, with gaps of up to %v; want 600, at least 200, and %v", requests, heartbeats, longestGap, maxContactInterval)
+		t.Errorf("%d requests in a minute, %d of them heartbeats, with gaps of up to %v; want 600, at least 200, and %v",
+			requests, heartbeats, longestGap, maxContactInterval)
 	}
 }
 

@@ -22,7 +22,9 @@ type SnapshotPlaceholder interface {
 
 // InstallSnapshot implements raft.Transport. Raft backs off as it does for appends, so a repeated failure is
 // delayed in the same way. data is closed before that, because it pins data that the state has deleted.
-func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+func (t *Transport) InstallSnapshot(
+	id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader,
+) error {
 	t.contacts.recordTerm(args.Term)
 	var body io.Reader
 	err := t.o.Guard.BeforeSend(id, true)
@@ -51,7 +53,9 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 // sendSnapshot sends a snapshot and waits for the response, which comes after the follower has restored it.
 // For a manifest it sets the timeout from the snapshot's real size. Raft's transport would scale it by the
 // bytes sent, give up too early, and cause a second download.
-func (t *Transport) sendSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, body io.Reader) error {
+func (t *Transport) sendSnapshot(
+	id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, body io.Reader,
+) error {
 	placeholder, ok := body.(SnapshotPlaceholder)
 	if !ok {
 		return t.NetworkTransport.InstallSnapshot(id, target, args, resp, body)

@@ -23,7 +23,7 @@ func install(from *Transport, index uint64, size int64) (*raft.InstallSnapshotRe
 		args.Size = 5
 		return standIn{bytes.NewReader([]byte("QTSM!")), size}, nil
 	}
-	req := &raft.InstallSnapshotRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: 3}, Term: 5, LastLogIndex: index, LastLogTerm: 2}
+	req := &raft.InstallSnapshotRequest{ProtocolVersion: 3, Term: 5, LastLogIndex: index, LastLogTerm: 2}
 	var resp raft.InstallSnapshotResponse
 	return &resp, from.InstallSnapshot("n2/i", "n2/i", req, &resp, nil)
 }

@@ -18,7 +18,8 @@ func TestProgressTracksAcknowledgementsPerTerm(t *testing.T) {
 	accept(&p, "n3", 2, 90, 10)
 	accept(&p, "n3", 2, 0, 0) // a heartbeat
 	accept(&p, "n2", 2, 100, 50)
-	if !p.AnyAcknowledged(2, 100, remote) || p.AnyAcknowledged(2, 101, remote) || p.AnyAcknowledged(3, 1, remote) || !p.AnyAcknowledged(2, 150, []raft.ServerID{"n2", "n3"}) {
+	if !p.AnyAcknowledged(2, 100, remote) || p.AnyAcknowledged(2, 101, remote) ||
+		p.AnyAcknowledged(3, 1, remote) || !p.AnyAcknowledged(2, 150, []raft.ServerID{"n2", "n3"}) {
 		t.Errorf("AnyAcknowledged() does not match the acknowledged appends: %+v", p.peers)
 	}
 	changed := p.Changed()

@@ -66,7 +66,9 @@ func (t *Transport) readAhead(l *appendConn, readAhead chan<- *raft.AppendEntrie
 
 // gatherContiguous returns first and the buffered appends that directly continue it, up to a size limit. next
 // is the append that did not continue them, if any.
-func gatherContiguous(first *raft.AppendEntriesRequest, readAhead <-chan *raft.AppendEntriesRequest) (appends []*raft.AppendEntriesRequest, next *raft.AppendEntriesRequest) {
+func gatherContiguous(
+	first *raft.AppendEntriesRequest, readAhead <-chan *raft.AppendEntriesRequest,
+) (appends []*raft.AppendEntriesRequest, next *raft.AppendEntriesRequest) {
 	appends = []*raft.AppendEntriesRequest{first}
 	size := 0
 	count := 0

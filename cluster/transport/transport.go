@@ -159,7 +159,8 @@ func New(o Options) *Transport {
 // (hashicorp/raft#695).
 func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
-// AppendEntries implements raft.Transport.
+// AppendEntries implements raft.Transport. It modifies args: it shortens the entries to the follower's window, and lowers
+// the commit index to what this node has synced. It sends nothing once this node has resigned.
 func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if err := t.awaitTurn(id, args); err != nil {
 		return err
@@ -270,7 +271,7 @@ func (t *Transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	if t.o.MustStopSending() || (t.o.Passive() && t.campaignDelay.shouldDefer(time.Now(), 3*t.o.HeartbeatTimeout())) {
+	if t.o.MustStopSending() || (t.o.Passive() && t.campaignDelay.deferAttempt(time.Now(), 3*t.o.HeartbeatTimeout())) {
 		return errPassive
 	}
 	t.contacts.recordTerm(args.Term)
@@ -285,9 +286,9 @@ type campaignDelay struct {
 	last  time.Time
 }
 
-// shouldDefer reports whether an attempt to campaign should be dropped. delay is how long others get to go
-// first.
-func (d *campaignDelay) shouldDefer(now time.Time, delay time.Duration) bool {
+// deferAttempt records an attempt to campaign, and reports whether to drop it. The attempts in the first delay of a
+// series are dropped, so that other replicas go first. A pause of more than delay starts a new series.
+func (d *campaignDelay) deferAttempt(now time.Time, delay time.Duration) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if now.Sub(d.last) > delay {

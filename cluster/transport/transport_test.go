@@ -86,7 +86,7 @@ func leaseOf(voters ...raft.ServerID) *Lease {
 }
 
 func heartbeat(term uint64) *raft.AppendEntriesRequest {
-	return &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: 3, Addr: []byte("n1/i")}, Term: term}
+	return &raft.AppendEntriesRequest{ProtocolVersion: 3, Addr: []byte("n1/i"), Term: term}
 }
 
 // probe returns an append that has no entries but is not a heartbeat, so it is sent only once.
@@ -434,12 +434,12 @@ func TestCampaignDelayExpires(t *testing.T) {
 	var m campaignDelay
 	now := time.Now()
 	for at, want := range []bool{true, true, true, false, false} {
-		if got := m.shouldDefer(now.Add(time.Duration(at)*time.Second), 3*time.Second); got != want {
-			t.Errorf("shouldDefer() after %d s = %t, want %t", at, got, want)
+		if got := m.deferAttempt(now.Add(time.Duration(at)*time.Second), 3*time.Second); got != want {
+			t.Errorf("deferAttempt() after %d s = %t, want %t", at, got, want)
 		}
 	}
-	if !m.shouldDefer(now.Add(time.Minute), 3*time.Second) {
-		t.Error("shouldDefer() = false at the start of a later election, want true")
+	if !m.deferAttempt(now.Add(time.Minute), 3*time.Second) {
+		t.Error("deferAttempt() = false at the start of a later election, want true")
 	}
 }
 

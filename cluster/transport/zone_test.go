@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -191,9 +192,7 @@ func (w *twoZones) count() map[string]int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	all := map[string]int{}
-	for k, v := range w.sent {
-		all[k] = v
-	}
+	maps.Copy(all, w.sent)
 	return all
 }
 

@@ -45,7 +45,9 @@ type remoteFollower struct {
 // chooseSource records that the entries first to last are being sent to a follower, and returns the neighbor
 // from which it should fetch their data, or "" if the leader sends it. relays is true if this follower is the
 // zone's relay. healthy reports whether a follower is responsive.
-func (z *remoteZones) chooseSource(peer raft.ServerID, zone string, first, last uint64, healthy func(raft.ServerID) bool) (neighbor raft.ServerID, relays bool) {
+func (z *remoteZones) chooseSource(
+	peer raft.ServerID, zone string, first, last uint64, healthy func(raft.ServerID) bool,
+) (neighbor raft.ServerID, relays bool) {
 	now := time.Now()
 	z.mu.Lock()
 	defer z.mu.Unlock()
@@ -191,7 +193,7 @@ func finishExtendedFrame(b []byte) []byte {
 
 // connect returns an idle append connection to the peer from the pool, or dials a new one.
 func (t *Transport) connect(pool *connPool, target raft.ServerAddress, timeout time.Duration) (*appendConn, error) {
-	if l := pool.get(target); l != nil {
+	if l := pool.take(target); l != nil {
 		return l, nil
 	}
 	conn, err := t.o.Stream.DialAppends(target, timeout)

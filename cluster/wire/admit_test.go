@@ -43,7 +43,7 @@ func TestRevokedCertificateIsDisconnected(t *testing.T) {
 		tune := func(o *Options) {
 			o.Admits = func(c control.Certificate) bool { return c.Name != "a" || c.Incarnation == "i" && !removed.Load() }
 			o.RejectionDetail = func(name string) string { return name + " was replaced" }
-			o.OnRejected = func(reason string) { reported <- reason }
+			o.OnRejected = func(_, reason string) { reported <- reason }
 		}
 		config := ca.issue(pkix.Name{CommonName: "a", SerialNumber: "i"}, "a")
 		a := openWith(t, n, "a", "c", config, tune)

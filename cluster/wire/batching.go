@@ -108,7 +108,7 @@ func (b *batchingConn) Read(p []byte) (int, error) {
 	return b.in.Read(p)
 }
 
-// Write implements net.Conn.
+// Write implements net.Conn. During a batch it buffers the data, and sends it only when burstSize bytes have accumulated.
 func (b *batchingConn) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -13,10 +13,12 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connecthttp"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"quorumta/cluster/control"
+	"quorumta/internal/connectutil"
 	"quorumta/internal/errutil"
 	"quorumta/internal/rpc"
 )
@@ -31,6 +33,8 @@ const (
 	kindHeader      = "Quorumta-Error"
 	rejectionHeader = "Quorumta-Tell" // carries Options.RejectionDetail to a non-member
 	fromHeader      = "Quorumta-From" // the caller's Raft ID; with TLS, the name must match the certificate
+	// recoveredHeader has the caller's cluster ID if that is in Options.RecoveredFrom.
+	recoveredHeader = "Quorumta-Recovered-From"
 )
 
 // Errors returned by Call, in addition to *CallError.
@@ -68,7 +72,8 @@ func (e *rpcEndpoint) errorName(err error) string {
 	return ""
 }
 
-type callClient = connect.Client[wrapperspb.BytesValue, wrapperspb.BytesValue]
+// callOptions limit the size of messages and turn off compression, in both directions.
+var callOptions = []connecthttp.Option{connecthttp.WithReadMaxBytes(maxCallBytes), connecthttp.WithCompressors()}
 
 // rpcEndpoint is the port's HTTP/2 server and client for RPCs.
 type rpcEndpoint struct {
@@ -77,26 +82,26 @@ type rpcEndpoint struct {
 	server *http.Server
 	client *http.Client
 	// rejections writes the responses to rejected callers.
-	rejections *connect.ErrorWriter
+	rejections *connecthttp.ErrorWriter
 	// handling counts the running handlers, for which http.Server.Close does not wait. It is incremented under
 	// mu, and never after dialed is nil.
 	handling sync.WaitGroup
 
 	mu           sync.Mutex // guards the rest
 	handlers     map[string]Handler
-	clients      map[string]*callClient   // by URL
-	dialed       map[*dialedConn]struct{} // nil once closed
-	closedByPeer map[string]bool          // the members that have closed their latest connection
+	clients      map[string]*connect.Client // by node name
+	dialed       map[*dialedConn]struct{}   // nil once closed
+	closedByPeer map[string]bool            // the members that have closed their latest connection
 }
 
 // newRPCEndpoint sets up the RPC server and client of a port.
 func newRPCEndpoint(p *Port) *rpcEndpoint {
 	c := &rpcEndpoint{
 		port:         p,
-		rejections:   connect.NewErrorWriter(),
+		rejections:   connecthttp.NewErrorWriter(),
 		mux:          http.NewServeMux(),
 		handlers:     map[string]Handler{},
-		clients:      map[string]*callClient{},
+		clients:      map[string]*connect.Client{},
 		dialed:       map[*dialedConn]struct{}{},
 		closedByPeer: map[string]bool{},
 	}
@@ -204,24 +209,27 @@ func (p *Port) Handle(method string, h Handler) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.handlers[method] = h
-	unary := connect.NewUnaryHandler(rpcPathPrefix+method,
-		func(ctx context.Context, r *connect.Request[wrapperspb.BytesValue]) (*connect.Response[wrapperspb.BytesValue], error) {
-			var resp []byte
-			err := p.o.Authorize(callerName(ctx), method)
-			if err == nil {
-				resp, err = h(extractTrace(ctx, r.Header()), callerName(ctx), r.Msg.GetValue())
+	serve := func(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+		var request wrapperspb.BytesValue
+		if err := stream.Receive(&request); err != nil {
+			return err
+		}
+		call, _ := connect.CallInfoForServerContext(ctx) // every handler has one
+		var resp []byte
+		err := p.o.Authorize(callerName(ctx), method)
+		if err == nil {
+			resp, err = h(extractTrace(ctx, call.RequestHeader()), callerName(ctx), request.GetValue())
+		}
+		if err != nil {
+			if kind := c.errorName(err); kind != "" {
+				call.ResponseHeader().Set(kindHeader, kind)
 			}
-			if err != nil {
-				// CodeAborted distinguishes a handler's error from a transport error.
-				rpcErr := connect.NewError(connect.CodeAborted, err)
-				if kind := c.errorName(err); kind != "" {
-					rpcErr.Meta().Set(kindHeader, kind)
-				}
-				return nil, rpcErr
-			}
-			return connect.NewResponse(wrapperspb.Bytes(resp)), nil
-		},
-		connect.WithReadMaxBytes(maxCallBytes), connect.WithCompression("gzip", nil, nil))
+			// CodeAborted distinguishes a handler's error from a transport error.
+			return connect.NewError(connect.CodeAborted, err.Error())
+		}
+		return stream.Send(wrapperspb.Bytes(resp))
+	}
+	unary := connectutil.NewHandler(connect.Spec{Procedure: rpcPathPrefix + method}, serve, callOptions...)
 	c.mux.Handle(rpcPathPrefix+method, c.requireMember(unary))
 }
 
@@ -297,9 +305,12 @@ func (e *rpcEndpoint) requireMember(h http.Handler) http.Handler {
 			level = slog.LevelInfo
 		}
 		e.port.o.Log.Log(r.Context(), level, "cluster call refused", "peer", r.RemoteAddr, "from", id, "reason", reason.String())
-		err := connect.NewError(connect.CodePermissionDenied, fmt.Errorf("node %s rejected a request from %s: %s", e.port.o.Self, id, reason.explain()))
+		err := connect.Errorf(connect.CodePermissionDenied, "node %s rejected a request from %s: %s", e.port.o.Self, id, reason.explain())
 		if e.port.o.RejectionDetail != nil && reason == verdictWrongNode && r.Header.Get(clusterHeader) == e.port.o.Cluster {
-			err.Meta().Set(rejectionHeader, e.port.o.RejectionDetail(control.NameOf(id)))
+			w.Header().Set(rejectionHeader, e.port.o.RejectionDetail(control.NameOf(id)))
+		}
+		if cluster := r.Header.Get(clusterHeader); slices.Contains(e.port.o.RecoveredFrom, cluster) {
+			w.Header().Set(recoveredHeader, cluster)
 		}
 		if r.TLS != nil {
 			w.Header().Set("Connection", "close")
@@ -313,35 +324,46 @@ func (e *rpcEndpoint) requireMember(h http.Handler) http.Handler {
 // Call runs an RPC method on any member, including this node. An error from the handler is returned as a
 // *CallError. Any other error wraps ErrUnreachable, and the handler may have run.
 func (p *Port) Call(ctx context.Context, node, method string, request []byte) ([]byte, error) {
-	c := p.calls
 	if node == control.NameOf(p.o.Self) {
-		return c.callLocal(ctx, method, request)
+		return p.calls.callLocal(ctx, method, request)
 	}
+	return p.CallRemote(ctx, node, method, request)
+}
+
+// CallRemote is like Call, but dials the member's address even if it has this node's name.
+func (p *Port) CallRemote(ctx context.Context, node, method string, request []byte) ([]byte, error) {
 	if _, ok := p.members.address(node); !ok {
 		return nil, fmt.Errorf("%w: %q is not a member of the cluster", ErrUnreachable, node)
 	}
-	r := connect.NewRequest(wrapperspb.Bytes(request))
-	r.Header().Set(clusterHeader, p.o.Cluster)
-	r.Header().Set(fromHeader, p.o.Self)
-	injectTrace(ctx, r.Header())
-	resp, err := c.clientFor(node, method).CallUnary(ctx, r)
+	ctx, call := connect.NewClientContext(ctx)
+	call.RequestHeader().Set(clusterHeader, p.o.Cluster)
+	call.RequestHeader().Set(fromHeader, p.o.Self)
+	injectTrace(ctx, call.RequestHeader())
+	var resp wrapperspb.BytesValue
+	err := p.calls.clientFor(node).CallUnary(ctx, connect.Spec{Procedure: rpcPathPrefix + method}, wrapperspb.Bytes(request), &resp)
+	coded, _ := errors.AsType[*connect.Error](err)
 	switch {
 	case err == nil:
-		return resp.Msg.GetValue(), nil
-	case connect.IsWireError(err) && connect.CodeOf(err) == connect.CodeAborted:
-		var e *connect.Error
-		errors.As(err, &e)
-		return nil, &CallError{Text: e.Message(), kind: p.o.Errors[e.Meta().Get(kindHeader)]}
-	case connect.IsWireError(err) && connect.CodeOf(err) == connect.CodePermissionDenied:
-		var e *connect.Error
-		if errors.As(err, &e) && e.Meta().Get(rejectionHeader) != "" && p.o.OnRejected != nil {
-			p.o.OnRejected(e.Meta().Get(rejectionHeader))
-		}
+		return resp.GetValue(), nil
+	case coded.IsRemote() && coded.Code() == connect.CodeAborted:
+		return nil, &CallError{Text: coded.Message(), kind: p.o.Errors[call.ResponseHeader().Get(kindHeader)]}
+	case coded.IsRemote() && coded.Code() == connect.CodePermissionDenied:
+		p.reportRejection(node, call.ResponseHeader())
 		return nil, errutil.Mark(fmt.Errorf("%w: %w", ErrNotMember, err), ErrUnreachable)
 	case connect.CodeOf(err) == connect.CodeUnimplemented:
 		return nil, errutil.Mark(fmt.Errorf("%w (%w)", rpc.ErrNoMethod, err), ErrUnreachable)
 	}
 	return nil, fmt.Errorf("%w: the %q request to %s failed: %w", ErrUnreachable, method, node, err)
+}
+
+// reportRejection passes the details with which a member has rejected this node to the callbacks in Options.
+func (p *Port) reportRejection(member string, details *connect.Header) {
+	if reason := details.Get(rejectionHeader); reason != "" && p.o.OnRejected != nil {
+		p.o.OnRejected(member, reason)
+	}
+	if cluster := details.Get(recoveredHeader); cluster != "" && cluster == p.o.Cluster && p.o.OnRecovered != nil {
+		p.o.OnRecovered(member)
+	}
 }
 
 // callLocal runs a method on this node without using the network.
@@ -360,20 +382,18 @@ func (e *rpcEndpoint) callLocal(ctx context.Context, method string, request []by
 	return resp, nil
 }
 
-// clientFor returns the cached client for a method on a node.
-func (e *rpcEndpoint) clientFor(node, method string) *callClient {
+// clientFor returns the cached client for a node.
+func (e *rpcEndpoint) clientFor(node string) *connect.Client {
 	scheme := "https://"
 	if e.port.o.TLS == nil {
 		scheme = "http://"
 	}
-	url := scheme + node + rpcPathPrefix + method
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	client := e.clients[url]
+	client := e.clients[node]
 	if client == nil {
-		client = connect.NewClient[wrapperspb.BytesValue, wrapperspb.BytesValue](e.client, url,
-			connect.WithReadMaxBytes(maxCallBytes), connect.WithAcceptCompression("gzip", nil, nil))
-		e.clients[url] = client
+		client = connect.NewClient(connecthttp.NewTransport(e.client, scheme+node, callOptions...))
+		e.clients[node] = client
 	}
 	return client
 }

@@ -70,7 +70,13 @@ type Options struct {
 	// RejectionDetail returns the detail that is sent to a rejected non-member, and OnRejected is called with it on that
 	// node. Both may be nil.
 	RejectionDetail func(name string) string
-	OnRejected      func(reason string)
+	OnRejected      func(by, reason string)
+	// RecoveredFrom lists the IDs of the clusters that this node has left by a disaster recovery. Their nodes are told
+	// so when they call it.
+	RecoveredFrom []string
+	// OnRecovered is called when a member that this node has dialed and authenticated responds that it was recovered
+	// from this node's cluster. An incoming connection never causes a call. It may be nil.
+	OnRecovered func(member string)
 	// OnUnrecognized is called for each attempt to call this node that fails because the two nodes do not
 	// recognize each other. It must not block, and may be nil.
 	OnUnrecognized func(UnrecognizedCall)
@@ -263,7 +269,8 @@ func (p *Port) rejectNonMember(ctx context.Context, conn net.Conn, protocol stri
 	case subject.Incarnation != "" && !subject.IsAdministrator && time.Since(time.Unix(subject.Issued, 0)).Abs() <= churnGrace:
 		reason = reasonNew
 	}
-	p.reject(conn, reason, fmt.Errorf("the peer's certificate (%q, issued %v) does not belong to a current cluster member", peerCert.Subject, peerCert.NotBefore.UTC()))
+	p.reject(conn, reason,
+		fmt.Errorf("the peer's certificate (%q, issued %v) does not belong to a current cluster member", peerCert.Subject, peerCert.NotBefore.UTC()))
 }
 
 // Reasons for rejecting a node that was removed recently, and one that may have joined without this node knowing
@@ -302,7 +309,8 @@ func (p *Port) reject(conn net.Conn, reason string, err error) {
 		level = slog.LevelInfo
 	}
 	if suppressed, ok := p.rejectLog.allow(reason, time.Now()); ok {
-		p.o.Log.Log(context.Background(), level, "cluster connection refused", "peer", conn.RemoteAddr().String(), "reason", reason, "err", err, "not_logged", suppressed)
+		p.o.Log.Log(context.Background(), level, "cluster connection refused", "peer", conn.RemoteAddr().String(),
+			"reason", reason, "err", err, "not_logged", suppressed)
 	}
 	_ = conn.Close()
 }

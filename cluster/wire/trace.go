@@ -2,26 +2,31 @@ package wire
 
 import (
 	"context"
-	"net/http"
 
+	"connectrpc.com/connect/v2"
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
+
+	"quorumta/internal/connectutil"
 )
 
 // Members always exchange trace context in the W3C headers, whatever formats they use with other systems.
-// Older versions ignore the headers.
 
 // injectTrace adds the span context in ctx to the header of an RPC, if it is sampled.
-func injectTrace(ctx context.Context, h http.Header) {
+func injectTrace(ctx context.Context, h *connect.Header) {
 	if trace.SpanContextFromContext(ctx).IsSampled() {
-		propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(h))
+		fields := propagation.MapCarrier{}
+		propagation.TraceContext{}.Inject(ctx, fields)
+		for name, value := range fields {
+			h.Set(name, value)
+		}
 	}
 }
 
 // extractTrace returns ctx with the caller's span context, if the header of the RPC has one.
-func extractTrace(ctx context.Context, h http.Header) context.Context {
-	if len(h["Traceparent"]) == 0 {
+func extractTrace(ctx context.Context, h *connect.Header) context.Context {
+	if !h.Has("Traceparent") {
 		return ctx
 	}
-	return propagation.TraceContext{}.Extract(ctx, propagation.HeaderCarrier(h))
+	return propagation.TraceContext{}.Extract(ctx, propagation.HeaderCarrier(connectutil.HTTPHeader(h)))
 }

@@ -17,7 +17,7 @@ import (
 
 // apiCommands holds the subcommands of "quorumta api".
 type apiCommands struct {
-	Key apiKeyCmd `cmd:"" help:"Generate an API key that an application can use to send mail." example:"quorumta api key billing --add /etc/quorumta/api.keys"`
+	Key apiKeyCmd `cmd:"" help:"Generate an API key for the file that api.keys names. For an application with an entry, prefer \"app credential add\"." example:"quorumta api key billing --add /etc/quorumta/api.keys"`
 }
 
 type apiKeyCmd struct {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,14 +24,12 @@ type checkCmd struct {
 
 // Run validates the configuration and prints one line for each error.
 func (c *checkCmd) Run(ctx context.Context, s cli.Streams) error {
-	result, err := node.Check(ctx, node.CheckOptions{Path: c.Config, Node: c.Node, Force: c.Force, AllowDefects: c.Force, NoSecrets: c.NoSecrets}, s.Err)
-	if !c.NoSecrets {
-		for _, note := range node.UpgradeNotes(c.Config, c.Node) {
-			fmt.Fprintln(s.Err, note)
-		}
-	}
+	result, err := node.Check(ctx, node.CheckOptions{Path: c.Config, Node: c.Node, Force: c.Force, AllowDefects: c.Force, NoSecrets: c.NoSecrets})
+	result.Print(s.Err)
+	err = cmp.Or(err, c.checkFormatVersion(ctx, s))
 	if result.NewDefects > 0 && !c.Force {
-		fmt.Fprintf(s.Err, "%s has %s that the node has not accepted; correct the entries above, or use --force\n", c.Config, textutil.FormatCount(result.NewDefects, "defect"))
+		fmt.Fprintf(s.Err, "%s has %s that the node has not accepted; correct the entries above, or use --force\n",
+			c.Config, textutil.FormatCount(result.NewDefects, "defect"))
 	}
 	examples := result.Examples
 	if examples.Failed+examples.Unknown > 0 {
@@ -38,7 +37,7 @@ func (c *checkCmd) Run(ctx context.Context, s cli.Streams) error {
 	} else if examples.Passed > 0 {
 		fmt.Fprintf(s.Out, "%s: %s passed\n", c.Config, textutil.FormatCount(examples.Passed, "example"))
 	}
-	if errors.Is(err, node.ErrPrinted) || (err == nil && (result.OpenRelayAtFirstStart || (examples.Unknown > 0 && !c.Force))) {
+	if errors.Is(err, node.ErrCheckFailed) || (err == nil && (result.OpenRelayAtFirstStart || (examples.Unknown > 0 && !c.Force))) {
 		return cli.ErrReported
 	}
 	if err != nil {
@@ -46,6 +45,22 @@ func (c *checkCmd) Run(ctx context.Context, s cli.Streams) error {
 	}
 	_, err = fmt.Fprintln(s.Out, c.Config, checkSummary(result))
 	return err
+}
+
+// checkFormatVersion returns cli.ErrReported if the node's cluster is running at a format that this binary cannot run.
+func (c *checkCmd) checkFormatVersion(ctx context.Context, s cli.Streams) error {
+	if c.NoSecrets {
+		return nil // this machine is not a node
+	}
+	note, err := node.CheckFormatVersion(ctx, c.Config, c.Node)
+	if err != nil {
+		fmt.Fprintln(s.Err, "error:", err)
+		return cli.ErrReported
+	}
+	if note != "" {
+		fmt.Fprintln(s.Err, note)
+	}
+	return nil
 }
 
 // checkSummary returns the verdict on a configuration that has no errors.
@@ -93,8 +108,9 @@ func checkRelease(ctx context.Context, q kubecmd.CheckRequest, w io.Writer) bool
 // runCheck validates a file for another command, which has its own rules for the number of members.
 func runCheck(ctx context.Context, o node.CheckOptions, w io.Writer) (result node.CheckResult, ok bool) {
 	o.Force = true
-	result, err := node.Check(ctx, o, w)
-	if err != nil && !errors.Is(err, node.ErrPrinted) {
+	result, err := node.Check(ctx, o)
+	result.Print(w)
+	if err != nil && !errors.Is(err, node.ErrCheckFailed) {
 		fmt.Fprintln(w, err)
 	}
 	return result, err == nil

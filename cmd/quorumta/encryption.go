@@ -31,7 +31,7 @@ type reactivateKeyCmd struct {
 // Run asks the cluster to make a retired key the active one.
 func (c *reactivateKeyCmd) Run(ctx context.Context, s cli.Streams) error {
 	return cli.RunChange(ctx, &c.Target, s, "key "+c.Key+" is active again", func(client *api.Client, ctx context.Context) (api.Result, error) {
-		return client.ReactivateKey(ctx, api.ReactivateKeyRequest{Key: c.Key, By: cli.CurrentUser()})
+		return client.Change(ctx, api.ProcEncryptionKeyReactivate, api.ReactivateKeyRequest{Key: c.Key, By: cli.CurrentUser()})
 	})
 }
 
@@ -44,7 +44,7 @@ type abandonKeyCmd struct {
 func (c *abandonKeyCmd) Run(ctx context.Context, s cli.Streams) error {
 	done := "abandoned key " + c.Key + "; if it was the active one, the cluster accepts mail once every full node has the same new key"
 	return cli.RunChange(ctx, &c.Target, s, done, func(client *api.Client, ctx context.Context) (api.Result, error) {
-		return client.AbandonKey(ctx, api.AbandonKeyRequest{Key: c.Key, By: cli.CurrentUser()})
+		return client.Change(ctx, api.ProcEncryptionKeyAbandon, api.AbandonKeyRequest{Key: c.Key, By: cli.CurrentUser()})
 	})
 }
 

@@ -23,7 +23,8 @@ func runLine(t *testing.T, line string) (stdout, stderr string, status int) {
 func TestHelpFitsOnAScreen(t *testing.T) {
 	t.Parallel()
 	out, _, status := runLine(t, "help")
-	if lines := strings.Count(out, "\n"); status != cli.ExitOK || lines > 50 || !strings.Contains(out, "Cluster commands:") || strings.Contains(out, "\nCommands:") {
+	if lines := strings.Count(out, "\n"); status != cli.ExitOK || lines > 50 ||
+		!strings.Contains(out, "Cluster commands:") || strings.Contains(out, "\nCommands:") {
 		t.Errorf("help: status %d, %d lines; want status 0, at most 50 lines and grouped commands:\n%s", status, lines, out)
 	}
 }

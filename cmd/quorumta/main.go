@@ -42,7 +42,7 @@ type rootCommand struct {
 	Rate        rateCommands             `cmd:"" group:"Mail commands:" help:"Inspect or reset inbound rate limit counters."`
 	API         apiCommands              `cmd:"" group:"Mail commands:" name:"api" help:"Manage access to the HTTP API for sending mail."`
 	Suppression suppressionCommands      `cmd:"" group:"Mail commands:" help:"List or remove the suppressed recipients of applications."`
-	Report      queuecmd.ReportCommand   `cmd:"" group:"Mail commands:" help:"Report a month's mail and delivery times by application." example:"quorumta report --month last --csv\nquorumta report --application shop --daily"`
+	Report      queuecmd.ReportCommand   `cmd:"" group:"Mail commands:" help:"Report a month's mail and delivery times by application." example:"quorumta report --month last --csv\nquorumta report --app shop --daily"`
 	Record      queuecmd.HistoryCommands `embed:"" group:"Diagnostic commands:"`
 	Clients     queuecmd.ClientsCommand  `cmd:"" group:"Diagnostic commands:" help:"List sending clients, or write entries that allow only them." example:"quorumta clients --since 3d\nquorumta clients --applications\nquorumta clients --rules --network 10.0.0.0/8"`
 	Test        testCmd                  `cmd:"" group:"Diagnostic commands:" help:"Test routing, policy and lookups without sending mail."`
@@ -59,7 +59,7 @@ type rootCommand struct {
 type setupCommands struct {
 	Init   initcmd.Command         `cmd:"" help:"Generate configuration and certificates for a new cluster or node." example:"quorumta init --postmaster ops@corp.example\nquorumta init --host 10.0.0.1 --smarthost smtp.isp.example:587 --smarthost-user relay --submission --dkim corp.example\nquorumta init --join 10.0.0.1:7900\nquorumta init --dir q --nodes 3 --smarthost 127.0.0.1:2525"`
 	Import importcmd.Commands      `cmd:"" help:"Convert a Postfix, Exim or Sendmail configuration."`
-	User   configcmd.UserCommands  `cmd:"" help:"Manage the users who can log in to submit mail."`
+	User   configcmd.UserCommands  `cmd:"" help:"Manage the users who can log in to submit mail, or to the web UI."`
 	DKIM   configcmd.DKIMCommands  `cmd:"" name:"dkim" help:"Create, list or remove DKIM keys."`
 	Check  checkCmd                `cmd:"" help:"Validate a configuration file and report the location of errors." example:"quorumta check --config quorumta.yaml --no-secrets"`
 	Serve  serveCmd                `cmd:"" help:"Run a node in the foreground." example:"quorumta serve --config /etc/quorumta/quorumta.yaml"`

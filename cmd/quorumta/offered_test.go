@@ -22,16 +22,11 @@ func TestOfferedCommands(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const baseline = "../../test/compat/testdata/commands.txt"
-	// The release's manual shows none of these aliases.
-	aliases := compat.Withdrawn(t, baseline,
-		`^quorumta (view|cluster config back|cluster certificate exchange)( |$)`,
-		` --(why|query): `,
-		`^quorumta demo --view: `,
-		` --role=(look|operate|administer)$`,
-		` --state=in[ -]flight$`,
+	compat.Check(t, "../../test/compat/testdata/commands.txt", commandItems(parser.Model.Node, "quorumta"),
+		// The manual does not show this flag.
+		compat.Change{Old: `quorumta apply --preview-time: duration, default "2s"`, New: "quorumta apply --preview-time: duration"},
+		compat.Change{Old: `quorumta cluster config push --preview-time: duration, default "2s"`, New: "quorumta cluster config push --preview-time: duration"},
 	)
-	compat.Check(t, baseline, commandItems(parser.Model.Node, "quorumta"), aliases...)
 }
 
 // Exit statuses do not change, because scripts depend on them.

@@ -49,7 +49,7 @@ func printRates(ctx context.Context, s cli.Streams, t cli.Target, q api.RatesReq
 		return err
 	}
 	defer client.Close()
-	rates, err := client.Rates(ctx, q)
+	rates, err := client.Call(ctx, api.ProcRateList, q)
 	if err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func (c *rateResetCmd) Run(ctx context.Context, s cli.Streams) error {
 		return err
 	}
 	defer client.Close()
-	done, err := client.ResetRate(ctx, api.RateResetRequest{Rate: c.Rate, Key: c.Key, By: cli.CurrentUser()})
+	done, err := client.Change(ctx, api.ProcRateReset, api.RateResetRequest{Rate: c.Rate, Key: c.Key, By: cli.CurrentUser()})
 	if err == nil && done.Matched == 0 {
 		err = fmt.Errorf("no rate limit counters exist for %s; run quorumta rate list to see the current keys", mail.Printable(c.Key))
 	}

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"context"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -16,9 +18,9 @@ import (
 // recoverCmd implements "quorumta recover", which turns a surviving node into a new single-node cluster.
 type recoverCmd struct {
 	Config            string `help:"Configuration file of the surviving node. The node must be stopped." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
-	Sure              bool   `help:"Confirm that the other nodes are permanently lost, or that most nodes were rolled back and all are stopped. Mail that only they stored is missing unless you import it. Without this flag, the command only reports what this node has stored." name:"i-know-what-may-be-lost"`
+	Sure              bool   `help:"Confirm that the other nodes are permanently lost, or that most nodes were rolled back and all are stopped. Mail that only they stored is missing until they rejoin. The command refuses while the old cluster answers with a quorum. Without this flag, the command only reports what this node has stored." name:"i-know-what-may-be-lost"`
 	Deliver           bool   `help:"Resume delivery immediately. Mail that the lost nodes delivered just before they failed may be sent twice. By default, delivery is paused until you run \"queue release --restored\"."`
-	SkipUnreadable    bool   `help:"Let a shard start empty if its data is too damaged to be recovered. Afterward, \"queue import\" adds the messages that are still readable."`
+	SkipUnreadable    bool   `help:"Let a shard start empty if its data is too damaged to be recovered. When the node starts, it imports the messages that are still readable."`
 	IgnoreMissingKeys bool   `help:"Recover even if this node lacks encryption keys that its data needs. The node accepts no mail until you add them or run \"encryption abandon-key\"."`
 	Ensure            bool   `help:"Succeed without a change if this node has already been recovered and is still the only member of its cluster."`
 	JSON              bool   `help:"Print the output as JSON." name:"json"`
@@ -26,7 +28,7 @@ type recoverCmd struct {
 
 // Run performs the recovery and prints what may have been lost. Without the confirmation flag, it only reports
 // what the node has stored.
-func (c *recoverCmd) Run(s cli.Streams) error {
+func (c *recoverCmd) Run(ctx context.Context, s cli.Streams) error {
 	f, err := config.Load(c.Config, "")
 	if err != nil {
 		return err
@@ -45,7 +47,7 @@ func (c *recoverCmd) Run(s cli.Streams) error {
 	}
 	repeated := r != nil
 	if err == nil && !repeated {
-		r, err = recovery.Recover(f, recovery.Options{
+		r, err = recovery.Recover(ctx, f, recovery.Options{
 			Version: version.String(), Deliver: c.Deliver, SkipUnreadable: c.SkipUnreadable, IgnoreMissingKeys: c.IgnoreMissingKeys,
 			Progress: func(line string) { fmt.Fprintln(s.Err, line) },
 		})
@@ -106,7 +108,8 @@ const maxShownInDoubt = 20
 func (c *recoverCmd) printRecovered(s cli.Streams, f *config.File, r *recovery.Recovered) error {
 	w := s.Out
 	fmt.Fprintf(w, "%s is now the only member of cluster %s; it was a member of %s\n", r.Node, r.Cluster, r.OldCluster)
-	fmt.Fprintf(w, "the old data is in %s; keep it until quorumta queue import finds nothing more in it\n", r.OldDataDir)
+	fmt.Fprintln(w, "each message has only one copy until three nodes are members")
+	fmt.Fprintf(w, "the old data is in %s; keep it until the restored mail has been delivered\n", r.OldDataDir)
 	for _, sh := range r.Shards {
 		printShard(s, sh)
 		if sh.Unconfirmed > 0 {
@@ -119,14 +122,36 @@ func (c *recoverCmd) printRecovered(s cli.Streams, f *config.File, r *recovery.R
 			fmt.Fprintf(w, "  %d messages were being delivered and may already have arrived: %s\n", n, strings.Join(sh.InDoubt[:min(n, maxShownInDoubt)], " "))
 		}
 	}
-	fmt.Fprintln(w, "any mail or deliveries that the other nodes recorded after these entries are missing; if you still have their data directories, add their mail with quorumta queue import")
+	fmt.Fprintln(w, "any mail or deliveries that the other nodes recorded after these entries are missing until those nodes rejoin")
 	if slices.ContainsFunc(r.Shards, func(sh recovery.Shard) bool { return sh.Unreadable }) {
-		fmt.Fprintf(w, "MISSING: unreadable shards start empty; once the node runs, add their mail with quorumta queue import %s\n", r.OldDataDir)
+		fmt.Fprintln(w, "MISSING: unreadable shards start empty; the node imports their readable mail when it starts, and logs the result")
 	}
 	if len(r.AbsentShards) > 0 {
 		fmt.Fprintf(w, "MISSING: this node had no replica of shards %v\n", r.AbsentShards)
 	}
-	fmt.Fprintf(w, "next: start the node (systemctl start quorumta, or without the package quorumta serve --config %s), then add each new node with quorumta cluster token and quorumta init --join HOST:PORT%s\n", f.Path(), keepalived.InstalledJoinSuffix())
-	_, err := fmt.Fprintf(w, "do not start the old members %v with their old data: that cluster no longer exists\n", r.LostMembers)
+	if f.Cluster.AcknowledgesAcrossZones() {
+		fmt.Fprintln(w, "cluster.acknowledge is zones, but new mail is acknowledged in this zone alone until another zone has a copy of each shard")
+	}
+	r.Credentials.Print(w)
+	return c.printNextSteps(w, f, r)
+}
+
+// printNextSteps prints the rest of the recovery procedure.
+func (c *recoverCmd) printNextSteps(w io.Writer, f *config.File, r *recovery.Recovered) error {
+	steps := []string{fmt.Sprintf("start this node: systemctl start quorumta, or without the package quorumta serve --config %s", f.Path())}
+	if len(r.LostMembers) > 0 {
+		steps = append(steps, fmt.Sprintf("run quorumta cluster rejoin on each other node (%s), which stands down until then if it can reach this one;\n"+
+			"     replace a lost machine with quorumta cluster token and quorumta init --join HOST:PORT%s",
+			strings.Join(r.LostMembers, ", "), keepalived.InstalledJoinSuffix()))
+	}
+	if !c.Deliver || len(r.LostMembers) > 0 {
+		steps = append(steps, "release the restored mail: quorumta queue release --restored")
+	}
+	var text strings.Builder
+	text.WriteString("next:\n")
+	for i, step := range steps {
+		text.WriteString(fmt.Sprintf("  %d. %s\n", i+1, step))
+	}
+	_, err := io.WriteString(w, text.String())
 	return err
 }

@@ -36,12 +36,14 @@ func TestReference(t *testing.T) {
 	b.WriteString("# Reference\n\nThis page lists all [configuration keys](#configuration-keys), [variables](#variables), [functions](#functions), [commands](#commands), " +
 		"[metrics](#metrics), [alerts](#alerts), [event columns](#event-columns), [provider profiles](#provider-profiles) and [delivery failures](#delivery-failures). " +
 		"It also has the exact rules and limits for [configuration syntax](#configuration-syntax), [configuration changes](#configuration-changes), " +
-		"[inbound mail](#inbound-mail-in-detail), [tables and routing](#tables-and-routing-in-detail), [monitoring](#monitoring-in-detail) and the [process environment](#process-environment). " +
+		"[applications](#applications-in-detail), [inbound mail](#inbound-mail-in-detail), [tables and routing](#tables-and-routing-in-detail), " +
+		"[delivery](#delivery-in-detail), [the queue](#the-queue-in-detail), [the cluster](#the-cluster-in-detail), [security](#security-in-detail), " +
+		"[monitoring](#monitoring-in-detail) and the [process environment](#process-environment). " +
 		"It is generated from the source code by `go test ./cmd/quorumta -run TestReference -update`.\n")
 	writeKeys(&b)
 	writeFragments(t, &b, "syntax.md", "changes.md")
 	writeWords(&b)
-	writeFragments(t, &b, "expressions.md", "inbound.md", "routing.md", "process.md")
+	writeFragments(t, &b, "expressions.md", "applications.md", "inbound.md", "routing.md", "delivery.md", "queue.md", "cluster.md", "security.md", "process.md")
 	writeCommands(t, &b)
 	writeMetrics(t, &b)
 	writeAlarms(&b)
@@ -94,12 +96,8 @@ func writeKeys(b *strings.Builder) {
 		}
 		fmt.Fprintf(b, "| `%s` | %s | %s | %s |\n", k.Path, k.Type, k.Default, sentence(k.Description))
 	}
-	fmt.Fprintf(b, "\n### Reloadable keys\n\nA [reload](configuration.md#reloading) applies changes to these keys:\n\n`%s`\n", strings.Join(config.Schema().KeysAppliedAt(schema.AtReload), "`, `"))
-	b.WriteString("\n### Key aliases\n\nThese keys can also be written with a legacy name, which has the same meaning. Setting a key under both names is an error.\n\n" +
-		"| Key | Legacy name |\n| --- | --- |\n")
-	for _, k := range config.Schema().AliasedKeys() {
-		fmt.Fprintf(b, "| `%s` | `%s` |\n", k.FullName(), k.LegacyName)
-	}
+	fmt.Fprintf(b, "\n### Reloadable keys\n\nA [reload](configuration.md#reloading) applies changes to these keys:\n\n`%s`\n",
+		strings.Join(config.Schema().KeysAppliedAt(schema.AtReload), "`, `"))
 }
 
 // sentence ends a description with a period.
@@ -133,7 +131,7 @@ type instrument struct{ name, labels, description string }
 func writeMetrics(t *testing.T, b *strings.Builder) {
 	t.Helper()
 	var all []instrument
-	for root := range strings.FieldsSeq("admin cluster config delivery dns internal mail node policy queue security sendapi sendmail smtp telemetry") {
+	for root := range strings.FieldsSeq("admin cluster config delivery dns internal mail node policy queue security sendapi sendmail smtp telemetry toolchain") {
 		err := filepath.WalkDir(filepath.Join("../..", root), func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.Contains(path, "admin/alert") {
 				return err
@@ -290,6 +288,7 @@ func writeKnownSites(b *strings.Builder) {
 	b.WriteString("\n### Reply rules\n\nThe first rule that matches a reply applies.\n\n| Rule | Provider | Category | Scope | Action | Temporary | Note |\n| --- | --- | --- | --- | --- | --- | --- |\n")
 	for _, r := range table.Rules() {
 		temporary := map[bool]string{true: "yes"}[r.Temporary]
-		fmt.Fprintf(b, "| `%s` | %s | `%s` | `%s` | `%s` | %s | %s |\n", r.Name, cmp.Or(r.Provider, "any host"), r.Meaning, r.Scope, r.Action, temporary, cell(r.Note))
+		fmt.Fprintf(b, "| `%s` | %s | `%s` | `%s` | `%s` | %s | %s |\n",
+			r.Name, cmp.Or(r.Provider, "any host"), r.Meaning, r.Scope, r.Action, temporary, cell(r.Note))
 	}
 }

@@ -9,13 +9,14 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"time"
 
 	"quorumta/cmd/quorumta/cli"
 	"quorumta/cmd/quorumta/testcmd"
 	"quorumta/config"
 	"quorumta/config/value"
-	"quorumta/node"
-	"quorumta/node/testsession"
+	"quorumta/node/counters"
+	"quorumta/toolchain/simulation"
 )
 
 // testCmd holds the subcommands of "quorumta test".
@@ -66,9 +67,13 @@ func (c *sessionCmd) Run(ctx context.Context, out cli.Streams) error {
 		defer file.Close()
 		in = file
 	}
-	s := node.TestSession{
-		File: f, Listener: &f.Listeners[at], ClientName: c.Name,
-		Client: testsession.Client{Addr: addr, TLS: c.TLS, Login: c.Login, Written: c.File != ""},
+	standalone, err := counters.NewStandalone(time.Now)
+	if err != nil {
+		return err
+	}
+	s := simulation.TestSession{
+		File: f, Listener: &f.Listeners[at], ClientName: c.Name, Counters: standalone.ForInbound(),
+		Client: simulation.Client{Addr: addr, TLS: c.TLS, Login: c.Login, Written: c.File != ""},
 	}
 	return s.Run(ctx, bufio.NewReader(in), out.Out)
 }

@@ -52,18 +52,20 @@ func (c *suppressionListCmd) Run(ctx context.Context, s cli.Streams) error {
 	list := func(client *api.Client, ctx context.Context) (*api.Suppressions, error) {
 		suppressions := &api.Suppressions{Suppressions: []api.AppSuppression{}}
 		for {
-			page, err := client.Suppressions(ctx, api.SuppressionListRequest{SuppressionFilter: filter, Cursor: suppressions.Cursor})
+			page, err := client.Call(ctx, api.ProcSuppressionList, api.SuppressionListRequest{SuppressionFilter: filter, Cursor: suppressions.Cursor})
 			if err != nil {
 				return nil, err
 			}
 			suppressions.Suppressions = append(suppressions.Suppressions, page.Suppressions...)
 			suppressions.Cursor = page.Cursor
+			suppressions.Stale = page.Stale
 			if suppressions.Cursor == "" {
 				return suppressions, nil
 			}
 		}
 	}
-	return cli.RunQuery(ctx, &c.Target, s, list, func(suppressions *api.Suppressions) error {
+	stale := func(suppressions *api.Suppressions) []uint16 { return suppressions.Stale }
+	return cli.RunShardQuery(ctx, &c.Target, s, list, stale, func(suppressions *api.Suppressions) error {
 		w := cli.NewTable(s.Out, 0)
 		fmt.Fprintln(w, "APPLICATION\tADDRESS\tSINCE\tEXPIRES\tREASON")
 		for _, x := range suppressions.Suppressions {
@@ -104,7 +106,7 @@ func (c *suppressionRemoveCmd) Run(ctx context.Context, s cli.Streams) error {
 	}
 	defer client.Close()
 	cli.PrintSelection(s, "suppressions", describeSuppressionFilter(filter))
-	done, err := client.RemoveSuppressions(ctx, api.SuppressionRemoveRequest{
+	done, err := client.Change(ctx, api.ProcSuppressionRemove, api.SuppressionRemoveRequest{
 		SuppressionFilter: filter, All: c.All, DryRun: c.DryRun, By: cli.CurrentUser(), Reason: c.Reason,
 	})
 	text := fmt.Sprintf("removed %d suppressions", done.Changed)

@@ -66,7 +66,8 @@ func (c *transcriptCmd) Validate(k *kong.Context) error {
 // Run prints a transcript until its capture ends. Everything but the lines goes to standard error.
 func (c *transcriptCmd) Run(ctx context.Context, s cli.Streams) error {
 	if c.List {
-		return cli.RunQuery(ctx, &c.Target, s, (*api.Client).Captures, func(list *api.Captures) error { return printCaptures(s, list) })
+		request := cli.Request(api.ProcTranscriptList, struct{}{})
+		return cli.RunQuery(ctx, &c.Target, s, request, func(list *api.Captures) error { return printCaptures(s, list) })
 	}
 	client, err := c.Dial()
 	if err != nil {
@@ -81,6 +82,9 @@ func (c *transcriptCmd) Run(ctx context.Context, s cli.Streams) error {
 		fmt.Fprintf(s.Err, "capturing %s on %s until %s (capture %s); press Ctrl-C to end\n", mail.Printable(t.Describe()),
 			strings.Join(t.Nodes, ", "), t.Started.Add(t.Duration()).Local().Format(time.TimeOnly), t.ID)
 	}
+	if hint := t.Hint(); hint != "" {
+		fmt.Fprintln(s.Err, "note:", mail.Printable(hint))
+	}
 	p := transcriptPrinter{Streams: s, asJSON: c.JSON, warned: map[string]bool{}}
 	if err := p.follow(ctx, client, t); err != nil {
 		return fmt.Errorf("%w; to continue, run quorumta transcript --show %s on any node", err, t.ID)
@@ -88,7 +92,7 @@ func (c *transcriptCmd) Run(ctx context.Context, s cli.Streams) error {
 	if ctx.Err() != nil && c.Show == "" {
 		stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), captureStopTimeout)
 		defer cancel()
-		rest, err := client.StopCapture(stopCtx, p.next)
+		rest, err := client.Call(stopCtx, api.ProcTranscriptStop, p.next)
 		if err != nil {
 			return fmt.Errorf("cannot stop the capture, which ends by itself: %w", err)
 		}
@@ -106,11 +110,11 @@ func (c *transcriptCmd) Run(ctx context.Context, s cli.Streams) error {
 func (c *transcriptCmd) open(ctx context.Context, client *api.Client) (*api.Transcript, error) {
 	switch {
 	case c.Show != "":
-		return client.Transcript(ctx, api.TranscriptRequest{Capture: c.Show})
+		return client.Call(ctx, api.ProcTranscriptShow, api.TranscriptRequest{Capture: c.Show})
 	case c.Stop != "":
-		return client.StopCapture(ctx, api.TranscriptRequest{Capture: c.Stop})
+		return client.Call(ctx, api.ProcTranscriptStop, api.TranscriptRequest{Capture: c.Stop})
 	}
-	return client.StartCapture(ctx, api.CaptureRequest{Selector: c.selector(), DurationSeconds: int(c.For.Seconds()), By: cli.CurrentUser()})
+	return client.Call(ctx, api.ProcTranscriptStart, api.CaptureRequest{Selector: c.selector(), DurationSeconds: int(c.For.Seconds()), By: cli.CurrentUser()})
 }
 
 // transcriptPrinter prints the successive parts of a transcript.
@@ -132,7 +136,7 @@ func (p *transcriptPrinter) follow(ctx context.Context, client *api.Client, t *a
 		}
 		select {
 		case <-time.After(transcriptPollInterval):
-			t, err = client.Transcript(ctx, p.next)
+			t, err = client.Call(ctx, api.ProcTranscriptShow, p.next)
 		case <-ctx.Done():
 		}
 		if ctx.Err() != nil {

@@ -20,7 +20,8 @@ func (*webCmd) Help() string {
 
 // Run requests a login link for the web UI and prints it.
 func (c *webCmd) Run(ctx context.Context, s cli.Streams) error {
-	return cli.RunQuery(ctx, &c.Target, s, (*api.Client).WebLink, func(l *api.WebLink) error {
+	request := cli.Request(api.ProcWebLink, struct{}{})
+	return cli.RunQuery(ctx, &c.Target, s, request, func(l *api.WebLink) error {
 		_, err := fmt.Fprintln(s.Out, l.URL)
 		return err
 	})

@@ -142,7 +142,9 @@ func (k *Key) readBehaviorTags() {
 	}
 	// The path tag is a PathKind followed by flags.
 	for i, word := range strings.Fields(k.tag("path")) {
-		flag := map[string]*bool{"secret": &k.PathUse.Secret, "own": &k.PathUse.IsNodeIdentity, "table": &k.PathUse.Table, "per_domain": &k.PathUse.PerDomain}[word]
+		flag := map[string]*bool{
+			"secret": &k.PathUse.Secret, "own": &k.PathUse.IsNodeIdentity, "table": &k.PathUse.Table, "per_domain": &k.PathUse.PerDomain,
+		}[word]
 		switch {
 		case i == 0 && slices.Contains([]PathKind{File, Directory, Socket, Program, Output}, PathKind(word)):
 			k.PathUse.Kind = PathKind(word)

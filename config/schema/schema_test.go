@@ -32,7 +32,8 @@ func TestDeclarationSuffices(t *testing.T) {
 	}
 	want := []string{
 		"name|`a`, `b`|none|shown|local|", "entries[]|list|none|section|unevaluated|reload", "entries[].tries|number|`3`|shown|unevaluated|reload",
-		"entries[].token|string|none|hidden|unevaluated|reload", "entries[].key|path|none|shown|unevaluated|reload", "entries[].if|condition|none|expression|evaluated|reload",
+		"entries[].token|string|none|hidden|unevaluated|reload", "entries[].key|path|none|shown|unevaluated|reload",
+		"entries[].if|condition|none|expression|evaluated|reload",
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("keys:\n%s\nwant:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))

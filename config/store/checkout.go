@@ -51,15 +51,3 @@ func (d *Directory) Reconcile(files, dirs []string) error {
 	}
 	return errors.Join(errs...)
 }
-
-// LackedSecrets returns those of the files that a setting for secrets names, but that the directory lacks.
-func (d *Directory) LackedSecrets(files []string) (lacked []string) {
-	refs := indexReferences(d.config)
-	for _, name := range files {
-		_, present := d.files[name]
-		if !present && slices.ContainsFunc(refs.naming(name), func(ref config.FileRef) bool { return ref.Secret && ref.IsPushable() }) {
-			lacked = append(lacked, name)
-		}
-	}
-	return lacked
-}

@@ -3,9 +3,12 @@ package store
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"iter"
+	"maps"
 	"path"
 	"path/filepath"
 	"slices"
@@ -24,6 +27,8 @@ type Version struct {
 // CompleteOptions describes a checkout whose files have been stored, and the version that it will replace.
 type CompleteOptions struct {
 	Checkout, Current Version
+	// Earlier yields the versions before Current, newest first. It may be nil.
+	Earlier iter.Seq[Version]
 	// KeepOverrides also keeps the secrets of node-specific settings.
 	KeepOverrides bool
 	// SameSettings means that the two differ at most in their files.
@@ -34,7 +39,7 @@ type CompleteOptions struct {
 type Completion struct {
 	// SetID identifies the complete set.
 	SetID string
-	// Secrets and Dirs list the paths that only the current version has supplied.
+	// Secrets and Dirs list the paths that only the cluster has supplied.
 	Secrets, Dirs []string
 }
 
@@ -79,6 +84,11 @@ func (s *FileSets) Complete(o CompleteOptions) (c Completion, err error) {
 			}
 		}
 	}
+	fromEarlier, err := s.reclaimSecrets(m, o, before, after)
+	if err != nil {
+		return c, err
+	}
+	c.Secrets = slices.Sorted(slices.Values(slices.AppendSeq(c.Secrets, maps.Keys(fromEarlier))))
 	for _, dir := range current.Dirs {
 		if after.namesDirectory(dir) && !slices.Contains(checkout.Dirs, dir) {
 			c.Dirs = append(c.Dirs, dir)
@@ -89,9 +99,48 @@ func (s *FileSets) Complete(o CompleteOptions) (c Completion, err error) {
 		if fromCurrent[name] {
 			return s.Open(o.Current.SetID, name)
 		}
-		return s.Open(o.Checkout.SetID, name)
+		return s.Open(cmp.Or(fromEarlier[name], o.Checkout.SetID), name)
 	})
 	return c, err
+}
+
+// reclaimSecrets adds to m the secrets that the checkout refers to again after the current version has dropped their last
+// use, as after "git revert". Each comes from the newest version that used it, whose set the result names by path.
+func (s *FileSets) reclaimSecrets(m *Manifest, o CompleteOptions, current, after *references) (sources map[string]string, err error) {
+	missing := slices.DeleteFunc(o.Checkout.Config.FileRefs(), func(ref config.FileRef) bool {
+		isPresent := slices.ContainsFunc(m.Files, func(f File) bool { return ref.Covers(f.Path) })
+		return !ref.IsPushable() || isPresent || current.names(ref)
+	})
+	if len(missing) == 0 || o.Earlier == nil {
+		return nil, nil
+	}
+	sources = map[string]string{}
+	for version := range o.Earlier {
+		stored, err := s.Manifest(version.SetID)
+		if err != nil {
+			continue // its files have been deleted
+		}
+		before := indexReferences(version.Config)
+		for _, file := range stored.Files {
+			isMissing := slices.ContainsFunc(missing, func(ref config.FileRef) bool { return ref.Covers(file.Path) })
+			if !file.Secret || !isMissing || sources[file.Path] != "" {
+				continue
+			}
+			needed, err := claimSecret(&file, before, after)
+			if err != nil {
+				return nil, err
+			}
+			if needed {
+				m.Files = append(m.Files, file)
+				sources[file.Path] = version.SetID
+			}
+		}
+		missing = slices.DeleteFunc(missing, before.names)
+		if len(missing) == 0 {
+			break
+		}
+	}
+	return sources, nil
 }
 
 // claimSecret reports whether the configuration with the references after needs a secret file of the one with the
@@ -158,6 +207,11 @@ func (r *references) naming(name string) []config.FileRef {
 		}
 	}
 	return refs
+}
+
+// names reports whether a setting has the same path as ref.
+func (r *references) names(ref config.FileRef) bool {
+	return len(r.byPath[filepath.Clean(ref.ConfiguredPath)]) > 0
 }
 
 // namesDirectory reports whether a push would include the directory with this relative path.

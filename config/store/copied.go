@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"quorumta/config"
+	"quorumta/config/strict"
 )
 
 // ImportedTable describes one copy. A list of them is stored as JSON at ImportRecordPath.
@@ -31,7 +32,7 @@ func ImportedTableSum(content []byte) string {
 }
 
 // ImportedTableWarnings names the sources that have changed although f reads their copies. It skips what it cannot read.
-func ImportedTableWarnings(f *config.File) (lines []string) {
+func ImportedTableWarnings(f *config.File) (found []strict.Finding) {
 	var files []ImportedTable
 	text, err := os.ReadFile(ImportRecordPath(f.Path()))
 	if err != nil || json.Unmarshal(text, &files) != nil {
@@ -47,8 +48,8 @@ func ImportedTableWarnings(f *config.File) (lines []string) {
 		path := filepath.Join(filepath.Dir(f.Path()), file.Name)
 		if current, _ := os.ReadFile(path); !slices.Equal(current, source) {
 			advice := fmt.Sprintf("%s has changed since the import, but the node reads its copy %s; make the change there, run quorumta apply, and delete the original", file.Source, path)
-			lines = append(lines, f.ErrorAt(needs[i].Key, advice).Error())
+			found = append(found, f.FindingAt(needs[i].Key, advice))
 		}
 	}
-	return lines
+	return found
 }

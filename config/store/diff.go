@@ -94,7 +94,8 @@ func (s *FileSets) diffFile(out *strings.Builder, before, after storedFile) erro
 	oldBytes, err := io.ReadAll(oldText)
 	newBytes, newErr := io.ReadAll(newText)
 	toLF := strings.NewReplacer("\r\n", "\n") // Git may have converted every line
-	out.WriteString(replaceControlCharacters(udiff.Unified("a/"+before.file.Path, "b/"+after.file.Path, toLF.Replace(string(oldBytes)), toLF.Replace(string(newBytes)))))
+	out.WriteString(replaceControlCharacters(udiff.Unified("a/"+before.file.Path,
+		"b/"+after.file.Path, toLF.Replace(string(oldBytes)), toLF.Replace(string(newBytes)))))
 	return errors.Join(err, newErr)
 }
 

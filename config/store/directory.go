@@ -13,10 +13,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"quorumta/config"
 	"quorumta/config/schema"
 	"quorumta/config/value"
+	"quorumta/internal/fileutil"
 	"quorumta/internal/textfile"
 )
 
@@ -41,8 +43,6 @@ type Directory struct {
 	// node's pushed set.
 	edited map[string][]byte
 	pushed map[string]string
-	// stale is set if the directory is not a working copy, so that it may be older than the pushed set.
-	stale bool
 	// isCheckout is set if the cluster may supply missing files. absences lists those.
 	isCheckout bool
 	absences   []absence
@@ -63,7 +63,7 @@ func openDirectoryOf(main string, isCheckout bool) (*Directory, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the directory must contain the configuration as %s: %w", MainFile, err)
 	}
-	d := &Directory{files: map[string]File{}, pushed: map[string]string{}, stale: config.ReadDirectoryState(main) == nil, isCheckout: isCheckout}
+	d := &Directory{files: map[string]File{}, pushed: map[string]string{}, isCheckout: isCheckout}
 	d.config, err = config.DecodeLeniently(text, main, "")
 	if err != nil {
 		return nil, err
@@ -183,7 +183,6 @@ func (d *Directory) addFileRef(ref config.FileRef) error {
 	if _, ok := d.edited[name]; ok {
 		return d.addFile(ref, name)
 	}
-	d.preferPushed(ref, name)
 	_, err := d.root.Stat(d.sourcePath(name))
 	switch missing := errors.Is(err, fs.ErrNotExist); {
 	case ref.NodeSpecific && (missing || !filepath.IsLocal(name)):
@@ -313,7 +312,9 @@ func (d *Directory) addFile(n config.FileRef, name string) error {
 		return nil
 	}
 	existing := d.files[name]
-	d.files[name] = File{Path: name, Size: size, Secret: existing.Secret || d.secretTables.isSecretFile(n, name, text), Overrides: existing.Overrides || n.NodeSpecific}
+	d.files[name] = File{
+		Path: name, Size: size, Secret: existing.Secret || d.secretTables.isSecretFile(n, name, text), Overrides: existing.Overrides || n.NodeSpecific,
+	}
 	return nil
 }
 
@@ -321,18 +322,43 @@ func (d *Directory) addFile(n config.FileRef, name string) error {
 func (d *Directory) Manifest(key []byte) (*Manifest, error) {
 	m := &Manifest{Key: key, Layout: d.layout, Dirs: slices.Compact(slices.Sorted(slices.Values(d.dirs)))}
 	for _, name := range slices.Sorted(maps.Keys(d.files)) {
-		in, err := d.open(name)
+		f, err := d.sumCompleteFile(m, d.files[name])
 		if err != nil {
-			return nil, unreadableFileError(name, err)
-		}
-		f := d.files[name]
-		f.Sum, err = m.Sum(in)
-		if err := errors.Join(err, in.Close()); err != nil {
-			return nil, fmt.Errorf("cannot read %s: %w", name, err)
+			return nil, err
 		}
 		m.Files = append(m.Files, f)
 	}
 	return m, m.validate()
+}
+
+// writerTimeout is how long a push waits for a program that is writing one of its files.
+const writerTimeout = 3 * time.Second
+
+// sumCompleteFile returns f with its checksum in m. It fails if another program is writing the file.
+func (d *Directory) sumCompleteFile(m *Manifest, f File) (File, error) {
+	if content, ok := d.edited[f.Path]; ok {
+		var err error
+		f.Sum, err = m.Sum(bytes.NewReader(content))
+		return f, err
+	}
+	source := filepath.Join(d.path, d.sourcePath(f.Path))
+	stamp, err := fileutil.AwaitComplete(source, writerTimeout)
+	if err != nil {
+		return f, fmt.Errorf("nothing was changed, because %w", err)
+	}
+	in, err := d.open(f.Path)
+	if err != nil {
+		return f, unreadableFileError(f.Path, err)
+	}
+	f.Size = stamp.Size
+	f.Sum, err = m.Sum(in)
+	if err := errors.Join(err, in.Close()); err != nil {
+		return f, fmt.Errorf("cannot read %s: %w", f.Path, err)
+	}
+	if after, _ := fileutil.ReadStamp(source); after != stamp {
+		return f, fmt.Errorf("nothing was changed, because %s %w", source, fileutil.ErrBeingWritten)
+	}
+	return f, nil
 }
 
 // Send passes a file to send, in the parts that FileSets.Write expects.

@@ -2,14 +2,11 @@ package store
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
-	"io/fs"
 	"path/filepath"
 	"slices"
 
 	"quorumta/config"
-	"quorumta/config/schema"
 	"quorumta/internal/lazyregexp"
 )
 
@@ -50,41 +47,14 @@ func OpenEditedDirectory(path string, text []byte, secrets map[string][]byte) (*
 			d.files[file.Path] = file
 		}
 	}
-	if err := d.collect(func(n config.FileRef) bool { return !n.NodeSpecific }); err != nil {
+	isWanted := func(n config.FileRef) bool {
+		_, isEdited := secrets[filepath.Clean(n.ConfiguredPath)]
+		return isEdited || !n.NodeSpecific
+	}
+	if err := d.collect(isWanted); err != nil {
 		return nil, err
 	}
 	return d, nil
-}
-
-// preferPushed makes a node's own directory supply the pushed version of a file, if the directory lacks the file or
-// has an older one. Pushing that would undo every change that was made by a command or on another node. This is
-// needed only before format version 12, from which on nodes keep their directories current.
-func (d *Directory) preferPushed(n config.FileRef, name string) {
-	if !d.stale || !n.Pushed || n.Kind != schema.File {
-		return
-	}
-	stored := filepath.Join(config.PushedFilesDir(MainFile), d.config.PushedFiles, name)
-	pushed, err := d.root.Stat(stored)
-	if err != nil {
-		return
-	}
-	switch local, err := d.root.Stat(name); {
-	case errors.Is(err, fs.ErrNotExist) && !n.Optional: // there is no local file to compare with
-	case err == nil && local.Mode().IsRegular() && local.ModTime().Before(pushed.ModTime()):
-		if local.Size() != pushed.Size() || !d.sameContent(name, stored) {
-			d.addNote("%s is older than the pushed version, which stays. To edit that version, run quorumta cluster config export DIRECTORY.", name)
-		}
-	default:
-		return
-	}
-	d.pushed[name] = stored
-}
-
-// sameContent reports whether two files of the directory can be read and are equal.
-func (d *Directory) sameContent(a, b string) bool {
-	first, err := d.root.ReadFile(a)
-	second, secondErr := d.root.ReadFile(b)
-	return err == nil && secondErr == nil && bytes.Equal(first, second)
 }
 
 // WithFileSetID returns the text of a configuration with the ID of its pushed files set to id.

@@ -83,7 +83,9 @@ dkim: [{name: d, key: 'from.domain + ".key"'}, {name: e, key: lookups.panel.get(
 	for _, f := range m.Files {
 		got = append(got, f.Path+map[bool]string{true: " (secret)"}[f.Secret])
 	}
-	want := []string{"a.example.key (secret)", "aliases", "apps (secret)", "domains/a.example/aliases", "hooks (secret)", "more/b.pem (secret)", "users (secret)"}
+	want := []string{
+		"a.example.key (secret)", "aliases", "apps (secret)", "domains/a.example/aliases", "hooks (secret)", "more/b.pem (secret)", "users (secret)",
+	}
 	if !slices.Equal(got, want) {
 		t.Errorf("files = %q, want %q", got, want)
 	}

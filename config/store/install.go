@@ -20,7 +20,7 @@ type InstallOptions struct {
 	Provenance string
 	// DiscardEdits also replaces the edits of files that the version does not change.
 	DiscardEdits bool
-	// SettingsOnly replaces only the configuration file, for a witness or before the cluster has been upgraded.
+	// SettingsOnly replaces only the configuration file, for a witness.
 	SettingsOnly bool
 
 	// The other fields describe a running node, and are optional. Reload makes it load its configuration file.

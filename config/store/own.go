@@ -24,7 +24,8 @@ const SavedEditsDir = "saved-edits"
 func IsReservedPath(main, name string) bool {
 	main = filepath.Base(main)
 	top, _, _ := strings.Cut(name, "/")
-	return top == config.PushedFilesDir(main) || top == SavedEditsDir || top == config.BaseFile || top == config.DefectsFile || top == config.CandidatePath(main) ||
+	return top == config.PushedFilesDir(main) || top == SavedEditsDir || top == config.BaseFile ||
+		top == config.DefectsFile || top == config.CandidatePath(main) ||
 		top == config.LastGoodDir || top == main || top == main+".new" || strings.HasPrefix(top, main+".before")
 }
 
@@ -122,34 +123,6 @@ func OpenLoadedDirectory(main string, text []byte, in Includes, earlier map[stri
 	}
 	d.include(in)
 	return d, nil
-}
-
-// Restrict takes all files except the named ones from the node's stored set with the manifest base. A name may be
-// that of a directory.
-func (d *Directory) Restrict(base *Manifest, names []string) error {
-	selected := map[string]bool{}
-	for _, name := range names {
-		found := false
-		for _, f := range slices.AppendSeq(slices.Clone(base.Files), maps.Values(d.files)) {
-			if (config.FileRef{ConfiguredPath: name}).Covers(f.Path) {
-				selected[f.Path] = true
-				found = true
-			}
-		}
-		if !found {
-			return fmt.Errorf("no setting refers to %s by a relative path, so it is not shared; add it to %s and run quorumta apply", name, d.config.Path())
-		}
-	}
-	maps.DeleteFunc(d.files, func(name string, _ File) bool { return !selected[name] })
-	stored := filepath.Join(config.PushedFilesDir(MainFile), base.ID())
-	for _, f := range base.Files {
-		if !selected[f.Path] {
-			d.files[f.Path] = f
-			d.pushed[f.Path] = filepath.Join(stored, f.Path)
-			delete(d.edited, f.Path)
-		}
-	}
-	return nil
 }
 
 // ChownToNode makes the node's user the owner of the subdirectories and private files that root has created in the

@@ -44,8 +44,10 @@ func (c *WorkingCopy) ReportEdits() (r EditReport) {
 	err := c.withConfinedDir(func(t confinedDir) error {
 		r.Saved = t.list(SavedEditsDir, maxReported)
 		switch {
-		case state == nil && f != nil:
-			r.Ignored = c.ignoredCopies(t, f)
+		case state == nil && f != nil && f.Cluster.ManagedBy == "files" && f.PushedFiles != "":
+			r.Ignored = []string{fmt.Sprintf(
+				"despite cluster.managed_by: files, the node reads its keys and tables from %s; deploy the current files and remove the key %s",
+				filepath.Join(config.PushedFilesDir(c.path), f.PushedFiles), config.PushedFilesKey)}
 		case state == nil, f != nil && f.Cluster.ManagedBy == "files": // no pushed version governs the directory
 		case f != nil && state.Incoming[f.PushedFiles] != "": // the switch reports its own failure
 		default:
@@ -105,19 +107,4 @@ func (c *WorkingCopy) differencesFrom(t confinedDir, f *config.File, m *Manifest
 	}
 	slices.Sort(names)
 	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return c.hasContent(t, name, m, name) })
-}
-
-// ignoredCopies describes a directory into which the set that f names has not been unpacked.
-func (c *WorkingCopy) ignoredCopies(t confinedDir, f *config.File) (lines []string) {
-	stored := filepath.Join(config.PushedFilesDir(c.path), f.PushedFiles)
-	advice := "after quorumta cluster upgrade finish, the node updates and uses its directory"
-	if f.Cluster.ManagedBy == "files" && f.PushedFiles != "" {
-		advice = "deploy the current files and remove the key " + config.PushedFilesKey
-		lines = append(lines, fmt.Sprintf("despite cluster.managed_by: files, the node reads its keys and tables from %s; %s", stored, advice))
-	}
-	names := slices.DeleteFunc(c.differences(t, f, f.PushedFiles), func(name string) bool { return !t.exists(name) })
-	for _, name := range names[:min(len(names), maxReported)] {
-		lines = append(lines, fmt.Sprintf("%s is ignored, because the node reads %s instead; %s", name, stored, advice))
-	}
-	return lines
 }

@@ -87,7 +87,8 @@ func (c *WorkingCopy) restoreLastGood() (changed bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("the last accepted copy of %s is damaged: %w", filepath.Base(c.path), err)
 	}
-	if currentNode, currentShared, err := config.ReadParts(c.path); err != nil || currentNode.Digest != nodePart.Digest || currentShared.Digest != shared.Digest {
+	if currentNode, currentShared, err := config.ReadParts(c.path); err != nil ||
+		currentNode.Digest != nodePart.Digest || currentShared.Digest != shared.Digest {
 		changed, err = c.Restore(c.path, text)
 		if err != nil {
 			return false, err

@@ -389,7 +389,8 @@ func (s *FileSets) Prune(referenced []string, now time.Time) error {
 				delete(s.unusedSince, id)
 				delete(s.manifests, id)
 				maps.DeleteFunc(s.verified, func(name string, _ fileutil.Stamp) bool { return strings.HasPrefix(name, id) })
-				err = errors.Join(err, root.RemoveAll(id), root.RemoveAll(id+partialSuffix), root.RemoveAll(id+manifestSuffix+".new"), root.RemoveAll(id+manifestSuffix))
+				err = errors.Join(err, root.RemoveAll(id), root.RemoveAll(id+partialSuffix),
+					root.RemoveAll(id+manifestSuffix+".new"), root.RemoveAll(id+manifestSuffix))
 			}
 		}
 		return err

@@ -46,6 +46,9 @@ func (s *Snapshot) AdaptToMachine(m TargetMachine) ([]byte, error) {
 			setValueAt(root, path, valueAt(generated, path))
 		}
 	}
+	if mode := []string{"cluster", "managed_by"}; s.Members == 1 && isLoopback(s.Host) && valueAt(root, mode) == nil {
+		setValueAt(root, mode, valueAt(generated, mode)) // a standalone node may become a new cluster
+	}
 	setValueAt(root, []string{"hostname"}, newScalar(m.Hostname))
 	if s.Replicas > 0 {
 		setValueAt(root, []string{"cluster", "replicas"}, newScalar(strconv.Itoa(s.Replicas)))
@@ -56,14 +59,16 @@ func (s *Snapshot) AdaptToMachine(m TargetMachine) ([]byte, error) {
 	}
 	visitScalars(root, "", func(path string, value *yaml.Node) {
 		host, port, err := net.SplitHostPort(value.Value)
-		loopback := host == "localhost" || net.ParseIP(host).IsLoopback()
-		if err == nil && host != "" && host == s.Host && !loopback && bindingKey.MatchString(path) {
+		if err == nil && host != "" && host == s.Host && !isLoopback(host) && bindingKey.MatchString(path) {
 			value.SetString(net.JoinHostPort(m.Host, port))
 		}
 	})
 	root.Content[0].HeadComment = generated.Content[0].HeadComment // it names the node
 	return config.MarshalYAML(root)
 }
+
+// isLoopback reports whether host is localhost or a loopback address.
+func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
 
 // newScalar returns a YAML scalar.
 func newScalar(text string) *yaml.Node { return &yaml.Node{Kind: yaml.ScalarNode, Value: text} }

@@ -115,7 +115,8 @@ func TestCrashAtEveryStep(t *testing.T) {
 			}
 			v := crashed.version(next)
 			n.must(crashed.Install(v))
-			if got := crashed.runs(); !maps.Equal(got, next) || !slices.Contains(crashed.saved(), "edit") || crashed.read("gone") != "" || crashed.NeedsUnpack(v.Shared.FileSetID) {
+			if got := crashed.runs(); !maps.Equal(got, next) || !slices.Contains(crashed.saved(), "edit") ||
+				crashed.read("gone") != "" || crashed.NeedsUnpack(v.Shared.FileSetID) {
 				t.Errorf("after step %d, the node ends with %v and has saved %q, want %v", step, got, crashed.saved(), next)
 			}
 		}

@@ -77,7 +77,8 @@ func (f *flowScanner) scanChar(text string, i int) (syntaxErr SyntaxError, inval
 	case (c == '[' || c == '{') && startsValue:
 		f.open = append(f.open, bracket{char: c, line: f.line, index: i})
 	case (c == '[' || c == '{') && inBrackets:
-		syntaxErr, invalid = syntaxErrorAt(f.line, i, "a value that contains "+string(c)+" must be quoted inside "+bracketPairs[f.top().char], "enclose the whole value in single quotes")
+		syntaxErr, invalid = syntaxErrorAt(f.line, i, "a value that contains "+string(c)+" must be quoted inside "+bracketPairs[f.top().char],
+			"enclose the whole value in single quotes")
 		return syntaxErr, invalid, i
 	case (c == ']' || c == '}') && inBrackets:
 		if !strings.HasSuffix(bracketPairs[f.top().char], string(c)) {
@@ -92,7 +93,8 @@ func (f *flowScanner) scanChar(text string, i int) (syntaxErr SyntaxError, inval
 		syntaxErr, invalid = syntaxErrorAt(f.line, i, "a value that starts with ! must be quoted", "enclose the whole value in single quotes")
 		return syntaxErr, invalid, i
 	case c == ':' && inBrackets && f.last == 'x' && i+1 < len(text) && strings.IndexByte(",]}", text[i+1]) >= 0:
-		syntaxErr, invalid = syntaxErrorAt(f.line, i, "a value that ends with a colon must be quoted inside "+bracketPairs[f.top().char], "enclose the whole value in single quotes")
+		syntaxErr, invalid = syntaxErrorAt(f.line, i, "a value that ends with a colon must be quoted inside "+bracketPairs[f.top().char],
+			"enclose the whole value in single quotes")
 		return syntaxErr, invalid, i
 	case c == ':' && inBrackets && (i+1 == len(text) || text[i+1] == ' '):
 		if f.top().hasKey {

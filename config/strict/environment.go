@@ -212,7 +212,8 @@ func (d *Decoder) expandToCollection(n *yaml.Node, v reflect.Value, path string)
 	items := strings.FieldsFunc(text, func(r rune) bool { return unicode.IsSpace(r) || r == ',' })
 	for i, item := range items {
 		if len(items) > 1 {
-			d.Environment.substitutions = append(d.Environment.substitutions, substitution{d.PositionOf(n), item, "item " + strconv.Itoa(i+1) + " of " + n.Value})
+			d.Environment.substitutions = append(d.Environment.substitutions,
+				substitution{d.PositionOf(n), item, "item " + strconv.Itoa(i+1) + " of " + n.Value})
 		}
 		parts := []string{item}
 		if list.Kind == yaml.MappingNode {

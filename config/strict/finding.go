@@ -3,13 +3,20 @@ package strict
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
+	"fmt"
 	"strconv"
 	"strings"
 )
 
-// Finding describes an entry of a valid configuration, or a line of a table, that does not work as it is written.
+// Finding is one thing that a check has found in a configuration, in a table or on the node's host. Its position may
+// lack the column, the line or the file.
 type Finding struct {
 	ConfigError
+	// Path is the key path of the setting, such as "routers[2].tls", or "".
+	Path string
+	// Note, unless it is "", qualifies the finding, as in "this defect is not new".
+	Note string
 	// IsDefect is set for a defect: the entry provably loses, misroutes or exposes mail, or fails to give the protection
 	// that it states. A change must not add a defect. Other findings are warnings.
 	IsDefect bool
@@ -19,17 +26,62 @@ type Finding struct {
 	Key string
 }
 
-// String formats the finding like a ConfigError, but omits a line or column that is 0.
+// Warningf returns a warning about a whole file, or without a position if file is "".
+func Warningf(file, format string, args ...any) Finding {
+	return Finding{File: file, Message: fmt.Sprintf(format, args...)}
+}
+
+// Warnings returns a warning without a position for each message.
+func Warnings(messages ...string) (found []Finding) {
+	for _, message := range messages {
+		found = append(found, Finding{Message: message})
+	}
+	return found
+}
+
+// FindingsOf returns a finding for each of the ConfigErrors in err, or else for each line of its text. err may be nil.
+func FindingsOf(err error) (found []Finding) {
+	errs, ok := errors.AsType[ConfigErrors](err)
+	if !ok && err != nil {
+		return Warnings(strings.Split(err.Error(), "\n")...)
+	}
+	for _, x := range errs {
+		found = append(found, Finding{ConfigError: x})
+	}
+	return found
+}
+
+// String formats the finding like a ConfigError, but omits a line or column that is 0, and adds the note.
 func (f Finding) String() string {
+	text := f.Message
 	switch {
 	case f.Column > 0:
-		return f.ConfigError.String()
+		text = f.ConfigError.String()
 	case f.Line > 0:
-		return f.File + ":" + strconv.Itoa(f.Line) + ": " + f.Message
+		text = f.File + ":" + strconv.Itoa(f.Line) + ": " + f.Message
 	case f.File != "":
-		return f.File + ": " + f.Message
+		text = f.File + ": " + f.Message
 	}
-	return f.Message
+	if f.Note != "" {
+		text += " (" + f.Note + ")"
+	}
+	return text
+}
+
+// Lines formats each finding.
+func Lines(findings []Finding) (lines []string) {
+	for _, f := range findings {
+		lines = append(lines, f.String())
+	}
+	return lines
+}
+
+// WithNote sets the note of each finding, and returns findings.
+func WithNote(findings []Finding, note string) []Finding {
+	for i := range findings {
+		findings[i].Note = note
+	}
+	return findings
 }
 
 // NewFindingKey returns the Finding.Key for the texts that identify a finding. It is a hash, because they may be secret.

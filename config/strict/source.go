@@ -30,7 +30,7 @@ type Tree struct {
 	// Files lists the files that were read, starting with the main file.
 	Files []string
 	// Warnings holds warnings about include patterns whose directory does not exist.
-	Warnings []string
+	Warnings []Finding
 }
 
 // includedFile is a file that is being read, linked to the file that includes it.
@@ -147,7 +147,8 @@ func (r *includeReader) expandListIncludes(n *yaml.Node, f *includedFile) {
 			r.expandListIncludes(entry, f)
 			continue
 		case len(entry.Content) > 2:
-			r.AddError(r.PositionOf(entry.Content[includeIndex]), "\"include\" must be the only key in its list entry", "move the other keys to a separate list entry")
+			r.AddError(r.PositionOf(entry.Content[includeIndex]), "\"include\" must be the only key in its list entry",
+				"move the other keys to a separate list entry")
 			entry.Content = slices.Delete(entry.Content, includeIndex, includeIndex+2)
 			continue
 		}
@@ -157,7 +158,8 @@ func (r *includeReader) expandListIncludes(n *yaml.Node, f *includedFile) {
 			case included.Kind == yaml.SequenceNode:
 				includedEntries = append(includedEntries, included.Content...)
 			case included.Tag != "!!null":
-				r.AddError(r.PositionOf(included), "this included file must contain a list", "the file is included in the list at "+r.location(entry)+`, so start each entry with "- "`)
+				r.AddError(r.PositionOf(included), "this included file must contain a list",
+					"the file is included in the list at "+r.location(entry)+`, so start each entry with "- "`)
 			}
 		}
 		n.Content = slices.Replace(n.Content, i, i+1, includedEntries...)
@@ -179,14 +181,16 @@ func (r *includeReader) expandSectionIncludes(root *yaml.Node, f *includedFile) 
 	for _, included := range r.readIncludes(patterns, f) {
 		if included.Kind != yaml.MappingNode {
 			if included.Tag != "!!null" {
-				r.AddError(r.PositionOf(included), "this included file must contain top-level sections", "the file is included at the top level at "+r.location(patterns)+` (to include list entries, put "- include: …" in that list)`)
+				r.AddError(r.PositionOf(included), "this included file must contain top-level sections",
+					"the file is included at the top level at "+r.location(patterns)+` (to include list entries, put "- include: …" in that list)`)
 			}
 			continue
 		}
 		for i := 0; i+1 < len(included.Content); i += 2 {
 			name := included.Content[i]
 			if existingIndex := keyIndex(root, name.Value); existingIndex >= 0 && r.Files[root.Content[existingIndex]] != r.Files[name] {
-				r.AddError(r.PositionOf(name), "the section "+strconv.Quote(name.Value)+" is already defined at "+r.location(root.Content[existingIndex]), `define each section in one file, and use "- include: …" to add list entries from other files`)
+				r.AddError(r.PositionOf(name), "the section "+strconv.Quote(name.Value)+" is already defined at "+r.location(root.Content[existingIndex]),
+					`define each section in one file, and use "- include: …" to add list entries from other files`)
 				continue
 			}
 			root.Content = append(root.Content, name, included.Content[i+1])
@@ -300,7 +304,8 @@ func (r *includeReader) matchingFiles(n *yaml.Node, f *includedFile) []string {
 	}
 	found, err := filepath.Glob(pattern)
 	if err != nil {
-		r.AddError(r.PositionOf(n), strconv.Quote(n.Value)+" is not a valid glob pattern", "the wildcards are * (any characters), ? (one character) and [ab] (one of those listed)")
+		r.AddError(r.PositionOf(n), strconv.Quote(n.Value)+" is not a valid glob pattern",
+			"the wildcards are * (any characters), ? (one character) and [ab] (one of those listed)")
 		return nil
 	}
 	matchesHidden := strings.HasPrefix(filepath.Base(pattern), ".")
@@ -324,7 +329,8 @@ func (r *includeReader) explainNoMatch(n *yaml.Node, dir string) {
 		return
 	}
 	if errors.Is(err, os.ErrNotExist) {
-		r.tree.Warnings = append(r.tree.Warnings, fmt.Sprintf("%s: the include pattern %s matches no files because the directory %s does not exist", r.location(n), n.Value, dir))
+		r.tree.Warnings = append(r.tree.Warnings,
+			Warningf(r.location(n), "the include pattern %s matches no files because the directory %s does not exist", n.Value, dir))
 	} else {
 		r.AddError(r.PositionOf(n), "cannot read the directory "+dir, errorWithoutPath(err))
 	}

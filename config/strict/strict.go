@@ -162,7 +162,8 @@ func (d *Decoder) Decode(n *yaml.Node, v reflect.Value, path string) {
 		n = &yaml.Node{Kind: yaml.SequenceNode, Line: n.Line, Column: n.Column, Content: []*yaml.Node{n}}
 	}
 	if w, ok := v.Addr().Interface().(Shorthand); ok && n.Kind != yaml.MappingNode {
-		if list := reflect.ValueOf(w.Shorthand()).Elem(); list.Kind() == reflect.Slice && n.Kind == yaml.ScalarNode && !isNull(n) && !envReference.MatchString(n.Value) {
+		if list := reflect.ValueOf(w.Shorthand()).Elem(); list.Kind() == reflect.Slice &&
+			n.Kind == yaml.ScalarNode && !isNull(n) && !envReference.MatchString(n.Value) {
 			d.failDecode(path, "expected a list", "write ["+n.Value+"], or {"+yamlKeys(v)[0]+": "+n.Value+"}")
 			return
 		}
@@ -233,7 +234,8 @@ func (d *Decoder) reportDuplicate(first, second *yaml.Node, standard string) {
 		d.AddError(d.PositionOf(second), "duplicate key "+strconv.Quote(second.Value), "the same key is already set at "+location)
 		return
 	}
-	d.AddError(d.PositionOf(second), fmt.Sprintf("%q and %q (at %s) are two names for the same key", second.Value, first.Value, location), "keep only "+strconv.Quote(standard))
+	d.AddError(d.PositionOf(second), fmt.Sprintf("%q and %q (at %s) are two names for the same key", second.Value, first.Value, location),
+		"keep only "+strconv.Quote(standard))
 }
 
 // yamlKeys returns the YAML keys of struct v.
@@ -380,7 +382,9 @@ func (d *Decoder) decodeBool(n *yaml.Node, v reflect.Value, path string) {
 }
 
 // booleanSpellings maps common ways of writing a boolean to the accepted one, for hints.
-var booleanSpellings = map[string]string{"yes": "true", "on": "true", "1": "true", "no": "false", "off": "false", "0": "false", "true": "true", "false": "false"}
+var booleanSpellings = map[string]string{
+	"yes": "true", "on": "true", "1": "true", "no": "false", "off": "false", "0": "false", "true": "true", "false": "false",
+}
 
 // ScalarText returns a scalar's literal text with environment variables expanded, or records an error and returns
 // false. It bypasses YAML's conversion to numbers and booleans.

@@ -26,7 +26,10 @@ func FindSyntaxError(text []byte, err error) SyntaxError {
 	if m := yamlAnchor.FindStringSubmatch(err.Error()); m != nil {
 		before, _, _ := bytes.Cut(text, []byte("*"+m[1]))
 		line := bytes.Count(before, []byte("\n")) + 1
-		return SyntaxError{Position{Line: line, Column: len(before) - bytes.LastIndexByte(before, '\n')}, "*" + m[1] + " is read as a reference to an undefined YAML anchor", quoteHint}
+		return SyntaxError{
+			Position{Line: line, Column: len(before) - bytes.LastIndexByte(before, '\n')},
+			"*" + m[1] + " is read as a reference to an undefined YAML anchor", quoteHint,
+		}
 	}
 	s := syntaxDiagnoser{lines: strings.Split(strings.ReplaceAll(string(text), "\r\n", "\n"), "\n")}
 	message := strings.TrimPrefix(err.Error(), "yaml: ")
@@ -46,7 +49,10 @@ func FindSyntaxError(text []byte, err error) SyntaxError {
 
 // diagnose returns the most likely cause of the library's error message.
 func (s *syntaxDiagnoser) diagnose(message string) SyntaxError {
-	for _, find := range []func(string) (SyntaxError, bool){s.findTabIndent, s.findBracketedHost, s.findReservedCharacter, s.findBadEscape, s.findBracketError, s.findQuoteError, s.findColonError, s.findIndentError} {
+	for _, find := range []func(string) (SyntaxError, bool){
+		s.findTabIndent, s.findBracketedHost, s.findReservedCharacter, s.findBadEscape,
+		s.findBracketError, s.findQuoteError, s.findColonError, s.findIndentError,
+	} {
 		if m, ok := find(message); ok {
 			return m
 		}
@@ -107,7 +113,8 @@ func (s *syntaxDiagnoser) findReservedCharacter(message string) (SyntaxError, bo
 	if m == nil {
 		return SyntaxError{}, false
 	}
-	return syntaxErrorAt(s.errorLine, m[2], "a value that starts with "+s.lines[s.errorLine][m[2]:m[3]]+" must be quoted", "write '"+s.lines[s.errorLine][m[2]:m[3]]+"…'")
+	return syntaxErrorAt(s.errorLine, m[2],
+		"a value that starts with "+s.lines[s.errorLine][m[2]:m[3]]+" must be quoted", "write '"+s.lines[s.errorLine][m[2]:m[3]]+"…'")
 }
 
 // findBadEscape detects an invalid escape sequence in double quotes.
@@ -121,7 +128,8 @@ func (s *syntaxDiagnoser) findBadEscape(message string) (SyntaxError, bool) {
 		}
 		i++
 		if !strings.ContainsRune("0abt\tnvfre \"'/\\N_LP", rune(line[i])) {
-			return syntaxErrorAt(s.errorLine, i-1, `\`+line[i:i+1]+" is not a valid escape sequence in double quotes", `use single quotes, or write \\ for a backslash`)
+			return syntaxErrorAt(s.errorLine, i-1, `\`+line[i:i+1]+" is not a valid escape sequence in double quotes",
+				`use single quotes, or write \\ for a backslash`)
 		}
 	}
 	return SyntaxError{}, false
@@ -146,7 +154,8 @@ func (s *syntaxDiagnoser) findQuoteError(string) (SyntaxError, bool) {
 		case end > n:
 			return syntaxErrorAt(n, open, "the closing quote is missing on this line", "")
 		default:
-			return syntaxErrorAt(n, index+1, "unexpected text after the closing quote", `quote the whole value: use '…' if it contains double quotes, or "…" if it contains single quotes`)
+			return syntaxErrorAt(n, index+1, "unexpected text after the closing quote",
+				`quote the whole value: use '…' if it contains double quotes, or "…" if it contains single quotes`)
 		}
 	}
 	return SyntaxError{}, false
@@ -186,7 +195,8 @@ func (s *syntaxDiagnoser) findColonError(message string) (SyntaxError, bool) {
 	keyValue := keyValueLine.FindStringSubmatch(s.lines[s.errorLine])
 	if keyValue != nil && keyValue[3] != "" && keyValue[3][0] != '"' && keyValue[3][0] != '\'' {
 		if i := strings.Index(keyValue[3], ": "); i >= 0 {
-			return syntaxErrorAt(s.errorLine, strings.LastIndex(s.lines[s.errorLine], keyValue[3]), `the unquoted value contains ": ", which YAML reads as another key`, "enclose the value in single quotes")
+			return syntaxErrorAt(s.errorLine, strings.LastIndex(s.lines[s.errorLine], keyValue[3]),
+				`the unquoted value contains ": ", which YAML reads as another key`, "enclose the value in single quotes")
 		}
 	}
 	suspectLine := s.previousLine(s.errorLine)
@@ -199,9 +209,11 @@ func (s *syntaxDiagnoser) findColonError(message string) (SyntaxError, bool) {
 	text := strings.TrimLeft(s.lines[suspectLine], " -")
 	switch hasKey := keyValueLine.MatchString(s.lines[suspectLine]); {
 	case hasKey && s.textColumn(s.errorLine) > s.textColumn(suspectLine):
-		return syntaxErrorAt(s.errorLine, s.textColumn(s.errorLine)-1, "the line is indented more than the previous key, which already has a value", "align it with the other keys of its section, at column "+strconv.Itoa(s.textColumn(suspectLine)))
+		return syntaxErrorAt(s.errorLine, s.textColumn(s.errorLine)-1, "the line is indented more than the previous key, which already has a value",
+			"align it with the other keys of its section, at column "+strconv.Itoa(s.textColumn(suspectLine)))
 	case !hasKey && strings.Contains(text, ":\u00A0"):
-		return syntaxErrorAt(suspectLine, strings.Index(s.lines[suspectLine], ":")+1, "the colon is followed by a non-breaking space", "replace it with a normal space (this often happens with text pasted from a web page)")
+		return syntaxErrorAt(suspectLine, strings.Index(s.lines[suspectLine], ":")+1,
+			"the colon is followed by a non-breaking space", "replace it with a normal space (this often happens with text pasted from a web page)")
 	case !hasKey && strings.Contains(text, ":"):
 		return syntaxErrorAt(suspectLine, strings.Index(s.lines[suspectLine], ":"), "a space is missing after the colon", "write key: value")
 	case !hasKey:
@@ -260,8 +272,10 @@ func (s *syntaxDiagnoser) findIndentError(message string) (SyntaxError, bool) {
 	case len(columns) == 0:
 		return SyntaxError{}, false
 	case alignedWithDash && s.dashColumn(s.errorLine) == 0:
-		return syntaxErrorAt(s.errorLine, errorColumn-1, `the key is aligned with the "- " of the list above it`, "align it with the other keys of its section, at column "+columns[0])
+		return syntaxErrorAt(s.errorLine, errorColumn-1, `the key is aligned with the "- " of the list above it`,
+			"align it with the other keys of its section, at column "+columns[0])
 	}
-	return syntaxErrorAt(s.errorLine, errorColumn-1, fmt.Sprintf("the line starts in column %d, which does not match the indentation of any enclosing section", errorColumn),
+	return syntaxErrorAt(s.errorLine, errorColumn-1,
+		fmt.Sprintf("the line starts in column %d, which does not match the indentation of any enclosing section", errorColumn),
 		"align it with the other keys of its section, at column "+strings.Join(columns, " or "))
 }

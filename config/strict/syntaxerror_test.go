@@ -13,14 +13,20 @@ func TestFindMistakeLocatesSyntaxErrors(t *testing.T) {
 	const above = "node: n1\ndns: {servers: [127.0.0.1]}\nlists:\n  ours: [a.example,\n    b.example]\nrouters:\n"
 	const below = "    tls: try\nlog:\n  format: text\n"
 	for name, x := range map[string]struct{ text, want string }{
-		"a tab":                  {"  - name: out\n\thosts: [a]\n", "8:1: the line is indented with a tab"},
-		"a tab behind spaces":    {"  - name: out\n  \thosts: [a]\n", "8:3: the line is indented with a tab"},
-		"indented too much":      {"  - name: out\n     hosts: [a]\n", "8:6: the line is indented more than the previous key, which already has a value; align it with the other keys of its section, at column 5"},
-		"too little":             {"  - name: out\n   hosts: [a]\n", "8:4: the line starts in column 4, which does not match the indentation"},
-		"under the dash":         {"  - name: out\n  hosts: [a]\n", `8:3: the key is aligned with the "- " of the list above it; align it with the other keys of its section, at column 5`},
-		"brackets in {}":         {"  - {name: out, hosts: [a], if: rcpt.domain in [\"x\"]}\n", "7:48: a value that contains [ must be quoted inside {…}"},
-		"a field in {}":          {"  - {name: out, hosts: [a], if: header[\"x\"] == \"\"}\n", "7:39: a value that contains [ must be quoted inside {…}"},
-		"several lines":          {"  - {name: out,\n     hosts: [a],\n     if: rcpt.domain in [\"x\"]}\n", "9:25: a value that contains [ must be quoted inside {…}"},
+		"a tab":               {"  - name: out\n\thosts: [a]\n", "8:1: the line is indented with a tab"},
+		"a tab behind spaces": {"  - name: out\n  \thosts: [a]\n", "8:3: the line is indented with a tab"},
+		"indented too much": {
+			"  - name: out\n     hosts: [a]\n", "8:6: the line is indented more than the previous key, which already has a value; align it with the other keys of its section, at column 5",
+		},
+		"too little": {"  - name: out\n   hosts: [a]\n", "8:4: the line starts in column 4, which does not match the indentation"},
+		"under the dash": {
+			"  - name: out\n  hosts: [a]\n", `8:3: the key is aligned with the "- " of the list above it; align it with the other keys of its section, at column 5`,
+		},
+		"brackets in {}": {"  - {name: out, hosts: [a], if: rcpt.domain in [\"x\"]}\n", "7:48: a value that contains [ must be quoted inside {…}"},
+		"a field in {}":  {"  - {name: out, hosts: [a], if: header[\"x\"] == \"\"}\n", "7:39: a value that contains [ must be quoted inside {…}"},
+		"several lines": {
+			"  - {name: out,\n     hosts: [a],\n     if: rcpt.domain in [\"x\"]}\n", "9:25: a value that contains [ must be quoted inside {…}",
+		},
 		"a } that is missing":    {"  - {name: out, hosts: [a]\n", "7:5: the { is not closed"},
 		"a ] that is missing":    {"  - name: out\n    hosts: [\"a\"\n", "8:12: the [ is not closed"},
 		"the wrong bracket":      {"  - {name: out, hosts: [a}]\n", "7:24: the [ is not closed"},

@@ -70,7 +70,8 @@ var qualifiedHostName = lazyregexp.New(`^([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+
 // Check validates the acme section and calls addError for each error.
 func (a *ACME) Check(addError func(key, message, hint string)) {
 	if u, err := url.Parse(a.Directory); err != nil || u.Scheme != "https" || u.Host == "" {
-		addError("directory", "acme.directory must be the HTTPS URL of an ACME directory", "for Let's Encrypt, use https://acme-v02.api.letsencrypt.org/directory")
+		addError("directory", "acme.directory must be the HTTPS URL of an ACME directory",
+			"for Let's Encrypt, use https://acme-v02.api.letsencrypt.org/directory")
 	}
 	if a.Terms != "accepted" {
 		addError("terms", "the CA's terms of service have not been accepted", "read them, then set \"terms: accepted\"")
@@ -83,7 +84,8 @@ func (a *ACME) Check(addError func(key, message, hint string)) {
 		for j, name := range x.Names {
 			host, wildcard := strings.CutPrefix(name, "*.")
 			if !qualifiedHostName.MatchString(host) || len(name) > 253 || (wildcard && a.DNS == nil) {
-				addError(path+".names["+strconv.Itoa(j)+"]", strconv.Quote(name)+" is not a valid name for an ACME certificate", "use a fully qualified host name in lowercase (wildcards are not supported without acme.dns)")
+				addError(path+".names["+strconv.Itoa(j)+"]", strconv.Quote(name)+" is not a valid name for an ACME certificate",
+					"use a fully qualified host name in lowercase (wildcards are not supported without acme.dns)")
 			}
 		}
 	}
@@ -104,7 +106,8 @@ func (d *ACMEDNS) check(addError func(key, message, hint string)) {
 	}
 	checkServer := func(key, server string) {
 		if !isNameServer(server) {
-			addError(key, strconv.Quote(server)+" is not the address of a name server", "write a host name or IP address, with an optional port, as in ns1.corp.example:53")
+			addError(key, strconv.Quote(server)+" is not the address of a name server",
+				"write a host name or IP address, with an optional port, as in ns1.corp.example:53")
 		}
 	}
 	if d.Server != "" {

@@ -13,7 +13,7 @@ type API struct {
 	Listen      string       `yaml:"listen" type:"host:port or ~systemd:NAME~" show:"shown" doc:"Address of the [HTTP API](api.md) through which applications send mail. The API is disabled unless this is set"`
 	TLS         *ListenerTLS `yaml:"tls" type:"keyword or section" default:"implicit" zero:"unset" show:"shown" doc:"~implicit~ serves the API over HTTPS. ~off~ serves plain HTTP, for use behind a proxy that terminates TLS"`
 	Certificate string       `yaml:"certificate" type:"name" unset:"~tls.cert~" show:"shown" doc:"Name of the entry in ~certificates~ that the API presents"`
-	Keys        string       `yaml:"keys" unset:"required with ~listen~" path:"file secret table" doc:"File that contains the hashes of the applications' API keys. Add a key with ~quorumta api key~"`
+	Keys        string       `yaml:"keys" unset:"only credentials work" path:"file secret table" doc:"File with the hashes of API keys from ~quorumta api key~, which work besides the applications' [credentials](applications.md#credentials)"`
 	Senders     string       `yaml:"senders" type:"expression" unset:"no restriction" doc:"Returns the names of the applications that may send from the address in the variable ~address~, like ~logins[].senders~"`
 	Suppress    Duration     `yaml:"suppress" default:"0s" doc:"How long an application's mail to a recipient is suppressed after the remote server reports that recipient as unknown. ~0s~ disables suppression"`
 	Webhooks    Webhooks     `yaml:"webhooks"`
@@ -64,9 +64,7 @@ func (a *API) Check(c Checker, hasCertificate bool) {
 	if mode == "implicit" && !hasCertificate {
 		c.AddError("", "the HTTP API requires a TLS certificate", "add a top-level section tls: {cert: …, key: …}, set api.certificate, or set \"tls: off\" in the api section if it is behind a proxy that terminates TLS")
 	}
-	if a.Keys == "" {
-		c.AddError("", "api.keys is missing", "set it to the API key file, which you can create with quorumta api key NAME --add FILE")
-	} else if _, err := os.Stat(a.Keys); err != nil {
+	if _, err := os.Stat(a.Keys); err != nil && a.Keys != "" {
 		c.AddError("keys", "cannot read "+a.Keys, "create it with quorumta api key NAME --add FILE")
 	}
 	if a.Webhooks.CA != "" {

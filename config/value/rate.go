@@ -22,7 +22,8 @@ func (r *Reply) Parse(s string) error {
 	fields := strings.SplitN(s, " ", 3)
 	code, err := strconv.Atoi(fields[0])
 	// Give a specific error if only the classes of the two codes disagree.
-	if err == nil && len(fields) == 3 && len(fields[1]) > 0 && strings.Count(fields[1], ".") == 2 && (code/100 == 4 || code/100 == 5) && fields[1][:1] != fields[0][:1] {
+	if err == nil && len(fields) == 3 && len(fields[1]) > 0 && strings.Count(fields[1], ".") == 2 &&
+		(code/100 == 4 || code/100 == 5) && fields[1][:1] != fields[0][:1] {
 		return fmt.Errorf("the reply code and the enhanced status code must start with the same digit, as in %d %d%s", code, code/100, s[5:])
 	}
 	if err != nil || len(fields) < 3 || (code/100 != 4 && code/100 != 5) || strings.Count(fields[1], ".") != 2 || fields[1][:1] != fields[0][:1] {

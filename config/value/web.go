@@ -46,7 +46,7 @@ type WebTeam struct {
 	Applications []string `yaml:"applications" type:"list of applications" unset:"required with ~web.listen~" show:"shown" doc:"Applications whose mail the team sees, such as ~billing~, ~login:NAME~ or ~client:ADDRESS~"`
 	Viewer       []string `yaml:"viewer" type:"list of names" show:"shown" doc:"Users and groups, written as in ~web.roles~, that can search, chart and export this mail"`
 	Operator     []string `yaml:"operator" type:"list of names" show:"shown" doc:"Users and groups that can also pause these applications, and hold, release, retry, edit, bounce, remove and resend their mail"`
-	Allow        []string `yaml:"allow" type:"list of names" show:"shown" doc:"Additional privileges of the team's operators: ~new-recipients~ (send messages to any address, which discloses their content) and ~release-quarantine~ (deliver mail that a policy rule holds)"`
+	Allow        []string `yaml:"allow" type:"list of names" show:"shown" doc:"Further privileges of the operators: ~new-recipients~ (send mail to any address, which discloses it), ~release-quarantine~ (deliver mail that a policy rule holds) and ~credentials~ (add credentials)"`
 }
 
 // ApplicationNames returns the canonical names of the team's valid applications.
@@ -83,8 +83,8 @@ func (v *Web) checkTeams(addError func(key, message, hint string)) {
 			}
 		}
 		for j, name := range t.Allow {
-			if name != "new-recipients" && name != "release-quarantine" {
-				addError(key+".allow["+strconv.Itoa(j)+"]", "unknown privilege "+strconv.Quote(name), "use new-recipients or release-quarantine")
+			if name != "new-recipients" && name != "release-quarantine" && name != "credentials" {
+				addError(key+".allow["+strconv.Itoa(j)+"]", "unknown privilege "+strconv.Quote(name), "use new-recipients, release-quarantine or credentials")
 			}
 		}
 		if len(t.Viewer)+len(t.Operator) == 0 {
@@ -105,7 +105,8 @@ func (v *Web) checkRoles(addError func(key, message, hint string), applications 
 		if len(v.Teams) == 0 {
 			team = "the team of application " + teams[0].Applications[0]
 		}
-		addError("roles", `"*" in web.roles lets every user see all mail, including the members of `+team, "list the users or groups that may see all mail instead")
+		addError("roles", `"*" in web.roles lets every user see all mail, including the members of `+team,
+			"list the users or groups that may see all mail instead")
 	}
 }
 
@@ -134,12 +135,15 @@ func (v *Web) Check(addError func(key, message, hint string), hasCertificate boo
 	case v.Listen == "":
 		return
 	case v.TLS == "off" && !isLoopback(v.Listen):
-		addError("tls", "the web UI allows \"tls: off\" only on a loopback address, to protect passwords", "set \"listen: 127.0.0.1:PORT\", or remove \"tls: off\"")
+		addError("tls", "the web UI allows \"tls: off\" only on a loopback address, to protect passwords",
+			"set \"listen: 127.0.0.1:PORT\", or remove \"tls: off\"")
 	case v.TLS != "off" && !hasCertificate:
-		addError("listen", "the web UI requires a TLS certificate", "add a top-level section tls: {cert: …, key: …}, or listen on a loopback address and set \"tls: off\" in this section")
+		addError("listen", "the web UI requires a TLS certificate",
+			"add a top-level section tls: {cert: …, key: …}, or listen on a loopback address and set \"tls: off\" in this section")
 	}
 	if u, err := url.Parse(v.URL); v.URL != "" && (!isHTTPURL(v.URL) || err != nil || strings.Trim(u.Path, "/") != "") {
-		addError("url", strconv.Quote(v.URL)+" is not a valid URL for the web UI", "use a URL without a path, such as https://mail.example:8443 (the web UI needs its own host name or port)")
+		addError("url", strconv.Quote(v.URL)+" is not a valid URL for the web UI",
+			"use a URL without a path, such as https://mail.example:8443 (the web UI needs its own host name or port)")
 	}
 	if o := v.OpenID; o != nil {
 		if !isHTTPURL(o.Issuer) {
@@ -149,7 +153,8 @@ func (v *Web) Check(addError func(key, message, hint string), hasCertificate boo
 			addError("openid.client_id", "client_id is missing", "set it to the client ID under which the web UI is registered with the provider")
 		}
 		if v.URL == "" {
-			addError("url", "OpenID Connect requires the URL of the web UI", "set url: https://mail.example:8443, and register https://mail.example:8443/login/openid/back as the redirect URI with the provider")
+			addError("url", "OpenID Connect requires the URL of the web UI",
+				"set url: https://mail.example:8443, and register https://mail.example:8443/login/openid/back as the redirect URI with the provider")
 		}
 	}
 	v.checkRoles(addError, applications)

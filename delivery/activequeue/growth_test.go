@@ -17,7 +17,9 @@ func TestWorkersForLargeMailArePacedAndThenStartTogether(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w := New(Limits{Jobs: 1000, Connections: 500, MemoryPressure: func() bool { return false }}, time.Now)
 			w.AddLeadership(Leadership{})
-			s := site.New(site.Options{InitialConcurrency: 20}).Site(route.Target{Key: "mx", Hosts: []route.Host{{Name: "mx", Addr: netip.MustParseAddr("192.0.2.1")}}}, site.Origin{})
+			s := site.New(site.Options{InitialConcurrency: 20}).Site(route.Target{
+				Key: "mx", Hosts: []route.Host{{Name: "mx", Addr: netip.MustParseAddr("192.0.2.1")}},
+			}, site.Origin{})
 			var got [2]int
 			for i := range 30 {
 				key := Key{ID: mail.MessageID(fmt.Sprint(i))}

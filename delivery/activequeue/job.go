@@ -6,6 +6,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"quorumta/delivery/failover"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
 	"quorumta/mail"
@@ -49,6 +50,8 @@ type Job struct {
 	Deadline time.Time
 	// Upstreams lists the job's upstreams. If nil, only the queue's destination can be used.
 	Upstreams *Upstreams
+	// Round is what earlier jobs have done in the same attempt.
+	Round Round
 	// Routed connects the job to the trace of its routing.
 	Routed Routed
 	// Suspicion says whether the message may have crashed other processes.
@@ -62,6 +65,17 @@ type Job struct {
 	waitingSince, enqueuedAt time.Time
 	// lowTurn is set if the job was served on a turn reserved for lower priorities.
 	lowTurn bool
+}
+
+// Round describes an attempt that continues at another host, upstream or node.
+type Round struct {
+	// Transmissions counts the final dots that each recipient has been sent. The map is never modified.
+	Transmissions map[uint32]int
+	// DoubtedClaim, unless 0, is the claim whose final dot the host at DoubtedAt has not answered.
+	DoubtedClaim uint32
+	DoubtedAt    failover.Address
+	// HelpersAsked is set if no helper has got as far as the final dot, and HelpersFailed if all of them have tried.
+	HelpersAsked, HelpersFailed bool
 }
 
 // Routed is the span in which a job was routed, and the time at which that ended.

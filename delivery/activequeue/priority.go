@@ -50,7 +50,7 @@ func (q *priorityQueue) levelFor(p mail.Priority) *priorityLevel {
 		i = len(q.levels)
 	}
 	if i == len(q.levels) || q.levels[i].priority != p {
-		q.levels = slices.Insert(q.levels, i, priorityLevel{priority: p, applicationQueue: applicationQueue{recoveredAt: q.recoveredAt}})
+		q.levels = slices.Insert(q.levels, i, priorityLevel{priority: p, recoveredAt: q.recoveredAt})
 	}
 	return &q.levels[i]
 }

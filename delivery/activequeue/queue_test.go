@@ -18,14 +18,14 @@ import (
 func TestFairQueueAlternatesSenders(t *testing.T) {
 	var f fairQueue
 	for i := range 1000 {
-		f.push(&Job{Sender: "mailing", Key: Key{ID: mail.MessageID(fmt.Sprint("m", i))}})
+		f.push(&Job{Sender: "mailing", ID: mail.MessageID(fmt.Sprint("m", i))})
 	}
-	f.push(&Job{Sender: "one", Key: Key{ID: "o"}})
+	f.push(&Job{Sender: "one", ID: "o"})
 	first := []mail.MessageID{f.pop().ID, f.pop().ID, f.pop().ID}
 	if !slices.Equal(first, []mail.MessageID{"m0", "o", "m1"}) {
 		t.Errorf("first jobs = %v, want m0, o, m1", first)
 	}
-	f.pushFront(&Job{Sender: "mailing", Key: Key{ID: "again"}})
+	f.pushFront(&Job{Sender: "mailing", ID: "again"})
 	if j := f.pop(); j.ID != "again" {
 		t.Errorf("pop() after pushFront = %v, want again", j.ID)
 	}

@@ -56,6 +56,8 @@ type Result struct {
 	Kind     event.ErrorKind
 	Class    providers.Class
 	Rejected bool
+	// Transmitted is set if the reply is to the final dot.
+	Transmitted bool
 	// PreviousReply is the reply that last deferred the recipient, and FirstFailed the local time of its first failure.
 	PreviousReply mail.Reply
 	FirstFailed   time.Time
@@ -90,7 +92,7 @@ func NewResult(m *state.Message, n uint32, firstFailed time.Time) Result {
 	r := &m.Recipients[n]
 	return Result{
 		Key: Key{m.Accepted.ID, n}, QueuedEnvelope: Envelope{m.Accepted.Envelope.From, r.Address},
-		PreviousReply: r.Reply, FirstFailed: firstFailed, Tries: int(r.Tries),
+		PreviousReply: r.ReplyWithRemark(), FirstFailed: firstFailed, Tries: int(r.Tries),
 	}
 }
 
@@ -147,7 +149,7 @@ func (b *Breaker) Judge(t *Transaction, probe Probe) {
 }
 
 // Adopt adds the deferrals in t, which an earlier leader or a helper node has judged, to their failure groups. It skips
-// recipients that are already waiting here, and replies that cannot indicate an outage.
+// recipients that are already waiting here, unless a helper has made their early retry, and replies that cannot indicate an outage.
 //
 // After a restart or an election, only a stored reply that IsAnnotated shows an outage. Rejected content whose wait
 // ends while its shard has no leader is transmitted once more, because the new leader may not know of an outage yet.
@@ -157,11 +159,18 @@ func (b *Breaker) Adopt(t *Transaction) {
 	for i := range t.Results {
 		r := &t.Results[i]
 		h := hintOf(r)
-		known := slices.ContainsFunc(b.groups, func(g *group) bool { return g.waiters[r.Key] != nil && !g.waiters[r.Key].delegated })
+		known := slices.ContainsFunc(b.groups, func(g *group) bool {
+			f := g.waiters[r.Key]
+			return f != nil && !f.delegated && !(t.Helped && f.due && g.transmitted)
+		})
 		if h == hintFinal || known {
 			continue
 		}
-		f := b.groupLocked(r, h).add(t, r, b.now())
+		g := b.groupLocked(r, h)
+		if len(g.waiters) > 0 { // a stored reply does not tell DATA from the final dot
+			r.Transmitted = g.transmitted
+		}
+		f := g.add(t, r, b.now())
 		f.tries = max(f.tries, r.Tries)
 	}
 }
@@ -253,7 +262,7 @@ func (b *Breaker) recordFailure(t *Transaction, r *Result, h hint, found finding
 		b.startSamplingLocked(g, now)
 		f.retryEarly = !f.isolated
 	} else if !g.isDraining(now) && !premature {
-		f.retryEarly = false
+		g.endEarlyRetries(f)
 	}
 	r.RetryEarly = f.retryEarly
 	r.TriedEverywhere = !f.retryEarly && now.Sub(f.triedEverywhereAt) < evidenceTTL
@@ -312,7 +321,8 @@ func (b *Breaker) ShouldDeclineHelp(t *Transaction) bool {
 				return false
 			}
 			deliveredSince := b.deliveries.deliveredSinceChecker(1)(domainOf(r.QueuedEnvelope.To), g.lastFailure)
-			return !deliveredSince && (r.isRepeated() || g.trustsProbes(&b.deliveries, domainOf(r.QueuedEnvelope.To), now) || g.assess(&b.deliveries, now).widespread)
+			return !deliveredSince &&
+				(r.isRepeated() || g.trustsProbes(&b.deliveries, domainOf(r.QueuedEnvelope.To), now) || g.assess(&b.deliveries, now).widespread)
 		})
 		if groupIndex < 0 {
 			return false
@@ -435,6 +445,36 @@ func (b *Breaker) Refusal() (current Refusal, open bool) {
 func (b *Breaker) HasWaiter(k Key) (found bool) {
 	b.eachGroup(func(g *group) { found = found || (g.waiters[k] != nil && (g.rejected || g.waiters[k].retryEarly)) })
 	return found
+}
+
+// Standing is what the hop's other mail says about a recipient's failure.
+type Standing uint8
+
+const (
+	// MailAtFault means that the same rejection would be final.
+	MailAtFault Standing = iota
+	// Undecided means that the hop may be failing for all mail.
+	Undecided
+	// OutageEnded means that it was, and that it accepts this node's mail again.
+	OutageEnded
+)
+
+// StandingOf returns the standing of a deferred recipient. b may be nil.
+func (b *Breaker) StandingOf(k Key) (s Standing) {
+	b.eachGroup(func(g *group) {
+		f := g.waiters[k]
+		if f == nil {
+			return
+		}
+		works := b.deliveries.deliveredSinceChecker(g.neededDomains())(f.domain, f.lastFailedAt)
+		switch {
+		case works && (f.retryEarly || f.confirmed):
+			s = OutageEnded
+		case !works && !g.assess(&b.deliveries, b.now()).isOverdue(f, b.now()):
+			s = Undecided
+		}
+	})
+	return s
 }
 
 // EndsSessionsOf reports whether the hop has deferred a recipient by ending its transaction, with the given kind of

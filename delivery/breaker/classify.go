@@ -142,7 +142,7 @@ func isThrottling(c providers.Class) bool {
 const (
 	// annotation follows a reply that the hop gives for other mail too. It is stored with
 	// the recipient and read by later leaders, so it must not change.
-	annotation = " (the next hop is rejecting other recipients too)"
+	annotation = " (" + event.RemarkRejectsOthers + ")"
 	// maxAnnotatedBytes leaves space for the annotation in a stored reply.
 	maxAnnotatedBytes = 400
 )

@@ -25,8 +25,11 @@ func TestClassify(t *testing.T) {
 			"550 5.7.23 SPF: your IP address is not allowed to send for this domain", "552 5.3.4 Message too large",
 			"550 5.1.1 Recipient address rejected: undeliverable address: host mx said: 554 Relay access denied",
 		},
-		Throttling:   {"450 4.7.1 Greylisted", "451 4.7.0 Sending rate exceeded", "550 5.4.5 Daily sending quota exceeded"},
-		Unrecognized: {"550 No", "550 5.7.1 RESOLVER.RST.AuthRequired; authentication required", "451 4.3.0 Local problem", `550 5.7.1 <"client certificate"@b.example>: Access denied`},
+		Throttling: {"450 4.7.1 Greylisted", "451 4.7.0 Sending rate exceeded", "550 5.4.5 Daily sending quota exceeded"},
+		Unrecognized: {
+			"550 No", "550 5.7.1 RESOLVER.RST.AuthRequired; authentication required", "451 4.3.0 Local problem",
+			`550 5.7.1 <"client certificate"@b.example>: Access denied`,
+		},
 	} {
 		for _, line := range lines {
 			r, _ := providers.ParseReply(line)

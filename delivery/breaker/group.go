@@ -73,8 +73,8 @@ type failure struct {
 	inherited bool
 	// triedEverywhereAt is when the other nodes last failed to deliver it too.
 	triedEverywhereAt time.Time
-	// delegated is set if another node decides when it is retried.
-	delegated bool
+	// delegated is set if another node decides when it is retried, and helped if another node has made its last attempt.
+	delegated, helped bool
 	// bounced is set if it has failed permanently although no comparable mail was delivered, and retracted if that was
 	// a mistake.
 	bounced, retracted bool
@@ -104,6 +104,8 @@ type group struct {
 
 	// sampling is set while some waiters are early, and hasUpstreams if retries reach other hops too.
 	sampling, hasUpstreams bool
+	// transmitted is set if the latest reply was to the final dot, so that each retry may leave a copy at the hop.
+	transmitted bool
 	// suspectedAt is when sampling was last set, and clearedAt when it was last cleared without a delivery.
 	suspectedAt, clearedAt time.Time
 	// lastFailure and lastSample are the times of the latest failure and early retry.
@@ -132,7 +134,7 @@ type group struct {
 // newGroup returns an empty group.
 func newGroup(s signature, now time.Time) *group {
 	return &group{
-		signature: s, Refusal: Refusal{Since: now, Kind: s.kind}, lastSample: now,
+		signature: s, Since: now, Kind: s.kind, lastSample: now,
 		waiters: map[Key]*failure{}, domains: map[string]time.Time{}, limitedSenders: map[string]*senderLimit{},
 		uncompared: map[string]bool{}, repairs: map[string]domainUpdate{},
 	}
@@ -166,6 +168,8 @@ func (g *group) add(t *Transaction, r *Result, now time.Time) *failure {
 	f.tries++
 	f.due = false
 	f.delegated = t.Delegated
+	f.helped = t.Helped
+	g.transmitted = r.Transmitted
 	if t.HasUpstreams {
 		f.expires = now.Add(passedOnTTL)
 	}
@@ -240,6 +244,8 @@ func (g *group) neededDomains() int { return min(max(len(g.domains), 1)+1, other
 type assessment struct {
 	// shared is set if the failure is probably not about one message, and outage if it is blamed on the hop.
 	shared, outage bool
+	// single is set if at most one message has failed.
+	single bool
 	// widespread is like outage, but also set if all failures are those of other leaders' mail.
 	widespread bool
 	// suspected is set if the waiters that no later delivery has blamed are worth retrying early.
@@ -293,7 +299,7 @@ func (g *group) countEvidence(c *recentDeliveries, now time.Time) (t tally) {
 // messages or about the hop, and how long a rejected recipient should wait for more evidence.
 func (g *group) assess(c *recentDeliveries, now time.Time) assessment {
 	t := g.countEvidence(c, now)
-	a := assessment{since: t.since}
+	a := assessment{since: t.since, single: len(t.messages) <= 1}
 	manyMessages := len(t.messages) >= outageMessages
 	// Relayed mail for a single domain does not clear the hop, but it is enough to limit the wait of a few messages.
 	otherMailRelayed := !manyMessages && !a.since.IsZero() && c.deliveredSinceChecker(1)("", a.since)
@@ -321,6 +327,8 @@ func (g *group) assess(c *recentDeliveries, now time.Time) assessment {
 	a.outage = a.widespread && t.own // a helper does not see what the hop accepts from the leader
 	blamesSender := g.hint == hintSender && newSender
 	switch {
+	case g.defersContent(): // a burst of similar messages looks like an outage at first
+		a.suspected = a.shared && t.recent && !blamesSender && now.Sub(a.since) >= doubtInterval
 	case g.hint == hintLimit || a.widespread || t.confirmed:
 		a.suspected = true
 	case g.rejected:
@@ -344,6 +352,14 @@ func (g *group) assess(c *recentDeliveries, now time.Time) assessment {
 func (s signature) judgesContent() bool {
 	return s.rejected && s.kind == event.ErrorContent && s.hint != hintAccess && s.hint != hintAccount
 }
+
+// costsCopy reports whether the reply is to the final dot, and is not a limit or greylisting.
+func (g *group) costsCopy() bool {
+	return g.transmitted && g.hint != hintLimit && g.hint != hintGreylisting
+}
+
+// defersContent reports whether the hop may have delivered the mail that it defers, as it does when its scanner times out.
+func (g *group) defersContent() bool { return g.costsCopy() && !g.rejected && g.hint != hintAccess }
 
 // mustWait reports whether a rejected recipient stays queued, given that no later delivery has blamed it. One that is
 // new to the record has not run out of time, because a new leader may not have adopted the other failures yet.

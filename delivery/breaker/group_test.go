@@ -20,7 +20,7 @@ func TestOneRefusedAddressDoesNotWaitUntilExpiry(t *testing.T) {
 				To:   mail.Address{Local: fmt.Sprint("user", message%addresses), Domain: "else.example"},
 			}
 			tx := Transaction{StartedAt: now, Results: []Result{{
-				Key: Key{ID: mail.MessageID(fmt.Sprint(message))}, Envelope: e, QueuedEnvelope: e,
+				ID: mail.MessageID(fmt.Sprint(message)), Envelope: e, QueuedEnvelope: e,
 				Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "no"}, Kind: event.ErrorRecipient, Rejected: true,
 			}}}
 			b.Judge(&tx, func(Envelope) mail.Reply { return mail.Reply{} })

@@ -59,8 +59,10 @@ func (b *Breaker) selectProbesLocked(t *Transaction, r *Result, h hint) probeSel
 	return b.pastDeliveriesLocked(r, func(p *PastOutcome) bool { return p.Application == t.Application }).selectFor(r)
 }
 
-// restoreBouncesLocked moves the past rejections like r from the message history to the evidence of g. It keeps only
-// those that bounced after maxEvidenceWait without the hop accepting comparable mail.
+// restoreBouncesLocked lets a new leader continue an investigation of the rejection r. It adds to the unexplained
+// failures of g (g.evidence) the past recipients that got the same codes and bounced after waiting maxEvidenceWait,
+// unless the hop has since accepted comparable mail. These bounces help to show an outage of the hop, and are retracted
+// if there is one. Each past outcome is used once. Deferrals, and replies whose wording blames the mail, restore nothing.
 func (b *Breaker) restoreBouncesLocked(g *group, r *Result) {
 	matches := func(p PastOutcome) bool {
 		return p.Kind == r.Kind && SameCodes(p.Reply, r.Reply) && p.CompletedAt.Sub(p.AcceptedAt) >= maxEvidenceWait && !p.QueuedEnvelope.From.IsNull()

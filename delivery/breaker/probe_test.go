@@ -20,7 +20,7 @@ func TestOutdatedSessionBouncesNothing(t *testing.T) {
 			attempt := func(user string, reply, othersReply mail.Reply) (wait bool) {
 				now = now.Add(time.Second)
 				e := Envelope{mail.Address{Local: "app", Domain: "corp.example"}, mail.Address{Local: user, Domain: "else.example"}}
-				r := Result{Key: Key{ID: mail.MessageID(user)}, Envelope: e, QueuedEnvelope: e, Reply: reply, Kind: kind, Rejected: reply.Permanent()}
+				r := Result{ID: mail.MessageID(user), Envelope: e, QueuedEnvelope: e, Reply: reply, Kind: kind, Rejected: reply.Permanent()}
 				tx := Transaction{StartedAt: now, Results: []Result{r}}
 				b.Judge(&tx, func(probed Envelope) mail.Reply {
 					if probed == e {

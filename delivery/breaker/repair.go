@@ -203,18 +203,20 @@ func (g *group) compareWaiters(waiters []*failure, update domainUpdate, now time
 // suggestsOutage reports whether the waiters for which a domain has accepted nothing are worth a retest. It takes more
 // of them if an earlier retest has failed.
 // A refused probe in the domain is enough, and so is a single deferral that is old or that silence has followed.
-// Replies about a mailbox need more addresses than others.
+// Replies about a mailbox need more addresses than others, and a retest that may leave a copy needs a longer outage.
 func (g *group) suggestsOutage(stranded []*failure, retestFailed bool, now time.Time) bool {
 	var messages []mail.MessageID
 	var recipients []mail.Address
-	lasting := false
+	var age time.Duration
+	silence := false
 	for _, f := range stranded {
 		if f.domainRefused {
 			return true
 		}
 		messages = addDistinct(messages, f.ID)
 		recipients = addDistinct(recipients, f.Address)
-		lasting = lasting || f.silence || now.Sub(f.At) >= maxInterval
+		age = max(age, now.Sub(f.At))
+		silence = silence || f.silence
 	}
 	count := len(messages)
 	if g.kind == event.ErrorRecipient {
@@ -225,8 +227,10 @@ func (g *group) suggestsOutage(stranded []*failure, retestFailed bool, now time.
 		return false
 	case retestFailed:
 		return count >= outageMessages
+	case g.defersContent():
+		return (len(messages) > 1 && age >= doubtInterval) || age >= maxInterval
 	}
-	return count > 1 || lasting
+	return count > 1 || silence || age >= maxInterval
 }
 
 // pendingRetests returns the waiters whose retest has not been made due yet.

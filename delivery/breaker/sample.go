@@ -15,6 +15,8 @@ const (
 	// samples if an outage is uncertain.
 	minSampleInterval = 5 * time.Second
 	doubtInterval     = 30 * time.Second
+	// contentSampleInterval is the least time between a deferral of the content and a sample.
+	contentSampleInterval = 45 * time.Second
 	// maxRequestedSamples limits the samples that deliveries of other mail cause in one outage.
 	maxRequestedSamples = 4
 	// releaseFactor is the number of waiters that are retried for each one that leaves. A repair thus releases a group
@@ -200,6 +202,17 @@ func (g *group) markEarly(c *recentDeliveries) {
 	}
 }
 
+// endEarlyRetries leaves a waiter to the retry rules, because it has failed outside an outage. If that has cost a copy,
+// it stands for the other waiters too.
+func (g *group) endEarlyRetries(f *failure) {
+	if f.retryEarly && g.defersContent() {
+		for _, other := range g.waiters {
+			other.retryEarly = false
+		}
+	}
+	f.retryEarly = false
+}
+
 // isDraining reports whether the hop is accepting a backlog bit by bit.
 func (g *group) isDraining(now time.Time) bool {
 	return now.Sub(g.releasedAt) < maxInterval && len(g.waiters) >= outageMessages
@@ -254,7 +267,11 @@ func (b *Breaker) chooseRetriesLocked(g *group, now time.Time) (chosen []*failur
 		return nil
 	}
 	count := min(g.retryCredit, maxRetries)
-	sampleDue := count == 0 && b.budget.allows(now) && now.Sub(g.lastSample) >= g.sampleSpacing(a, now)
+	lastTest := g.lastSample
+	if g.costsCopy() { // new mail tests the hop without an additional copy
+		lastTest = timeutil.Later(lastTest, g.lastFailure)
+	}
+	sampleDue := count == 0 && b.budget.allows(now) && now.Sub(lastTest) >= g.sampleSpacing(a, now)
 	if !g.nextSample.IsZero() {
 		sampleDue = count == 0 && !now.Before(g.nextSample)
 	}
@@ -301,7 +318,7 @@ func (g *group) listCandidates(c *recentDeliveries, a assessment, wantOptional b
 		wouldBounce := g.rejected && intervalPassed && !f.due && len(required) < maxRetries && (overdue || deliveredSince(f.domain, f.lastFailedAt))
 		if wouldBounce || g.rerouted {
 			required = append(required, f)
-		} else if wantOptional && (intervalPassed || (!f.due && c.lastDeliveredAt.After(f.lastFailedAt))) && g.maySample(f, now) {
+		} else if wantOptional && (intervalPassed || (!f.due && c.lastDeliveredAt.After(f.lastFailedAt))) && g.maySample(f, a, now) {
 			optional = append(optional, f)
 		}
 	}
@@ -331,12 +348,16 @@ func (g *group) sampleSpacing(a assessment, now time.Time) time.Duration {
 	if g.hasUpstreams || uncertain || g.hint == hintGreylisting {
 		spacing = max(spacing, doubtInterval)
 	}
+	if g.defersContent() {
+		spacing = max(spacing, contentSampleInterval)
+	}
 	return min(spacing, maxInterval)
 }
 
 // maySample reports whether a waiter may be retried ahead of its schedule. A rejection that has no evidence either way
 // is repeated twice. For content, that happens only once, and not at all if another node has transmitted it too.
-func (g *group) maySample(f *failure, now time.Time) bool {
+// A single message waits for new mail to test the hop, unless this node cannot see that because a helper sends its mail.
+func (g *group) maySample(f *failure, a assessment, now time.Time) bool {
 	switch {
 	case f.retryEarly || !g.rejected:
 		return f.retryEarly
@@ -345,7 +366,7 @@ func (g *group) maySample(f *failure, now time.Time) bool {
 	case f.due || now.Sub(f.lastFailedAt) < time.Duration(f.tries*f.tries)*doubtInterval:
 		return false
 	case g.kind == event.ErrorContent:
-		return f.tries == 1 && f.triedEverywhereAt.IsZero() && !f.inherited
+		return f.tries == 1 && f.triedEverywhereAt.IsZero() && !f.inherited && (!g.transmitted || !a.single || f.helped)
 	}
 	return f.tries <= 2
 }

@@ -21,7 +21,7 @@ func TestRefusesOtherSendersOnlyAfterAProbe(t *testing.T) {
 			attempt := func(sender, user string, reply mail.Reply) mail.Address {
 				now = now.Add(time.Second)
 				e := Envelope{mail.Address{Local: sender, Domain: "corp.example"}, mail.Address{Local: user, Domain: "else.example"}}
-				r := Result{Key: Key{ID: mail.MessageID(user)}, Envelope: e, QueuedEnvelope: e, Reply: reply, Kind: event.ErrorRecipient, Rejected: reply.Permanent()}
+				r := Result{ID: mail.MessageID(user), Envelope: e, QueuedEnvelope: e, Reply: reply, Kind: event.ErrorRecipient, Rejected: reply.Permanent()}
 				b.Judge(&Transaction{StartedAt: now, Results: []Result{r}}, func(probed Envelope) mail.Reply {
 					if probed.From == e.From {
 						return reply

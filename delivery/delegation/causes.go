@@ -50,6 +50,9 @@ type entry struct {
 	// its first hold has begun.
 	score   int
 	suspect bool
+	// wantsTrial is set if the next new message should go through a helper, and trials counts those that have.
+	wantsTrial bool
+	trials     int
 	// repeated is set if this node has failed again after a hold.
 	repeated bool
 	// onlyStalls is set if all failures since it became active were timeouts before the content.
@@ -126,6 +129,30 @@ func (c *Causes) RecordFailure(f Failure) {
 	}
 }
 
+// RequestTrial records a failure after the final dot. Unless the result is known, TakeTrial then returns it once.
+func (c *Causes) RequestTrial(f Failure) {
+	c.RecordFailure(f)
+	c.CountDeferral(f)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e := c.entryLocked(f)
+	e.wantsTrial = !e.active && (e.pausedVariant != f.Variant || !e.usedAt.Before(e.pausedUntil))
+}
+
+// TakeTrial returns the failure for which a new message should go through a helper, and the number of that trial from 1.
+// The number is 0 if there is none.
+func (c *Causes) TakeTrial() (f Failure, number int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e := c.entries[""]
+	if e == nil || !e.wantsTrial {
+		return Failure{}, 0
+	}
+	e.wantsTrial = false
+	e.trials++
+	return e.Failure, e.trials
+}
+
 // IsPaused reports whether all nodes have recently had this failure, so that the helpers need not be asked.
 func (c *Causes) IsPaused(f Failure) bool {
 	c.mu.Lock()
@@ -152,7 +179,8 @@ func (c *Causes) RecordHelp(f Failure, helper string) (started bool) {
 	c.mu.Unlock()
 	if started {
 		c.notify()
-		c.table.Log.Warn("this node cannot deliver; another node takes over", "cause", f.Subject, "domain", f.Cause.Domain, "reason", f.Reason, "helper", helper)
+		c.table.Log.Warn("this node cannot deliver; another node takes over", "cause", f.Subject,
+			"domain", f.Cause.Domain, "reason", f.Reason, "helper", helper)
 	}
 	return started
 }

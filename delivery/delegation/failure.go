@@ -68,7 +68,7 @@ type Failure struct {
 	Public bool
 	// Sporadic is set if the failure also occurs by chance, so that a single one says nothing about this node.
 	Sporadic bool
-	// Deferral is set if a sporadic failure is a 4xx reply. Unlike an attempt in doubt, repeating it costs no duplicate.
+	// Deferral is set if a sporadic failure is a negative reply, which is weighed against this node's deliveries.
 	Deferral bool
 	// StalledAt is when the session setup or transaction began, if it has timed out before the content.
 	StalledAt time.Time

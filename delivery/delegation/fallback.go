@@ -2,6 +2,7 @@ package delegation
 
 import (
 	"context"
+	"time"
 
 	"quorumta/queue/event"
 )
@@ -13,8 +14,8 @@ type FallbackLog interface {
 	// Record stores Expanded or Delivered events, and their success DSN unless that is nil.
 	Record(events []event.Event, dsn *event.Accepted) error
 	// Finish ends the attempt for recipients. unsent lists those that certainly do not have the message, and rejected
-	// those that have failed permanently.
-	Finish(recipients, unsent, rejected []uint32)
+	// those that have failed permanently. The message's next attempt waits for at least pause.
+	Finish(recipients, unsent, rejected []uint32, pause time.Duration)
 	// IsSending reports whether a claimed attempt has not finished.
 	IsSending() bool
 }

@@ -63,6 +63,8 @@ type Task struct {
 	// Refused holds the reply codes of the recipients that the leader has deferred in an outage of their next hop. A
 	// helper that gets the same replies tries them only as often as its budget allows.
 	Refused map[uint32]mail.Reply `json:"refused,omitempty"`
+	// Transmissions counts the final dots that other nodes have sent for each recipient in this attempt.
+	Transmissions map[uint32]int `json:"transmissions,omitempty"`
 	// Trace is the leader's span for the delegation.
 	Trace event.Trace `json:"trace,omitzero"`
 }
@@ -128,6 +130,8 @@ type Report struct {
 	DKIM      string         `json:"dkim,omitempty"`
 	Duration  time.Duration  `json:"took"`
 	Verdicts  []Verdict      `json:"verdicts"`
+	// Transmissions is Task.Transmissions plus those of the helper.
+	Transmissions map[uint32]int `json:"transmissions,omitempty"`
 }
 
 // Verdict is an outcome.Verdict before the retry rules are applied.
@@ -141,8 +145,12 @@ type Verdict struct {
 	Class            providers.Class `json:"class,omitzero"`
 	RetrySoon        bool            `json:"soon,omitempty"`
 	HopRefused       bool            `json:"hop_refused,omitempty"`
-	// DependsOnNode is set if the leader should ask the next helper.
+	Interrupted      bool            `json:"interrupted,omitempty"`
+	Unacknowledged   bool            `json:"unacknowledged,omitempty"`
+	Transmitted      bool            `json:"transmitted,omitempty"`
+	// DependsOnNode is set if another node should try, and Stays if that must wait for the next attempt.
 	DependsOnNode bool `json:"depends_on_node,omitempty"`
+	Stays         bool `json:"stays,omitempty"`
 }
 
 // Expansion is a recipient that the helper's routers have replaced with others. See route.Decision.

@@ -358,7 +358,8 @@ func FuzzBuild(f *testing.F) {
 		m := testMessage(mail.Recipient{Address: address("a@far.example"), Original: orcpt})
 		m.Accepted.Envelope.EnvID, m.Accepted.Envelope.UTF8, m.Accepted.Envelope.Return = envID, utf8, mail.ReturnFull
 		m.Accepted.Subject, m.Accepted.HeaderID, m.Accepted.Size = subject, subject, int64(len(content))
-		got, err := reportOn(builder(), Failure, m, []Status{{Host: host, Reply: mail.Reply{Code: 550, Enhanced: text, Text: text}}}, strings.NewReader(content))
+		got, err := reportOn(builder(), Failure, m,
+			[]Status{{Host: host, Reply: mail.Reply{Code: 550, Enhanced: text, Text: text}}}, strings.NewReader(content))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -45,7 +45,8 @@ func TestJoinPreservesAllRecipients(t *testing.T) {
 		t.Errorf("merged DSN has parts %v, want the full original message; it returns\n%s", p.types, p.bodies[2])
 	}
 	// A merged DSN can be merged again.
-	if again, n, err := b.Merge(&m.Accepted, m.At, address("s@corp.example"), [][]byte{joint.Content}); err != nil || n != 1 || string(again.Content) != string(joint.Content) {
+	if again, n, err := b.Merge(&m.Accepted, m.At, address("s@corp.example"), [][]byte{joint.Content}); err != nil ||
+		n != 1 || string(again.Content) != string(joint.Content) {
 		t.Errorf("Join() of a merged DSN = %d, %v, want 1 and the same content; got\n%s", n, err, again.Content)
 	}
 	if _, _, err := b.Merge(&m.Accepted, m.At, address("s@corp.example"), [][]byte{[]byte(content)}); err == nil {

@@ -93,10 +93,8 @@ func (r *report) policyVariables(s Status) *policy.ReportInput {
 		ip = netip.Addr{} // locally generated DSNs have no client
 	}
 	return &policy.ReportInput{
-		Input: policy.Input{
-			ClientIP: ip, ClientName: a.Client.Name, Helo: a.Client.Helo, Login: a.Client.Login, Listener: a.Client.Listener,
-			Sender: a.Envelope.From, Rcpt: r.m.Recipients[s.Recipient].Address, Size: a.Size,
-		},
+		ClientIP: ip, ClientName: a.Client.Name, Helo: a.Client.Helo, Login: a.Client.Login, Listener: a.Client.Listener,
+		Sender: a.Envelope.From, Rcpt: r.m.Recipients[s.Recipient].Address, Size: a.Size,
 		Age: r.now.Sub(r.m.At), Header: r.header, Report: r.kind.String(),
 		Error: s.Error.String(), Code: s.Reply.Code, Text: s.Reply.Text,
 	}

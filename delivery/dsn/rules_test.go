@@ -154,7 +154,8 @@ func TestCopyReceivesOnlyBounces(t *testing.T) {
 	b.BounceCopyTo = b.Postmaster
 	m := testMessage(mail.Recipient{Address: address("a@far.example")})
 	got := build(t, b, Failure, m, content, refused(0))
-	if list := got.Envelope.Recipients; len(list) != 2 || list[0].Address != address("s@corp.example") || list[1].Address != b.Postmaster || list[1].Notify != mail.NotifyNever {
+	if list := got.Envelope.Recipients; len(list) != 2 || list[0].Address != address("s@corp.example") ||
+		list[1].Address != b.Postmaster || list[1].Notify != mail.NotifyNever {
 		t.Errorf("bounce recipients = %+v, want the sender and the Copy address with NOTIFY=NEVER", list)
 	}
 	if got = build(t, b, Delay, m, content, refused(0)); len(got.Envelope.Recipients) != 1 {
@@ -171,7 +172,10 @@ func TestLanguageSelection(t *testing.T) {
 	if got.Subject != "Ihre Nachricht konnte nicht zugestellt werden" {
 		t.Errorf("Subject = %q, want the German one", got.Subject)
 	}
-	b.Rules.Languages = []Rule{{Name: "never", If: condition(t, `sender.domain == "x"`), Language: "en"}, {Name: "own", If: condition(t, `sender.domain == "corp.example"`), Language: "corp"}}
+	b.Rules.Languages = []Rule{
+		{Name: "never", If: condition(t, `sender.domain == "x"`), Language: "en"},
+		{Name: "own", If: condition(t, `sender.domain == "corp.example"`), Language: "corp"},
+	}
 	templates, err := NewTemplates(fstest.MapFS{
 		"corp/failure.txt": {Data: []byte("Subject: Grüße von {{.Hostname}}\r\n\r\nAn {{.Sender}}:\r\n  {{range .Recipients}}{{.Address}}{{end}}\u202e\x07\r\n")},
 		"README":           {Data: []byte("no language")},
@@ -207,7 +211,9 @@ func TestBrokenTemplateIsRejectedOrFallsBackToEnglish(t *testing.T) {
 			t.Errorf("%q: got %v, want %s", text, err, want)
 		}
 	}
-	late, err := NewTemplates(fstest.MapFS{"en/failure.txt": {Data: []byte("Subject: x\n\n{{if eq .ID \"01hf0000000000000001\"}}{{index .Recipients 7}}{{end}}")}})
+	late, err := NewTemplates(fstest.MapFS{
+		"en/failure.txt": {Data: []byte("Subject: x\n\n{{if eq .ID \"01hf0000000000000001\"}}{{index .Recipients 7}}{{end}}")},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -215,7 +221,8 @@ func TestBrokenTemplateIsRejectedOrFallsBackToEnglish(t *testing.T) {
 	log := captureLog(b)
 	b.Templates = late
 	got := build(t, b, Failure, testMessage(mail.Recipient{Address: address("a@far.example")}), content, refused(0))
-	if got == nil || got.Subject != "Your message could not be delivered" || !strings.Contains(string(got.Content), "No further\r\nattempts") || !strings.Contains(log.String(), "DSN template failed") {
+	if got == nil || got.Subject != "Your message could not be delivered" ||
+		!strings.Contains(string(got.Content), "No further\r\nattempts") || !strings.Contains(log.String(), "DSN template failed") {
 		t.Errorf("DSN = %+v, want the built-in English text and a warning in the log: %s", got, log)
 	}
 }

@@ -157,7 +157,8 @@ func TestDialThroughMicrosocks(t *testing.T) {
 			t.Errorf("Dial() = %v, want an error containing %q", err, want)
 		}
 	}
-	if _, err := observedSource(t, &Config{Settings: &Settings{Socks: []Socks{good}}}, testenv.ReserveAddress(t)); err == nil || !strings.Contains(err.Error(), "SOCKS server") {
+	if _, err := observedSource(t, &Config{Settings: &Settings{Socks: []Socks{good}}}, testenv.ReserveAddress(t)); err == nil ||
+		!strings.Contains(err.Error(), "SOCKS server") {
 		t.Errorf("Dial() to a closed port = %v, want an error naming the SOCKS server", err)
 	}
 }
@@ -210,7 +211,8 @@ func TestProxyProtocolWithHAProxy(t *testing.T) {
 		checkSource(t, server, to, "192.0.2.44")
 	}
 	six := &Config{Settings: &Settings{Proxy: Proxy{Version: 2, Server: out}}}
-	if _, err := observedSource(t, six, netip.MustParseAddrPort("[2001:db8::1]:25")); err == nil || !strings.Contains(err.Error(), "no source address is configured") {
+	if _, err := observedSource(t, six, netip.MustParseAddrPort("[2001:db8::1]:25")); err == nil ||
+		!strings.Contains(err.Error(), "no source address is configured") {
 		t.Errorf("Dial() to IPv6 without an IPv6 source = %v, want an error about the source address", err)
 	}
 }

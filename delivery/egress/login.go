@@ -24,6 +24,8 @@ type Login struct {
 	// PasswordFile and TokenFile hold the secret on their first line and are read for every login. Without any
 	// secret, the client certificate authenticates.
 	PasswordFile, TokenFile string
+	// Password, unless empty, takes the place of PasswordFile. It may be the result of evaluating Templates.Password.
+	Password string
 	// OAuth names an access token that the relay obtains itself, instead of reading a file.
 	OAuth string
 	// Mechanisms lists the allowed SASL mechanisms in order of preference; nil allows all that apply.
@@ -37,8 +39,6 @@ type Login struct {
 	PerHost bool
 	// Templates, unless nil, supplies the user and password from expressions or literal configuration values.
 	Templates *LoginTemplates
-	// password is the result of evaluating Templates.Password.
-	password string
 }
 
 // withoutExpressions returns a copy of a selected login without the expressions that have yielded it. l may be nil.
@@ -97,9 +97,9 @@ func (l *Login) withAdvice(reason error) error {
 
 // Credentials returns the SASL credentials, reading the password and token files if they are configured.
 func (l *Login) Credentials() (sasl.Login, error) {
-	login := sasl.Login{User: l.User, Password: l.password, Mechanisms: l.Mechanisms}
+	login := sasl.Login{User: l.User, Password: l.Password, Mechanisms: l.Mechanisms}
 	var err error
-	if l.PasswordFile != "" {
+	if l.Password == "" && l.PasswordFile != "" {
 		login.Password, err = ReadSecret(l.PasswordFile)
 		if err != nil {
 			return sasl.Login{}, err

@@ -41,6 +41,8 @@ type OAuthClient struct {
 	SecretFile, RefreshFile string
 	KeyFile, CertFile       string
 	KeyID                   string
+	// Secret, unless empty, takes the place of SecretFile.
+	Secret string
 	// CAFile holds the root certificates for verifying the server; "" means the system roots.
 	CAFile string
 }
@@ -57,9 +59,9 @@ type OAuthCredentials struct {
 
 // Load reads the client's secret, key and CA files and applies the provider's defaults.
 func (c OAuthClient) Load() (*OAuthCredentials, error) {
-	x := &OAuthCredentials{OAuthClient: c.withDefaults()}
+	x := &OAuthCredentials{OAuthClient: c.withDefaults(), secret: c.Secret}
 	var err error
-	if c.SecretFile != "" {
+	if c.Secret == "" && c.SecretFile != "" {
 		x.secret, err = ReadSecret(c.SecretFile)
 		if err != nil {
 			return nil, fmt.Errorf("client_secret_file: %w", err)

@@ -86,7 +86,8 @@ func TestRequestsMatchProviderDocumentation(t *testing.T) {
 	keyText := inPEM("PRIVATE KEY", must(x509.MarshalPKCS8PrivateKey(private)))
 	der := testenv.NewCert(t, testenv.CertSpec{Key: private}).Leaf.Raw
 	thumb := sha256.Sum256(der)
-	account := oauthFile(t, "\ufeff"+string(must(json.Marshal(map[string]string{"type": "service_account", "client_email": "id", "private_key": keyText, "private_key_id": "k1"}))))
+	account := oauthFile(t,
+		"\ufeff"+string(must(json.Marshal(map[string]string{"type": "service_account", "client_email": "id", "private_key": keyText, "private_key_id": "k1"}))))
 	secret, refresh := oauthFile(t, "s3cret \r\n"), oauthFile(t, "first\n")
 	const (
 		entra, google, other = "https://login.microsoftonline.com/corp/oauth2/v2.0/token", "https://oauth2.googleapis.com/token", "https://id.example/token"
@@ -96,34 +97,49 @@ func TestRequestsMatchProviderDocumentation(t *testing.T) {
 		OAuthClient
 		want map[string]string
 	}{
-		"Microsoft, secret": {OAuthClient{Provider: providerMicrosoft, Tenant: "corp", Grant: GrantClientCredentials, ID: "id", SecretFile: secret}, map[string]string{
+		"Microsoft, secret": {OAuthClient{
+			Provider: providerMicrosoft, Tenant: "corp", Grant: GrantClientCredentials, ID: "id", SecretFile: secret,
+		}, map[string]string{
 			"url": entra, "grant_type": "client_credentials", "client_id": "id", "client_secret": "s3cret", "scope": exchange,
 		}},
-		"Microsoft, certificate": {OAuthClient{Provider: providerMicrosoft, Tenant: "corp", Grant: GrantClientCredentials, ID: "id", KeyFile: oauthFile(t, keyText), CertFile: oauthFile(t, inPEM("CERTIFICATE", der))}, map[string]string{
+		"Microsoft, certificate": {OAuthClient{
+			Provider: providerMicrosoft, Tenant: "corp", Grant: GrantClientCredentials, ID: "id",
+			KeyFile: oauthFile(t, keyText), CertFile: oauthFile(t, inPEM("CERTIFICATE", der)),
+		}, map[string]string{
 			"url": entra, "grant_type": "client_credentials", "client_id": "id", "scope": exchange,
 			"client_assertion_type": "urn:ietf:params:oauth:client-assertion-type:jwt-bearer",
 			"client_assertion.alg":  "PS256", "client_assertion.typ": "JWT", "client_assertion.x5t#S256": base64.RawURLEncoding.EncodeToString(thumb[:]),
 			"client_assertion.aud": entra, "client_assertion.iss": "id", "client_assertion.sub": "id", "client_assertion.jti": "GUID",
 			"client_assertion.nbf": "-120", "client_assertion.iat": "-120", "client_assertion.exp": "300",
 		}},
-		"Microsoft, refresh token": {OAuthClient{Provider: providerMicrosoft, Tenant: "corp", Grant: GrantRefreshToken, ID: "id", SecretFile: secret, RefreshFile: refresh}, map[string]string{
+		"Microsoft, refresh token": {OAuthClient{
+			Provider: providerMicrosoft, Tenant: "corp", Grant: GrantRefreshToken, ID: "id", SecretFile: secret, RefreshFile: refresh,
+		}, map[string]string{
 			"url": entra, "grant_type": "refresh_token", "refresh_token": "first", "client_id": "id", "client_secret": "s3cret",
 			"scope": "https://outlook.office.com/SMTP.Send offline_access",
 		}},
-		"Google, service account": {OAuthClient{Provider: providerGoogle, Grant: GrantJWTBearer, User: "relay@corp.example", KeyFile: account}, map[string]string{
+		"Google, service account": {OAuthClient{
+			Provider: providerGoogle, Grant: GrantJWTBearer, User: "relay@corp.example", KeyFile: account,
+		}, map[string]string{
 			"url": google, "grant_type": bearer, "assertion.alg": "RS256", "assertion.typ": "JWT", "assertion.kid": "k1",
 			"assertion.aud": google, "assertion.iss": "id", "assertion.sub": "relay@corp.example", "assertion.scope": "https://mail.google.com/",
 			"assertion.iat": "-120", "assertion.exp": "300",
 		}},
-		"Google, refresh token": {OAuthClient{Provider: providerGoogle, Grant: GrantRefreshToken, ID: "id", SecretFile: secret, RefreshFile: refresh}, map[string]string{
+		"Google, refresh token": {OAuthClient{
+			Provider: providerGoogle, Grant: GrantRefreshToken, ID: "id", SecretFile: secret, RefreshFile: refresh,
+		}, map[string]string{
 			"url": google, "grant_type": "refresh_token", "refresh_token": "first", "client_id": "id", "client_secret": "s3cret",
 		}},
 		"another, secret by Basic": {OAuthClient{URL: other, Scope: "smtp", Grant: GrantClientCredentials, ID: "id", SecretFile: secret}, map[string]string{
 			"url": other, "grant_type": "client_credentials", "scope": "smtp",
 		}},
-		"another, assertion": {OAuthClient{URL: other, Scope: "smtp", Grant: GrantJWTBearer, ID: "id", User: "me", KeyID: "k2", KeyFile: oauthFile(t, inPEM("EC PRIVATE KEY", must(x509.MarshalECPrivateKey(curve))))}, map[string]string{
+		"another, assertion": {OAuthClient{
+			URL: other, Scope: "smtp", Grant: GrantJWTBearer, ID: "id", User: "me", KeyID: "k2",
+			KeyFile: oauthFile(t, inPEM("EC PRIVATE KEY", must(x509.MarshalECPrivateKey(curve)))),
+		}, map[string]string{
 			"url": other, "grant_type": bearer, "client_id": "id", "scope": "smtp", "assertion.alg": "ES256", "assertion.typ": "JWT", "assertion.kid": "k2",
-			"assertion.aud": other, "assertion.iss": "id", "assertion.sub": "me", "assertion.jti": "GUID", "assertion.nbf": "-120", "assertion.iat": "-120", "assertion.exp": "300",
+			"assertion.aud": other, "assertion.iss": "id", "assertion.sub": "me", "assertion.jti": "GUID",
+			"assertion.nbf": "-120", "assertion.iat": "-120", "assertion.exp": "300",
 		}},
 	} {
 		for _, skew := range []time.Duration{-time.Minute, time.Minute} {
@@ -157,14 +173,20 @@ func TestBadResponsesYieldShortErrorsWithoutSecrets(t *testing.T) {
 			_, _ = io.WriteString(w, body)
 		}
 	}
-	client := OAuthClient{Provider: providerMicrosoft, Tenant: "corp", Grant: GrantRefreshToken, ID: "id", SecretFile: oauthFile(t, "s3cret"), RefreshFile: oauthFile(t, "r3fresh")}
+	client := OAuthClient{
+		Provider: providerMicrosoft, Tenant: "corp", Grant: GrantRefreshToken, ID: "id",
+		SecretFile: oauthFile(t, "s3cret"), RefreshFile: oauthFile(t, "r3fresh"),
+	}
 	for name, c := range map[string]struct {
 		fault   http.HandlerFunc
 		want    string
 		after   time.Duration
 		refresh string
 	}{
-		"refusal":     {fault: reply(401, `{"error":"invalid_client","error_description":"AADSTS7000222: s3cret and r3fresh\r\nare \u001bexpired"}`), want: "replied 401 invalid_client AADSTS7000222: … and … are expired"},
+		"refusal": {
+			fault: reply(401, `{"error":"invalid_client","error_description":"AADSTS7000222: s3cret and r3fresh\r\nare \u001bexpired"}`),
+			want:  "replied 401 invalid_client AADSTS7000222: … and … are expired",
+		},
 		"long":        {fault: reply(400, `{"error":"`+strings.Repeat("ü", 5000)+`"}`), want: "replied 400 üü"},
 		"busy":        {fault: reply(429, "s3cret", "Retry-After", "90"), want: "replied 429", after: 90 * time.Second},
 		"busy a week": {fault: reply(503, "", "Retry-After", "604800"), want: "replied 503", after: maxRetryAfter},

@@ -10,7 +10,10 @@ import (
 
 func TestCredentialsGoOnlyToTheirHosts(t *testing.T) {
 	s := Settings{Logins: []Login{{Hosts: []string{"smtp.isp.example:587"}, User: "isp"}, {Hosts: []string{"*.partner.example"}, User: "partner"}}}
-	hosts := []netutil.Host{{Name: "fallback.example", Port: 587}, {Name: "smtp.isp.example", Port: 587}, {Name: "smtp.isp.example", Port: 25}, {Name: "mx.partner.example", Port: 25}}
+	hosts := []netutil.Host{
+		{Name: "fallback.example", Port: 587}, {Name: "smtp.isp.example", Port: 587},
+		{Name: "smtp.isp.example", Port: 25}, {Name: "mx.partner.example", Port: 25},
+	}
 	want := []string{"", "isp", "", "partner"}
 	together, err := s.Evaluate(from("corp.example"), "m1", Choice{Hosts: hosts})
 	if err != nil {

@@ -21,8 +21,8 @@ type Socks struct {
 	Weight int
 	// User enables password authentication (RFC 1929) unless it is empty.
 	User string
-	// PasswordFile is read for every connection.
-	PasswordFile string
+	// PasswordFile is read for every connection, unless Password is set.
+	Password, PasswordFile string
 }
 
 // weightedShuffle returns the indexes of servers in random order. A server comes first with probability
@@ -71,6 +71,9 @@ func (s *Socks) connect(nc net.Conn, to netip.AddrPort) error {
 func (s *Socks) credentials() (*proxy.Auth, error) {
 	if s.User == "" {
 		return nil, nil
+	}
+	if s.Password != "" {
+		return &proxy.Auth{User: s.User, Password: s.Password}, nil
 	}
 	password, err := ReadSecret(s.PasswordFile)
 	if err != nil {

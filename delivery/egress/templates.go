@@ -51,14 +51,14 @@ func (l *Login) resolve(f *policy.Input) (login *Login, keySuffix string, err er
 	if l.Templates.Password == nil {
 		return &resolved, "", nil
 	}
-	resolved.password, err = l.Templates.Password.Eval(f)
+	resolved.Password, err = l.Templates.Password.Eval(f)
 	if err != nil {
 		return nil, "", fmt.Errorf("SMTP AUTH password: %w", err)
 	}
-	if resolved.password == "" {
+	if resolved.Password == "" {
 		return nil, "", fmt.Errorf("SMTP AUTH user %s: %w", resolved.User, errNoPassword)
 	}
-	return &resolved, l.Templates.passwordSuffix(resolved.User, resolved.password), nil
+	return &resolved, l.Templates.passwordSuffix(resolved.User, resolved.Password), nil
 }
 
 // passwordSuffix returns a fingerprint of password for the destination key. It returns "" for the first

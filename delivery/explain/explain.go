@@ -33,6 +33,8 @@ type Waiting struct {
 	For    string    `json:"For"`
 	Until  time.Time `json:"Until"`
 	Reason string    `json:"Why"`
+	// IsPause is set if the suspension that it waits for is a team's pause.
+	IsPause bool `json:"Pause,omitempty"`
 }
 
 // What a recipient waits for.
@@ -172,6 +174,7 @@ func (c *Case) explainSuspension(w *Waiting, job int) bool {
 	}
 	o := c.LookupSuspension(key)
 	w.For = ForSuspension
+	w.IsPause = suspension.IsPause(key)
 	w.Until = o.Until
 	w.Reason = o.Describe(key)
 	return true
@@ -180,7 +183,11 @@ func (c *Case) explainSuspension(w *Waiting, job int) bool {
 // Describe describes the suspension stored under key: what is suspended, by whom and why.
 func (o Suspension) Describe(key string) string {
 	if subject, name, ok := suspension.ParseKey(key); ok {
-		return strings.TrimSuffix(fmt.Sprintf("%s %s is suspended by %s: %s", subject, name, o.By, o.Reason), ": ")
+		verb := "suspended"
+		if suspension.IsPause(key) {
+			verb = "paused"
+		}
+		return strings.TrimSuffix(fmt.Sprintf("%s %s is %s by %s: %s", subject, name, verb, o.By, o.Reason), ": ")
 	}
 	var l suspension.Throttle
 	if strings.HasPrefix(key, suspension.ThrottlePrefix) && json.Unmarshal([]byte(o.Value), &l) == nil {
@@ -251,12 +258,13 @@ func (c *Case) explainFailingHost(w *Waiting, r *state.Recipient) {
 	if retry.ClassOf(r.Error) != retry.Host {
 		return
 	}
-	f, address, ok := c.Failures.FindByReply(r.Host, r.Reply)
+	f, address, ok := c.Failures.FindByReply(r.Host, r.ReplyWithRemark())
 	if !ok {
 		return
 	}
 	w.For = ForHost
-	w.Reason = fmt.Sprintf("%s has been failing since %s, most recently on node %s: %s", address, f.First.UTC().Format(time.RFC3339), f.Node, f.Reply.Describe())
+	w.Reason = fmt.Sprintf("%s has been failing since %s, most recently on node %s: %s",
+		address, f.First.UTC().Format(time.RFC3339), f.Node, f.Reply.Describe())
 }
 
 // FormatFailure formats a host with its reply, or with the local error text if it did not reply.

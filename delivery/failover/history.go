@@ -6,7 +6,7 @@
 //
 // Invariants:
 //
-//   - A message whose final dot may have been accepted is not sent again in the same attempt.
+//   - A message whose final dot may have been accepted is not sent again under the same claim.
 //   - An attempt ends: it uses each address once, at each TLS level at most once. Package site may
 //     repeat a handshake with a smaller ClientHello within one try.
 //   - A rejection is temporary if our own fallback may have provoked it.
@@ -14,6 +14,7 @@ package failover
 
 import (
 	"net/netip"
+	"slices"
 	"time"
 
 	"quorumta/policy/providers"
@@ -33,6 +34,12 @@ func (a Address) sameFamily(b Address) bool {
 // sameHost reports whether both addresses belong to one host name and port.
 func (a Address) sameHost(b Address) bool {
 	return a.Name == b.Name && a.AddrPort.Port() == b.AddrPort.Port()
+}
+
+// OtherHosts returns the addresses in list that belong to a different host than a. Another name for the same address is
+// the same host, and so is the same name in the other IP family.
+func (a Address) OtherHosts(list []Address) []Address {
+	return slices.DeleteFunc(slices.Clone(list), func(b Address) bool { return b.AddrPort == a.AddrPort || (b.sameHost(a) && !b.sameFamily(a)) })
 }
 
 // TLSLevel is how far a session was downgraded from the best TLS that its policy and the host allow.
@@ -136,6 +143,8 @@ type History struct {
 	Urgent              bool
 	// InDoubtAttempts counts the message's earlier attempts that ended in doubt, if the last one may be among them.
 	InDoubtAttempts int
+	// ContentDeferrals counts its earlier deferrals, if the last one was about the content.
+	ContentDeferrals int
 	// HasUpstreams is set if the route has other upstreams.
 	HasUpstreams bool
 	// Delegable is set if another node can take over. Once a host has TimedOut, the others then get little time.
@@ -144,9 +153,12 @@ type History struct {
 	Halted bool
 }
 
-// Skipped returns how many of the most preferred addresses are tried last. An attempt ends when it is in doubt,
-// so an address that never replies to the final dot would otherwise get every attempt.
+// Skipped returns how many of the most preferred addresses are tried last. An attempt transmits the content at
+// most twice, so addresses that keep failing after the final dot would otherwise get every attempt.
 func (h *History) Skipped() int {
+	if h.ContentDeferrals > 0 && len(h.Addresses) > trustedSessions {
+		return h.ContentDeferrals * trustedSessions % len(h.Addresses)
+	}
 	if h.InDoubtAttempts < 2 || len(h.Addresses) == 0 {
 		return 0
 	}

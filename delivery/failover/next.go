@@ -138,7 +138,7 @@ func (h *History) finality(i int) Finality {
 	before := History{Tries: h.Tries[:i]}
 	sessions := before.count(func(t *Try) bool { return t.isTransaction() || t.Fault == TLSClosed })
 	switch level := h.Tries[i].Level; {
-	case level == Plaintext || sessions >= trustedSessions || h.Skipped() > 0:
+	case level == Plaintext || sessions >= trustedSessions || h.Skipped() > 0 || before.count(func(t *Try) bool { return t.InDoubt }) > 0:
 		return NoneFinal
 	case level == Legacy:
 		return BadMailboxesFinal

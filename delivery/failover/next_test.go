@@ -79,7 +79,7 @@ func TestOtherFamilyAndOtherHostsComeBeforeSimilarAddresses(t *testing.T) {
 	var order []int
 	for step := (Step{Action: OtherAddress, Addresses: all}); step.Action == OtherAddress; step = Next(h) {
 		at := step.Addresses[max(0, slices.IndexFunc(step.Addresses, func(a Address) bool { return !slices.Contains(step.LastResort, a) }))]
-		h.Tries = append(h.Tries, Try{Address: at, Transaction: Transaction{Recipients: 1, Deferred: 1}})
+		h.Tries = append(h.Tries, Try{Address: at, Recipients: 1, Deferred: 1})
 		order = append(order, slices.Index(all, at))
 	}
 	if want := []int{0, 2, 4, 6, 1}; !slices.Equal(order, want) {

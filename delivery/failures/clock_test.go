@@ -18,12 +18,13 @@ func TestClockCorrectionDoesNotAgeEntries(t *testing.T) {
 			b.SetNextRetry([]Key{own}, time.Now().Add(wrong+time.Hour), false)
 			time.Sleep(time.Minute)
 			now := time.Now()
-			_, _ = b.HandleBatch(t.Context(), Batch{Entries: []Entry{{Key: remote, Failure: Failure{First: now, Last: now, Next: now.Add(time.Hour)}}}})
+			_, _ = b.HandleBatch(t.Context(), Batch{Entries: []Entry{{Key: remote, First: now, Last: now, Next: now.Add(time.Hour)}}})
 			wrong = 0
 			time.Sleep(time.Minute)
 			for key, age := range map[Key]time.Duration{own: 2 * time.Minute, remote: time.Minute} {
 				f, ok := b.Get(key)
-				if f = f.Shifted(b.ClockLag(time.Now())); !ok || time.Since(f.First) != age || time.Since(f.Last) != age || time.Until(f.Next) != time.Hour-age {
+				if f = f.Shifted(b.ClockLag(time.Now())); !ok || time.Since(f.First) != age ||
+					time.Since(f.Last) != age || time.Until(f.Next) != time.Hour-age {
 					t.Errorf("Get(%s) = %+v, %v, want a failure of age %v", key, f, ok, age)
 				}
 			}

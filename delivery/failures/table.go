@@ -142,7 +142,7 @@ func (t *Table) Announce(host string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	key := Key(acceptsPrefix + strings.ToLower(host))
-	t.setLocked(Entry{Key: key, Failure: Failure{Last: t.nowLocked(), Node: t.o.Name}, Recovered: true}, true)
+	t.setLocked(Entry{Key: key, Last: t.nowLocked(), Node: t.o.Name, Recovered: true}, true)
 }
 
 // OnAccept sets the function called with the lowercase name of a host that another node announces. f must not block.
@@ -194,7 +194,7 @@ func (t *Table) RecordFailure(source string, key Key, kind event.ErrorKind, repl
 	if len(reply.Text) > maxTextBytes {
 		reply.Text = strings.ToValidUTF8(reply.Text[:maxTextBytes], "")
 	}
-	e := Entry{Key: key, Source: source, Failure: Failure{First: now, Last: now, Kind: kind, Reply: reply, Node: t.o.Name}}
+	e := Entry{Key: key, Source: source, First: now, Last: now, Kind: kind, Reply: reply, Node: t.o.Name}
 	if old, known := t.getLocked(key, now); known {
 		e.Next = old.Next
 		e.PastCutoff = old.PastCutoff
@@ -211,7 +211,7 @@ func (t *Table) RecordFailingSince(host string, since time.Time, kind event.Erro
 	now := t.nowLocked()
 	key := NameKey(host)
 	if _, known := t.entries[key]; !known {
-		t.setLocked(Entry{Key: key, Failure: Failure{First: since, Last: now, Kind: kind, Reply: reply, Node: t.o.Name}}, false)
+		t.setLocked(Entry{Key: key, First: since, Last: now, Kind: kind, Reply: reply, Node: t.o.Name}, false)
 	}
 }
 
@@ -238,7 +238,7 @@ func (t *Table) RecordSuccess(key Key, related []Key) (failed bool) {
 	_, known := t.retainedLocked(key, now)
 	onRecover := t.onRecover
 	if known {
-		t.setLocked(Entry{Key: key, Failure: Failure{Last: now, Node: t.o.Name}, Recovered: true, RelatedKeys: related}, true)
+		t.setLocked(Entry{Key: key, Last: now, Node: t.o.Name, Recovered: true, RelatedKeys: related}, true)
 	}
 	t.mu.Unlock()
 	if known {

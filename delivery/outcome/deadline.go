@@ -49,7 +49,7 @@ func OverdueVerdicts(m *state.Message, recipients []uint32) []Verdict {
 	verdicts := make([]Verdict, len(recipients))
 	for i, n := range recipients {
 		r := &m.Recipients[n]
-		v := Verdict{Recipient: n, Outcome: Failed, Kind: r.Error, Reply: r.Reply, Expired: true, Overdue: true}
+		v := Verdict{Recipient: n, Outcome: Failed, Kind: r.Error, Reply: r.ReplyWithRemark(), Expired: true, Overdue: true}
 		if v.Kind == event.ErrorNone {
 			v.Kind = event.ErrorInternal
 			v.Reply = mail.Reply{Text: "no delivery was attempted"}

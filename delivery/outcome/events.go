@@ -76,7 +76,8 @@ func (s *eventBuilder) deliveredEvents() []EventGroup {
 		var o EventGroup
 		var list []dsn.Status
 		for _, g := range groupVerdicts(verdicts) {
-			o.Events = append(o.Events, &event.Delivered{Recipients: g.recipients, Attempt: s.attempt(g.Verdict, true), DKIM: s.a.DKIM})
+			attempt := s.attempt(g.Verdict, true)
+			o.Events = append(o.Events, &event.Delivered{Recipients: g.recipients, Attempt: attempt, DKIM: s.a.DKIM, Dropped: attempt.IsDiscard()})
 			list = append(list, s.statuses(g)...)
 		}
 		for i := range list {
@@ -163,7 +164,7 @@ func (s *eventBuilder) deferredEvents() []EventGroup {
 			o.Events = append(o.Events, s.inDoubtEvent(g))
 		}
 		o.Events = append(o.Events, &event.Deferred{
-			Recipients: g.recipients, Attempt: s.attempt(g.Verdict, g.Outcome != InDoubt), Error: g.Kind, Due: g.Due,
+			Recipients: g.recipients, Attempt: s.attempt(g.Verdict, g.Outcome != InDoubt), Error: g.Kind, Due: g.Due, Firm: g.IsUnanswered(),
 		})
 	}
 	all := []EventGroup{o}
@@ -211,7 +212,7 @@ func (s *eventBuilder) inDoubtEvent(g verdictGroup) *event.InDoubt {
 	}
 	return &event.InDoubt{
 		Number: s.claim, Recipients: g.recipients, By: s.a.By,
-		Term: s.a.Term, Due: due,
+		Term: s.a.Term, Due: due, Cause: g.doubtCause(),
 	}
 }
 
@@ -225,8 +226,11 @@ func (s *eventBuilder) attempt(v Verdict, claimed bool) event.Attempt {
 		Host:      s.a.Host,
 		IP:        s.a.IP,
 		TLS:       s.a.TLS,
-		Reply:     v.Reply,
 		Duration:  s.a.Duration,
+	}
+	a.Reply = v.Reply
+	if v.Outcome != Delivered {
+		a.Reply, a.Remark = event.SplitRemark(v.Reply)
 	}
 	if v.Router != "" {
 		a.Router = v.Router
@@ -307,8 +311,9 @@ func (s *eventBuilder) statuses(g verdictGroup) []dsn.Status {
 
 // status converts a verdict to a DSN status.
 func (s *eventBuilder) status(v *Verdict) dsn.Status {
+	reply, _ := event.SplitRemark(v.Reply) // a DSN quotes the server
 	status := dsn.Status{
-		Recipient: int(v.Recipient), Reply: v.Reply, Host: s.a.Host, Error: v.Kind,
+		Recipient: int(v.Recipient), Reply: reply, Host: s.a.Host, Error: v.Kind,
 		Expired: v.Expired, Overdue: v.Overdue, LastAttempt: s.now, RetryUntil: v.ExpiresAt,
 	}
 	if v.Overdue && s.a.Host == "" { // no attempt was made now, so report the last one

@@ -43,7 +43,7 @@ func HoldExpiryVerdicts(m *state.Message) []Verdict {
 		if r.Phase != state.Pending {
 			continue
 		}
-		v := Verdict{Recipient: uint32(i), Outcome: Failed, Kind: r.Error, Reply: r.Reply}
+		v := Verdict{Recipient: uint32(i), Outcome: Failed, Kind: r.Error, Reply: r.ReplyWithRemark()}
 		if v.Kind == event.ErrorNone {
 			v.Kind = event.ErrorInternal
 			v.Reply = mail.Reply{Enhanced: "5.4.7", Text: "the message was held for too long"}

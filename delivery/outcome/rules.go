@@ -1,6 +1,7 @@
 package outcome
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"time"
@@ -16,8 +17,12 @@ import (
 	"quorumta/queue/state"
 )
 
-// InternalErrorDelay is the retry delay after an internal error.
-const InternalErrorDelay = time.Minute
+const (
+	// InternalErrorDelay is the retry delay after an internal error.
+	InternalErrorDelay = time.Minute
+	// DefaultRepeatDelay is the same as Postfix's minimal_backoff_time.
+	DefaultRepeatDelay = 5 * time.Minute
+)
 
 // Rules holds the configuration that determines what follows a verdict.
 type Rules struct {
@@ -25,6 +30,8 @@ type Rules struct {
 	Warnings retry.Warnings
 	DSN      *dsn.Builder
 	Freeze   FreezeRules
+	// RepeatDelay is the least time before an unanswered final dot is repeated, or 0 for DefaultRepeatDelay.
+	RepeatDelay time.Duration
 	// OnResult, unless nil, is called once per recipient when a host has accepted or rejected it. It feeds the
 	// per-sender failure rates.
 	OnResult func(ctx context.Context, f *policy.Input, failed bool)
@@ -51,6 +58,8 @@ type Attempt struct {
 	Duration time.Duration
 	// Pause is how long Returned recipients wait before they are due again.
 	Pause time.Duration
+	// EarliestRetry, unless zero, is the end of the wait that an earlier doubt has caused.
+	EarliestRetry time.Time
 	// FailingSince returns when the host, message or address that a class of error refers to first failed, for any
 	// message, or the zero time if unknown. It may be nil.
 	FailingSince func(retry.Class, uint32) time.Time
@@ -93,6 +102,9 @@ func (r Rules) Schedule(a *Attempt, verdicts []Verdict, now time.Time) (first ti
 		v := &verdicts[i]
 		r.schedule(a, v, now)
 		a.keepJournal(v, now)
+		if !v.Due.IsZero() && !v.Expired {
+			v.Due = timeutil.Later(v.Due, r.EarliestRetry(a, v, now))
+		}
 		if !v.Due.IsZero() && (first.IsZero() || v.Due.Before(first)) {
 			first = v.Due
 		}
@@ -124,8 +136,8 @@ func (r Rules) schedule(a *Attempt, v *Verdict, now time.Time) {
 			return
 		}
 		v.ExpiresAt = plan.Until
-		if earlyRetry := now.Add(earlyRetryDelay(a.Message.Recipients[v.Recipient].Tries)); v.RetrySoon && earlyRetry.Before(v.Due) {
-			v.Due = earlyRetry
+		if delay, early := r.earlyRetryDelay(v, &a.Message.Recipients[v.Recipient]); early {
+			v.Due = timeutil.Earlier(v.Due, now.Add(delay))
 		}
 		if !v.WaitUntil.IsZero() {
 			v.Due = v.WaitUntil
@@ -138,10 +150,31 @@ func (r Rules) schedule(a *Attempt, v *Verdict, now time.Time) {
 	}
 }
 
-// earlyRetryDelay returns the delay before a recipient is retried ahead of its retry rule. It doubles with each
-// deferral, so that a host that keeps deferring is soon tried only as often as the rule says.
-func earlyRetryDelay(tries uint32) time.Duration {
-	return timeutil.Backoff{Min: time.Second, Max: time.Second << 20}.Delay(int(tries))
+// earlyRetryDelay returns the delay before a recipient is retried ahead of its retry rule, or false if it is not. The
+// delay doubles with each deferral, so that a host that keeps deferring is soon tried only as often as the rule says.
+func (r Rules) earlyRetryDelay(v *Verdict, stored *state.Recipient) (time.Duration, bool) {
+	first := cmp.Or(r.RepeatDelay, DefaultRepeatDelay)
+	switch {
+	case v.IsUnanswered():
+	case v.RetrySoon, v.Outcome == InDoubt && stored.InDoubtCount == 0:
+		first = time.Second
+	case !v.RetryElsewhere:
+		return 0, false
+	}
+	return timeutil.Backoff{Min: first, Max: time.Second << 20}.Delay(int(stored.Tries)), true
+}
+
+// EarliestRetry returns the time before which the recipient of v must not be transmitted again, whatever the retry rules
+// say. A recipient is not transmitted after a DELIVERBY deadline in return mode, so its bounce need not wait.
+func (r Rules) EarliestRetry(a *Attempt, v *Verdict, now time.Time) time.Time {
+	if !v.IsUnanswered() {
+		return a.EarliestRetry
+	}
+	end := now.Add(cmp.Or(r.RepeatDelay, DefaultRepeatDelay))
+	if by := a.Message.Accepted.Envelope.DeliverBy; by.Return {
+		return timeutil.Earlier(by.At, end)
+	}
+	return end
 }
 
 // warnings returns the delay warning schedule of p, or the default.

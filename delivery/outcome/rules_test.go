@@ -25,7 +25,7 @@ func message(kinds ...event.ErrorKind) *state.Message {
 		ID: "00000000000000000001", Envelope: mail.Envelope{From: mail.Address{Local: "s", Domain: "sender.example"}}, Size: 20,
 	}}
 	for _, kind := range kinds {
-		r := state.Recipient{Recipient: mail.Recipient{Address: mail.Address{Local: "r", Domain: "a.example"}}, Error: kind}
+		r := state.Recipient{Address: mail.Address{Local: "r", Domain: "a.example"}, Error: kind}
 		if kind != event.ErrorNone {
 			r.FirstFailed = start.Add(time.Hour)
 		}
@@ -69,6 +69,7 @@ func TestRetryClockRestartsWhenErrorClassChanges(t *testing.T) {
 		"in doubt is the message's":           {event.ErrorTimeout, event.ErrorLost, InDoubt, 10 * time.Minute},
 	} {
 		m := message(c.before)
+		m.Recipients[0].Tries = 8 // too many for an early retry
 		v := []Verdict{{Outcome: c.kind, Kind: c.now}}
 		first := r.Schedule(attempt(m), v, now)
 		if got := first.Sub(now); got != c.want || v[0].Rule != "r" || v[0].ExpiresAt != start.Add(97*time.Hour) {

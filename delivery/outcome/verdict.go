@@ -49,6 +49,11 @@ type Verdict struct {
 	Overdue bool
 	// MailboxUnreadFor is how long a full mailbox has not been read.
 	MailboxUnreadFor time.Duration
+	// Transmitted is set if the recipient is not delivered although its final dot was sent. The host may have a copy.
+	Transmitted bool
+	// For a doubt, Interrupted means that this node stopped waiting for the reply. Unacknowledged means that the host's
+	// TCP never acknowledged the dot, and that another node can take over.
+	Interrupted, Unacknowledged bool
 
 	// These fields hold what has been concluded from a verdict's reply and from the message's age.
 	//
@@ -57,6 +62,9 @@ type Verdict struct {
 	// RetrySoon is set if a deferred recipient need not wait for the next retry step, because it can be sent as soon
 	// as a limit allows, or from another source address.
 	RetrySoon bool
+	// RetryElsewhere is set if a refusal of the content may depend on the node or the upstream, so that another one
+	// tries after Rules.RepeatDelay.
+	RetryElsewhere bool
 	// HopRefused is set if the recipient is deferred because a configured next hop refuses this node or rejects
 	// every recipient.
 	HopRefused bool
@@ -68,6 +76,19 @@ type Verdict struct {
 // clock. A reply to RCPT can also be about the sender or about us.
 func (v *Verdict) ConcernsAddress() bool {
 	return v.Class.Scope == "" || v.Class.Scope == providers.ScopeRecipient || v.Class.Scope == providers.ScopeMessage
+}
+
+// doubtCause returns the cause of a verdict that is in doubt.
+func (v *Verdict) doubtCause() event.DoubtCause {
+	if v.Interrupted {
+		return event.DoubtInterrupted
+	}
+	return event.DoubtCauseOf(v.Kind)
+}
+
+// IsUnanswered reports whether the host has left a final dot without a reply.
+func (v *Verdict) IsUnanswered() bool {
+	return v.Outcome == InDoubt && v.doubtCause() != event.DoubtInterrupted && !v.Unacknowledged
 }
 
 // Name returns the verdict's name in logs and metrics.
@@ -198,12 +219,15 @@ func judgeRecipient(res *transport.Result, i int, err error, cause Cause) Verdic
 		return rejectionVerdict(rcpt, event.ErrorRecipient)
 	case final.Positive():
 		return Verdict{Outcome: Delivered, Reply: final}
-	case final.Code != 0 && res.Finals != nil:
-		return lmtpRejectionVerdict(final)
 	case final.Code != 0:
-		return rejectionVerdict(final, event.ErrorContent)
+		v := rejectionVerdict(final, event.ErrorContent)
+		v.Transmitted = res.DotSent
+		if res.Finals != nil { // a reply for one recipient, such as a full mailbox, counts like one to RCPT (RFC 2033, section 4.2)
+			v.Kind = event.ErrorRecipient
+		}
+		return v
 	case res.DotSent:
-		return Verdict{Outcome: InDoubt, Kind: cause.Kind, Reply: cause.Reply}
+		return Verdict{Outcome: InDoubt, Kind: cause.Kind, Reply: cause.Reply, Transmitted: true, Interrupted: isLocal}
 	case isLocal:
 		return Verdict{Outcome: Returned, Kind: cause.Kind, Reply: cause.Reply}
 	case isRejection(res.Data):
@@ -226,16 +250,6 @@ func rejectionVerdict(r mail.Reply, kind event.ErrorKind) Verdict {
 	v := Verdict{Outcome: Deferred, Kind: kind, Reply: r}
 	like452 := kind == event.ErrorRecipient && r.Code == 552 && (r.Enhanced == "" || r.Enhanced == "5.5.3")
 	if r.Permanent() && !like452 {
-		v.Outcome = Failed
-	}
-	return v
-}
-
-// lmtpRejectionVerdict returns the verdict for a per-recipient rejection after the content (RFC 2033, section
-// 4.2), such as a full mailbox. It is treated like a reply to RCPT, except that 552 is always permanent.
-func lmtpRejectionVerdict(r mail.Reply) Verdict {
-	v := Verdict{Outcome: Deferred, Kind: event.ErrorRecipient, Reply: r}
-	if r.Permanent() {
 		v.Outcome = Failed
 	}
 	return v

@@ -109,8 +109,9 @@ func TestConversions(t *testing.T) {
 			in: "Content-Type: multipart/signed; boundary=a\n\n--a\nContent-Type: multipart/mixed; boundary=b\n\n--b\n\nx\n--b--\nü\n--a--\n",
 		},
 		"signed, long": {
-			want: ConversionRequirements{Lines: true}, in: "MIME-Version: 1.0\nContent-Type: multipart/signed; boundary=a\n\n--a\nX: " + word + "\n\n" + long + "\n--a--\n",
-			out: "MIME-Version: 1.0\nContent-Type: multipart/signed; boundary=a\n\n--a\nX: " + word + "\n\n" + long + "\n--a--\n", same: true,
+			want: ConversionRequirements{Lines: true},
+			in:   "MIME-Version: 1.0\nContent-Type: multipart/signed; boundary=a\n\n--a\nX: " + word + "\n\n" + long + "\n--a--\n",
+			out:  "MIME-Version: 1.0\nContent-Type: multipart/signed; boundary=a\n\n--a\nX: " + word + "\n\n" + long + "\n--a--\n", same: true,
 		},
 		"encrypted": {
 			want: ConversionRequirements{SevenBit: true},
@@ -128,8 +129,9 @@ func TestConversions(t *testing.T) {
 		"other encoding": {want: ConversionRequirements{SevenBit: true}, is: errNotReencodable, in: "Content-Transfer-Encoding: x-yenc\n\nü\n"},
 		"no boundary":    {want: ConversionRequirements{SevenBit: true}, is: errNotReencodable, in: "Content-Type: multipart/mixed\n\n--a\n\nü\n--a--\n"},
 		"own header": {
-			want: ConversionRequirements{SevenBit: true, Header: true}, in: "From: Jörg <j@a.example>\nContent-Type: application/x; name=\"ü.x\"\nContent-Transfer-Encoding: base64\n\nQUJD\n",
-			out: "From: =?utf-8?q?J=C3=B6rg?= <j@a.example>\nContent-Type: application/x; name*=utf-8''%C3%BC.x\nContent-Transfer-Encoding: base64\n\nQUJD\n",
+			want: ConversionRequirements{SevenBit: true, Header: true},
+			in:   "From: Jörg <j@a.example>\nContent-Type: application/x; name=\"ü.x\"\nContent-Transfer-Encoding: base64\n\nQUJD\n",
+			out:  "From: =?utf-8?q?J=C3=B6rg?= <j@a.example>\nContent-Type: application/x; name*=utf-8''%C3%BC.x\nContent-Transfer-Encoding: base64\n\nQUJD\n",
 		},
 		"report": {
 			want: ConversionRequirements{SevenBit: true},
@@ -140,20 +142,31 @@ func TestConversions(t *testing.T) {
 		},
 		"piece of a message": {want: ConversionRequirements{SevenBit: true}, is: errNotReencodable, in: "Content-Type: message/partial; id=a; number=1\n\nü\n"},
 		"no end": {
-			want: ConversionRequirements{SevenBit: true}, in: "Content-Type: multipart/mixed; boundary=\"=a=\" (x)\n\n--=a=\n\nü\n--=a=\n--=a=\n\n\nü", out: "Content-Type: multipart/mixed; boundary=\"=a=\" (x)\n\n--=a=\nContent-Transfer-Encoding: quoted-printable\n\n=C3=BC\n--=a=\n--=a=\nContent-Transfer-Encoding: quoted-printable\n\n\n=C3=BC",
+			want: ConversionRequirements{SevenBit: true}, in: "Content-Type: multipart/mixed; boundary=\"=a=\" (x)\n\n--=a=\n\nü\n--=a=\n--=a=\n\n\nü",
+			out: "Content-Type: multipart/mixed; boundary=\"=a=\" (x)\n\n--=a=\nContent-Transfer-Encoding: quoted-printable\n\n=C3=BC\n--=a=\n--=a=\nContent-Transfer-Encoding: quoted-printable\n\n\n=C3=BC",
 		},
-		"long line":       {want: ConversionRequirements{Lines: true}, in: "MIME-Version: 1.0\n\n" + long + "\nü\n", out: "Content-Transfer-Encoding: quoted-printable\n\nxxx", contains: true},
-		"long line, kept": {want: ConversionRequirements{SevenBit: true}, in: "MIME-Version: 1.0\n\n" + long + "\n", out: "MIME-Version: 1.0\n\n" + long + "\n"},
+		"long line": {
+			want: ConversionRequirements{Lines: true}, in: "MIME-Version: 1.0\n\n" + long + "\nü\n",
+			out: "Content-Transfer-Encoding: quoted-printable\n\nxxx", contains: true,
+		},
+		"long line, kept": {
+			want: ConversionRequirements{SevenBit: true}, in: "MIME-Version: 1.0\n\n" + long + "\n", out: "MIME-Version: 1.0\n\n" + long + "\n",
+		},
 		"long header": {
 			want: ConversionRequirements{Lines: true}, in: "Subject: " + word + "\n\nhi\n",
 			out: "Subject: " + word[:984] + "\n" + word[984:] + "\n\nhi\n",
 		},
-		"long word": {want: ConversionRequirements{Lines: true}, in: "Subject: " + long + "\n\nhi\n", out: "Subject:\n " + long[:997] + "\n " + long[997:] + "\n\nhi\n"},
+		"long word": {
+			want: ConversionRequirements{Lines: true}, in: "Subject: " + long + "\n\nhi\n", out: "Subject:\n " + long[:997] + "\n " + long[997:] + "\n\nhi\n",
+		},
 		"long list": {
 			want: ConversionRequirements{Lines: true}, in: "To:" + strings.Repeat("a@b.example,", 100) + "\n\nhi\n",
 			out: "To:" + strings.Repeat("a@b.example,", 82) + "\n " + strings.Repeat("a@b.example,", 18) + "\n\nhi\n",
 		},
-		"long ASCII": {want: ConversionRequirements{Lines: true}, in: "\n" + long + "\n", out: "MIME-Version: 1.0\nContent-Transfer-Encoding: quoted-printable\n\nxxx", contains: true},
+		"long ASCII": {
+			want: ConversionRequirements{Lines: true}, in: "\n" + long + "\n",
+			out: "MIME-Version: 1.0\nContent-Transfer-Encoding: quoted-printable\n\nxxx", contains: true,
+		},
 		"long base64": {
 			want: ConversionRequirements{Lines: true}, in: "Content-Transfer-Encoding: base64\n\n" + strings.Repeat("QUJD", 300) + "\n",
 			out: "\n" + strings.Repeat("QUJD", 300)[:75] + "\nDQUJD", contains: true,

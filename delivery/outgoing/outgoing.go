@@ -60,6 +60,8 @@ type Input struct {
 	Transport string
 	// Untrusted, unless nil, reports whether the message comes neither from one of our clients nor from the relay.
 	Untrusted func() bool
+	// Confined is set if the next hop must send the message to nobody but the recipients of the envelope.
+	Confined bool
 
 	stored storedMessage
 }
@@ -184,7 +186,7 @@ func (r *Rules) prepareContent(ctx context.Context, in Input) (Prepared, error) 
 		return Prepared{}, err
 	}
 	edited := len(in.Add)+len(in.Remove) > 0
-	if !edited && len(signatures) == 0 && arcSeal == nil && d.source == nil {
+	if !edited && !in.Confined && len(signatures) == 0 && arcSeal == nil && d.source == nil {
 		return unmodifiedForm(in), nil
 	}
 	if err := d.loadHeader(); err != nil {
@@ -192,6 +194,9 @@ func (r *Rules) prepareContent(ctx context.Context, in Input) (Prepared, error) 
 	}
 	if edited {
 		d.editHeader()
+	}
+	if in.Confined {
+		d.disableRecipientFields()
 	}
 	if d.header.Get("From") == "" {
 		signatures = nil // From was removed, so the message cannot be signed

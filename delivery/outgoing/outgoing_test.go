@@ -352,7 +352,8 @@ func TestSealCoversOutgoingMessage(t *testing.T) {
 			if f.BrokenChain != nil || !strings.HasPrefix(got, fmt.Sprintf("ARC-Seal: i=%d;", hop)) {
 				t.Fatalf("%s, hop %d: BrokenChain = %v, want nil and a new ARC-Seal first: %.300s", name, hop, f.BrokenChain, got)
 			}
-			if !strings.Contains(got, fmt.Sprintf("ARC-Authentication-Results: i=%d; mx.corp.example;\r\n\tarc=%s;\r\n\tspf=pass", hop, map[bool]string{true: "none", false: "pass"}[hop == 1])) {
+			if !strings.Contains(got, fmt.Sprintf("ARC-Authentication-Results: i=%d; mx.corp.example;\r\n\tarc=%s;\r\n\tspf=pass",
+				hop, map[bool]string{true: "none", false: "pass"}[hop == 1])) {
 				t.Errorf("%s, hop %d: wrong ARC-Authentication-Results in %.1500s", name, hop, got)
 			}
 			h, err := header.Read(bufio.NewReader(strings.NewReader(got)), maxHeaderBytes)
@@ -406,9 +407,15 @@ func TestSealCoversConvertedMessage(t *testing.T) {
 		form          dkim.Canonicalization
 		settings      egress.Conversion
 	}{
-		"small":   {top + "\r\nGr\u00fc\u00dfe\r\n", "Content-Transfer-Encoding: quoted-printable\r\n", dkim.Relaxed, egress.Conversion{}},
-		"large":   {top + "\r\n" + strings.Repeat("Gr\u00fc\u00dfe, Gr\u00fc\u00dfe.\r\n", 10000), "Content-Transfer-Encoding: quoted-printable\r\n", dkim.Simple, egress.Conversion{}},
-		"repairs": {long + top + "\r\n" + strings.Repeat("x", 3000) + "\r\n", "Content-Transfer-Encoding: quoted-printable\r\n", dkim.Simple, egress.Conversion{LongLines: egress.LinesRepair}},
+		"small": {top + "\r\nGr\u00fc\u00dfe\r\n", "Content-Transfer-Encoding: quoted-printable\r\n", dkim.Relaxed, egress.Conversion{}},
+		"large": {
+			top + "\r\n" + strings.Repeat("Gr\u00fc\u00dfe, Gr\u00fc\u00dfe.\r\n", 10000),
+			"Content-Transfer-Encoding: quoted-printable\r\n", dkim.Simple, egress.Conversion{},
+		},
+		"repairs": {
+			long + top + "\r\n" + strings.Repeat("x", 3000) + "\r\n", "Content-Transfer-Encoding: quoted-printable\r\n",
+			dkim.Simple, egress.Conversion{LongLines: egress.LinesRepair},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			first := *r
@@ -423,7 +430,8 @@ func TestSealCoversConvertedMessage(t *testing.T) {
 				return form(t, r, l) // not prepare, because Size is only an estimate
 			}
 			f, got := converted(arrived)
-			if f.BrokenChain != nil || !strings.HasPrefix(got, "ARC-Seal: i=2;") || !strings.Contains(got[:200], "cv=pass") || !strings.Contains(got, c.changed) {
+			if f.BrokenChain != nil || !strings.HasPrefix(got, "ARC-Seal: i=2;") ||
+				!strings.Contains(got[:200], "cv=pass") || !strings.Contains(got, c.changed) {
 				t.Fatalf("BrokenChain = %v, want nil and a converted message with i=2 and cv=pass: %.2000s", f.BrokenChain, got)
 			}
 			in := bufio.NewReader(strings.NewReader(got))

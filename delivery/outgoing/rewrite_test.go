@@ -71,8 +71,11 @@ func TestFixedRuleSuppliesMissingAddresses(t *testing.T) {
 		double           bool
 		sender, from     string
 	}{
-		"own DSN":           {to: ours, report: true, sender: "relay@corp.example", from: "Floor 2 <relay@corp.example>"},
-		"by name":           {condition: `sender.address == ""`, to: ours, transports: []string{"smtp"}, report: true, sender: "relay@corp.example", from: "Floor 2 <relay@corp.example>"},
+		"own DSN": {to: ours, report: true, sender: "relay@corp.example", from: "Floor 2 <relay@corp.example>"},
+		"by name": {
+			condition: `sender.address == ""`, to: ours, transports: []string{"smtp"}, report: true, sender: "relay@corp.example",
+			from: "Floor 2 <relay@corp.example>",
+		},
 		"double bounce":     {to: ours, report: true, double: true, from: "Floor 2 <relay@corp.example>"},
 		"another's DSN":     {to: ours, from: "Floor 2 <relay@corp.example>"},
 		"final delivery":    {to: ours, report: true, delivers: true, from: "Floor 2 <relay@corp.example>"},

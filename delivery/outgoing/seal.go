@@ -71,7 +71,7 @@ func (s *seal) readArrivedChain(d *draft) error {
 		return err
 	}
 	defer func() { _ = content.Close() }()
-	stored := draft{Input: Input{Content: content}}
+	stored := draft{Content: content}
 	if err := stored.loadHeader(); err != nil {
 		return err
 	}

@@ -122,7 +122,7 @@ func (s *Signer) planSignature(d *draft) (plannedSignature, bool, error) {
 // evaluate evaluates the signer's expressions and loads its key. It returns false if an optional key is
 // missing or the domain is empty.
 func (s *Signer) evaluate(f *policy.Input) (plannedSignature, bool, error) {
-	c := plannedSignature{name: s.Name, staged: s.Staged, Signature: dkim.Signature{Canon: s.Canon, Sign: s.Sign, Oversign: s.Oversign, Expire: s.Expire}}
+	c := plannedSignature{name: s.Name, staged: s.Staged, Canon: s.Canon, Sign: s.Sign, Oversign: s.Oversign, Expire: s.Expire}
 	path, err := s.Key.EvalMarked(f)
 	if err == nil {
 		path, err = taint.SafePath(path)

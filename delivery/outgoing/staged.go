@@ -126,7 +126,11 @@ func dropUnpublished(ctx context.Context, list []plannedSignature) ([]plannedSig
 	})
 	for domain, err := range unknown {
 		if !slices.ContainsFunc(list, func(s plannedSignature) bool { return s.Domain == domain }) {
-			return nil, &PrepareError{mail.Reply{Code: 451, Enhanced: "4.4.3", Text: "temporary DNS failure while checking that the staged DKIM key of " + domain + " is published"}, err}
+			return nil, &PrepareError{
+				mail.Reply{
+					Code: 451, Enhanced: "4.4.3", Text: "temporary DNS failure while checking that the staged DKIM key of " + domain + " is published",
+				}, err,
+			}
 		}
 	}
 	return list, nil

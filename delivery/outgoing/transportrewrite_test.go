@@ -67,7 +67,8 @@ func TestHeaderEditsPrecedeSigning(t *testing.T) {
 			_, got := prepare(t, r, (&store{content: "From: a@corp.example\r\nSubject: " + subject + "\r\n\r\nx\r\n"}).letter())
 			head, body, _ := strings.Cut(got, "\r\n\r\n")
 			tooLong := slices.ContainsFunc(strings.Split(head, "\r\n"), func(line string) bool { return len(line) > 998 })
-			if body != "x\r\n" || tooLong || strings.Contains(head, "\nBcc") || strings.Count(head, "[tag]") != 1+strings.Count(subject, "Subject:") || len(verify(t, got, record)) != 1 {
+			if body != "x\r\n" || tooLong || strings.Contains(head, "\nBcc") ||
+				strings.Count(head, "[tag]") != 1+strings.Count(subject, "Subject:") || len(verify(t, got, record)) != 1 {
 				t.Errorf("%q for %.20q gave\n%.900s", text, subject, got)
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"slices"
 	"strings"
 
 	"quorumta/mail/header"
@@ -136,8 +137,8 @@ func (w *mimeWalker) matchDelimiter(line []byte) (frame int, closing bool) {
 		return -1, false
 	}
 	line = bytes.TrimRight(line, " \t")
-	for i := len(w.frames) - 1; i >= 0; i-- {
-		rest, ok := bytes.CutPrefix(line, []byte(w.frames[i].delimiter))
+	for i, v := range slices.Backward(w.frames) {
+		rest, ok := bytes.CutPrefix(line, []byte(v.delimiter))
 		if ok && (len(rest) == 0 || string(rest) == "--") {
 			return i, len(rest) > 0
 		}

@@ -87,16 +87,17 @@ func (e *expansion) children() []event.Child {
 		known = e.index.hasReceiver
 	}
 	targets := make(map[recipientKey]bool, len(e.d.Children))
+	done := doneAddresses(&e.m.Accepted)
 	var list []event.Child
 	for i := range e.d.Children {
 		c := &e.d.Children[i]
 		key := newRecipientKey(c.Address, c.Item)
-		if targets[key] || known(key) {
+		if targets[key] || known(key) || done[key] {
 			continue
 		}
 		targets[key] = true
-		child := event.Child{Item: c.Item, SkipHandling: c.Self}
-		child.Recipient = e.childRecipient(c)
+		child := event.Child{Item: c.Item, SkipHandling: c.Self,
+			Recipient: e.childRecipient(c)}
 		child.Copy = e.m.Recipients[e.n].Copy || (e.copied && !c.Self)
 		list = append(list, child)
 	}
@@ -179,5 +180,13 @@ func (e *expansion) splitIntoEvents(children []event.Child) []*event.Expanded {
 		size += bytes
 	}
 	part.IntentionallyEmpty = len(part.Children) == 0
+	switch {
+	case e.d.Router == event.SandboxStep:
+		part.Effect = event.EffectSandboxed
+	case len(e.d.Children) == 0:
+		part.Effect = event.EffectDropped
+	case part.IntentionallyEmpty:
+		part.Effect = event.EffectRedundant
+	}
 	return parts
 }

@@ -26,7 +26,7 @@ func message(notify mail.Notify, list ...string) *state.Message {
 		var to, phase string
 		parent := -1
 		_, _ = fmt.Sscan(text, &to, &phase, &parent)
-		r := state.Recipient{Recipient: mail.Recipient{Address: address(to), Notify: notify}}
+		r := state.Recipient{Address: address(to), Notify: notify}
 		r.Parent = uint32(parent + 1)
 		if phase == "expanded" {
 			r.Phase = state.Expanded
@@ -85,7 +85,10 @@ func TestExpansionInheritsDSNParameters(t *testing.T) {
 	}{
 		{"one", success, into("b@x.example"), nil, "0 at 1, b@x.example/2/rfc822;a@x.example; "},
 		{"several", success, into("b@x.example", "c@x.example"), nil, "0 at 1, b@x.example/1/rfc822;a@x.example, c@x.example/1/rfc822;a@x.example; expanded"},
-		{"several, other wishes", all, into("b@x.example", "c@x.example"), nil, "0 at 1, b@x.example/4/rfc822;a@x.example, c@x.example/4/rfc822;a@x.example; expanded"},
+		{
+			"several, other wishes", all, into("b@x.example", "c@x.example"), nil,
+			"0 at 1, b@x.example/4/rfc822;a@x.example, c@x.example/4/rfc822;a@x.example; expanded",
+		},
 		{"several, no wishes", 0, into("b@x.example", "c@x.example"), nil, "0 at 1, b@x.example/0/rfc822;a@x.example, c@x.example/0/rfc822;a@x.example; "},
 		{"a list", all, into("b@x.example", "c@x.example"), &owner, "0 at 1, b@x.example/0/, c@x.example/0/; delivered"},
 		{"a list of one", mail.NotifyNever, into("b@x.example"), &owner, "0 at 1, b@x.example/0/; "},
@@ -124,8 +127,14 @@ func TestExpansionOmitsDuplicates(t *testing.T) {
 		{"one that stands for others", message(0, "a@x.example pending", "b@x.example expanded"), 0, into("b@x.example"), "b@x.example"},
 		{"itself", message(0, "a@x.example pending"), 0, into("a@x.example", "b@x.example"), "a@x.example b@x.example"},
 		{"an ancestor", message(0, "a@x.example expanded", "b@x.example pending 0"), 1, into("a@x.example"), "a@x.example"},
-		{"the beginning of this expansion", message(0, "a@x.example pending", "b@x.example expanded 0", "c@x.example delivered 1"), 0, into("b@x.example", "d@x.example"), "d@x.example"},
-		{"one command for two", message(0, "a@x.example pending"), 0, into("a@x.example=|cat", "a@x.example=|cat", "a@x.example=|dog"), "a@x.example a@x.example"},
+		{
+			"the beginning of this expansion",
+			message(0, "a@x.example pending", "b@x.example expanded 0", "c@x.example delivered 1"), 0, into("b@x.example", "d@x.example"), "d@x.example",
+		},
+		{
+			"one command for two", message(0, "a@x.example pending"), 0, into("a@x.example=|cat", "a@x.example=|cat", "a@x.example=|dog"),
+			"a@x.example a@x.example",
+		},
 	} {
 		f, err := Expand(test.m, test.n, test.d)
 		var got []string

@@ -20,6 +20,8 @@ type ExpansionIndex struct {
 	children map[uint32][]uint32
 	// removed counts those of the present recipients that an operator has removed. It is nil if there are none.
 	removed map[recipientKey]int
+	// excluded holds the addresses that no alias may reach: those that an operator has replaced, and those from Exclude.
+	excluded map[recipientKey]bool
 }
 
 // NewExpansionIndex returns an ExpansionIndex for the committed state of a message. It never modifies m.
@@ -48,6 +50,19 @@ func (b *ExpansionIndex) index(n uint32) {
 	}
 	if r.Parent > 0 {
 		b.children[r.Parent-1] = append(b.children[r.Parent-1], n)
+		if parent := &b.m.Recipients[r.Parent-1]; parent.Expansion == nil {
+			b.Exclude([]event.Child{{Recipient: parent.Recipient}})
+		}
+	}
+}
+
+// Exclude keeps recipients out of all further expansions, except those of their own addresses.
+func (b *ExpansionIndex) Exclude(list []event.Child) {
+	if b.excluded == nil {
+		b.excluded = map[recipientKey]bool{}
+	}
+	for i := range list {
+		b.excluded[newRecipientKey(list[i].Address, list[i].Item)] = true
 	}
 }
 
@@ -68,7 +83,7 @@ func (b *ExpansionIndex) Apply(parts []*event.Expanded) {
 		}
 		for _, c := range part.Children {
 			b.m.Recipients = append(b.m.Recipients, state.Recipient{
-				Recipient: c.Recipient, Origin: state.Origin{Parent: part.Recipient + 1, Item: c.Item, SkipHandling: c.SkipHandling},
+				Recipient: c.Recipient, Parent: part.Recipient + 1, Item: c.Item, SkipHandling: c.SkipHandling,
 			})
 			b.index(uint32(len(b.m.Recipients) - 1))
 		}
@@ -80,8 +95,11 @@ func (b *ExpansionIndex) Apply(parts []*event.Expanded) {
 // count, unless an earlier part of this expansion added the same address.
 func (b *ExpansionIndex) duplicateFilter(n uint32) func(recipientKey) bool {
 	line := map[recipientKey]int{}
+	own := map[recipientKey]bool{}
 	for _, i := range append(b.m.Ancestors(n), n) {
-		if r := &b.m.Recipients[i]; r.Phase != state.Expanded {
+		r := &b.m.Recipients[i]
+		own[newRecipientKey(r.Address, r.Item)] = true
+		if r.Phase != state.Expanded {
 			line[newRecipientKey(r.Address, r.Item)]++
 		}
 	}
@@ -90,7 +108,7 @@ func (b *ExpansionIndex) duplicateFilter(n uint32) func(recipientKey) bool {
 		r := &b.m.Recipients[i]
 		added[newRecipientKey(r.Address, r.Item)] = true
 	}
-	return func(w recipientKey) bool { return added[w] || b.present[w] > line[w] }
+	return func(w recipientKey) bool { return added[w] || b.present[w] > line[w] || (b.excluded[w] && !own[w]) }
 }
 
 // hasReceiver reports whether the message has a recipient that is neither expanded nor removed.

@@ -53,6 +53,6 @@ func PolicyVariables(m *state.Message, n uint32) *policy.Input {
 		Recipients:  len(a.Envelope.Recipients),
 		IsDSN:       a.Cause != "",
 		Application: a.Owner(),
-		Fields:      policy.Fields{Vars: handling.Vars, Ancestors: ancestors(m, n)},
+		Vars:        handling.Vars, Ancestors: ancestors(m, n),
 	}
 }

@@ -14,8 +14,8 @@ import (
 const (
 	// SandboxField is the header field that lists the recipients whose mail a sandbox has redirected.
 	SandboxField = "X-Sandbox-Original-To"
-	// maxSandboxFieldBytes limits the addresses in that field.
-	maxSandboxFieldBytes = 32 << 10
+	// maxSandboxFieldBytes limits the addresses in that field. Providers refuse a header of more than 32 KB in all.
+	maxSandboxFieldBytes = 4 << 10
 )
 
 // SandboxOf returns the sandbox that applies to m under the routers t, or nil. t may be nil.
@@ -24,6 +24,12 @@ func SandboxOf(t *route.Table, m *state.Message) *event.Sandbox {
 		return storedSandbox(m)
 	}
 	return t.SandboxOf(&route.Request{Input: PolicyVariables(m, 0), Sandbox: storedSandbox(m)})
+}
+
+// IsConfined reports whether m may reach only certain recipients, because of a sandbox or of its application's
+// recipient_domains. t may be nil.
+func IsConfined(t *route.Table, m *state.Message) bool {
+	return SandboxOf(t, m) != nil || (t != nil && t.RestrictsRecipients(m.Accepted.Owner()))
 }
 
 // storedSandbox returns the sandbox with which m was accepted, or nil.

@@ -89,8 +89,11 @@ func TestExampleMatchesItsPattern(t *testing.T) {
 
 func TestClassOf(t *testing.T) {
 	want := map[Class][]event.ErrorKind{
-		0:        {event.ErrorNone},
-		Host:     {event.ErrorConnect, event.ErrorRefused, event.ErrorConnectTimeout, event.ErrorGreeting, event.ErrorLost, event.ErrorTimeout, event.ErrorTLS, event.ErrorTLSRequired, event.ErrorAuth},
+		0: {event.ErrorNone},
+		Host: {
+			event.ErrorConnect, event.ErrorRefused, event.ErrorConnectTimeout, event.ErrorGreeting,
+			event.ErrorLost, event.ErrorTimeout, event.ErrorTLS, event.ErrorTLSRequired, event.ErrorAuth,
+		},
 		Message:  {event.ErrorSender, event.ErrorContent},
 		Address:  {event.ErrorRecipient, event.ErrorRouting, event.ErrorQuota},
 		Internal: {event.ErrorInternal},

@@ -134,15 +134,15 @@ func parseDuration(s string) (time.Duration, error) {
 
 // formatDuration formats d in days, hours, minutes and seconds, such as "1d12h".
 func formatDuration(d time.Duration) string {
-	text := ""
+	var text strings.Builder
 	for _, unit := range []struct {
 		size time.Duration
 		name string
 	}{{day, "d"}, {time.Hour, "h"}, {time.Minute, "m"}, {time.Second, "s"}} {
 		if n := d / unit.size; n > 0 {
-			text += strconv.FormatInt(int64(n), 10) + unit.name
+			text.WriteString(strconv.FormatInt(int64(n), 10) + unit.name)
 			d -= n * unit.size
 		}
 	}
-	return text
+	return text.String()
 }

@@ -17,8 +17,15 @@ type Applications struct {
 	Routers map[string]string
 	// Sandbox, if set, returns the sandbox that the configuration gives a message, or nil. It is called concurrently.
 	Sandbox func(*policy.Input) *event.Sandbox
-	// Digest changes with these settings, and is "" if there are none.
+	// Restricted holds the names of those that may send only to certain domains. Routing does not depend on it.
+	Restricted map[string]bool
+	// Digest changes with the routers and sandboxes, and is "" if there are none.
 	Digest string
+}
+
+// RestrictsRecipients reports whether an application may send only to certain domains.
+func (t *Table) RestrictsRecipients(a mail.Application) bool {
+	return a.Kind == mail.KindNamed && t.applications.Restricted[a.Name]
 }
 
 // linkApplications finds the catch-all router, and verifies that the routers of the applications exist.

@@ -155,13 +155,18 @@ func TestSandboxActsOnFinalRecipients(t *testing.T) {
 		{"copied@customer.example", nil, "archive@outside.example expanded by (sandbox), archive@qa.example expanded by (sandbox), " + qa},
 		{"bob@customer.example", func(q *Request) { q.Copy = true }, "bob@customer.example expanded by (sandbox)"},
 		{"bob@customer.example", func(q *Request) { q.Sandbox.To = mail.Address{} }, "bob@customer.example expanded by (sandbox)"},
-		{"bob@customer.example", func(q *Request) { q.Sandbox.To.Local = "testers" }, "lena@qa.example accepted by rest, bob@customer.example expanded by (sandbox)"},
+		{
+			"bob@customer.example", func(q *Request) { q.Sandbox.To.Local = "testers" },
+			"lena@qa.example accepted by rest, bob@customer.example expanded by (sandbox)",
+		},
 		{"bob@customer.example", rerouted, "qa@qa.example accepted by rerouted"},
 		{"bob@customer.example", filtered, "qa@qa.example accepted by filter"},
 		{"team@corp.example", filtered, "ann@corp.example accepted by filter, qa@qa.example accepted by filter"},
 	} {
 		q := requestFor(t, "staging", x.to)
-		q.Sandbox = &event.Sandbox{Application: "staging", To: mail.Address{Local: "qa", Domain: "qa.example"}, Except: []string{"corp.example", "xn--bcher-kva.example"}}
+		q.Sandbox = &event.Sandbox{
+			Application: "staging", To: mail.Address{Local: "qa", Domain: "qa.example"}, Except: []string{"corp.example", "xn--bcher-kva.example"},
+		}
 		if x.change != nil {
 			x.change(&q)
 		}
@@ -173,10 +178,15 @@ func TestSandboxActsOnFinalRecipients(t *testing.T) {
 
 // Editing a sandbox never lets queued mail out.
 func TestStoredAndConfiguredSandboxesBothHold(t *testing.T) {
-	configured := &event.Sandbox{Application: "staging", To: mail.Address{Local: "new", Domain: "qa.example"}, Except: []string{"both.example", "added.example"}}
+	configured := &event.Sandbox{
+		Application: "staging", To: mail.Address{Local: "new", Domain: "qa.example"}, Except: []string{"both.example", "added.example"},
+	}
 	stored := &event.Sandbox{Application: "staging", To: mail.Address{Local: "old", Domain: "qa.example"}, Except: []string{"both.example", "removed.example"}}
-	routes := applicationTable(t, Applications{Sandbox: func(*policy.Input) *event.Sandbox { return configured }}, Router{Name: "rest", Hosts: [][]string{{"192.0.2.1"}}})
-	for to, want := range map[string]string{"a@both.example": "a@both.example", "a@added.example": "new@qa.example", "a@removed.example": "new@qa.example", "old@qa.example": "new@qa.example"} {
+	routes := applicationTable(t, Applications{Sandbox: func(*policy.Input) *event.Sandbox { return configured }},
+		Router{Name: "rest", Hosts: [][]string{{"192.0.2.1"}}})
+	for to, want := range map[string]string{
+		"a@both.example": "a@both.example", "a@added.example": "new@qa.example", "a@removed.example": "new@qa.example", "old@qa.example": "new@qa.example",
+	} {
 		q := requestFor(t, "staging", to)
 		q.Sandbox = stored
 		if got := followRoutes(t, routes, q); got != want+" accepted by rest" {
@@ -190,7 +200,10 @@ func TestRerouteNeverOverridesADiscard(t *testing.T) {
 		aliasRouter(t, "team", "ann@x.example, void@x.example"),
 		aliasRouter(t, "kept", "ann@x.example"),
 		aliasRouter(t, "hole", ":blackhole:"),
-		Router{Name: "drop", If: condition(t, `rcpt.local == "void" || (rcpt.local == "unknown" && int(rcpt.domain) > 0)`), Accept: "nowhere", HostOptions: discardTransports},
+		Router{
+			Name: "drop", If: condition(t, `rcpt.local == "void" || (rcpt.local == "unknown" && int(rcpt.domain) > 0)`), Accept: "nowhere",
+			HostOptions: discardTransports,
+		},
 		Router{Name: "rest", If: condition(t, `rcpt.local != "broken" || int(rcpt.domain) > 0`), Hosts: [][]string{{"192.0.2.1"}}},
 	)
 	for to, want := range map[string]string{
@@ -198,7 +211,7 @@ func TestRerouteNeverOverridesADiscard(t *testing.T) {
 		"hole@x.example":    "hole@x.example expanded by hole",
 		"team@x.example":    "ann@x.example accepted by rerouted, void@x.example accepted by drop",
 		"unknown@x.example": "unknown@x.example deferred by drop",
-		"kept@x.example":    "kept@x.example accepted by rerouted",
+		"kept@x.example":    "ann@x.example accepted by rerouted",
 		"broken@x.example":  "broken@x.example accepted by rerouted",
 	} {
 		q := requestFor(t, "staging", to)

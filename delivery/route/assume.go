@@ -32,7 +32,8 @@ func (w *walk) assumeHosts(r *router, rcpt mail.Address) Decision {
 		via = r.describe()
 	}
 	d := Decision{Kind: Deliver, Router: r.Name, Target: Target{
-		Key: via, Hosts: r.unresolvedHosts(), UnresolvedMX: r.usesMX(), Transport: r.Transport, Configured: true, TLS: r.enforcedTLS(), TLSRequirements: r.TLSRequirements,
+		Key: via, Hosts: r.unresolvedHosts(), UnresolvedMX: r.usesMX(), Transport: r.Transport,
+		Configured: true, TLS: r.enforcedTLS(), TLSRequirements: r.TLSRequirements,
 	}}
 	if len(r.upstreams) > 0 {
 		d.Upstreams = &Upstreams{}

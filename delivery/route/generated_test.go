@@ -35,9 +35,11 @@ func TestGeneratedMailIsRewrittenOnce(t *testing.T) {
 		kind Kind
 		want string
 	}{
-		"bounce":        {Request{Input: customer}, Expand, "(rewrites) into ann-qa@else.example"},
-		"rerouted":      {Request{Input: customer, OverrideHosts: []string{"192.0.2.1"}}, Expand, "(rewrites) into ann-qa@else.example"},
-		"its result":    {Request{Input: bounce("ann-qa", "else.example"), Ancestors: []Ancestor{{customer.Rcpt, rewriteStep}}}, Expand, "bounces into ann-qa@else.example"},
+		"bounce":   {Request{Input: customer}, Expand, "(rewrites) into ann-qa@else.example"},
+		"rerouted": {Request{Input: customer, OverrideHosts: []string{"192.0.2.1"}}, Expand, "(rewrites) into ann-qa@else.example"},
+		"its result": {
+			Request{Input: bounce("ann-qa", "else.example"), Ancestors: []Ancestor{{customer.Rcpt, rewriteStep}}}, Expand, "bounces into ann-qa@else.example",
+		},
 		"no match":      {Request{Input: bounce("ann", "corp.example")}, Expand, "bounces into ann@corp.example"},
 		"failing rule":  {Request{Input: bounce("ann", "broken.example")}, Defer, "unavailable"},
 		"client's mail": {Request{Input: &policy.Input{Rcpt: customer.Rcpt}}, Deliver, "maildir"},

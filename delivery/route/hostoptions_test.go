@@ -27,12 +27,18 @@ func TestHostLookupOptions(t *testing.T) {
 	}{
 		{"ignored addresses", "x@two.example", mx(HostOptions{Ignore: private}), "r 0:a.two.example=[2001:db8::1]:25"},
 		{"all ignored", "x@same.example", mx(HostOptions{Ignore: func(netip.Addr) bool { return true }}), "r fail 550 5.4.4"},
-		{"all ignored, declined", "x@same.example", mx(HostOptions{Ignore: func(netip.Addr) bool { return true }, NotFound: ActionDecline}), "next fail 556 5.1.10"},
+		{
+			"all ignored, declined", "x@same.example", mx(HostOptions{Ignore: func(netip.Addr) bool { return true }, NotFound: ActionDecline}),
+			"next fail 556 5.1.10",
+		},
 		{"an ignored literal", "x@[192.0.2.1]", mx(HostOptions{Ignore: private}), "r fail 550 5.4.4"},
 		{"no MX where one is wanted", "x@bare.example", mx(HostOptions{MXDomains: in("bare.example")}), "r fail 550 5.1.2"},
 		{"no MX, and none is wanted", "x@bare.example", mx(HostOptions{MXDomains: in("two.example")}), "r 0:bare.example=192.0.2.4:25"},
 		{"a time-out for no MX", "x@slow.example", mx(HostOptions{MXFail: in("slow.example")}), "r 0:slow.example=192.0.2.5:25"},
-		{"a time-out for no MX where one is wanted", "x@slow.example", mx(HostOptions{MXFail: in("slow.example"), MXDomains: in("slow.example")}), "r fail 550 5.1.2"},
+		{
+			"a time-out for no MX where one is wanted", "x@slow.example", mx(HostOptions{MXFail: in("slow.example"), MXDomains: in("slow.example")}),
+			"r fail 550 5.1.2",
+		},
 		{"a time-out elsewhere", "x@slow.example", mx(HostOptions{MXFail: in("two.example")}), "r defer 451 4.4.3"},
 		{"a time-out that passes", "x@slow.example", mx(HostOptions{Timeout: ActionPass}), "last fail 556 5.1.10"},
 		{"what is missing waits", "x@missing.example", mx(HostOptions{FailDefer: in("missing.example")}), "r defer 451 4.1.2"},
@@ -47,19 +53,34 @@ func TestHostLookupOptions(t *testing.T) {
 		{"SRV", "x@srv.example", mx(HostOptions{SRV: "smtp"}), "r 0:b.two.example=192.0.2.2:2525 0:c.two.example=192.0.2.3:2526 1:bare.example=192.0.2.4:25"},
 		{"SRV of none", "x@nosrv.example", mx(HostOptions{SRV: "smtp"}), "r fail 556 5.1.10"},
 		{"SRV is slow", "x@slowsrv.example", mx(HostOptions{SRV: "smtp"}), "r defer 451 4.4.3"},
-		{"no SRV", "x@same.example", mx(HostOptions{SRV: "smtp"}), "r 0:c.two.example=192.0.2.3:25 0:a.two.example=[2001:db8::1]:25 0:a.two.example=192.0.2.1:25 1:b.two.example=192.0.2.2:25"},
-		{"hosts: MX of a name", "x@z", hosts(HostOptions{}, "two.example:26/mx"), "r 0:a.two.example=[2001:db8::1]:26 0:a.two.example=192.0.2.1:26 0:c.two.example=192.0.2.3:26 1:b.two.example=192.0.2.2:26"},
-		{"hosts: MX of two names", "x@z", hosts(HostOptions{}, "second.example/MX", "bare.example/mx"), "r 0:c.two.example=192.0.2.3:25 0:bare.example=192.0.2.4:25 1:b.two.example=192.0.2.2:25"},
+		{
+			"no SRV", "x@same.example", mx(HostOptions{SRV: "smtp"}), "r 0:c.two.example=192.0.2.3:25 0:a.two.example=[2001:db8::1]:25 0:a.two.example=192.0.2.1:25 1:b.two.example=192.0.2.2:25",
+		},
+		{
+			"hosts: MX of a name", "x@z", hosts(HostOptions{}, "two.example:26/mx"),
+			"r 0:a.two.example=[2001:db8::1]:26 0:a.two.example=192.0.2.1:26 0:c.two.example=192.0.2.3:26 1:b.two.example=192.0.2.2:26",
+		},
+		{
+			"hosts: MX of two names", "x@z", hosts(HostOptions{}, "second.example/MX", "bare.example/mx"),
+			"r 0:c.two.example=192.0.2.3:25 0:bare.example=192.0.2.4:25 1:b.two.example=192.0.2.2:25",
+		},
 		{"hosts: MX of a slow name", "x@z", hosts(HostOptions{}, "slow.example/mx"), "r defer 451 4.4.3"},
 		{"hosts: MX of no name", "x@z", hosts(HostOptions{}, "missing.example/mx", "null.example/mx"), "r defer 451 4.3.5"},
 		{"hosts: none is found", "x@z", hosts(HostOptions{NotFound: ActionFail}, "nowhere.example"), "r fail 550 5.3.5"},
 		{"hosts: none is found, declined", "x@z", hosts(HostOptions{NotFound: ActionDecline}, "nowhere.example"), "next fail 556 5.1.10"},
 		{"hosts: all ignored", "x@z", hosts(HostOptions{Ignore: private}, "b.two.example"), "r defer 451 4.3.5"},
-		{"fallback behind MX", "x@same.example", Router{Name: "r", MX: true, HostOptions: HostOptions{Fallback: []string{"bare.example:26", "nowhere.example"}}},
+		{"fallback behind MX", "x@same.example", Router{
+			Name: "r", MX: true, HostOptions: HostOptions{Fallback: []string{"bare.example:26", "nowhere.example"}},
+		},
 			"r 0:c.two.example=192.0.2.3:25 0:a.two.example=[2001:db8::1]:25 0:a.two.example=192.0.2.1:25 1:b.two.example=192.0.2.2:25 2:bare.example=192.0.2.4:26"},
-		{"fallback behind hosts", "x@z", Router{Name: "r", Hosts: [][]string{{"b.two.example"}}, HostOptions: HostOptions{Fallback: []string{"bare.example", "192.0.2.9"}}},
+		{"fallback behind hosts", "x@z", Router{
+			Name: "r", Hosts: [][]string{{"b.two.example"}}, HostOptions: HostOptions{Fallback: []string{"bare.example", "192.0.2.9"}},
+		},
 			"r 0:b.two.example=192.0.2.2:25 1:bare.example=192.0.2.4:25 2:192.0.2.9=192.0.2.9:25"},
-		{"fallback is for hosts that fail, not for routing that does", "x@slow.example", Router{Name: "r", MX: true, HostOptions: HostOptions{Fallback: []string{"bare.example"}}}, "r defer 451 4.4.3"},
+		{
+			"fallback is for hosts that fail, not for routing that does",
+			"x@slow.example", Router{Name: "r", MX: true, HostOptions: HostOptions{Fallback: []string{"bare.example"}}}, "r defer 451 4.4.3",
+		},
 		{"hosts: time-out", "x@z", hosts(HostOptions{Timeout: ActionPass}, "slow.host.example"), "last fail 556 5.1.10"},
 	}
 	zones := world()

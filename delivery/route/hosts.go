@@ -152,11 +152,14 @@ func (t *Table) routeByHosts(ctx context.Context, r *router) Decision {
 	case errors.Is(err, dns.ErrTemporary):
 		return r.HostOptions.Timeout.override(deferDecision(r.Name, "4.4.3", dns.FailureReason(err)+" for the hosts of router "+r.Name))
 	case loop != "":
-		return r.HostOptions.Self.override(deferDecision(r.Name, "4.4.6", "router "+r.Name+" would send the message back to this relay ("+loop+"); fix its configuration"))
+		return r.HostOptions.Self.override(deferDecision(r.Name, "4.4.6",
+			"router "+r.Name+" would send the message back to this relay ("+loop+"); fix its configuration"))
 	case excluded:
-		return r.HostOptions.NotFound.override(deferDecision(r.Name, "4.3.5", "all hosts of router "+r.Name+" resolve to ignored addresses (ignore_target_hosts); fix its configuration"))
+		return r.HostOptions.NotFound.override(deferDecision(r.Name, "4.3.5",
+			"all hosts of router "+r.Name+" resolve to ignored addresses (ignore_target_hosts); fix its configuration"))
 	case ignored:
-		return r.HostOptions.NotFound.override(deferDecision(r.Name, "4.3.5", "all hosts of router "+r.Name+" resolve to ignored addresses; fix its configuration"))
+		return r.HostOptions.NotFound.override(deferDecision(r.Name, "4.3.5",
+			"all hosts of router "+r.Name+" resolve to ignored addresses; fix its configuration"))
 	case r.Name == OverrideName:
 		return deferDecision(r.Name, "4.3.5", "the host to which this mail was rerouted does not exist; reroute it again, or undo the reroute with --clear")
 	}
@@ -294,7 +297,9 @@ func (t *Table) resolveHosts(ctx context.Context, groups [][]endpoint) ([]Host, 
 			f.alias = f.name
 		}
 		for _, addr := range f.Addrs[:min(len(f.Addrs), maxAddresses)] {
-			hosts = append(hosts, Host{Name: f.Name, Addr: addr.Unmap(), Port: f.port, Group: f.group, FromHostsFile: f.FromHostsFile, Alias: f.alias, Template: f.template})
+			hosts = append(hosts, Host{
+				Name: f.Name, Addr: addr.Unmap(), Port: f.port, Group: f.group, FromHostsFile: f.FromHostsFile, Alias: f.alias, Template: f.template,
+			})
 		}
 	}
 	return hosts, reason

@@ -56,9 +56,11 @@ func (t *Table) routeByMX(ctx context.Context, r *router, domain string) Decisio
 		selfLoop.Reply.Text = "the MX of " + domain + " points back to this relay (" + loop + "), which has no other route for it"
 		return options.Self.override(selfLoop)
 	case excluded && found.implicit: // the sender may be untrusted, so these replies name no address
-		return options.NotFound.override(failDecision(r.Name, 550, "5.4.4", "this relay's ignore_target_hosts excludes all addresses of "+domain+", which has no MX record"))
+		return options.NotFound.override(failDecision(r.Name, 550,
+			"5.4.4", "this relay's ignore_target_hosts excludes all addresses of "+domain+", which has no MX record"))
 	case excluded:
-		return options.NotFound.override(failDecision(r.Name, 550, "5.4.4", "this relay's ignore_target_hosts excludes all addresses of the mail hosts of "+domain))
+		return options.NotFound.override(failDecision(r.Name, 550,
+			"5.4.4", "this relay's ignore_target_hosts excludes all addresses of the mail hosts of "+domain))
 	case resolvedCount > 0:
 		return options.NotFound.override(failDecision(r.Name, 550, "5.4.4", "the mail hosts of "+domain+" have no address that is reachable from this relay"))
 	case found.implicit:

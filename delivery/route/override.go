@@ -53,6 +53,21 @@ func CheckHost(host string) error {
 	return nil
 }
 
+// CheckOverride returns an error if a host of a routing override leads only back to this relay. A host that cannot be
+// resolved passes, because routing checks its addresses again.
+func (t *Table) CheckOverride(ctx context.Context, host string) error {
+	r, _, err := parseOverride([]string{host})
+	if err != nil {
+		return err
+	}
+	groups, _, _ := t.expandMX(ctx, r.groups)
+	resolved, _ := t.resolveHosts(ctx, groups)
+	if others, loop := t.dropOwnListeners(resolved); loop != "" && len(others) == 0 {
+		return fmt.Errorf("the host %s would send the mail back to this relay (%s); give another host or port", host, loop)
+	}
+	return nil
+}
+
 // isInvalidLabel reports whether text cannot be a label of a host name, which may be internationalized.
 func isInvalidLabel(text string) bool {
 	isInvalid := func(r rune) bool {
@@ -80,8 +95,12 @@ func (w *walk) routeOverride(ctx context.Context, normal *normalRoute) Decision 
 	}
 	var replaced []Target
 	if !hasTLS {
-		replaced = w.findMXTargets(ctx, normal)
+		var bogus bool
+		replaced, bogus = w.findMXTargets(ctx, normal)
 		r.TLS = normal.tls
+		if bogus { // invalid DNSSEC may hide a TLS policy
+			r.TLS = TLSVerify
+		}
 		r.TLSRequirements.DANE = normal.dane
 	}
 	transport, listed := w.chooseTransport(normal.router, slices.Concat(r.groups...))
@@ -98,30 +117,46 @@ func (w *walk) routeOverride(ctx context.Context, normal *normalRoute) Decision 
 
 // normalRoute describes how a recipient would be delivered without a routing override.
 type normalRoute struct {
-	// router would deliver to the recipient's own address, with handling. It is nil if none would, as for an alias.
+	// router would deliver to a remote host, with handling. It is nil if none would.
 	router   *router
 	handling mail.Handling
-	// tls and dane are the strictest settings for any address that the recipient leads to.
+	// tls and dane are the strictest settings of the routers that may take the recipient.
 	tls  TLSMode
 	dane tlspolicy.DANEMode
-	// mxDomains holds the domains of these addresses that would be routed by MX, and their routers.
-	mxDomains map[string]*router
-	// discarded is set if the mail for one of these addresses is discarded, or may be after a failed lookup is repeated.
-	discarded bool
 }
 
-// findOverriddenRoute returns the route that an operator's override replaces. It returns nil if there is no override,
-// or if it would deliver mail that a sandbox or a router keeps from its recipient. An alias is then expanded as usual,
-// and each of its members can be rerouted.
+// findOverriddenRoute returns the route that an operator's override replaces, or nil if none applies. An override
+// changes the host and not the recipients, so it leaves sandboxes, discards, aliases and copies to the routers. The
+// members of an alias are rerouted in their turn, but not its commands and files.
+//
+// Hosts are resolved only if that selects the router, because they may be what the operator is working around. If a
+// condition or lookup fails, every router's requirements apply.
 func (w *walk) findOverriddenRoute(ctx context.Context) *normalRoute {
-	if len(w.OverrideHosts) == 0 || w.confined {
+	if len(w.OverrideHosts) == 0 || w.confined || w.Item != "" {
 		return nil
 	}
-	normal := w.findNormalRoute(ctx)
-	if normal.discarded {
+	probe := w.newWalk(Request{Input: w.Input, Ancestors: w.Ancestors, Sandbox: w.Sandbox, Copy: w.Copy}, new(preview))
+	d := probe.route(ctx)
+	r := probe.preview.decider
+	decided := r != nil && r.Name == d.Router
+	n := &normalRoute{tls: TLSTry}
+	switch {
+	case d.Kind == Expand, w.discards(&d), d.Kind == Fail && decided && r.Redirect != nil:
 		return nil
+	case d.IsUnresolved() && w.mayChangeRecipientFrom(d.Router):
+		return nil
+	case decided && r.Redirect == nil:
+		n.require(r)
+		if r.Accept == "" {
+			n.router = r
+			n.handling = d.Handling
+		}
+	case d.IsUnresolved():
+		for i := range w.routers {
+			n.require(&w.routers[i])
+		}
 	}
-	return normal
+	return n
 }
 
 // discards reports whether a decision drops the mail.
@@ -136,49 +171,13 @@ func (t *Table) discards(d *Decision) bool {
 	return d.Kind == Deliver && t.routers[i].HostOptions.Templates.Transports[d.Target.Transport].Discards
 }
 
-// mayDiscardAfter reports whether a router that discards all of its mail can get a recipient that the named router
-// has deferred.
-func (t *Table) mayDiscardAfter(name string) bool {
-	from, ok := t.index[name]
-	if !ok || t.routers[from].Redirect != nil { // the results of an expansion start again
-		from = 0
-	}
-	return slices.ContainsFunc(t.routers[from:], func(r router) bool {
-		isBlackhole := r.Redirect != nil && strings.Contains(r.Redirect.Data.String(), ":blackhole:")
-		return isBlackhole || r.HostOptions.Templates.Transports[r.Accept].Discards
+// mayChangeRecipientFrom reports whether the named router or a later one may expand, copy or discard a recipient.
+func (t *Table) mayChangeRecipientFrom(name string) bool {
+	filtered := t.filter != nil && name == t.filter.Name // a filter gets the recipients as they are
+	return slices.ContainsFunc(t.routers[t.index[name]:], func(r router) bool {
+		expands := r.Redirect != nil || r.Flow.Unseen
+		return (expands && !filtered) || r.HostOptions.Templates.Transports[r.Accept].Discards
 	})
-}
-
-// findNormalRoute runs the routers without the override. It resolves hosts only if that selects the router, because
-// they may be what the operator is working around. If a condition or lookup fails, every router's requirements apply.
-func (w *walk) findNormalRoute(ctx context.Context) *normalRoute {
-	n := &normalRoute{tls: TLSTry, mxDomains: map[string]*router{}}
-	unresolved := false
-	p := new(preview)
-	p.onFinal = func(q Request, d Decision) {
-		r := p.decider
-		p.decider = nil
-		n.discarded = n.discarded || w.discards(&d) || (d.IsUnresolved() && w.mayDiscardAfter(d.Router))
-		if r == nil || r.Name != d.Router || r.Redirect != nil {
-			unresolved = unresolved || d.IsUnresolved()
-			return
-		}
-		n.require(r)
-		if r.MX {
-			n.mxDomains[dns.Canonical(q.Input.Rcpt.Domain)] = r
-		}
-		if r.Accept == "" && q.Item == w.Item && q.Input.Rcpt == w.Input.Rcpt {
-			n.router = r
-			n.handling = d.Handling
-		}
-	}
-	err := p.follow(ctx, w.Table, Request{Input: w.Input, Ancestors: w.Ancestors, Item: w.Item, Sandbox: w.Sandbox, Copy: w.Copy})
-	if err != nil || unresolved {
-		for i := range w.routers {
-			n.require(&w.routers[i])
-		}
-	}
-	return n
 }
 
 // require raises the TLS requirements to those of a router.
@@ -197,25 +196,21 @@ func (n *normalRoute) require(r *router) {
 	}
 }
 
-// findMXTargets returns the destinations whose published TLS policies the normal route would honor. A domain whose
-// DNSSEC is invalid raises n.tls instead, because that may hide a policy.
-func (t *Table) findMXTargets(ctx context.Context, n *normalRoute) []Target {
-	if t.assume != nil || n.tls == TLSVerify {
-		return nil
+// findMXTargets returns the destinations whose published TLS policies the normal route would honor, and whether the
+// DNSSEC of the recipient's domain is invalid.
+func (w *walk) findMXTargets(ctx context.Context, n *normalRoute) (targets []Target, bogus bool) {
+	if w.assume != nil || n.tls == TLSVerify || n.router == nil || !n.router.MX {
+		return nil, false
 	}
-	var targets []Target
-	for domain, r := range n.mxDomains {
-		d := t.routeByMX(ctx, r, domain)
-		switch {
-		case d.BogusDomain != "":
-			n.tls = TLSVerify
-		case d.Kind == Deliver:
-			targets = append(targets, d.Target)
-		default: // an MTA-STS policy is cached, and needs no MX records
-			targets = append(targets, Target{Hosts: []Host{{Name: domain}}, TLSRequirements: tlspolicy.Requirements{Domain: domain, STS: r.TLSRequirements.STS}})
-		}
+	domain := dns.Canonical(w.Input.Rcpt.Domain)
+	switch d := w.routeByMX(ctx, n.router, domain); {
+	case d.BogusDomain != "":
+		return nil, true
+	case d.Kind == Deliver:
+		return []Target{d.Target}, false
 	}
-	return targets
+	// An MTA-STS policy is cached, and needs no MX records.
+	return []Target{{Hosts: []Host{{Name: domain}}, TLSRequirements: tlspolicy.Requirements{Domain: domain, STS: n.router.TLSRequirements.STS}}}, false
 }
 
 // chooseTransport returns the transport for mail that goes to hosts instead of those of the router normal, which may

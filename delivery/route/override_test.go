@@ -9,6 +9,7 @@ import (
 
 	"quorumta/dns"
 	"quorumta/mail"
+	"quorumta/policy"
 	"quorumta/security/tlspolicy"
 )
 
@@ -25,7 +26,6 @@ func TestRerouteKeepsTheProtectionsOfTheNormalRoute(t *testing.T) {
 	}
 	routers := table(t,
 		named("bank", "nowhere.example", Router{TLS: TLSVerify, Transport: "bank", Recipient: RecipientSettings{Remove: []string{"X-Secret"}}}),
-		named("alias", "", Router{Redirect: &Redirect{Data: text(t, `"ann@x.example, bank@x.example"`)}}),
 		named("mx", "", Router{MX: true, TLS: TLSRequire, TLSRequirements: tlspolicy.Requirements{DANE: tlspolicy.DANERequire}}),
 		named("smtps", "192.0.2.1:465", Router{}),
 		named("wrapped", "192.0.2.2", Router{Transport: "wrapped"}),
@@ -42,7 +42,6 @@ func TestRerouteKeepsTheProtectionsOfTheNormalRoute(t *testing.T) {
 		"bank 192.0.2.9":                   "verify bank unlisted X-Secret",
 		"bank 192.0.2.9/tls=try":           "try bank unlisted X-Secret",
 		"bank 192.0.2.7":                   "verify smtp X-Secret",
-		"alias 192.0.2.9":                  "verify smtp unlisted",
 		"mx 192.0.2.9":                     "require smtp unlisted dane",
 		"mx 192.0.2.9/tls=off":             "off smtp unlisted",
 		"smtps 192.0.2.9":                  "require smtp unlisted",
@@ -72,6 +71,42 @@ func TestRerouteKeepsTheProtectionsOfTheNormalRoute(t *testing.T) {
 		}
 		if got := strings.Join(append(got, d.Handling.Remove...), " "); got != want {
 			t.Errorf("%s: got %q, want %q", request, got, want)
+		}
+	}
+}
+
+func TestRerouteChangesNoRecipient(t *testing.T) {
+	only := func(local string) *policy.Condition { return condition(t, fmt.Sprintf("rcpt.local == %q", local)) }
+	routers := table(t,
+		Router{Name: "unknown", If: condition(t, `rcpt.local == "unknown" && int(rcpt.domain) > 0`), Hosts: [][]string{{"192.0.2.6"}}},
+		Router{Name: "alias", If: only("alias"), Redirect: &Redirect{Data: text(t, `"ann@x.example, |archive"`), Commands: "pipe"}},
+		Router{Name: "gone", If: only("gone"), Redirect: &Redirect{Data: text(t, `":fail: has left"`)}},
+		Router{Name: "deputy", If: only("boss"), Redirect: &Redirect{Data: text(t, `"deputy@x.example"`), Unseen: true}},
+		Router{Name: "archive", If: only("audited"), Hosts: [][]string{{"192.0.2.8"}}, Flow: Flow{Unseen: true}},
+		Router{Name: "rest", Hosts: [][]string{{"192.0.2.7"}}},
+	)
+	for _, c := range []struct {
+		local, expandedBy, item string
+		kind                    Kind
+		router                  string
+	}{
+		{"ann", "", "", Deliver, OverrideName},
+		{"alias", "", "", Expand, "alias"},
+		{"alias", "alias", "|archive", Deliver, "alias"},
+		{"gone", "", "", Fail, "gone"},
+		{"boss", "", "", Expand, "deputy"},
+		{"boss", "deputy", "", Deliver, OverrideName},
+		{"audited", "", "", Expand, "archive"},
+		{"audited", "archive", copyItemPrefix + "archive", Deliver, "archive"},
+		{"audited", "archive", "", Deliver, OverrideName},
+		{"unknown", "", "", Defer, "unknown"}, // it may be an alias
+	} {
+		q := Request{Input: facts(c.local + "@slow.example"), Item: c.item, OverrideHosts: []string{"192.0.2.9"}}
+		if c.expandedBy != "" {
+			q.Ancestors = []Ancestor{{Address: q.Input.Rcpt, Router: c.expandedBy}}
+		}
+		if d := routers.Route(t.Context(), q); d.Kind != c.kind || d.Router != c.router {
+			t.Errorf("%+v: router %q has %s it", c, d.Router, verdictNames[d.Kind])
 		}
 	}
 }

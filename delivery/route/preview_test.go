@@ -22,7 +22,10 @@ func TestPreviewListsFinalRecipientsAndArchives(t *testing.T) {
 		alias("sub", "ann@corp.example, out@missing.example, team@corp.example"),
 		alias("later", ":defer: not now"),
 		Router{Name: "local", If: condition(t, `rcpt.domain in lists.ours`), Accept: "lmtp"},
-		Router{Name: "maybe", If: condition(t, `rcpt.local == "maybe"`), MX: true, HostOptions: HostOptions{NotFound: ActionPass}, Recipient: journal("maybe@archive.example")},
+		Router{
+			Name: "maybe", If: condition(t, `rcpt.local == "maybe"`), MX: true,
+			HostOptions: HostOptions{NotFound: ActionPass}, Recipient: journal("maybe@archive.example"),
+		},
 		Router{Name: "internet", MX: true, Recipient: journal("${sender.local}@archive.example")})
 	for to, want := range map[string]string{
 		"ann@corp.example":      "[ann@corp.example] [] <nil>",

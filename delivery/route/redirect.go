@@ -80,9 +80,14 @@ func (w *walk) redirect(ctx context.Context, r *router, input *policy.Input) Dec
 	if len(items) == 1 {
 		switch text := items[0].Text; items[0].Kind {
 		case aliases.Fail:
-			return Decision{Kind: Fail, explicit: true, Router: r.Name, Reply: parseReply(text, mail.Reply{Code: 550, Enhanced: "5.1.1", Text: "no such address"})}
+			return Decision{
+				Kind: Fail, explicit: true, Router: r.Name, Reply: parseReply(text, mail.Reply{Code: 550, Enhanced: "5.1.1", Text: "no such address"}),
+			}
 		case aliases.Defer:
-			return Decision{Kind: Defer, explicit: true, Router: r.Name, Reply: parseReply(text, mail.Reply{Code: 451, Enhanced: "4.3.0", Text: "delivery to this address is temporarily deferred"})}
+			return Decision{
+				Kind: Defer, explicit: true, Router: r.Name,
+				Reply: parseReply(text, mail.Reply{Code: 451, Enhanced: "4.3.0", Text: "delivery to this address is temporarily deferred"}),
+			}
 		case aliases.Unknown:
 			return declineDecision(r.Name, source+": :unknown:")
 		}

@@ -199,14 +199,16 @@ func TestUnseenRedirectAddsCopyOnce(t *testing.T) {
 		Router{Name: "journal", If: condition(t, `rcpt.domain in lists.ours`), Redirect: &Redirect{Data: text(t, `"journal@archive.example"`), Unseen: true}},
 		Router{Name: "none", Redirect: &Redirect{Data: text(t, `":blackhole:"`), Unseen: true}},
 		Router{Name: "local", Accept: "lmtp"})
-	if got := formatDecision(all.Route(t.Context(), Request{Input: facts("x@corp.example")})); got != "journal into journal@archive.example, x@corp.example itself" {
+	if got := formatDecision(all.Route(t.Context(), Request{Input: facts("x@corp.example")})); got !=
+		"journal into journal@archive.example, x@corp.example itself" {
 		t.Errorf("Route() = %s, want the journal address and the recipient itself", got)
 	}
 	self := []Ancestor{{Address: mail.Address{Local: "X", Domain: "corp.example"}, Router: "journal"}}
 	if got := formatDecision(all.Route(t.Context(), Request{Input: facts("x@corp.example"), Ancestors: self})); got != "local lmtp" {
 		t.Errorf("Route() of the recipient itself = %s, want local lmtp", got)
 	}
-	if got := formatDecision(all.Route(t.Context(), Request{Input: facts("y@corp.example"), Ancestors: self})); got != "journal into journal@archive.example, y@corp.example itself" {
+	if got := formatDecision(all.Route(t.Context(), Request{Input: facts("y@corp.example"), Ancestors: self})); got !=
+		"journal into journal@archive.example, y@corp.example itself" {
 		t.Errorf("Route() of another address = %s, want another copy", got)
 	}
 }
@@ -236,13 +238,16 @@ func TestFlowOptionsControlRouterOrder(t *testing.T) {
 		Router{Name: "last", If: condition(t, `rcpt.local == "n" || rcpt.local == "b"`), Redirect: decline, Flow: Flow{Last: true}},
 		Router{Name: "after", Accept: "lmtp"})
 	for local, want := range map[string]string{
-		"n": "last fail 550 5.1.1 no such address: router last has no entry for it", "b": "last fail 550 5.1.1 no such address: router last has no entry for it", "z": "after lmtp", "a": "alias into b@corp.example",
+		"n": "last fail 550 5.1.1 no such address: router last has no entry for it",
+		"b": "last fail 550 5.1.1 no such address: router last has no entry for it", "z": "after lmtp", "a": "alias into b@corp.example",
 	} {
 		if got := formatDecision(all.Route(t.Context(), Request{Input: facts(local + "@corp.example")})); got != want {
 			t.Errorf("Route(%s) = %s, want %s", local, got, want)
 		}
 	}
-	child := Request{Input: facts("b@corp.example"), Ancestors: []Ancestor{{Address: mail.Address{Local: "a", Domain: "corp.example"}, Router: "alias"}}, Explain: true}
+	child := Request{
+		Input: facts("b@corp.example"), Ancestors: []Ancestor{{Address: mail.Address{Local: "a", Domain: "corp.example"}, Router: "alias"}}, Explain: true,
+	}
 	d := all.Route(t.Context(), child)
 	if got := formatDecision(d); got != "after lmtp" || len(d.Steps) != 1 {
 		t.Errorf("Route() after a redirect = %s with steps %v, want after lmtp in one step", got, d.Steps)
@@ -339,7 +344,8 @@ func TestRouterSetsHandling(t *testing.T) {
 			t.Errorf("want a 4.3.5 deferral containing %s, got %+v", name, d)
 		}
 	}
-	if d := table(t, Router{Name: "r", Accept: "lmtp", Recipient: RecipientSettings{ErrorsTo: text(t, `""`)}}).Route(t.Context(), Request{Input: facts("a@b.example")}); d.Handling.ErrorsTo == nil || !d.Handling.ErrorsTo.IsNull() {
+	if d := table(t, Router{Name: "r", Accept: "lmtp", Recipient: RecipientSettings{ErrorsTo: text(t, `""`)}}).
+		Route(t.Context(), Request{Input: facts("a@b.example")}); d.Handling.ErrorsTo == nil || !d.Handling.ErrorsTo.IsNull() {
 		t.Errorf("Handling with an empty errors_to = %+v, want the null address", d.Handling)
 	}
 }
@@ -348,7 +354,8 @@ func TestAffixesAreStripped(t *testing.T) {
 	a := Affix{Prefixes: []string{"real-", "*="}, Suffixes: []string{"-request", "+*", "--*"}, PrefixOptional: true, SuffixOptional: true}
 	for local, want := range map[string]string{
 		"joe": "|joe|", "joe+x+y": "|joe|+x+y", "joe-request": "|joe|-request", "JOE-Request": "|JOE|-Request", "real-joe": "real-|joe|",
-		"list=joe--x": "list=|joe|--x", "a=b=joe": "a=b=|joe|", "a=b=": "a=|b=|", "+x": "|+x|", "real-": "|real-|", "-request": "|-request|", "=": "|=|", "a=": "|a=|", "ä+x": "|ä|+x",
+		"list=joe--x": "list=|joe|--x", "a=b=joe": "a=b=|joe|", "a=b=": "a=|b=|", "+x": "|+x|",
+		"real-": "|real-|", "-request": "|-request|", "=": "|=|", "a=": "|a=|", "ä+x": "|ä|+x",
 	} {
 		f, ok := a.strip(facts(local + "@x.example"))
 		if got := f.Prefix + "|" + f.Rcpt.Local + "|" + f.Suffix; !ok || got != want {

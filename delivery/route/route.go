@@ -88,8 +88,8 @@ type Step struct {
 type Request struct {
 	// Input are the variables for conditions and expressions.
 	Input *policy.Input
-	// OverrideHosts is an operator's routing override. It replaces the hosts of all routers, but neither a sandbox nor a
-	// router that discards.
+	// OverrideHosts is an operator's routing override. It replaces the hosts of all routers, but changes no
+	// recipient: sandboxes, discards, aliases and copies still apply.
 	OverrideHosts []string
 	// Ancestors is the chain of aliases that led to the recipient, nearest first.
 	Ancestors []Ancestor

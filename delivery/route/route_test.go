@@ -65,14 +65,19 @@ func (z zones) LookupConfigured(ctx context.Context, name string) (dns.HostResul
 
 func world() zones {
 	return zones{
-		"MX two.example":    []dns.MX{{Host: "a.two.example", Preference: 10}, {Host: "c.two.example", Preference: 10}, {Host: "b.two.example", Preference: 20}},
+		"MX two.example": []dns.MX{
+			{Host: "a.two.example", Preference: 10}, {Host: "c.two.example", Preference: 10}, {Host: "b.two.example", Preference: 20},
+		},
 		"MX same.example":   []dns.MX{{Host: "c.two.example", Preference: 1}, {Host: "A.two.example", Preference: 1}, {Host: "b.two.example", Preference: 2}},
 		"MX second.example": []dns.MX{{Host: "c.two.example", Preference: 1}, {Host: "b.two.example", Preference: 2}},
 		"MX null.example":   dns.ErrNullMX,
 		"MX bare.example":   dns.ErrNoData,
 		"MX empty.example":  dns.ErrNoData,
 		"MX slow.example":   dns.ErrTemporary,
-		"MX backup.example": []dns.MX{{Host: "b.two.example", Preference: 5}, {Host: "c.two.example", Preference: 10}, {Host: "Relay.Corp.example", Preference: 10}, {Host: "a.two.example", Preference: 20}},
+		"MX backup.example": []dns.MX{
+			{Host: "b.two.example", Preference: 5}, {Host: "c.two.example", Preference: 10},
+			{Host: "Relay.Corp.example", Preference: 10}, {Host: "a.two.example", Preference: 20},
+		},
 		"MX loop.example":   []dns.MX{{Host: "relay.corp.example", Preference: 1}, {Host: "a.two.example", Preference: 20}},
 		"MX gone.example":   []dns.MX{{Host: "nowhere.example", Preference: 1}},
 		"MX half.example":   []dns.MX{{Host: "slow.host.example", Preference: 1}, {Host: "b.two.example", Preference: 2}},
@@ -275,7 +280,8 @@ func TestOwnListenersAreNeverNextHops(t *testing.T) {
 func TestRoutingOverrideBypassesRouters(t *testing.T) {
 	table := table(t, Router{Name: "internet", MX: true})
 	hosts := []string{"b.two.example:2525", "192.0.2.9"}
-	if got, want := describe(table.Route(t.Context(), Request{Input: facts("x@null.example"), OverrideHosts: hosts})), "rerouted 0:b.two.example=192.0.2.2:2525 1:192.0.2.9=192.0.2.9:25"; got != want {
+	if got, want := describe(table.Route(t.Context(), Request{Input: facts("x@null.example"), OverrideHosts: hosts})),
+		"rerouted 0:b.two.example=192.0.2.2:2525 1:192.0.2.9=192.0.2.9:25"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	hosts = []string{"not a host"}

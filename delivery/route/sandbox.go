@@ -12,7 +12,7 @@ import (
 func (t *Table) HasSandboxes() bool { return t.applications.Sandbox != nil }
 
 // SandboxOf returns the sandbox that applies to a request, or nil. If the message was accepted with one and the
-// configuration has one too, the mail goes to the configured address, and only domains that both exempt receive it.
+// configuration has one too, the mail goes to the configured address, and only recipients that both exempt receive it.
 func (t *Table) SandboxOf(q *Request) *event.Sandbox {
 	if !t.HasSandboxes() {
 		return q.Sandbox
@@ -25,7 +25,7 @@ func (t *Table) SandboxOf(q *Request) *event.Sandbox {
 		return configured
 	}
 	both := *configured
-	both.Except = slices.DeleteFunc(slices.Clone(both.Except), func(domain string) bool { return !slices.Contains(q.Sandbox.Except, domain) })
+	both.Except = mail.Destinations(both.Except).Intersect(q.Sandbox.Except)
 	return &both
 }
 

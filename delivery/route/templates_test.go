@@ -40,7 +40,8 @@ func routerWithExpressions(t *testing.T, fallback []string, groups ...[]string) 
 		"x@several.example": "[b.two.example], [192.0.2.9]:27", "x@fails.example": "error:5.7.1 Not here", "x@waits.example": "retry:4.4.1 Later",
 		"x@two.example": "smtp:", "x@box.example": "boxes:bare.example", "x@socket.example": "lmtp:unix:/run/lmtp", "x@local.example": "local:",
 		"x@each.example": "smtp:[b.two.example], SMTP:[192.0.2.9]", "x@mixed.example": "smtp:[b.two.example], boxes:[192.0.2.9]",
-		"x@inner.example": "relay:lmtp:[b.two.example]", "x@plain.example": "[b.two.example] smtp:[192.0.2.9]", "x@colons.example": "relay:[b.two.example]:[192.0.2.9]",
+		"x@inner.example": "relay:lmtp:[b.two.example]", "x@plain.example": "[b.two.example] smtp:[192.0.2.9]",
+		"x@colons.example": "relay:[b.two.example]:[192.0.2.9]",
 		"x@broken.example": "broken", "x@wrong.example": "[b.two.example", "x@drop.example": "discard:", "x@default.example": ":",
 		"url@two.example": "smtp://b.two.example:26", "box@two.example": "boxes://b.two.example", "socket@two.example": "lmtp:///run/dovecot/lmtp",
 	}})
@@ -92,9 +93,15 @@ func TestHostsFromLookupTables(t *testing.T) {
 		{"x@default.example", alone, "next fail 550 5.3.5"},
 		{"x@other.example", alone, "next fail 550 5.3.5"},
 		{"x@other.example", routerWithExpressions(t, nil, []string{lookup}, []string{"bare.example"}), "r 0:bare.example=192.0.2.4:25"},
-		{"x@direct.example", routerWithExpressions(t, nil, []string{lookup}, []string{"bare.example"}), "r 0:b.two.example=192.0.2.2:26 1:bare.example=192.0.2.4:25"},
+		{
+			"x@direct.example", routerWithExpressions(t, nil, []string{lookup}, []string{"bare.example"}),
+			"r 0:b.two.example=192.0.2.2:26 1:bare.example=192.0.2.4:25",
+		},
 		{"x@direct.example", routerWithExpressions(t, nil, []string{lookup, "bare.example"}), "r 0:b.two.example=192.0.2.2:26 0:bare.example=192.0.2.4:25"},
-		{"x@direct.example", routerWithExpressions(t, []string{lookup}, []string{"bare.example"}), "r 0:bare.example=192.0.2.4:25 1:b.two.example=192.0.2.2:26"},
+		{
+			"x@direct.example", routerWithExpressions(t, []string{lookup}, []string{"bare.example"}),
+			"r 0:bare.example=192.0.2.4:25 1:b.two.example=192.0.2.2:26",
+		},
 		{"x@other.example", routerWithExpressions(t, []string{lookup}, []string{"bare.example"}), "r 0:bare.example=192.0.2.4:25"},
 		{"x@fails.example", routerWithExpressions(t, []string{lookup}, []string{"bare.example"}), "r defer 451 4.3.5"},
 		{"x@box.example", routerWithExpressions(t, nil, []string{"bare.example"}, []string{lookup}), "r 0:bare.example=192.0.2.4:24"},
@@ -119,8 +126,9 @@ func TestContentFilterOverridesRouters(t *testing.T) {
 		t.Fatal(err)
 	}
 	for input, want := range map[string]string{
-		"": "next 0:bare.example=192.0.2.4:25", "smtp:[127.0.0.1]:10025": "r 0:127.0.0.1=127.0.0.1:10025", "smtp-amavis:[127.0.0.1]:10024": "r 0:127.0.0.1=127.0.0.1:10024",
-		":": "r defer 451 4.3.5", "scan:dummy": "r defer 451 4.3.5",
+		"": "next 0:bare.example=192.0.2.4:25", "smtp:[127.0.0.1]:10025": "r 0:127.0.0.1=127.0.0.1:10025",
+		"smtp-amavis:[127.0.0.1]:10024": "r 0:127.0.0.1=127.0.0.1:10024",
+		":":                             "r defer 451 4.3.5", "scan:dummy": "r defer 451 4.3.5",
 	} {
 		f := facts("x@two.example")
 		if input != "" {

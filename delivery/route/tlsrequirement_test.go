@@ -41,18 +41,39 @@ _smtp._tcp.srv  SRV 1 5 2525 mx
 		domain string
 		want   tlspolicy.Requirements
 	}{
-		{Router{MX: true, TLSRequirements: both}, "signed.example", tlspolicy.Requirements{DANE: on, STS: true, Domain: "signed.example", Alias: "signed.example", Secure: true}},
-		{Router{MX: true, TLSRequirements: both}, "plain.example", tlspolicy.Requirements{DANE: on, STS: true, Domain: "plain.example", Alias: "plain.example"}},
-		{Router{MX: true, TLSRequirements: both}, "Alias.signed.example", tlspolicy.Requirements{DANE: on, STS: true, Domain: "alias.signed.example", Alias: "signed.example", Secure: true}},
+		{
+			Router{MX: true, TLSRequirements: both},
+			"signed.example", tlspolicy.Requirements{DANE: on, STS: true, Domain: "signed.example", Alias: "signed.example", Secure: true},
+		},
+		{
+			Router{MX: true, TLSRequirements: both},
+			"plain.example", tlspolicy.Requirements{DANE: on, STS: true, Domain: "plain.example", Alias: "plain.example"},
+		},
+		{
+			Router{MX: true, TLSRequirements: both},
+			"Alias.signed.example", tlspolicy.Requirements{DANE: on, STS: true, Domain: "alias.signed.example", Alias: "signed.example", Secure: true},
+		},
 		// Without an MX record, the host name cannot have been forged.
-		{Router{MX: true, TLSRequirements: dane}, "bare.plain.example", tlspolicy.Requirements{DANE: on, Domain: "bare.plain.example", Alias: "bare.plain.example", Secure: true}},
-		{Router{MX: true, TLSRequirements: both, HostOptions: HostOptions{SRV: "smtp"}}, "srv.plain.example", tlspolicy.Requirements{DANE: on, Domain: "srv.plain.example"}},
+		{
+			Router{MX: true, TLSRequirements: dane},
+			"bare.plain.example", tlspolicy.Requirements{DANE: on, Domain: "bare.plain.example", Alias: "bare.plain.example", Secure: true},
+		},
+		{
+			Router{MX: true, TLSRequirements: both, HostOptions: HostOptions{SRV: "smtp"}},
+			"srv.plain.example", tlspolicy.Requirements{DANE: on, Domain: "srv.plain.example"},
+		},
 		{Router{MX: true, TLSRequirements: both}, "[192.0.2.1]", tlspolicy.Requirements{DANE: on}},
 		{Router{Hosts: [][]string{{"mx.plain.example"}}, TLSRequirements: dane}, "else.example", tlspolicy.Requirements{DANE: on, Secure: true}},
 		{Router{Hosts: [][]string{{"signed.example/MX"}}, TLSRequirements: dane}, "else.example", tlspolicy.Requirements{DANE: on, Secure: true}},
 		// Fallback hosts count too.
-		{Router{MX: true, TLSRequirements: dane, HostOptions: HostOptions{Fallback: []string{"mx.plain.example"}}}, "signed.example", tlspolicy.Requirements{DANE: on, Domain: "signed.example", Alias: "signed.example", Secure: true}},
-		{Router{MX: true, TLSRequirements: dane, HostOptions: HostOptions{Fallback: []string{"plain.example/mx"}}}, "signed.example", tlspolicy.Requirements{DANE: on, Domain: "signed.example", Alias: "signed.example"}},
+		{
+			Router{MX: true, TLSRequirements: dane, HostOptions: HostOptions{Fallback: []string{"mx.plain.example"}}},
+			"signed.example", tlspolicy.Requirements{DANE: on, Domain: "signed.example", Alias: "signed.example", Secure: true},
+		},
+		{
+			Router{MX: true, TLSRequirements: dane, HostOptions: HostOptions{Fallback: []string{"plain.example/mx"}}},
+			"signed.example", tlspolicy.Requirements{DANE: on, Domain: "signed.example", Alias: "signed.example"},
+		},
 		{Router{Hosts: [][]string{{"mx.signed.example", "plain.example/MX"}}, TLSRequirements: dane}, "else.example", tlspolicy.Requirements{DANE: on}},
 	} {
 		c.router.Name = "r"

@@ -187,7 +187,9 @@ const copyItemPrefix = "by "
 // unseenCopy expands the recipient into a copy for router r and the recipient itself, for which routing
 // continues.
 func (w *walk) unseenCopy(r *router) Decision {
-	return Decision{Kind: Expand, Router: r.Name, Children: []Child{{Address: w.Input.Rcpt, Item: copyItemPrefix + r.Name}, {Address: w.Input.Rcpt, Self: true}}}
+	return Decision{
+		Kind: Expand, Router: r.Name, Children: []Child{{Address: w.Input.Rcpt, Item: copyItemPrefix + r.Name}, {Address: w.Input.Rcpt, Self: true}},
+	}
 }
 
 // routeOnlyWith routes with r alone, ignoring its condition.

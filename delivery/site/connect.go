@@ -108,7 +108,8 @@ func (s *Site) markUnreachable() {
 }
 
 // tryHosts tries the candidates in order, for as long as failover.Next says so. It returns the first session or
-// the last failure. A throttling reply takes precedence, and so does the failure of a better tier.
+// the last failure. A throttling reply takes precedence, and so does the failure of a better tier. Among the addresses
+// of one host, the failure of a session says more than a failure to connect.
 func (c *connector) tryHosts(ctx context.Context, hosts []candidate) (transport.Conn, *Failure) {
 	var (
 		lastFailure *Failure
@@ -133,7 +134,12 @@ func (c *connector) tryHosts(ctx context.Context, hosts []candidate) (transport.
 			throttled = append(throttled, host)
 			lastFailure = failure
 			failure.OtherHostsUntried = true
-		case len(throttled) == 0 && hosts[0].tier == bestTier:
+		case len(throttled) > 0: // keep the throttling reply
+		case lastFailure != nil && lastFailure.Host == failure.Host && lastFailure.isConnectFailure() != failure.isConnectFailure():
+			if lastFailure.isConnectFailure() {
+				lastFailure = failure
+			}
+		case hosts[0].tier == bestTier:
 			lastFailure = failure
 		}
 		c.history.TimedOut = c.history.TimedOut || failure.Kind == event.ErrorConnectTimeout || failure.Kind == event.ErrorTimeout
@@ -185,7 +191,7 @@ func (c *connector) isThrottling(f *Failure) bool {
 func (c *connector) recordSessionFailure(f *Failure, hosts ...route.Host) *Failure {
 	for i, h := range hosts {
 		c.history.Tries = append(c.history.Tries, failover.Try{
-			Address: addressOf(h), Fault: failover.NoSession, Setup: failover.Setup{SameTurn: i > 0, FailsRequireTLS: f.Final},
+			Address: addressOf(h), Fault: failover.NoSession, SameTurn: i > 0, FailsRequireTLS: f.Final,
 		})
 	}
 	return f
@@ -248,6 +254,11 @@ func connectFailure(h route.Host, err error) *Failure {
 		IP:    h.Addr.String(),
 		Reply: mail.Reply{Enhanced: "4.4.1", Text: err.Error()},
 	}
+}
+
+// isConnectFailure reports whether no connection was established.
+func (f *Failure) isConnectFailure() bool {
+	return f.Kind == event.ErrorConnect || f.Kind == event.ErrorRefused || f.Kind == event.ErrorConnectTimeout
 }
 
 // hostAttribute returns the span attribute that names a host.

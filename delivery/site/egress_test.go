@@ -150,14 +150,17 @@ func TestLoginRequiresVerifiedTLSByDefault(t *testing.T) {
 			}
 			h := host(cmp.Or(c.host, "them.example"), "192.0.2.1", 0)
 			h.Port = port
-			s := siteWithEgress(t, set, egress.Settings{Logins: []egress.Login{{User: "me", PasswordFile: file, RequiredSecurity: c.trust, Optional: c.optional}}}, target(c.mode, h))
+			s := siteWithEgress(t, set, egress.Settings{
+				Logins: []egress.Login{{User: "me", PasswordFile: file, RequiredSecurity: c.trust, Optional: c.optional}},
+			}, target(c.mode, h))
 			conn, failure := s.Connect(t.Context(), nil)
 			if c.want == "" {
 				if failure != nil {
 					t.Fatalf("Connect() failed: %+v", failure)
 				}
 				conn.Close(t.Context())
-			} else if failure == nil || failure.Kind != event.ErrorAuth || !strings.Contains(failure.Reply.Text, c.want) || strings.Contains(failure.Reply.Text, "geheim") {
+			} else if failure == nil || failure.Kind != event.ErrorAuth ||
+				!strings.Contains(failure.Reply.Text, c.want) || strings.Contains(failure.Reply.Text, "geheim") {
 				t.Errorf("Connect() failure = %+v, want ErrorAuth containing %q and no password", failure, c.want)
 			}
 			queried := false

@@ -83,7 +83,8 @@ func (c *modelConn) transfer(share, loss float64, rtt time.Duration) {
 	c.acked += share
 	c.repeated += share * loss / (1 - loss)
 	c.sample = uplink.Sample{
-		AckedBytes: uint64(c.acked/modelSegment) * modelSegment, Segments: uint32((c.acked + c.repeated) / modelSegment), LostSegments: uint32(c.repeated / modelSegment),
+		AckedBytes: uint64(c.acked/modelSegment) * modelSegment,
+		Segments:   uint32((c.acked + c.repeated) / modelSegment), LostSegments: uint32(c.repeated / modelSegment),
 		Sending: c.unsent > 0, RTT: rtt, MinRTT: modelRTT,
 	}
 }
@@ -240,7 +241,8 @@ func TestConnectionsGrowOnlyWithThroughput(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got := c.run(t, false)
 			unguarded := c.run(t, true)
-			t.Logf("%s, %d connections on average, %d in total; unguarded: %s, %d, %d", got.took, got.average, got.total, unguarded.took, unguarded.average, unguarded.total)
+			t.Logf("%s, %d connections on average, %d in total; unguarded: %s, %d, %d",
+				got.took, got.average, got.total, unguarded.took, unguarded.average, unguarded.total)
 			if got.average > c.average || got.total > c.total {
 				t.Errorf("%d connections on average and %d in total, want at most %d and %d", got.average, got.total, c.average, c.total)
 			}

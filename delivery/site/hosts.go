@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"quorumta/delivery/route"
+	"quorumta/queue/event"
 )
 
 // Hosts returns the hosts of the target most recently routed to the destination.
@@ -20,6 +21,26 @@ func (s *Site) HasConfiguredHosts() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.target.Configured
+}
+
+// usesLMTP reports whether the destination's hosts are LMTP servers.
+func (s *Site) usesLMTP() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	settings, _ := s.set.transport(s.target)
+	return settings.SMTP.LMTP
+}
+
+// IsLocalMailbox reports whether each node has a destination of its own: a transport without hosts, or an LMTP server at a
+// loopback address.
+func (s *Site) IsLocalMailbox() bool {
+	hosts := s.Hosts()
+	return len(hosts) == 0 || (s.usesLMTP() && !slices.ContainsFunc(hosts, func(h route.Host) bool { return !h.Addr.IsLoopback() }))
+}
+
+// MayFollowDot reports whether an error of this kind can be the destination's reply to a final dot.
+func (s *Site) MayFollowDot(kind event.ErrorKind) bool {
+	return kind == event.ErrorContent || (kind == event.ErrorRecipient && (len(s.Hosts()) == 0 || s.usesLMTP()))
 }
 
 // EndBackoffBy ends the backoff no later than at for all destinations that have one of the lowercase host names. It is

@@ -60,7 +60,9 @@ func (s *Set) SetProviderProfiles(table *providers.Table) {
 	s.updateRules(func(r *rules) { r.profiles = table })
 	for _, one := range s.All() {
 		if old := one.matcher.Load(); old.table != table { // an idle destination must not keep the old table in memory
-			one.matcher.CompareAndSwap(old, &replyMatcher{table: table, provider: old.provider, configured: old.configured, scaled: old.scaled, login: old.login})
+			one.matcher.CompareAndSwap(old, &replyMatcher{
+				table: table, provider: old.provider, configured: old.configured, scaled: old.scaled, login: old.login,
+			})
 		}
 	}
 }
@@ -136,7 +138,9 @@ func (s *Site) resolveLimitsLocked(origin Origin) {
 	}
 	key := "site/" + dest.Key
 	throttle := current.throttleRule(s.key)
-	matcher := &replyMatcher{table: current.profiles, provider: current.profiles.ProviderOf(dest.Hosts...), configured: s.target.Configured && len(s.target.Hosts) > 0}
+	matcher := &replyMatcher{
+		table: current.profiles, provider: current.profiles.ProviderOf(dest.Hosts...), configured: s.target.Configured && len(s.target.Hosts) > 0,
+	}
 	if egressSettings := s.target.Egress; egressSettings != nil && egressSettings.Login != nil {
 		matcher.login = egressSettings.Login.User
 	}

@@ -109,7 +109,8 @@ func filterCandidates(list []candidate, step failover.Step) []candidate {
 func (c *connector) nextRace(list []candidate) (race []route.Host) {
 	first := list[0]
 	for _, x := range list {
-		if x.Name != first.Name || x.Port != first.Port || x.Group != first.Group || x.tier != first.tier || c.target.Egress.CompareAddresses(x.Addr, first.Addr) != 0 {
+		if x.Name != first.Name || x.Port != first.Port || x.Group != first.Group ||
+			x.tier != first.tier || c.target.Egress.CompareAddresses(x.Addr, first.Addr) != 0 {
 			break
 		}
 		race = append(race, x.Host)

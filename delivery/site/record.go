@@ -42,6 +42,8 @@ type healthRecord struct {
 	// ended with a timeout or a lost connection.
 	reached, broken bool
 	history         history
+	// unanswered is 0 unless a final dot has got no reply since the last delivery, and then 1 + the backoffs for others.
+	unanswered int
 	// hangs lists the sessions that are hanging, in the order in which that was noticed.
 	hangs []*Hang
 
@@ -106,7 +108,7 @@ func (s *Site) inOutageLocked() bool { return s.failures > 0 || s.throttled || s
 func (s *Site) isFailingLocked() bool { return s.failures > 0 || s.throttleReplies > 0 }
 
 // needsTestLocked reports whether a single connection must succeed before others are opened.
-func (s *Site) needsTestLocked() bool { return s.isFailingLocked() || s.untested }
+func (s *Site) needsTestLocked() bool { return s.isFailingLocked() || s.untested || s.unanswered > 1 }
 
 // ExpireOutage forgets an outage that no attempt has confirmed lately, so that the next failure starts a new one. It
 // does so only if isStale, which is called without locks, reports that no mail has been waiting for the destination.
@@ -128,7 +130,8 @@ func (s *Site) ExpireOutage(isStale func() bool) {
 	s.resumed = false
 	s.throttled = false
 	s.broken = false
-	s.history = history{Outcomes: Outcomes{Delivered: s.history.Delivered}}
+	s.unanswered = 0
+	s.history = history{Delivered: s.history.Delivered}
 }
 
 // hasQuietOutageLocked reports whether the destination is in an outage, and has been idle since well after its backoff.
@@ -162,7 +165,7 @@ func (s *Site) currentOutage() outage {
 	tlsAlert := f.Reply.Code == 0 && f.Kind != event.ErrorRouting &&
 		strings.Contains(f.Reply.Text, "remote error: tls:") && strings.Contains(f.Reply.Text, "certificate") // crypto/tls has no type for these
 	refused := s.target.Configured && (tlsAlert || breaker.Classify(f.Kind, s.Classify(f.Kind, f.Reply), f.Reply) == breaker.Access)
-	return outage{Refusal: breaker.Refusal{Since: s.failingSince, Host: f.Host, Kind: f.Kind, Reply: f.Reply}, ongoing: true, refused: refused}
+	return outage{Since: s.failingSince, Host: f.Host, Kind: f.Kind, Reply: f.Reply, ongoing: true, refused: refused}
 }
 
 // FailingSince returns when the destination started failing, or false if it is not failing.

@@ -42,7 +42,8 @@ func (n *negotiation) clientTLSConfig() *tls.Config {
 		cfg.CurvePreferences = classicalCurves()
 		return cfg // a session ticket can be as large as the key share
 	}
-	if hasOwnCertificates := egressSettings != nil && (egressSettings.TLS.Cert != "" || egressSettings.TLS.Managed != nil || egressSettings.TLS.CA != ""); !hasOwnCertificates && n.rule.AllowsResumption() {
+	if hasOwnCertificates := egressSettings != nil &&
+		(egressSettings.TLS.Cert != "" || egressSettings.TLS.Managed != nil || egressSettings.TLS.CA != ""); !hasOwnCertificates && n.rule.AllowsResumption() {
 		cfg.ClientSessionCache = sessionCache{n.set.sessions, n.key}
 	}
 	return cfg

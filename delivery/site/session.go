@@ -196,7 +196,8 @@ func (n *negotiation) peer(conn *smtpclient.Conn) transport.Peer {
 	extensions := conn.Extensions()
 	p := transport.Peer{
 		Host: n.host.Name, IP: n.host.Addr.String(), TLS: describeTLS(conn.TLS(), n.rule),
-		FinalDelivery: n.settings.SMTP.LMTP, RelaysDSN: extensions.DSN, SupportsDeliverBy: extensions.DeliverBy > 0, MaxRecipients: extensions.MaxRecipients, SevenBit: !extensions.EightBit,
+		FinalDelivery: n.settings.SMTP.LMTP, RelaysDSN: extensions.DSN, SupportsDeliverBy: extensions.DeliverBy > 0,
+		MaxRecipients: extensions.MaxRecipients, SevenBit: !extensions.EightBit,
 	}
 	if state := conn.TLS(); state != nil && state.CurveID != 0 {
 		p.KeyExchange = state.CurveID.String()
@@ -229,7 +230,7 @@ func (n *negotiation) login(ctx context.Context, conn *smtpclient.Conn, l *egres
 				return nil
 			}
 			f := sessionFailure(h.Name, h.Addr.String(), err)
-			f.Reply.Text = "login as " + l.User + ": " + f.Reply.Text
+			f.Reply.Text = event.RemarkLogin + l.User + ": " + f.Reply.Text
 			return f
 		}
 		err = readErr

@@ -211,7 +211,10 @@ func TestSharedLimitsHoldAndAreUsedWhileLeadersMove(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
-		w := &town{ctx: ctx, leaders: make([]lead, 4), rule: limit.Rule{Connections: 10, MessagesPerMinute: 100}, messageTime: 4 * time.Second, latency: 10 * time.Millisecond}
+		w := &town{
+			ctx: ctx, leaders: make([]lead, 4), rule: limit.Rule{Connections: 10, MessagesPerMinute: 100},
+			messageTime: 4 * time.Second, latency: 10 * time.Millisecond,
+		}
 		for i := range 3 {
 			w.add(fmt.Sprint("n", i+1))
 		}

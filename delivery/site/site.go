@@ -448,7 +448,7 @@ func (s *Site) RecordConnectionFailure(f Failure) (suspended bool) {
 	if !s.inOutageLocked() {
 		s.failingSince = now
 	}
-	s.backoffUntil = now.Add(backoff(s.failures, s.set.o.InitialBackoff, s.set.o.MaxBackoff))
+	s.backoffUntil = now.Add(backoff(max(s.failures, s.unanswered-1), s.set.o.InitialBackoff, s.set.o.MaxBackoff))
 	s.failures++
 	s.limit = s.set.o.InitialConcurrency
 	s.reached = false

@@ -23,6 +23,8 @@ type Outcomes struct {
 	Times []time.Time
 	// Replies holds the latest failures of each kind, newest first.
 	Replies []Undelivered
+	// WaitingSince is when mail last began to wait for it, after none had.
+	WaitingSince time.Time
 }
 
 // Undelivered describes recipients that a destination has deferred or rejected for the same reason.
@@ -77,13 +79,17 @@ type waiter struct {
 	reply    mail.Reply
 }
 
-// FindRecipient returns the status of recipient n of a queued message, or nil.
+// FindRecipient returns the status of recipient n of a queued message, or nil if it is held or has left the queue.
 type FindRecipient func(id mail.MessageID, n uint32) *state.Recipient
 
 // isWaiting reports whether the recipient is still queued, and has not been deferred elsewhere since it was sampled.
 func (w *waiter) isWaiting(find FindRecipient) bool {
 	r := find(w.id, w.n)
-	return r != nil && r.Phase.IsQueued() && (r.LastFailed.Equal(w.failedAt) || (r.Reply.Code == w.reply.Code && strings.HasPrefix(w.reply.Text, r.Reply.Text))) // stored replies are truncated
+	if r == nil || !r.Phase.IsQueued() {
+		return false
+	}
+	sameReply := r.Reply.Code == w.reply.Code && strings.Contains(w.reply.Text, r.Reply.Text) // stored replies are truncated, and lack our remark
+	return sameReply || r.LastFailed.Equal(w.failedAt)
 }
 
 // RecordDelivery records that the destination has accepted a message.
@@ -130,7 +136,7 @@ func (s *Site) RecordFailure(m *state.Message, n uint32, u Undelivered) {
 	}
 	h.Replies = slices.Insert(h.Replies[:min(len(h.Replies), maxReplies-1)], 0, u)
 	if !u.Permanent {
-		h.addWaiter(m, n, u.Failure.Reply)
+		h.addWaiter(m, n, u.Failure.Reply, u.At)
 	}
 }
 
@@ -144,13 +150,16 @@ func (s *Site) RecordWaiting(m *state.Message, n uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.isFailingLocked() {
-		s.history.addWaiter(m, n, s.lastFailure.Reply)
+		s.history.addWaiter(m, n, s.lastFailure.Reply, s.set.o.Now())
 	}
 }
 
 // addWaiter adds a recipient to the sample, which holds one recipient per message. In a full sample it
 // replaces a random one.
-func (h *history) addWaiter(m *state.Message, n uint32, reply mail.Reply) {
+func (h *history) addWaiter(m *state.Message, n uint32, reply mail.Reply, now time.Time) {
+	if len(h.waiters) == 0 {
+		h.WaitingSince = now
+	}
 	i := slices.IndexFunc(h.waiters, func(w waiter) bool { return w.id == m.Accepted.ID })
 	if i < 0 && len(h.waiters) < maxWaiters {
 		i = len(h.waiters)

@@ -16,7 +16,7 @@ import (
 func queuedFor(local string) *state.Message {
 	return &state.Message{
 		Accepted:   event.Accepted{ID: mail.MessageID(local)},
-		Recipients: []state.Recipient{{Recipient: mail.Recipient{Address: mail.Address{Local: local, Domain: "a.example"}}}},
+		Recipients: []state.Recipient{{Address: mail.Address{Local: local, Domain: "a.example"}}},
 	}
 }
 

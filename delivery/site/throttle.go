@@ -108,6 +108,7 @@ func (s *Site) RecordSuccess() {
 		s.failedUntil = now
 	}
 	s.throttleReplies = 0
+	s.unanswered = 0
 	s.history.Delivered = now
 	s.throttled = false
 	if s.open > 0 { // the connection was only slow
@@ -125,6 +126,32 @@ func (s *Site) RecordSuccess() {
 		s.rejectedAtConns = s.limit + 1
 		s.retryLimitAt = now.Add(reducedLimitTTL)
 	}
+}
+
+// RecordUnanswered records that a further message has got no reply to its final dot. The first may be at fault itself.
+// From the second, the destination backs off, and longer each time, although it accepts connections.
+func (s *Site) RecordUnanswered(f Failure) {
+	s.mu.Lock()
+	first := s.unanswered == 0
+	s.unanswered = max(s.unanswered, 1)
+	backoffUntil := s.backoffUntil
+	s.mu.Unlock()
+	if first || !s.RecordConnectionFailure(f) {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.backoffUntil.After(backoffUntil) {
+		s.unanswered++
+	}
+}
+
+// BacksOffAfterDots reports whether the only worker must wait for a backoff that RecordUnanswered has started. Its next
+// connection would succeed and end the backoff. While there are several workers, the connection limit shrinks instead.
+func (s *Site) BacksOffAfterDots() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.unanswered > 1 && s.active == 1 && s.set.o.Now().Before(s.backoffUntil)
 }
 
 // SetBroken records whether the last transaction ended with a timeout or a lost connection.

@@ -24,7 +24,7 @@ func (n *negotiation) weakestLevel() failover.TLSLevel {
 func (n *negotiation) recordFailure(f *Failure, sameAddress bool) {
 	try := failover.Try{
 		Address: addressOf(n.host), Level: n.level, Class: n.Classify(f.Kind, f.Reply),
-		Setup: failover.Setup{WeakestLevel: n.weakestLevel(), SameTurn: sameAddress, FailsRequireTLS: f.Final},
+		WeakestLevel: n.weakestLevel(), SameTurn: sameAddress, FailsRequireTLS: f.Final,
 	}
 	switch {
 	case f.Kind != event.ErrorTLS:

@@ -61,7 +61,7 @@ func (c *connector) sessionWithToken(ctx context.Context, rule *tlspolicy.Rule, 
 	}
 	fresh, err := c.set.o.Tokens.Replace(ctx, c.tokenName(), c.token)
 	if err != nil {
-		failure.Reply.Text += " (no new OAuth token: " + err.Error() + ")"
+		failure.Reply.Text += " (" + event.RemarkNoNewToken + err.Error() + ")"
 		return nil, failure
 	}
 	c.token = fresh
@@ -71,7 +71,7 @@ func (c *connector) sessionWithToken(ctx context.Context, rule *tlspolicy.Rule, 
 	}
 	conn, failure = c.openSession(ctx, rule, h, nc)
 	if failure != nil && failure.Kind == event.ErrorAuth {
-		failure.Reply.Text += " (with a new OAuth token)"
+		failure.Reply.Text += " (" + event.RemarkNewToken + ")"
 	}
 	return conn, failure
 }

@@ -1,6 +1,7 @@
 package suspension
 
 import (
+	"cmp"
 	"encoding/json"
 	"net"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"quorumta/delivery/site"
+	"quorumta/internal/netutil"
 	"quorumta/mail"
 )
 
@@ -18,10 +20,10 @@ type Subject string
 // The subjects.
 const (
 	SubjectSite   Subject = "site"   // by destination key, host name or host:port
-	SubjectSender Subject = "sender" // an address or a whole domain
+	SubjectSender Subject = "sender" // an address, or a domain with its subdomains
 	SubjectDomain Subject = "domain" // the recipient's domain
 	SubjectLogin  Subject = "login"
-	// SubjectApplication takes the text form of a mail.Application. Nodes ignore it before format version 11.
+	// SubjectApplication takes the text form of a mail.Application.
 	SubjectApplication Subject = "application"
 )
 
@@ -32,11 +34,10 @@ var Subjects = []Subject{SubjectSite, SubjectSender, SubjectDomain, SubjectLogin
 const (
 	SuspensionPrefix = "suspend/"
 	ThrottlePrefix   = "learnt/"
-	// PausePrefix is followed by an application that its team has paused. A pause is a suspension with a key of its own,
-	// so that the team cannot replace or delete an administrator's. Nodes ignore it before format version 14.
-	PausePrefix = SuspensionPrefix + "paused-application/"
-	// ReroutePrefix is followed by a domain. The value is a space-separated list of hosts.
-	ReroutePrefix = "reroute/"
+	// ReroutePrefix is followed by a domain, and HopReroutePrefix by a name for netutil.NextHopMatches. The value is a
+	// space-separated list of hosts.
+	ReroutePrefix    = "reroute/"
+	HopReroutePrefix = ReroutePrefix + "hop/"
 )
 
 // Key returns the key of the shared entry that suspends name.
@@ -53,7 +54,7 @@ func CanonicalName(s Subject, name string) string {
 		return mail.Fold(name)
 	case SubjectLogin:
 		return mail.FoldLogin(name)
-	case SubjectApplication, subjectPause:
+	case SubjectApplication:
 		a, _ := mail.ParseApplication(name) // the zero value on error
 		return a.String()
 	}
@@ -67,13 +68,15 @@ func CanonicalName(s Subject, name string) string {
 	return strings.TrimSuffix(strings.Trim(name, "[]"), ".")
 }
 
-// ParseKey is the inverse of Key. It returns SubjectApplication for a pause too.
+// ParseKey is the inverse of Key and ApplicationKey.
 func ParseKey(key string) (s Subject, name string, ok bool) {
-	if name, ok := strings.CutPrefix(key, PausePrefix); ok && name != "" {
-		return SubjectApplication, name, true
-	}
 	rest, ok := strings.CutPrefix(key, SuspensionPrefix)
 	subject, name, found := strings.Cut(rest, "/")
+	subject, isPersonal := strings.CutSuffix(subject, personalSuffix)
+	if isPersonal {
+		_, name, found = strings.Cut(name, "/")
+	}
+	subject = strings.TrimPrefix(subject, pausedPrefix)
 	for _, s := range Subjects {
 		if ok && found && string(s) == subject && name != "" {
 			return s, name, true
@@ -148,17 +151,17 @@ type Entry struct {
 	Until      time.Time
 }
 
-// subjectPause is the subject under which a table holds pauses.
-const subjectPause Subject = "pause"
-
 // table is an immutable index of the shared entries. about holds the expiry of each suspension, which is zero
 // for never.
 type table struct {
 	expiries map[Subject]map[string]time.Time
+	// applicationKeys holds, for each application in expiries, the key of the suspension or pause that ends last.
+	applicationKeys map[string]string
 	// throttles holds the adaptive throttling actions by destination key.
 	throttles map[string][]Throttle
-	// reroutes holds the routing overrides by domain.
-	reroutes map[string]Entry
+	// reroutes holds the routing overrides by domain, and hopReroutes those of next hops.
+	reroutes    map[string]Entry
+	hopReroutes []Entry
 	// addresses holds the expiries of the suspensions of destinations that use a pool, by site.AddressKey.
 	addresses map[string][]time.Time
 }
@@ -179,20 +182,14 @@ type List struct {
 // Set replaces the contents of the list with entries. It returns the earliest expiry, or the zero time if none
 // expires.
 func (ls *List) Set(entries []Entry) (nextExpiry time.Time) {
-	updated := &table{expiries: map[Subject]map[string]time.Time{}, throttles: map[string][]Throttle{}, reroutes: map[string]Entry{}, addresses: map[string][]time.Time{}}
+	updated := &table{
+		expiries: map[Subject]map[string]time.Time{}, throttles: map[string][]Throttle{}, reroutes: map[string]Entry{}, addresses: map[string][]time.Time{},
+		applicationKeys: map[string]string{},
+	}
 	for _, entry := range entries {
 		switch s, name, ok := ParseKey(entry.Key); {
 		case ok:
-			if strings.HasPrefix(entry.Key, PausePrefix) {
-				s = subjectPause
-			}
-			if updated.expiries[s] == nil {
-				updated.expiries[s] = map[string]time.Time{}
-			}
-			updated.expiries[s][CanonicalName(s, name)] = entry.Until
-			if s == SubjectSite {
-				updated.indexAddress(name, entry.Until)
-			}
+			updated.addSuspension(s, name, entry)
 		case strings.HasPrefix(entry.Key, ThrottlePrefix):
 			var throttle Throttle
 			if json.Unmarshal([]byte(entry.Value), &throttle) != nil || throttle.Site == "" {
@@ -203,6 +200,8 @@ func (ls *List) Set(entries []Entry) (nextExpiry time.Time) {
 			if throttle.Suspend {
 				updated.indexAddress(throttle.Site, entry.Until)
 			}
+		case strings.HasPrefix(entry.Key, HopReroutePrefix):
+			updated.hopReroutes = append(updated.hopReroutes, entry)
 		case strings.HasPrefix(entry.Key, ReroutePrefix):
 			updated.reroutes[strings.TrimPrefix(entry.Key, ReroutePrefix)] = entry
 		default:
@@ -215,11 +214,32 @@ func (ls *List) Set(entries []Entry) (nextExpiry time.Time) {
 	for key, throttles := range updated.throttles {
 		updated.throttles[key] = applicableThrottles(throttles, ls.node)
 	}
-	if len(updated.expiries)+len(updated.throttles)+len(updated.reroutes) == 0 {
+	// A key is longer than its host and port, and these than the host alone, so the most specific name comes first.
+	slices.SortFunc(updated.hopReroutes, func(a, b Entry) int { return cmp.Or(len(b.Key)-len(a.Key), strings.Compare(a.Key, b.Key)) })
+	if len(updated.expiries)+len(updated.throttles)+len(updated.reroutes)+len(updated.hopReroutes) == 0 {
 		updated = nil
 	}
 	ls.current.Store(updated)
 	return nextExpiry
+}
+
+// addSuspension indexes a suspension. Of several for the same name, the one that ends last counts.
+func (t *table) addSuspension(s Subject, name string, entry Entry) {
+	if s == SubjectSite {
+		t.indexAddress(name, entry.Until)
+	}
+	if t.expiries[s] == nil {
+		t.expiries[s] = map[string]time.Time{}
+	}
+	name = CanonicalName(s, name)
+	until, exists := t.expiries[s][name]
+	if exists && (until.IsZero() || (!entry.Until.IsZero() && !entry.Until.After(until))) {
+		return
+	}
+	t.expiries[s][name] = entry.Until
+	if s == SubjectApplication {
+		t.applicationKeys[name] = entry.Key
+	}
 }
 
 // indexAddress adds the suspension of a destination to t.addresses if the destination uses a pool.
@@ -256,18 +276,13 @@ func (t *table) suspends(s Subject, name string, now time.Time) bool {
 	return ok && (until.IsZero() || now.Before(until))
 }
 
-// ApplicationSuspensionKey returns the key of an application's suspension, or else that of its pause, or "".
+// ApplicationSuspensionKey returns the key of the application's suspension or pause that ends last, or "".
 func (ls *List) ApplicationSuspensionKey(a mail.Application, now time.Time) (key string) {
 	current := ls.current.Load()
-	switch {
-	case current == nil || len(current.expiries[SubjectApplication])+len(current.expiries[subjectPause]) == 0:
+	if current == nil || len(current.applicationKeys) == 0 || !current.suspends(SubjectApplication, a.String(), now) {
 		return ""
-	case current.suspends(SubjectApplication, a.String(), now):
-		return Key(SubjectApplication, a.String())
-	case current.suspends(subjectPause, a.String(), now):
-		return PausePrefix + a.String()
 	}
-	return ""
+	return current.applicationKeys[a.String()]
 }
 
 // MailSuspensionKey returns the key of a suspension of the sender, login or recipient domain, or "" if there is none.
@@ -288,10 +303,19 @@ func (ls *List) MailSuspensionKey(sender mail.Address, login, domain string, now
 		return ""
 	case current.suspends(SubjectSender, sender.String(), now):
 		return Key(SubjectSender, sender.String())
-	case current.suspends(SubjectSender, sender.Domain, now):
-		return Key(SubjectSender, sender.Domain)
+	case len(current.expiries[SubjectSender]) == 0:
+		return ""
 	}
-	return ""
+	// As in a search, a domain includes its subdomains, unless it has a single label.
+	for name := mail.Fold(sender.Domain); ; {
+		if current.suspends(SubjectSender, name, now) {
+			return Key(SubjectSender, name)
+		}
+		_, name, _ = strings.Cut(name, ".")
+		if !strings.Contains(name, ".") {
+			return ""
+		}
+	}
 }
 
 // suspendedLogin returns the name under which login is suspended, checking its equivalent names too, or "".
@@ -374,6 +398,23 @@ func (ls *List) OverrideHosts(domain string, now time.Time) []string {
 	}
 	if n, ok := o.reroutes[mail.Fold(domain)]; ok && (n.Until.IsZero() || now.Before(n.Until)) {
 		return strings.Fields(n.Value)
+	}
+	return nil
+}
+
+// hopOverrideHosts returns the hosts of the routing override for one of the next hops that findHops returns, or nil if
+// there is none. It calls findHops only if a next hop is rerouted.
+func (ls *List) hopOverrideHosts(findHops func() []string, now time.Time) []string {
+	o := ls.current.Load()
+	if o == nil || len(o.hopReroutes) == 0 {
+		return nil
+	}
+	hops := findHops()
+	for _, n := range o.hopReroutes {
+		matches := func(hop string) bool { return netutil.NextHopMatches(hop, strings.TrimPrefix(n.Key, HopReroutePrefix)) }
+		if (n.Until.IsZero() || now.Before(n.Until)) && slices.ContainsFunc(hops, matches) {
+			return strings.Fields(n.Value)
+		}
 	}
 	return nil
 }

@@ -23,19 +23,24 @@ func TestListMatchesSuspensionsAndLessons(t *testing.T) {
 	if !ends.Equal(l.Until) {
 		t.Errorf("Set() = %v, want the lesson's expiry", ends)
 	}
-	if from := (mail.Address{Local: "a", Domain: "x.EXAMPLE"}); b.MailSuspensionKey(from, "", "d", now) != "suspend/sender/x.example" || b.MailSuspensionKey(from, "", "d", now.Add(time.Hour)) != "" {
+	if from := (mail.Address{Local: "a", Domain: "x.EXAMPLE"}); b.MailSuspensionKey(from, "", "d", now) != "suspend/sender/x.example" ||
+		b.MailSuspensionKey(from, "", "d", now.Add(time.Hour)) != "" {
 		t.Error("a suspended sender domain must match until it expires, and not afterward")
 	}
-	if b.MailSuspensionKey(mail.Address{}, "", "d", now) != "" || b.SiteSuspensionKey("key", nil, now) != "suspend/site/key" || b.SiteSuspensionKey("other", []string{"h"}, now) != "" {
+	if b.MailSuspensionKey(mail.Address{}, "", "d", now) != "" || b.SiteSuspensionKey("key", nil, now) != "suspend/site/key" ||
+		b.SiteSuspensionKey("other", []string{"h"}, now) != "" {
 		t.Error("a suspended site must match only its own key")
 	}
-	b.Set([]Entry{{Key: Key(SubjectDomain, "@B\u00fccher.example.")}, {Key: Key(SubjectSender, "<News@corp.example>")}, {Key: "suspend/domain/m\u00fcller.example"}})
+	b.Set([]Entry{
+		{Key: Key(SubjectDomain, "@B\u00fccher.example.")}, {Key: Key(SubjectSender, "<News@corp.example>")}, {Key: "suspend/domain/m\u00fcller.example"},
+	})
 	for domain, want := range map[string]bool{"b\u00fccher.example": true, "xn--bcher-kva.example": true, "xn--mller-kva.example": true, "example": false} {
 		if got := b.MailSuspensionKey(mail.Address{}, "", domain, now) != ""; got != want {
 			t.Errorf("domain %s suspended = %v, want %v", domain, got, want)
 		}
 	}
-	if b.MailSuspensionKey(mail.Address{Local: "NEWS", Domain: "corp.example"}, "", "d", now) == "" || b.MailSuspensionKey(mail.Address{Local: "x", Domain: "corp.example"}, "", "d", now) != "" {
+	if b.MailSuspensionKey(mail.Address{Local: "NEWS", Domain: "corp.example"}, "", "d", now) == "" ||
+		b.MailSuspensionKey(mail.Address{Local: "x", Domain: "corp.example"}, "", "d", now) != "" {
 		t.Error("a suspended sender must match in any case, and not match other senders")
 	}
 	b.Set([]Entry{{Key: l.Key(), Value: l.Value(), Until: l.Until}})
@@ -103,7 +108,8 @@ func TestApplicationSuspensionMatchesItsKind(t *testing.T) {
 			t.Errorf("Application(%s) = %q, %v, want suspended = %v", text, got, err, want)
 		}
 	}
-	if b.ApplicationSuspensionKey(mail.NamedApplication("shop"), now.Add(time.Hour)) != "" || b.MailSuspensionKey(mail.Address{}, "shop", "x.example", now) != "" {
+	if b.ApplicationSuspensionKey(mail.NamedApplication("shop"), now.Add(time.Hour)) != "" ||
+		b.MailSuspensionKey(mail.Address{}, "shop", "x.example", now) != "" {
 		t.Error("the suspension of an application outlasts its expiry, or matches a login")
 	}
 	if _, _, ok := ParseKey(Key(SubjectApplication, "no such thing")); ok {
@@ -114,7 +120,7 @@ func TestApplicationSuspensionMatchesItsKind(t *testing.T) {
 // A suspension and a pause of one application each last until their own end.
 func TestPauseIsIndependentOfSuspension(t *testing.T) {
 	now := time.Unix(1_700_000_000, 0)
-	suspended, paused := Key(SubjectApplication, "shop"), PausePrefix+"shop"
+	suspended, paused := Key(SubjectApplication, "shop"), ApplicationKey("shop", "lena", true)
 	for _, c := range []struct {
 		suspendedFor, pausedFor time.Duration
 		want                    string

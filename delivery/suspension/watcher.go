@@ -18,7 +18,7 @@ import (
 type EntryStore interface {
 	// EachEntry calls f for each entry whose key starts with prefix.
 	EachEntry(prefix string, f func(key, value string, until time.Time))
-	// EntriesChanged returns a channel that is closed at the next change.
+	// EntriesChanged returns a channel that is closed at the next change, also of EntriesLoaded.
 	EntriesChanged() <-chan struct{}
 	// EntriesLoaded reports whether this node has loaded all existing entries.
 	EntriesLoaded() bool
@@ -30,12 +30,16 @@ type EntryStore interface {
 // concurrently.
 type Options struct {
 	Entries EntryStore
+	// OperatorChanged returns a channel that is closed when a suspension or routing override may have changed.
+	OperatorChanged func() <-chan struct{}
 	// Node is this node's name. If it is "", all adaptive throttling applies to all nodes.
 	Node string
 	// Domains are the relay's own domains, in which user@domain and user are the same login.
 	Domains []string
 	// Accounts returns all known names of a login's account.
 	Accounts func(login string) []string
+	// NormalHops returns the keys of the configured next hops that the routers choose for recipient n.
+	NormalHops func(m *state.Message, n uint32) []string
 	// OnChange is called when the entries have changed.
 	OnChange func()
 	// Spawn runs f in the background, with a context that lasts as long as delivery results are being
@@ -53,7 +57,10 @@ type Watcher struct {
 	list       List
 	entries    []Entry  // from which known was built
 	publishing sync.Map // keys of the throttles being written
-	loaded     chan struct{}
+	// running is closed once Run has read the entries that this node has, and loaded once they are complete.
+	running, loaded chan struct{}
+	// waitDeadline returns when Wait stops waiting for loaded. The first call sets it.
+	waitDeadline func() time.Time
 }
 
 // Site is a destination that can be suspended.
@@ -64,45 +71,49 @@ type Site interface {
 
 // NewWatcher returns a Watcher, which is empty until Run is called.
 func NewWatcher(o Options) *Watcher {
-	return &Watcher{o: o, list: List{node: o.Node, domains: o.Domains, accounts: o.Accounts}, loaded: make(chan struct{})}
+	return &Watcher{
+		o: o, list: List{node: o.Node, domains: o.Domains, accounts: o.Accounts}, running: make(chan struct{}), loaded: make(chan struct{}),
+		waitDeadline: sync.OnceValue(func() time.Time { return time.Now().Add(initialLoadTimeout) }),
+	}
 }
 
-// Wait blocks until the existing suspensions are loaded, initialLoadTimeout has passed or ctx is canceled.
+// Wait blocks until the existing suspensions are loaded, initialLoadTimeout has passed since the first call, or ctx is
+// canceled.
 func (w *Watcher) Wait(ctx context.Context) {
 	select {
-	case <-w.loaded:
+	case <-w.running:
+		timeutil.SleepOrWake(ctx, time.Until(w.waitDeadline()), w.loaded)
 	case <-ctx.Done():
 	}
 }
 
-// minReloadInterval is the minimum time between two reads of the entries.
+// minReloadInterval is the minimum time between two reads of the entries, unless an operator has changed one. Mail that
+// is accepted after the operator's command has returned must obey it.
 const minReloadInterval = 100 * time.Millisecond
 
-// initialLoadTimeout limits how long delivery waits at startup for the existing suspensions. A shard without a
-// leader must not block it.
+// initialLoadTimeout limits how long the first delivery waits for the existing suspensions. A shard without a leader
+// must not block it, so the saved decisions of that shard apply instead (PROTOCOL 72).
 const initialLoadTimeout = 5 * time.Second
 
 // Run keeps the Watcher's list current until ctx is canceled.
 func (w *Watcher) Run(ctx context.Context) {
-	start := w.o.Now()
-	loaded := false
+	markRunning := sync.OnceFunc(func() { close(w.running) })
+	markLoaded := sync.OnceFunc(func() { close(w.loaded) })
 	for ctx.Err() == nil {
 		changed := w.o.Entries.EntriesChanged()
-		complete := w.o.Entries.EntriesLoaded() || w.o.Now().Sub(start) > initialLoadTimeout
+		operatorChanged := w.o.OperatorChanged()
+		complete := w.o.Entries.EntriesLoaded()
 		nextExpiry := w.Refresh()
+		markRunning()
+		if complete {
+			markLoaded()
+		}
 		wait := time.Hour
-		if complete && !loaded {
-			loaded = true
-			close(w.loaded)
-		}
-		if !loaded {
-			wait = minReloadInterval
-		}
-		if !nextExpiry.IsZero() && loaded {
+		if !nextExpiry.IsZero() {
 			wait = max(nextExpiry.Sub(w.o.Now()), 0)
 		}
 		// The first sleep limits the rate of reloads. The second ends at the next expiry or change.
-		timeutil.SleepOrWake(ctx, minReloadInterval, nil)
+		timeutil.SleepOrWake(ctx, minReloadInterval, operatorChanged)
 		timeutil.SleepOrWake(ctx, wait, changed)
 	}
 }
@@ -163,13 +174,17 @@ func (w *Watcher) Unsuspended(m *state.Message, recipients []uint32) []uint32 {
 }
 
 // OverrideHosts returns the routing override for recipient n: its own or that of the message, or else that of its
-// domain, or nil. Domain overrides do not apply to the commands and files of an alias.
+// domain, or else that of its next hop, or nil. The last two do not apply to the commands and files of an alias.
 func (w *Watcher) OverrideHosts(m *state.Message, n uint32) []string {
 	hosts := m.HostsOf(n)
-	if r := &m.Recipients[n]; len(hosts) == 0 && r.Item == "" && !w.list.IsEmpty() {
-		return w.list.OverrideHosts(r.Address.Domain, w.o.Now())
+	r := &m.Recipients[n]
+	if len(hosts) > 0 || r.Item != "" || w.list.IsEmpty() {
+		return hosts
 	}
-	return hosts
+	if domainHosts := w.list.OverrideHosts(r.Address.Domain, w.o.Now()); domainHosts != nil {
+		return domainHosts
+	}
+	return w.list.hopOverrideHosts(func() []string { return w.o.NormalHops(m, n) }, w.o.Now())
 }
 
 // IsSuspended reports whether the destination is suspended.

@@ -4,9 +4,10 @@ import (
 	"context"
 
 	"quorumta/mail"
+	"quorumta/queue/event"
 )
 
-// Discard drops messages and records them as delivered.
+// Discard drops messages. The history records them as dropped.
 // It implements transport.Opener and transport.Conn; it has no state.
 //
 // No success DSN is sent, since nothing is delivered. The point of no return is the fencing check itself, so no
@@ -26,7 +27,7 @@ func (Discard) Send(_ context.Context, m *Message) (Result, error) {
 		return res, err
 	}
 	res.DotSent = true
-	res.Final = mail.Reply{Code: 250, Enhanced: "2.0.0", Text: "discarded"}
+	res.Final = mail.Reply{Code: 250, Enhanced: "2.0.0", Text: event.DiscardText}
 	return res, nil
 }
 

@@ -50,6 +50,8 @@ type Error struct {
 	Err error
 	// Local is set for a local cause: the content was unreadable, BeforeDot failed, or the context ended.
 	Local bool
+	// Unacknowledged is set if the wait for the reply to the final dot has timed out while TCP was still retransmitting.
+	Unacknowledged bool
 }
 
 // Error implements error.

@@ -202,7 +202,9 @@ func TestSenderCalloutFallsBackToMX(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &host{}
 		hops := hops(t, h)
-		for sender, want := range map[string]bool{"ann@corp.example": true, "nobody@corp.example": false, "eve@far.example": true, "nobody@far.example": false} {
+		for sender, want := range map[string]bool{
+			"ann@corp.example": true, "nobody@corp.example": false, "eve@far.example": true, "nobody@far.example": false,
+		} {
 			if accepted, err := hops.VerifySender(t.Context(), facts(t, sender)); accepted != want || err != nil {
 				t.Errorf("Sender(%s) = %v, %v, want %v", sender, accepted, err, want)
 			}

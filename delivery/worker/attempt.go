@@ -9,6 +9,7 @@ import (
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/trace"
 
+	"quorumta/delivery/activequeue"
 	"quorumta/delivery/breaker"
 	"quorumta/delivery/delegation"
 	"quorumta/delivery/egress"
@@ -68,6 +69,8 @@ type Attempt struct {
 	breakerResults []breaker.Result
 	// repliesAfterContent is set if the host has replied for each recipient after the content, as in LMTP.
 	repliesAfterContent bool
+	// round is the job's Round, plus the transmissions since.
+	round activequeue.Round
 	// parts has a channel for each earlier host, which is closed once the outcomes there are recorded.
 	parts []chan struct{}
 
@@ -113,10 +116,8 @@ type Attempt struct {
 func (p *Pool) NewAttempt(q *leader.Leader, m *state.Message, recipients []uint32) *Attempt {
 	return &Attempt{
 		pool: p, leader: q, recipients: recipients, startedAt: p.o.Now(),
-		Attempt: outcome.Attempt{
-			Message: m, By: p.o.Process, Term: q.Term(),
-			OpenContent: contentOpener(q, m),
-		},
+		Message: m, By: p.o.Process, Term: q.Term(),
+		OpenContent: contentOpener(q, m),
 	}
 }
 
@@ -166,9 +167,11 @@ func (a *Attempt) prepareContent(ctx context.Context, content io.Reader, peer tr
 	accepted := &a.Message.Accepted
 	l := outgoing.Input{
 		ID: accepted.ID, Content: content, Open: a.OpenContent, Size: accepted.Size,
-		PolicyInput: a.PolicyInput(0), From: a.Envelope().From, Forwarded: recipient.IsForwarded(a.Message, a.recipients[0]), FinalDelivery: a.FinalDelivery, TopFields: a.traceFields(),
+		PolicyInput: a.PolicyInput(0), From: a.Envelope().From, Forwarded: recipient.IsForwarded(a.Message, a.recipients[0]),
+		FinalDelivery: a.FinalDelivery, TopFields: a.traceFields(),
 		Add: a.Handling.Add, Remove: a.Handling.Remove, UTF8: accepted.Envelope.UTF8, Now: a.pool.o.Queue.Now(), Transport: a.Transport,
-		Untrusted: func() bool { return a.pool.o.Queue.IsKnownUntrusted(accepted) },
+		Untrusted: func() bool { return !a.pool.o.Queue.IsOwnMail(accepted) },
+		Confined:  recipient.IsConfined(a.pool.rules.Load().Router, a.Message),
 	}
 	l.SetDoubleBounce(accepted.IsDoubleBounce())
 	l.SetLongLines(slices.Contains(accepted.Rules, event.LongLinesMarker))
@@ -202,7 +205,8 @@ func (a *Attempt) beginClaim() {
 		return
 	}
 	_, a.claimSpan = a.ChildSpan(a.pool.o.RecordCtx, "queue.claim")
-	a.pendingClaim, a.claimErr = a.leader.BeginClaim(a.Message.Accepted.ID, a.recipients, a.delegated)
+	options := leader.ClaimOptions{Delegation: a.delegated, SecondTry: a.isSecondTry()}
+	a.pendingClaim, a.claimErr = a.leader.BeginClaim(a.Message.Accepted.ID, a.recipients, options)
 	if a.claimErr != nil {
 		tracing.End(a.claimSpan, a.claimErr)
 	}

@@ -45,6 +45,7 @@ func (w *worker) applyBreaker(ctx context.Context, a *Attempt, x *transaction, b
 		r.Reply = v.Reply
 		r.Class = v.Class
 		r.Rejected = v.Outcome == outcome.Failed
+		r.Transmitted = v.Transmitted
 		if r.Rejected || (v.Outcome == outcome.Deferred && !matchesPattern(s, v)) {
 			r.Kind = v.Kind
 		}
@@ -92,7 +93,7 @@ func declinesHelp(a *Attempt, t *breaker.Transaction) bool {
 		if r.Reply.Code == 0 {
 			return false
 		}
-		r.Reply.Text = "not tried, because the next hop has just given this reply for other mail"
+		r.Reply.Text = event.RemarkNotTried
 		r.MustWait = r.Reply.Permanent()
 	}
 	return a.site.Breaker().ShouldDeclineHelp(t)

@@ -119,6 +119,7 @@ func (p *Pool) runDelegated(j *activequeue.Job) {
 		task: delegation.Task{ID: j.ID, Term: j.Leadership.Term, Hosts: a.Message.Hosts, Reroutes: a.Message.Reroutes},
 	}
 	d.task.Refused = d.ticket.refused
+	d.task.Transmissions = j.Round.Transmissions
 	nodeRefused := p.causes(d.ticket.Cause.Key).DeliveredRecently()
 	for _, v := range d.ticket.verdicts {
 		result := nodeResult{Stage: d.ticket.Stage, Verdict: v, NodeRefused: nodeRefused}
@@ -151,19 +152,35 @@ func (d *delegatedJob) run() {
 		d.recordDueTime(d.leader.Now().Add(time.Second))
 		return
 	}
-	helpers, missing := d.o.Queue.DelegationCandidates(d.leader.Shard())
-	d.unreachable = missing
-	if i := slices.Index(helpers, d.causes(d.ticket.Cause.Key).Helper(d.ticket.Cause.Domain)); i > 0 {
-		helpers = slices.Concat(helpers[i:], helpers[:i])
-	}
-	doubts, _ := d.countInDoubt(d.m, d.pending[0])
-	slices.SortStableFunc(helpers, func(a, b string) int { return doubts[a] - doubts[b] })
-	for _, helper := range helpers {
+	for _, helper := range d.orderHelpers() {
 		if !d.tryHelper(helper) || len(d.pending) == 0 {
 			return
 		}
 	}
+	if d.ticket.ownJob != nil && len(d.task.Transmissions) == 0 {
+		d.handBack()
+		return
+	}
 	d.recordFailures()
+}
+
+// orderHelpers returns the helpers to ask. The usual one comes first, unless the last attempt has failed after the final
+// dot and another has made fewer attempts.
+func (d *delegatedJob) orderHelpers() (helpers []string) {
+	helpers, d.unreachable = d.o.Queue.DelegationCandidates(d.leader.Shard())
+	if d.ticket.helpers != nil {
+		helpers = d.ticket.helpers
+	}
+	if i := slices.Index(helpers, d.causes(d.ticket.Cause.Key).Helper(d.ticket.Cause.Domain)); i > 0 {
+		helpers = slices.Concat(helpers[i:], helpers[:i])
+	}
+	r := &d.m.Recipients[d.pending[0]]
+	refused := d.ticket.site != nil && d.wasRefusedContent(d.ticket.site, r)
+	if refused || isInDoubt(r) {
+		claims := d.countClaims(d.m, d.pending[0])
+		slices.SortStableFunc(helpers, func(a, b string) int { return claims[a] - claims[b] })
+	}
+	return helpers
 }
 
 // describeRoute adds this node's router and TLS requirements to the task. It returns false if the job's recipients
@@ -261,7 +278,7 @@ func (d *delegatedJob) markDecided(recipient uint32) {
 // markHelped records that a helper has got further than this node, and decided the outcome of a recipient.
 func (d *delegatedJob) markHelped(helper string, recipient uint32) {
 	d.markDecided(recipient)
-	if d.helped {
+	if d.helped || d.ticket.isTurn { // by now, this node might succeed too
 		return
 	}
 	d.helped = true
@@ -288,15 +305,16 @@ func (d *delegatedJob) recordFailures() {
 		i, v := chooseResult(d.results(n), complete, &d.m.Recipients[n], now)
 		watchedByBreaker := !d.ticket.Public && len(d.targets) > 0 && d.targets[0].Configured && isRejectionKind(v.Kind)
 		unwatched := failures[i].node != d.o.Process.Node && !watchedByBreaker
-		if v.Outcome == outcome.Deferred && !rejectsContent(&v) && (helperLost || d.undecided || unwatched) {
+		if v.Outcome == outcome.Deferred && !rejectsContent(&v) && len(d.task.Transmissions) == 0 && (helperLost || d.undecided || unwatched) {
 			v.RetrySoon = true // nothing on this node would notice the recovery
 		}
+		v.RetryElsewhere = v.Transmitted && v.Reply.Transient()
 		if isConfirmedByTwoNodes(d.results(n)) || (len(failures) > 1 && !d.unreachable && !d.undecided) {
-			d.ticket.breaker.RecordTriedEverywhere(breaker.Key{ID: d.job.ID, N: n})
+			d.ticket.recordTriedEverywhere(breaker.Key{ID: d.job.ID, N: n})
 		}
 		byRecorder[failures[i].record] = append(byRecorder[failures[i].record], v)
 	}
-	if helperLost && d.ticket.Variant != inDoubtVariant { // only a pause returns such a retry to this node
+	if helperLost {
 		d.causes(d.ticket.Cause.Key).RecordHelperLost(d.ticket.Cause.Domain)
 	} else if d.failedAlike() {
 		d.causes(d.ticket.Cause.Key).RecordFailureEverywhere(d.ticket.Failure)

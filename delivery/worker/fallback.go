@@ -1,8 +1,11 @@
 package worker
 
 import (
+	"time"
+
 	"quorumta/delivery/outcome"
 	"quorumta/internal/goroutine"
+	"quorumta/queue/event"
 	"quorumta/queue/leader"
 )
 
@@ -29,8 +32,14 @@ func (a *Attempt) recordFallback(verdicts []outcome.Verdict) {
 	a.recordFailures(verdicts, rules.Retry)
 	var delivered []outcome.Verdict
 	var unsent, rejected []uint32
+	var pause time.Duration
+	now := a.leader.Now()
+	unanswered := &event.Deferred{}
 	for i := range verdicts {
 		v := &verdicts[i]
+		if v.Outcome == outcome.Deferred && v.Transmitted && !v.RetrySoon && !a.site.IsLocalMailbox() && v.Class.Meaning != "greylisted" {
+			pause = outcome.DefaultRepeatDelay
+		}
 		if v.Outcome == outcome.Failed {
 			rejected = append(rejected, v.Recipient)
 			v.Outcome = outcome.Deferred
@@ -41,14 +50,22 @@ func (a *Attempt) recordFallback(verdicts []outcome.Verdict) {
 		case outcome.Deferred, outcome.Returned:
 			unsent = append(unsent, v.Recipient)
 		}
+		if v.IsUnanswered() {
+			unanswered.Recipients = append(unanswered.Recipients, v.Recipient)
+			unanswered.Attempt = event.Attempt{Node: a.By.Node, Router: a.Router, Transport: a.Transport, Host: a.Host, IP: a.IP, Reply: v.Reply}
+			unanswered.Error = v.Kind
+			unanswered.Due = rules.EarliestRetry(&a.Attempt, v, now)
+		}
 	}
-	now := a.leader.Now()
 	groups, _ := rules.Events(&a.Attempt, 0, delivered, now) // only a bounce can fail
+	if len(unanswered.Recipients) > 0 {
+		groups = append(groups, outcome.EventGroup{Events: []event.Event{unanswered}})
+	}
 	for _, g := range groups {
 		if err := a.session.Fallback.Record(g.Events, g.DSN); err != nil {
 			p.o.Log.ErrorContext(p.o.RecordCtx, "failed to record a delivery in the fallback queue; it stays in doubt", "id", id, "error", err)
 		}
 	}
-	a.session.Fallback.Finish(recipientsOf(verdicts), unsent, rejected)
+	a.session.Fallback.Finish(recipientsOf(verdicts), unsent, rejected, pause)
 	a.logOutcome(verdicts, now)
 }

@@ -31,6 +31,7 @@ func (p *Pool) newHelperAttempt(j *activequeue.Job) *Attempt {
 	}
 	a := p.NewAttempt(s.Replica.(*leader.Leader), s.Message, j.Recipients)
 	a.session = s
+	a.round = j.Round
 	return a
 }
 
@@ -76,11 +77,13 @@ func (a *Attempt) reportToLeader(verdicts []outcome.Verdict) {
 	a.recordFailures(verdicts, p.rules.Load().Retry)
 	report := delegation.Report{
 		By: a.By, Stage: a.stage, Router: a.Router, Transport: a.Transport, Handling: a.Handling,
-		Peer: a.Peer, MX: a.MX, DKIM: a.DKIM, Duration: a.Duration,
+		Peer: a.Peer, MX: a.MX, DKIM: a.DKIM, Duration: a.Duration, Transmissions: a.round.Transmissions,
 	}
 	for i := range verdicts {
 		v := &verdicts[i]
-		report.Verdicts = append(report.Verdicts, EncodeVerdict(v, a.needsOtherNode(v)))
+		encoded := EncodeVerdict(v, a.needsOtherNode(v))
+		encoded.Stays = !a.mayPassOn(v)
+		report.Verdicts = append(report.Verdicts, encoded)
 	}
 	recorded := make(chan struct{})
 	timeout := time.AfterFunc(deliveredWait, func() {
@@ -109,7 +112,8 @@ func (a *Attempt) recordDelivered(verdicts []outcome.Verdict) {
 	all, _ := a.pool.rules.Load().Events(&a.Attempt, a.claim.Number, delivered, a.leader.Now()) // only a bounce can fail
 	for _, events := range all {
 		if err := a.Resolve(events); err != nil {
-			a.pool.o.Log.ErrorContext(a.pool.o.RecordCtx, "failed to record a delegated delivery; the shard leader will resolve the attempt", "id", a.Message.Accepted.ID, "error", err)
+			a.pool.o.Log.ErrorContext(a.pool.o.RecordCtx, "failed to record a delegated delivery; the shard leader will resolve the attempt",
+				"id", a.Message.Accepted.ID, "error", err)
 		}
 	}
 }

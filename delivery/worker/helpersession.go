@@ -1,6 +1,8 @@
 package worker
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -88,6 +90,9 @@ func (d *delegatedJob) runHelperSession(helper string, recipients []uint32) sess
 func (c *helperSession) rejections(recipients []uint32) map[uint32]mail.Reply {
 	rejected := map[uint32]mail.Reply{}
 	for _, n := range recipients {
+		if r := &c.m.Recipients[n]; c.ticket.isTurn && !c.ticket.awaitsEvidence && r.Reply.Permanent() {
+			rejected[n] = mail.Reply{Code: r.Reply.Code, Enhanced: r.Reply.Enhanced}
+		}
 		for _, f := range c.failures[n] {
 			if v := &f.Verdict; f.Stage == delegation.Transaction && v.Outcome == outcome.Failed && !c.isDisputed(v) {
 				rejected[n] = mail.Reply{Code: v.Reply.Code, Enhanced: v.Reply.Enhanced}
@@ -220,14 +225,17 @@ func (c *helperSession) record(step *delegation.Step) bool {
 	}
 	a.adoptReport(report)
 	late := a.newLateRecorder(verdicts)
+	c.addTransmissions(report.Transmissions)
 	for i := range verdicts {
 		v := &verdicts[i]
+		if v.Outcome == outcome.Failed && c.ticket.awaitsEvidence && breaker.SameCodes(c.m.Recipients[v.Recipient].Reply, v.Reply) {
+			v.Outcome = outcome.Deferred
+		}
 		switch {
 		case v.Outcome == outcome.Returned:
 			v.Kind = event.ErrorNone // the helper's internal error must not delay the next helper
-		case v.Outcome == outcome.InDoubt:
-			v.RetrySoon = a.isFirstDoubt(v)
-			c.markDecided(v.Recipient)
+		case v.Outcome == outcome.InDoubt || (v.Outcome != outcome.Delivered && report.Verdicts[i].Stays):
+			c.endAfterDot(a, v, report.Verdicts[i].DependsOnNode)
 		case report.Verdicts[i].DependsOnNode || c.isDisputed(v):
 			result := nodeResult{Stage: report.Stage, Verdict: *v}
 			if report.Stage < c.ticket.Stage { // this node has got past that stage
@@ -235,7 +243,7 @@ func (c *helperSession) record(step *delegation.Step) bool {
 			}
 			c.failures[v.Recipient] = append(c.failures[v.Recipient], nodeFailure{nodeResult: result, node: c.helper.Node, record: &late})
 			*v = returnedAfter(c.helper.Node, v)
-		case c.isInconclusive(v, report.Stage) || c.repeatsLeader(v):
+		case c.isInconclusive(v, report.Stage) || c.repeatsLeader(v) || (v.Outcome != outcome.Delivered && c.ticket.Variant == afterDotVariant):
 			c.markDecided(v.Recipient)
 		case v.Outcome == outcome.Delivered:
 			c.causes(c.ticket.Cause.Key).RecordDelivery()
@@ -246,6 +254,47 @@ func (c *helperSession) record(step *delegation.Step) bool {
 	}
 	c.recordDueTime(a.Record(verdicts))
 	return true
+}
+
+// addTransmissions adds the counts of a helper's report to the task.
+func (c *helperSession) addTransmissions(reported map[uint32]int) {
+	if len(reported) == 0 {
+		return
+	}
+	counts := maps.Clone(reported)
+	for n, count := range c.task.Transmissions {
+		counts[n] = max(counts[n], count)
+	}
+	c.task.Transmissions = counts
+}
+
+// endAfterDot decides a failure of the helper's attempt a for which no further node may be asked now.
+func (c *helperSession) endAfterDot(a *Attempt, v *outcome.Verdict, dependsOnNode bool) {
+	c.markDecided(v.Recipient)
+	r := &c.m.Recipients[v.Recipient]
+	causes := c.causes(c.ticket.Cause.Key)
+	if c.ticket.Variant == afterDotVariant && !c.ticket.isTurn && (dependsOnNode || v.IsUnanswered()) {
+		causes.RecordFailureEverywhere(c.ticket.Failure)
+	}
+	switch {
+	case c.isDisputed(v):
+		v.Outcome = outcome.Deferred
+	case !dependsOnNode:
+	case v.Outcome == outcome.Deferred && v.Reply.Permanent() && r.Tries == 1 && c.ticket.ownJob == nil && causes.DeliveredRecently():
+		v.WaitUntil = c.leader.Now().Add(minConfirmRetry) // only the usual helper can compare it with other mail
+	case v.Outcome == outcome.Deferred && rejectsContent(v):
+		// As after the leader's own attempt, only evidence causes a transmission before the wait for it ends.
+		now := c.leader.Now()
+		if end := cmp.Or(r.FirstFailed, now).Add(maxConfirmWait); end.After(now) {
+			v.WaitUntil = end
+		}
+	default:
+		helpers, _ := c.o.Queue.DelegationCandidates(c.leader.Shard())
+		isUntried := func(h string) bool {
+			return h != c.helper.Node && !slices.ContainsFunc(c.failures[v.Recipient], func(f nodeFailure) bool { return f.node == h })
+		}
+		a.awaitOtherNode(v, c.ticket.ownJob == nil && !c.unreachable && !c.undecided && !slices.ContainsFunc(helpers, isUntried))
+	}
 }
 
 // takeAttempt returns the attempt that records the outcome of recipients, and removes them from the helper's claim.
@@ -331,6 +380,10 @@ func (c *helperSession) expand(expansions []delegation.Expansion) bool {
 // abandonClaims ends the claims for which the helper has reported no outcome. If the helper has vanished, that counts
 // against the message, which may have crashed it.
 func (c *helperSession) abandonClaims(vanished bool) {
+	cause := event.DoubtInterrupted
+	if vanished {
+		cause = event.DoubtCrash
+	}
 	for _, held := range c.claims {
 		if held.awaitClaim() != nil {
 			continue
@@ -338,7 +391,7 @@ func (c *helperSession) abandonClaims(vanished bool) {
 		number := held.claim.Number
 		events := []event.Event{&event.Returned{Number: number, Recipients: held.recipients, Reason: "node " + c.helper.Node + " did not finish the attempt"}}
 		if held.permitted {
-			events[0] = &event.InDoubt{Number: number, Recipients: held.recipients, By: c.helper, Term: c.leader.Term()}
+			events[0] = &event.InDoubt{Number: number, Recipients: held.recipients, By: c.helper, Term: c.leader.Term(), Cause: cause}
 			c.o.Meters.InDoubt.Add(c.o.RecordCtx, int64(len(held.recipients)))
 			c.span.SetAttributes(attribute.Bool("quorumta.in_doubt", true))
 		}

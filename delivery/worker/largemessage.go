@@ -8,6 +8,7 @@ import (
 	"weak"
 
 	"quorumta/mail"
+	"quorumta/queue/event"
 	"quorumta/queue/leader"
 	"quorumta/queue/state"
 )
@@ -39,8 +40,8 @@ type cachedMessage struct {
 	release  *time.Timer
 	// loading is closed when the message has been read again. It is nil while nobody reads it.
 	loading chan struct{}
-	// retries returns the result of Pool.retryRecords. It is nil until that is needed.
-	retries func() []state.Record
+	// claims returns the claims of each recipient. It is nil until they are needed.
+	claims func() map[uint32][]*event.Claimed
 }
 
 // read returns the message for an attempt on the given recipients. The result is shared and must not be
@@ -192,14 +193,25 @@ func (c *largeMessageCache) releaseLocked(e *cachedMessage) {
 	}
 }
 
-// retries returns the result of load, which is called only once for each cached version of a message.
-func (c *largeMessageCache) retries(m *state.Message, load func() []state.Record) []state.Record {
+// claims returns the claims of each recipient of m. It calls history only once for each cached version of a message.
+func (c *largeMessageCache) claims(m *state.Message, history func() []state.Record) map[uint32][]*event.Claimed {
+	load := func() map[uint32][]*event.Claimed {
+		claims := map[uint32][]*event.Claimed{}
+		for _, record := range history() {
+			if e, ok := record.Event.(*event.Claimed); ok {
+				for _, n := range e.Recipients {
+					claims[n] = append(claims[n], e)
+				}
+			}
+		}
+		return claims
+	}
 	c.mu.Lock()
 	if e := c.entries[m.Accepted.ID]; e != nil && e.message.Value() == m {
-		if e.retries == nil {
-			e.retries = sync.OnceValue(load)
+		if e.claims == nil {
+			e.claims = sync.OnceValue(load)
 		}
-		load = e.retries
+		load = e.claims
 	}
 	c.mu.Unlock()
 	return load()

@@ -13,8 +13,11 @@ import (
 // beginHistory empties the worker's history for a new attempt, and keeps its memory.
 func (w *worker) beginHistory(a *Attempt, upstreams bool) {
 	w.history = failover.History{Tries: w.history.Tries[:0], HasUpstreams: upstreams}
-	if r := &a.Message.Recipients[a.recipients[0]]; r.Error == event.ErrorLost || r.Error == event.ErrorTimeout {
+	switch r := &a.Message.Recipients[a.recipients[0]]; {
+	case isInDoubt(r):
 		w.history.InDoubtAttempts = int(r.InDoubtCount)
+	case r.Error == event.ErrorContent && r.Reply.Transient() && !a.site.Classify(r.Error, r.Reply).Action.SkipsOtherHosts():
+		w.history.ContentDeferrals = int(r.Tries)
 	}
 }
 
@@ -66,14 +69,14 @@ func (w *worker) tryOtherAddress(ctx context.Context, a *Attempt, x *transaction
 	var rest []uint32
 	var deferred, done []outcome.Verdict
 	for _, v := range x.verdicts {
-		if v.Outcome == outcome.Deferred {
+		if v.Outcome == outcome.Deferred && a.mayTransmit(v.Recipient) {
 			rest = append(rest, v.Recipient)
 			deferred = append(deferred, v)
 		} else {
 			done = append(done, v)
 		}
 	}
-	if w.workCtx.Err() != nil || a.awaitClaim() != nil || !w.destQueue.Site.AwaitRate(ctx, len(rest), w.o.IdleTimeout) {
+	if len(rest) == 0 || w.workCtx.Err() != nil || a.awaitClaim() != nil || !w.destQueue.Site.AwaitRate(ctx, len(rest), w.o.IdleTimeout) {
 		return false
 	}
 	if x.result.AnyDelivered() {
@@ -115,6 +118,7 @@ func (w *worker) recordPart(a *Attempt, verdicts []outcome.Verdict) {
 	w.observeReplies(verdicts)
 	ticket := w.planDelegation(&own, verdicts)
 	job := *w.job
+	job.Round = a.round
 	done := make(chan struct{})
 	a.parts = append(a.parts, done)
 	w.o.Recorders.Go(func() {

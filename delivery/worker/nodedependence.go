@@ -3,9 +3,11 @@ package worker
 import (
 	"strings"
 
+	"quorumta/delivery/activequeue"
 	"quorumta/delivery/breaker"
 	"quorumta/delivery/delegation"
 	"quorumta/delivery/outcome"
+	"quorumta/delivery/site"
 	"quorumta/mail"
 	"quorumta/policy/providers"
 	"quorumta/queue/event"
@@ -62,9 +64,24 @@ type Ticket struct {
 	// Both are nil if the leader made no attempt, because the failure was already known.
 	verdicts []outcome.Verdict
 	record   Recorder
-	// breaker is that of the next hop, or nil, and refused is the value for Task.Refused.
-	breaker *breaker.Breaker
+	// site is the leader's destination, or nil, and refused is the value for Task.Refused.
+	site    *site.Site
 	refused map[uint32]mail.Reply
+
+	// These fields are set if the leader lets helpers go first although it could try itself (turns.go).
+	//
+	// helpers lists those to ask. If none gets as far as the final dot, ownJob returns to site.
+	helpers []string
+	ownJob  *activequeue.Job
+	// isTurn is set for a retry, and not for a trial. awaitsEvidence is set if the leader's breaker would not let it bounce.
+	isTurn, awaitsEvidence bool
+}
+
+// recordTriedEverywhere tells the next hop's breaker that no node has delivered a recipient after the leader's attempt.
+func (t *Ticket) recordTriedEverywhere(k breaker.Key) {
+	if t.site != nil && t.verdicts != nil {
+		t.site.Breaker().RecordTriedEverywhere(k)
+	}
 }
 
 // EncodeVerdict returns the wire form of v.
@@ -72,6 +89,7 @@ func EncodeVerdict(v *outcome.Verdict, dependsOnNode bool) delegation.Verdict {
 	return delegation.Verdict{
 		Recipient: v.Recipient, Outcome: uint8(v.Outcome), Kind: v.Kind, Reply: v.Reply, Router: v.Router, MailboxUnreadFor: v.MailboxUnreadFor,
 		Class: v.Class, RetrySoon: v.RetrySoon, HopRefused: v.HopRefused, DependsOnNode: dependsOnNode,
+		Transmitted: v.Transmitted, Interrupted: v.Interrupted, Unacknowledged: v.Unacknowledged,
 	}
 }
 
@@ -80,5 +98,6 @@ func decodeVerdict(v *delegation.Verdict) outcome.Verdict {
 	return outcome.Verdict{
 		Recipient: v.Recipient, Outcome: outcome.Result(v.Outcome), Kind: v.Kind, Reply: v.Reply, Router: v.Router, MailboxUnreadFor: v.MailboxUnreadFor,
 		Class: v.Class, RetrySoon: v.RetrySoon, HopRefused: v.HopRefused,
+		Transmitted: v.Transmitted, Interrupted: v.Interrupted, Unacknowledged: v.Unacknowledged,
 	}
 }

@@ -62,7 +62,7 @@ func (a *Attempt) needsOtherNode(v *outcome.Verdict) bool {
 	if a.site == nil || !a.pool.dependsOnNode(a.site, a.stage, v) {
 		return false
 	}
-	alreadyTried := rejectsContent(v) && breaker.SameCodes(a.Message.Recipients[v.Recipient].Reply, v.Reply)
+	alreadyTried := rejectsContent(v) && !v.Transmitted && breaker.SameCodes(a.Message.Recipients[v.Recipient].Reply, v.Reply)
 	if r := a.breakerResultOf(v); r != nil && r.TriedEverywhere && a.session == nil {
 		alreadyTried = alreadyTried || !a.leader.WasRetried(a.Message.Accepted.ID)
 	}
@@ -118,6 +118,12 @@ func (p *Pool) canDelegate(a *Attempt) bool {
 	return p.o.Delegation.Send != nil && a.session == nil && !p.isBlockedAt(a.site) && p.HasHelper(a.leader.Shard())
 }
 
+// hasOtherReplicas reports whether a helper could make a later attempt, even if it is down now.
+func (p *Pool) hasOtherReplicas(a *Attempt) bool {
+	ready, missing := p.o.Queue.DelegationCandidates(a.leader.Shard())
+	return p.o.Delegation.Send != nil && (len(ready) > 0 || missing)
+}
+
 // causesAt returns the causes that can affect mail from a sender to a recipient at a destination.
 func causesAt(s *site.Site, sender, recipient mail.Address) [3]delegation.Cause {
 	return [...]delegation.Cause{
@@ -135,13 +141,19 @@ func (w *worker) planDelegation(a *Attempt, verdicts []outcome.Verdict) *Ticket 
 		return nil
 	}
 	var failed []*outcome.Verdict
+	var afterDot *outcome.Verdict
 	for i := range verdicts {
-		v := &verdicts[i]
-		if a.needsOtherNode(v) {
+		switch v := &verdicts[i]; {
+		case a.isSecondTry() || !a.needsOtherNode(v):
+		case a.mayPassOn(v):
 			failed = append(failed, v)
-		} else if a.isFirstDoubt(v) {
-			v.RetrySoon = w.canDelegate(a)
+		case w.hasOtherReplicas(a):
+			a.awaitOtherNode(v, a.round.HelpersFailed)
+			afterDot = v
 		}
+	}
+	if afterDot != nil && a.Message.Recipients[afterDot.Recipient].Tries == 0 {
+		defer a.requestTrial(afterDot) // after the successes below
 	}
 	if len(failed) == 0 && w.o.Delegation.Causes.IsEmpty() {
 		return nil
@@ -161,7 +173,7 @@ func (w *worker) planDelegation(a *Attempt, verdicts []outcome.Verdict) *Ticket 
 	if !worked[ticket.Cause] {
 		w.causes(ticket.Cause.Key).CountDeferral(ticket.Failure)
 	}
-	ticket.breaker = a.site.Breaker()
+	ticket.site = a.site
 	ticket.refused = map[uint32]mail.Reply{}
 	for _, v := range failed {
 		if r := a.breakerResultOf(v); r != nil && r.RetryEarly && v.Reply.Code != 0 && !a.leader.WasRetried(r.ID) {
@@ -309,7 +321,7 @@ func (p *Pool) TicketForKnownFailure(j *activequeue.Job, s *site.Site, sender, r
 	if ticket == nil && !deferred && j.Upstreams == nil && !p.isBlockedAt(s) {
 		for _, c := range causesAt(s, sender, recipient) {
 			if f, skipLocalAttempt, _ := p.causes(c.Key).ActiveFailure(c.Domain); skipLocalAttempt {
-				ticket = &Ticket{Failure: f}
+				ticket = &Ticket{Failure: f, site: s}
 			}
 		}
 	}
@@ -334,7 +346,7 @@ func (p *Pool) ticketIfDown(j *activequeue.Job, s *site.Site) *Ticket {
 	for _, one := range sites {
 		f, _, active := p.causes(one.Key()).ActiveFailure("")
 		if active && p.FirstUsable(sites) < 0 && p.isUnusable(one) {
-			return &Ticket{Failure: f}
+			return &Ticket{Failure: f, site: one}
 		}
 	}
 	return nil
@@ -358,7 +370,7 @@ func (p *Pool) DelegateBacklog() {
 		stuck := func(j *activequeue.Job) bool {
 			return j.Session == nil && hasHelper[j.Leadership.Shard] && (j.Upstreams == nil || p.FirstUsable(j.Upstreams.Sites) < 0)
 		}
-		ticket := &Ticket{Failure: f}
+		ticket := &Ticket{Failure: f, site: dq.Site}
 		for _, j := range p.o.ActiveQueue.TakeWaiting(dq, stuck) {
 			p.Delegate(*j, ticket)
 			p.o.ActiveQueue.Done(j, time.Time{})

@@ -63,7 +63,7 @@ func (a *Attempt) outcomesAtHop(history []state.Record, now time.Time) (past []b
 		}
 		e := breaker.Envelope{From: accepted.Envelope.From, To: accepted.Envelope.Recipients[recipients[0]].Address}
 		past = append(past, breaker.PastOutcome{
-			Key: breaker.Key{ID: history[0].ID, N: recipients[0]}, QueuedEnvelope: e.Clone(), Application: accepted.Owner(),
+			ID: history[0].ID, N: recipients[0], QueuedEnvelope: e.Clone(), Application: accepted.Owner(),
 			Kind: kind, Reply: mail.Reply{Code: x.Reply.Code, Enhanced: strings.Clone(x.Reply.Enhanced)},
 			AcceptedAt: toLocalTime(history[0].At), CompletedAt: toLocalTime(at),
 		})

@@ -172,7 +172,7 @@ func (p *Pool) prefetchClaims(x *prefetchQueue, j *activequeue.Job) {
 	if j.Suspicion == leader.NotSuspect { // a suspect must not be claimed before its turn
 		t = p.prepareTask(j)
 	}
-	if t.attempt != nil && len(t.attempt.recipients) == 1 {
+	if t.attempt != nil && len(t.attempt.recipients) == 1 && !t.attempt.isSecondTry() { // that may end without an outcome
 		t.attempt.beginClaim()
 	}
 	ok := x.add(t)

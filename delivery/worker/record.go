@@ -129,10 +129,11 @@ func (a *Attempt) recordInDoubt(due time.Time) {
 	if a.claim.Number == 0 {
 		return // nothing was claimed
 	}
-	inDoubt := &event.InDoubt{Number: a.claim.Number, Recipients: a.recipients, By: a.By, Term: a.Term, Due: due}
+	inDoubt := &event.InDoubt{Number: a.claim.Number, Recipients: a.recipients, By: a.By, Term: a.Term, Due: due, Cause: event.DoubtInterrupted}
 	id := a.Message.Accepted.ID
 	if err := a.pool.o.Queue.CommitOutcome(a.pool.o.RecordCtx, queue.Outcome{ID: id, Events: []event.Event{inDoubt}}); err != nil {
-		a.pool.o.Log.ErrorContext(a.pool.o.RecordCtx, "failed to record an in-doubt delivery; the shard leader will resolve the attempt", "id", id, "error", err)
+		a.pool.o.Log.ErrorContext(a.pool.o.RecordCtx,
+			"failed to record an in-doubt delivery; the shard leader will resolve the attempt", "id", id, "error", err)
 	}
 }
 
@@ -159,7 +160,7 @@ func (a *Attempt) reportResults(onResult func(context.Context, *policy.Input, bo
 			failed = a.faultsSubmitter(profiles, v.Kind, a.Host, v.Reply)
 		}
 		stored := &a.Message.Recipients[v.Recipient]
-		if (failed || v.Outcome == outcome.Delivered) && !a.faultsSubmitter(profiles, stored.Error, stored.Host, stored.Reply) {
+		if (failed || v.Outcome == outcome.Delivered) && !a.faultsSubmitter(profiles, stored.Error, stored.Host, stored.ReplyWithRemark()) {
 			onResult(a.pool.o.RecordCtx, recipient.PolicyVariables(a.Message, v.Recipient), failed)
 		}
 	}

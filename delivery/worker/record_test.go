@@ -36,7 +36,7 @@ func TestThrottlingDoesNotCountForSenderFailureRate(t *testing.T) {
 			v.Outcome, v.Kind = outcome.Deferred, event.ErrorRecipient
 			v.Class = known.Classify(providers.Source{Relay: true, Stage: providers.AtRcpt}, v.Reply)
 		}
-		a := &Attempt{pool: &Pool{}, Attempt: outcome.Attempt{Message: &state.Message{Recipients: []state.Recipient{before}}}}
+		a := &Attempt{pool: &Pool{}, Message: &state.Message{Recipients: []state.Recipient{before}}}
 		got := ""
 		a.reportResults(func(_ context.Context, _ *policy.Input, failed bool) {
 			got += map[bool]string{true: "failed", false: "delivered"}[failed]

@@ -183,6 +183,15 @@ func (a *Attempt) startResolveSpan(ctx context.Context, report *event.Accepted) 
 	}
 }
 
+// outcomeName returns the name of a verdict in logs and metrics. What the discard transport has taken is not delivered.
+func (a *Attempt) outcomeName(v *outcome.Verdict) string {
+	recorded := event.Attempt{Reply: v.Reply, Host: a.Host, IP: a.IP}
+	if v.Outcome == outcome.Delivered && recorded.IsDiscard() {
+		return "dropped"
+	}
+	return v.Name()
+}
+
 // logOutcome updates the metrics and logs one line per recipient, except for returned ones.
 func (a *Attempt) logOutcome(verdicts []outcome.Verdict, now time.Time) {
 	ctx := trace.ContextWithSpanContext(a.pool.o.RecordCtx, a.spanContext)
@@ -192,7 +201,8 @@ func (a *Attempt) logOutcome(verdicts []outcome.Verdict, now time.Time) {
 	lines := a.pool.o.Log.Enabled(ctx, slog.LevelInfo)
 	for i := range verdicts {
 		v := &verdicts[i]
-		a.pool.o.Meters.CountOutcome(ctx, OutcomeLabels{Outcome: v.Name(), Transport: a.Transport})
+		name := a.outcomeName(v)
+		a.pool.o.Meters.CountOutcome(ctx, OutcomeLabels{Outcome: name, Transport: a.Transport})
 		if v.Outcome == outcome.InDoubt {
 			a.pool.o.Meters.InDoubt.Add(ctx, 1)
 		}
@@ -211,7 +221,7 @@ func (a *Attempt) logOutcome(verdicts []outcome.Verdict, now time.Time) {
 		if v.Router != "" {
 			router = v.Router
 		}
-		a.pool.o.Log.LogAttrs(ctx, slog.LevelInfo, v.Name(),
+		a.pool.o.Log.LogAttrs(ctx, slog.LevelInfo, name,
 			slog.String("id", string(accepted.ID)),
 			slog.String("from", accepted.Envelope.From.String()),
 			slog.String("to", a.Message.Recipients[v.Recipient].Address.String()),

@@ -82,7 +82,7 @@ func (w *worker) dropExcessConnection(ctx context.Context, a *Attempt, j *active
 }
 
 // FreeConnectionsPrefix starts the announcement that a node has stopped using the connections of a host that limits
-// them. The host's name follows. To older versions, the whole is an unknown host.
+// them. The host's name follows.
 const FreeConnectionsPrefix = "connections/"
 
 // announceFreeConnections tells the other nodes if this one has closed the last of the connections that they may be

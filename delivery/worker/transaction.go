@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"quorumta/delivery/failover"
@@ -46,6 +47,13 @@ func (w *worker) transact(ctx context.Context, a *Attempt, reused bool) (x trans
 		cause = localCause(x.err)
 	}
 	x.verdicts = outcome.JudgeTransaction(a.recipients, x.result, x.err, cause, s.Classify)
+	a.countTransmissions(x.verdicts)
+	if e, ok := errors.AsType[*transport.Error](x.err); ok && e.Unacknowledged && (a.session != nil || w.canDelegate(a)) {
+		for i := range x.verdicts {
+			v := &x.verdicts[i]
+			v.Unacknowledged = v.Outcome == outcome.InDoubt && a.Message.Recipients[v.Recipient].InDoubtCount == 0
+		}
+	}
 	mailboxAtFault := x.err != nil && x.blameMailbox(s)
 	if a.unsent {
 		w.attributeToNode(a, x.verdicts)
@@ -90,7 +98,9 @@ func (x *transaction) blameMailbox(s *site.Site) bool {
 			*v = outcome.Verdict{Recipient: v.Recipient, Outcome: outcome.Deferred, Kind: event.ErrorRecipient, Reply: reply}
 			v.Class = class
 		case v.Reply == reply:
-			*v = outcome.Verdict{Recipient: v.Recipient, Outcome: outcome.Returned, Reply: mail.Reply{Text: "the host closed the session because of another recipient"}}
+			*v = outcome.Verdict{
+				Recipient: v.Recipient, Outcome: outcome.Returned, Reply: mail.Reply{Text: "the host closed the session because of another recipient"},
+			}
 		}
 	}
 	return true
@@ -129,6 +139,9 @@ func applyStep(step failover.Step, verdicts []outcome.Verdict) {
 		if v.Outcome == outcome.Failed && !step.Final.Covers(v.Class) {
 			v.Outcome = outcome.Deferred
 		}
-		v.RetrySoon = v.RetrySoon || (step.RetrySoon && v.Outcome == outcome.Deferred)
+		if step.RetrySoon && v.Outcome == outcome.Deferred {
+			v.RetrySoon = v.RetrySoon || !v.Transmitted
+			v.RetryElsewhere = v.Transmitted
+		}
 	}
 }

@@ -34,6 +34,7 @@ type handover struct {
 	upstreams  *activequeue.Upstreams
 	to         *site.Site
 	suspended  []*site.Site
+	round      activequeue.Round
 }
 
 // planHandover selects the recipients that another upstream may accept and changes their verdicts to Returned.
@@ -43,11 +44,21 @@ func (p *Pool) planHandover(a *Attempt, j *activequeue.Job, verdicts []outcome.V
 	if j.Upstreams == nil {
 		return h
 	}
+	others := slices.DeleteFunc(slices.Clone(j.Upstreams.Sites), func(s *site.Site) bool { return s.Key() == j.Queue.Site.Key() })
 	var undelivered []*outcome.Verdict
 	refused := false
 	anyPermanent := false
 	for i := range verdicts {
-		if v := &verdicts[i]; v.Outcome == outcome.Deferred || (v.Outcome == outcome.Failed && !v.Class.RejectsRecipient()) {
+		switch v := &verdicts[i]; {
+		case v.Outcome != outcome.Deferred && (v.Outcome != outcome.Failed || v.Class.RejectsRecipient()):
+		case len(others) > 0 && !a.mayTransmit(v.Recipient):
+			// The next attempt starts at the others. A rejection is final once each upstream has had its turn.
+			r := &a.Message.Recipients[v.Recipient]
+			if j.Upstreams.MayAcceptLater || !r.Reply.Permanent() || maxTransmissions*int(r.Tries) < len(others) {
+				v.Outcome = outcome.Deferred
+				v.RetryElsewhere = true
+			}
+		default:
 			undelivered = append(undelivered, v)
 			anyPermanent = anyPermanent || v.Outcome == outcome.Failed
 			refused = refused || v.Outcome == outcome.Failed || retry.ClassOf(v.Kind) != retry.Host
@@ -58,7 +69,6 @@ func (p *Pool) planHandover(a *Attempt, j *activequeue.Job, verdicts []outcome.V
 	}
 	upstreams := *j.Upstreams
 	upstreams.Rejected = upstreams.Rejected || anyPermanent
-	others := slices.DeleteFunc(slices.Clone(upstreams.Sites), func(s *site.Site) bool { return s.Key() == j.Queue.Site.Key() })
 	next := p.FirstUsable(others)
 	if anyPermanent && next < 0 {
 		// Waiting for an upstream that is down is better than bouncing. A suspended upstream
@@ -91,10 +101,11 @@ func (p *Pool) planHandover(a *Attempt, j *activequeue.Job, verdicts []outcome.V
 	}
 	h.upstreams = &upstreams
 	h.to = others[next]
+	h.round = a.round
 	return h
 }
 
-// handOver passes recipients to the next upstream. Their verdicts must already be committed.
+// handOver passes recipients to the next upstream or host. Their verdicts must already be committed.
 func (p *Pool) handOver(j *activequeue.Job, h handover) {
 	for _, s := range h.suspended {
 		p.waiters.add(s, j.ID, h.recipients)
@@ -103,7 +114,9 @@ func (p *Pool) handOver(j *activequeue.Job, h handover) {
 	if h.to == nil {
 		return
 	}
-	if dq := p.o.ActiveQueue.FailOver(j, h.recipients, h.upstreams, h.to); dq != nil {
+	next := *j
+	next.Round = h.round
+	if dq := p.o.ActiveQueue.FailOver(&next, h.recipients, h.upstreams, h.to); dq != nil {
 		p.Start(dq)
 	}
 }

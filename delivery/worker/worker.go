@@ -26,6 +26,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/leader"
+	"quorumta/queue/state"
 )
 
 // worker runs the jobs of one destination queue over one connection at a time.
@@ -71,6 +72,9 @@ func (w *worker) run() {
 			w.destQueue.Site.ReleaseRate(len(t.job.Recipients))
 		}
 		if !connected || w.destQueue.Site.MustYield() {
+			break
+		}
+		if w.conn == nil && w.destQueue.Site.BacksOffAfterDots() {
 			break
 		}
 		wait = 0
@@ -139,6 +143,12 @@ func (p *Pool) prepareTask(j *activequeue.Job) (t task) {
 		p.o.ActiveQueue.Done(j, p.o.Now()) // routing it again bounces it
 		return task{}
 	}
+	a.round = j.Round
+	if ticket := p.ticketBeforeAttempt(a, j); ticket != nil {
+		p.Delegate(*j, ticket)
+		p.o.ActiveQueue.Done(j, time.Time{})
+		return task{}
+	}
 	a.ownRetryTime = j.Upstreams != nil
 	ctx, span := a.startSpan(p.workCtx, j)
 	if plan != nil {
@@ -185,7 +195,9 @@ func (p *Pool) readJob(j *activequeue.Job, plan *activequeue.Plan) *Attempt {
 	var due []uint32
 	now := q.Now()
 	for _, n := range j.Recipients {
-		if recipient.IsDue(m, n, now) {
+		r := &m.Recipients[n]
+		secondTry := r.Phase == state.Pending && j.Round.DoubtedClaim != 0 && r.Attempt == j.Round.DoubtedClaim
+		if secondTry || recipient.IsDue(m, n, now) {
 			due = append(due, n)
 		}
 	}
@@ -216,7 +228,12 @@ func (w *worker) deliver(ctx context.Context, a *Attempt, j *activequeue.Job) bo
 	if w.deferIfWithheld(ctx, a, j) {
 		return true
 	}
-	for reused := w.conn != nil; ; reused = false {
+	reused := w.conn != nil && !a.isSecondTry()
+	if a.isSecondTry() && !w.connectForSecondTry(ctx, a) {
+		w.o.ActiveQueue.Done(j, time.Time{})
+		return false
+	}
+	for ; ; reused = false {
 		if w.conn == nil && !w.connect(ctx, a, j) {
 			return false
 		}
@@ -259,7 +276,7 @@ func (w *worker) deliver(ctx context.Context, a *Attempt, j *activequeue.Job) bo
 // finish reports the attempt's last transaction to the destination and records its verdicts.
 func (w *worker) finish(ctx context.Context, a *Attempt, j *activequeue.Job, x *transaction, step failover.Step) {
 	if !a.unsent {
-		w.updateSiteHealth(x)
+		w.updateSiteHealth(a, x)
 		w.adjustPace(a, x, w.offeredAt)
 	}
 	if x.try.Fault == failover.Dropped {
@@ -462,7 +479,7 @@ func (w *worker) claim(ctx context.Context, a *Attempt) error {
 
 // updateSiteHealth reports the transaction's success or failure to the destination, and closes the connection
 // if it cannot be reused.
-func (w *worker) updateSiteHealth(x *transaction) {
+func (w *worker) updateSiteHealth(a *Attempt, x *transaction) {
 	err := x.err
 	atFault := x.try.Fault == failover.Dropped && !x.partial
 	if !isLocalError(err) {
@@ -481,7 +498,11 @@ func (w *worker) updateSiteHealth(x *transaction) {
 		}
 	} else {
 		w.disconnect()
-		if w.sentOnConn == 0 && atFault {
+		switch {
+		case !atFault:
+		case x.try.InDoubt && a.Message.Recipients[a.recipients[0]].InDoubtCount == 0:
+			w.destQueue.Site.RecordUnanswered(x.failure)
+		case !x.try.InDoubt && w.sentOnConn == 0:
 			w.destQueue.Site.RecordConnectionFailure(x.failure)
 		}
 	}
@@ -500,13 +521,21 @@ func (w *worker) recordAsync(a *Attempt, j *activequeue.Job, verdicts []outcome.
 	if last == failover.OtherUpstream {
 		rerouted = w.planHandover(a, j, verdicts)
 	}
+	secondTry := w.planSecondTry(a, j, verdicts)
 	ticket := w.planDelegation(a, verdicts)
+	if secondTry.to == nil { // otherwise that try shows first whether the host is at fault
+		a.requestTrialAfterDoubt(verdicts)
+	}
 	w.o.Recorders.Go(func() {
 		defer close(done)
 		nextDue := a.Record(verdicts)
 		w.handOver(j, rerouted)
+		secondTry.round.DoubtedClaim = a.claim.Number
+		w.handOver(j, secondTry)
 		if ticket != nil {
-			w.Delegate(*j, ticket)
+			delegated := *j
+			delegated.Round = a.round
+			w.Delegate(delegated, ticket)
 		} else {
 			a.shortenBackoff(verdicts, nextDue)
 		}

@@ -63,7 +63,7 @@ func TestOnlyFirstHostReplyCountsForSenderFailureRate(t *testing.T) {
 		"it was away to the end": {event.ErrorConnect, outcome.Verdict{Outcome: outcome.Failed, Kind: event.ErrorConnect, Expired: true}, ""},
 		"not tried in time":      {0, outcome.Verdict{Outcome: outcome.Failed, Kind: event.ErrorInternal, Expired: true}, ""},
 	} {
-		a := &Attempt{pool: &Pool{}, Attempt: outcome.Attempt{Message: &state.Message{Recipients: []state.Recipient{{Error: c.before}}}}}
+		a := &Attempt{pool: &Pool{}, Message: &state.Message{Recipients: []state.Recipient{{Error: c.before}}}}
 		got := ""
 		a.reportResults(func(_ context.Context, _ *policy.Input, failed bool) {
 			got += map[bool]string{true: "refused", false: "taken"}[failed]

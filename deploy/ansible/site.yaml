@@ -6,9 +6,9 @@
 # inventory.yaml and group_vars/all.yaml describe the variables.
 #
 # New files are validated on all nodes in /etc/quorumta/staged, under the service's restrictions. If a
-# setting needs a restart, the playbook waits until the node can stop without interrupting mail. A failed
-# reload restores that node's files and stops the rollout. The playbook also stops at a defect that a node
-# has not accepted, unless you add -e quorumta_force=true.
+# setting needs a restart, the playbook waits until the node can stop without interrupting mail, and reserves
+# it. A failed reload restores that node's files and stops the rollout. The playbook also stops at a defect
+# that a node has not accepted, unless you add -e quorumta_force=true.
 #
 # To change the cluster's members, prepare as follows and run the playbook again:
 #
@@ -147,8 +147,14 @@
     - name: Restart the node if a changed key requires that
       when: reload is not skipped and (reload.stdout | from_json).restart | length > 0
       block:
-        - name: Wait until the cluster can spare the node
-          ansible.builtin.command: "{{ quorumta }} cluster wait {{ quorumta_node }} --spare {{ config }}"
+        - name: Check whether the installed version can reserve a node
+          ansible.builtin.command: "{{ quorumta }} cluster wait --help"
+          register: wait_help
+          changed_when: false
+
+        - name: Wait until the cluster can spare the node, and reserve it
+          ansible.builtin.command: >-
+            {{ quorumta }} cluster wait {{ quorumta_node }} --spare {{ '--reserve' if '--reserve' in wait_help.stdout else '' }} {{ config }}
           changed_when: false
 
         - name: Restart the service

@@ -51,7 +51,9 @@ func TestSBOMListsLinkedModules(t *testing.T) {
 	}}) {
 		got = append(got, c.PURL)
 	}
-	if want := []string{"pkg:golang/stdlib@1.26.1", "pkg:golang/example.org/a/v2@v2.0.0%2Bincompatible", "pkg:golang/example.org/fork@v1.0.1"}; !slices.Equal(got, want) {
+	if want := []string{
+		"pkg:golang/stdlib@1.26.1", "pkg:golang/example.org/a/v2@v2.0.0%2Bincompatible", "pkg:golang/example.org/fork@v1.0.1",
+	}; !slices.Equal(got, want) {
 		t.Errorf("modules() = %q, want %q", got, want)
 	}
 }

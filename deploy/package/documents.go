@@ -111,8 +111,8 @@ func writeCompressed(path string, text []byte) error {
 	return errors.Join(z.Close(), os.WriteFile(path, b.Bytes(), 0o644))
 }
 
-// stageDocs assembles the files for /usr/share/doc: the manual, examples, Prometheus and HAProxy files for
-// the node, and a changelog and copyright file for both packages.
+// stageDocs assembles the files for /usr/share/doc: the manual, upgrade steps, examples, Prometheus and HAProxy
+// files for the node, and a changelog and copyright file for both packages.
 func (j *job) stageDocs() error {
 	doc := filepath.Join(j.StagingDir, "doc/quorumta")
 	for from, to := range map[string]string{"docs": ".", "deploy/examples": "examples", "deploy/prometheus": "prometheus", "deploy/haproxy": "haproxy"} {
@@ -120,13 +120,21 @@ func (j *job) stageDocs() error {
 			return err
 		}
 	}
+	upgradeSteps, err := os.ReadFile(filepath.Join(j.Root, "CHANGELOG.md"))
+	if err != nil {
+		return err
+	}
+	if err := os.WriteFile(filepath.Join(doc, "CHANGELOG.md"), upgradeSteps, 0o644); err != nil {
+		return err
+	}
 	for _, name := range programs {
 		dir := filepath.Join(j.StagingDir, "doc", name)
 		copyright, err := j.copyright(name)
 		if err != nil {
 			return err
 		}
-		changes := fmt.Sprintf("%s (%s) unstable; urgency=medium\n\n  * Built from the source tree at this version.\n\n -- %s  %s\n", name, j.Version, j.Maintainer, j.CommitTime.Format(time.RFC1123Z))
+		changes := fmt.Sprintf("%s (%s) unstable; urgency=medium\n\n  * Built from the source tree at this version.\n\n -- %s  %s\n",
+			name, j.Version, j.Maintainer, j.CommitTime.Format(time.RFC1123Z))
 		if err := errors.Join(
 			os.WriteFile(filepath.Join(j.StagingDir, name+".rpm.copyright"), copyright, 0o644),
 			os.WriteFile(filepath.Join(j.StagingDir, name+".deb.copyright"), debianCopyright(copyright), 0o644),

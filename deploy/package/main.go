@@ -135,15 +135,16 @@ func (j *job) readGitMetadata() error {
 // 1.2.0 and v1.2.0-4-gabc after it.
 func packageVersion(tag string) string {
 	parts := strings.Split(strings.TrimPrefix(tag, "v"), "-")
-	version := parts[0]
+	var version strings.Builder
+	version.WriteString(parts[0])
 	for i, part := range parts[1:] {
 		between := "."
 		if _, err := strconv.Atoi(part); i == 0 || err == nil {
 			between = map[bool]string{true: "+", false: "~"}[err == nil]
 		}
-		version += between + part
+		version.WriteString(between + part)
 	}
-	return version
+	return version.String()
 }
 
 // installTools downloads and builds nfpm and go-md2man in the staging directory.

@@ -62,11 +62,11 @@ func Start(t testing.TB, zones ...Zone) *Servers {
 	}
 	s.Resolver = netip.AddrPortFrom(RandomLoopback(), port)
 	source := testenv.ReserveAddress(t).Port()
-	delegations := ""
+	var delegations strings.Builder
 	for _, z := range zones {
-		delegations += s.sign(t, z)
+		delegations.WriteString(s.sign(t, z))
 	}
-	s.sign(t, Zone{Records: delegations})
+	s.sign(t, Zone{Records: delegations.String()})
 	s.startKnot(t, zones, source)
 	s.startUnbound(t, zones, source)
 	return s
@@ -136,12 +136,13 @@ func (s *Servers) sign(t testing.TB, z Zone) string {
 // startKnot starts the authoritative server for the zones.
 func (s *Servers) startKnot(t testing.TB, zones []Zone, port uint16) {
 	t.Helper()
-	conf := fmt.Sprintf("server:\n  rundir: %q\n  listen: 127.0.0.1@%d\nlog:\n  - target: stderr\n    any: warning\ndatabase:\n  storage: %[1]q\n"+
-		"template:\n  - id: default\n    storage: %[1]q\n    zonefile-sync: -1\n    journal-content: none\nzone:\n", s.dir, port)
+	var conf strings.Builder
+	conf.WriteString(fmt.Sprintf("server:\n  rundir: %q\n  listen: 127.0.0.1@%d\nlog:\n  - target: stderr\n    any: warning\ndatabase:\n  storage: %[1]q\n"+
+		"template:\n  - id: default\n    storage: %[1]q\n    zonefile-sync: -1\n    journal-content: none\nzone:\n", s.dir, port))
 	for _, z := range append(zones, Zone{}) {
-		conf += fmt.Sprintf("  - domain: %s\n    file: %[1]s.signed\n", z.domain())
+		conf.WriteString(fmt.Sprintf("  - domain: %s\n    file: %[1]s.signed\n", z.domain()))
 	}
-	s.write(t, "knot.conf", conf)
+	s.write(t, "knot.conf", conf.String())
 	s.start(t, "knotd", "-c", filepath.Join(s.dir, "knot.conf"))
 	s.await(t, "knot", netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), port), "example.")
 }
@@ -149,15 +150,16 @@ func (s *Servers) startKnot(t testing.TB, zones []Zone, port uint16) {
 // startUnbound starts the validating resolver, which queries Knot on port source.
 func (s *Servers) startUnbound(t testing.TB, zones []Zone, source uint16) {
 	t.Helper()
-	conf := fmt.Sprintf("server:\n  directory: %q\n  chroot: \"\"\n  username: \"\"\n  pidfile: \"\"\n  use-syslog: no\n  do-daemonize: no\n"+
+	var conf strings.Builder
+	conf.WriteString(fmt.Sprintf("server:\n  directory: %q\n  chroot: \"\"\n  username: \"\"\n  pidfile: \"\"\n  use-syslog: no\n  do-daemonize: no\n"+
 		"  interface: %s\n  port: %d\n  do-ip6: no\n  do-not-query-localhost: no\n  num-threads: 1\n  module-config: \"validator iterator\"\n"+
-		"  trust-anchor-file: \"anchor\"\n  val-log-level: 1\n  ede: yes\nremote-control:\n  control-enable: no\n", s.dir, s.Resolver.Addr(), s.Resolver.Port())
+		"  trust-anchor-file: \"anchor\"\n  val-log-level: 1\n  ede: yes\nremote-control:\n  control-enable: no\n", s.dir, s.Resolver.Addr(), s.Resolver.Port()))
 	for _, z := range append(zones, Zone{}) {
-		conf += fmt.Sprintf("stub-zone:\n  name: %q\n  stub-addr: 127.0.0.1@%d\n", z.domain(), source)
+		conf.WriteString(fmt.Sprintf("stub-zone:\n  name: %q\n  stub-addr: 127.0.0.1@%d\n", z.domain(), source))
 	}
 	// Keep all queries local: Knot refuses names outside its zones.
-	conf += fmt.Sprintf("stub-zone:\n  name: \".\"\n  stub-addr: 127.0.0.1@%d\n", source)
-	s.write(t, "unbound.conf", conf)
+	conf.WriteString(fmt.Sprintf("stub-zone:\n  name: \".\"\n  stub-addr: 127.0.0.1@%d\n", source))
+	s.write(t, "unbound.conf", conf.String())
 	s.start(t, "unbound", "-d", "-p", "-c", filepath.Join(s.dir, "unbound.conf"))
 	s.await(t, "unbound", s.Resolver, "example.")
 }

@@ -47,7 +47,8 @@ func TestPanicAbortsOnlyItsRequest(t *testing.T) {
 			_ = r.Body.Close()
 		}
 	}
-	if text := output.String(); strings.Count(text, "level=ERROR") != 1 || !strings.Contains(text, "no such shard") || !strings.Contains(text, "goroutine.broken") {
+	if text := output.String(); strings.Count(text, "level=ERROR") != 1 ||
+		!strings.Contains(text, "no such shard") || !strings.Contains(text, "goroutine.broken") {
 		t.Errorf("log = %s, want one error with the panic value and its original stack", text)
 	}
 }

@@ -28,10 +28,12 @@ const (
 	MaxRouterID = 255
 )
 
-// earlierTemplates holds the results of templateDigest for the releases whose playbook wrote no checksum.
+// earlierTemplates holds the results of templateDigest for earlier releases. Their files have no checksum if they were
+// copied by hand, or written by a playbook up to 51cc24f3.
 var earlierTemplates = []string{
 	"40d0c2d402e4fc7ceeb6a33fab7a6269be90b59588547701e1367d77bafbed2f", // 2c37cf28
 	"821d5ca442a761f9c2c07743bb48a304691c49a7179827b734e9f79724833bd4", // 51cc24f3
+	"dc97522a8a007a793404839945c52a9f5d5f19364da34d89515a5425d4adb7b9", // 28b0bacb
 }
 
 // Settings holds the variables of keepalived.conf.

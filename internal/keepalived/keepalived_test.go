@@ -33,6 +33,7 @@ func TestOrigins(t *testing.T) {
 		"command":          {settings.Render(current), OriginGenerated},
 		"earlier command":  {settings.Render(earlier), OriginGenerated},
 		"earlier playbook": {withoutChecksum(earlier), OriginGenerated},
+		"earlier copy":     {withoutChecksum(readText(t, "testdata/28b0bacb.conf")), OriginGenerated},
 		"copy":             {withoutChecksum(current), OriginCopied},
 		"edited":           {strings.Replace(settings.Render(current), "ens3", "ens4", 1), OriginCustom},
 		"extended":         {withoutChecksum(earlier) + "vrrp_instance web {}\n", OriginCustom},

@@ -10,13 +10,15 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"quorumta/internal/fileutil"
 )
 
 // Digest is the SHA-256 hash of some content.
 type Digest [sha256.Size]byte
 
-// ErrChanging reports that a file changed while it was being read.
-var ErrChanging = errors.New("the file changed while it was being read: try again")
+// ErrChanging reports that a file is being written, or changed while it was being read.
+var ErrChanging = errors.New("the file is being written: try again")
 
 type fileKey[F comparable] struct {
 	content Digest
@@ -26,6 +28,9 @@ type fileKey[F comparable] struct {
 // LoadFile returns the result of parse for the content of a regular file, and the digest of that content. s caches it by
 // the content and the format, so an unchanged file is parsed once, whatever its path and however many copies of it there are.
 func LoadFile[F comparable, V any](s *Store, path string, format F, parse func(raw []byte) *V) (*V, Digest, error) {
+	if fileutil.IsBeingWritten(path) {
+		return nil, Digest{}, ErrChanging
+	}
 	digest, err := s.FileDigest(path)
 	if err != nil {
 		return nil, digest, err

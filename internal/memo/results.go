@@ -27,7 +27,8 @@ func Derive[K comparable, V any](r *Results, key K, compute func() V) V {
 	return r.find(key, func() any { return compute() })().(V)
 }
 
-// find returns the function that yields the result for a key.
+// find returns the function that yields the result for a key, and adds one that calls compute if there is none. It keeps
+// the maxResults most recently used.
 func (r *Results) find(key any, compute func() any) func() any {
 	r.mu.Lock()
 	defer r.mu.Unlock()

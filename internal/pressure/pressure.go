@@ -168,7 +168,10 @@ const (
 
 // liveMemory returns the number of bytes that a garbage collection would not free.
 func liveMemory() int64 {
-	samples := []metrics.Sample{{Name: metricLiveHeap}, {Name: metricTotalMemory}, {Name: metricHeapObjects}, {Name: metricHeapUnused}, {Name: metricHeapFree}, {Name: metricHeapReleased}}
+	samples := []metrics.Sample{
+		{Name: metricLiveHeap}, {Name: metricTotalMemory}, {Name: metricHeapObjects},
+		{Name: metricHeapUnused}, {Name: metricHeapFree}, {Name: metricHeapReleased},
+	}
 	metrics.Read(samples)
 	// The live heap, plus the total memory less all classes of heap memory.
 	sum := samples[0].Value.Uint64() + samples[1].Value.Uint64()

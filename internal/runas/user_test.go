@@ -62,7 +62,9 @@ func TestDoSwitchesUserOnlyForItsFunction(t *testing.T) {
 }
 
 func TestLookup(t *testing.T) {
-	for name, want := range map[string]string{"nobody-of-that-name": `user "nobody-of-that-name" does not`, "root:no-such-group": `group "no-such-group" does not`} {
+	for name, want := range map[string]string{
+		"nobody-of-that-name": `user "nobody-of-that-name" does not`, "root:no-such-group": `group "no-such-group" does not`,
+	} {
 		if _, err := LookupUser(name); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("Lookup(%s) = %v, want an error containing %q", name, err, want)
 		}

@@ -18,6 +18,7 @@ type Release struct {
 
 // Releases lists all releases, newest first.
 var Releases = []Release{
+	{"28b0bacb", 14},
 	{"721ca739", 13},
 	{"ab4cce1a", 13},
 	{"51cc24f3", 13},
@@ -32,7 +33,8 @@ var Releases = []Release{
 }
 
 // Checkout extracts a commit of the project's Git history into a temporary directory and returns that
-// directory. It skips the test if the history lacks the commit, as a shallow clone or a source archive does.
+// directory, whose go.mod names today's version of hashicorp/raft. It skips the test if the history lacks the commit,
+// as a shallow clone or a source archive does.
 func Checkout(t testing.TB, commit string) string {
 	t.Helper()
 	git := func(args ...string) (string, error) {
@@ -53,6 +55,9 @@ func Checkout(t testing.TB, commit string) string {
 	}
 	if out, err := exec.CommandContext(t.Context(), "tar", "-xf", archive, "-C", dir).CombinedOutput(); err != nil {
 		t.Fatalf("extract commit %s: %v: %s", commit, err, out)
+	}
+	if out, err := exec.CommandContext(t.Context(), filepath.Join(root, "deploy", "pin-raft"), dir).CombinedOutput(); err != nil {
+		t.Fatalf("pin the Raft library of commit %s: %v: %s", commit, err, out)
 	}
 	return dir
 }

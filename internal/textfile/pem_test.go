@@ -35,9 +35,13 @@ func TestKeyPairLoadsOrExplainsError(t *testing.T) {
 		"joined without an end": {strings.TrimSpace(mine.cert) + other.cert, mine.key, 2, ""},
 		"Windows' line ends":    {strings.ReplaceAll(mine.cert, "\n", "\r\n"), mine.key, 1, ""},
 		"notes in a code page":  {"Aussteller: B\xfcro\n" + mine.cert, mine.key, 1, ""},
-		"the wrong order":       {other.cert + mine.cert, mine.key, 0, cert + ": the key " + key + " matches certificate number 2 in this file; put that certificate first"},
-		"another key":           {mine.cert, other.key, 0, "cannot use the certificate " + cert + " with the key " + key},
-		"the wrong way round":   {mine.key, mine.cert, 0, cert + ": the file contains a private key but no certificate: check whether cert and key are swapped"},
+		"the wrong order": {
+			other.cert + mine.cert, mine.key, 0, cert + ": the key " + key + " matches certificate number 2 in this file; put that certificate first",
+		},
+		"another key": {mine.cert, other.key, 0, "cannot use the certificate " + cert + " with the key " + key},
+		"the wrong way round": {
+			mine.key, mine.cert, 0, cert + ": the file contains a private key but no certificate: check whether cert and key are swapped",
+		},
 		"twice the certificate": {mine.cert, mine.cert, 0, key + ": the file contains a certificate but no private key"},
 		"a passphrase":          {mine.cert, locked, 0, key + ": the private key is encrypted"},
 		"DER":                   {mine.der, mine.key, 0, cert + ": the file is in DER format: convert it with openssl x509 -inform der"},

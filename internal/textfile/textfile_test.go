@@ -45,7 +45,8 @@ func TestDecodeConvertsToUTF8(t *testing.T) {
 
 func TestUnicodeSpacesAreNormalized(t *testing.T) {
 	for text, want := range map[string]string{
-		"a b\tc\n": "a b\tc\n", "ann\u00a0REJECT\u202fno\u3000x\n\u00a0b": "ann REJECT no x\n b", "a\u200bnn\u00ad": "ann", "\xfc\u00a0\xe4": "\xfc \xe4", "für ➜": "für ➜",
+		"a b\tc\n": "a b\tc\n", "ann\u00a0REJECT\u202fno\u3000x\n\u00a0b": "ann REJECT no x\n b",
+		"a\u200bnn\u00ad": "ann", "\xfc\u00a0\xe4": "\xfc \xe4", "für ➜": "für ➜",
 	} {
 		if got := string(NormalizeSpaces([]byte(text))); got != want {
 			t.Errorf("normalizing %q = %q, want %q", text, got, want)

@@ -15,7 +15,9 @@ var errDurationSyntax = errors.New("expected a duration such as 90s, 15m, 4h, 7d
 var durationTermPattern = lazyregexp.New(`^([0-9.]+) ?([a-zµ]+) ?`)
 
 // secondsPerUnit maps the units that package time does not know to their length in seconds.
-var secondsPerUnit = map[string]int64{"second": 1, "min": 60, "minute": 60, "hour": 3600, "d": 86400, "day": 86400, "w": 7 * 86400, "week": 7 * 86400}
+var secondsPerUnit = map[string]int64{
+	"second": 1, "min": 60, "minute": 60, "hour": 3600, "d": 86400, "day": 86400, "w": 7 * 86400, "week": 7 * 86400, "y": 365 * 86400, "year": 365 * 86400,
+}
 
 // ParseDuration parses a non-negative duration in the configuration, a flag or a search. It accepts any form that the
 // commands and the web UI print, such as 1h2m3.5s, 1w, "3 days" or "2 h 51 min".

@@ -60,21 +60,36 @@ func TestRead(t *testing.T) {
 		{"a delay", status(ann + "Action: delayed\nStatus: 4.4.1\n"), "none"},
 		{"success", status(ann + "Action: delivered\nStatus: 2.0.0\n"), "none"},
 		{"given up", status(ann + "Action: Failed\nStatus: 4.4.7 (too old)\n"), by + "ann@them.example 000 4.4.7"},
-		{"forwarded", status("Original-Recipient: rfc822;<team@them.example>\n" + ann + "Action: failed\nStatus: 5.0.0\nDiagnostic-Code: smtp; 552 5.2.2 full\n"),
+		{"forwarded",
+			status("Original-Recipient: rfc822;<team@them.example>\n" + ann + "Action: failed\nStatus: 5.0.0\nDiagnostic-Code: smtp; 552 5.2.2 full\n"),
 			by + "ann@them.example for team@them.example 552 5.2.2 full"},
-		{"the status is a guess", status(ann + "Action: failed\nStatus: 5.1.1\nDiagnostic-Code: SMTP; 550 SPF check failed\n"), by + "ann@them.example 550 SPF check failed"},
-		{"the status contradicts the reply", status(ann + "Action: failed\nStatus: 5.1.1\nDiagnostic-Code: smtp; 550 5.7.1 no\n"), by + "ann@them.example 550 5.7.1 no"},
-		{"a quoted reply without a code", status(ann + "Action: failed\nStatus: 5.1.1\nDiagnostic-Code: smtp; too large\n"), by + "ann@them.example 000 too large"},
-		{"the reporter's words precede the reply", status(ann + "Action: failed\nStatus: 5.1.1\nDiagnostic-Code: X-Gateway; 5.1.1 user unknown, mx said 550 too large\n"), by + "ann@them.example 550 too large"},
+		{
+			"the status is a guess",
+			status(ann + "Action: failed\nStatus: 5.1.1\nDiagnostic-Code: SMTP; 550 SPF check failed\n"), by + "ann@them.example 550 SPF check failed",
+		},
+		{
+			"the status contradicts the reply",
+			status(ann + "Action: failed\nStatus: 5.1.1\nDiagnostic-Code: smtp; 550 5.7.1 no\n"), by + "ann@them.example 550 5.7.1 no",
+		},
+		{
+			"a quoted reply without a code",
+			status(ann + "Action: failed\nStatus: 5.1.1\nDiagnostic-Code: smtp; too large\n"), by + "ann@them.example 000 too large",
+		},
+		{
+			"the reporter's words precede the reply",
+			status(ann + "Action: failed\nStatus: 5.1.1\nDiagnostic-Code: X-Gateway; 5.1.1 user unknown, mx said 550 too large\n"), by + "ann@them.example 550 too large",
+		},
 		{"the reporter's own finding", status(ann + "Action: failed\nStatus: 5.1.1\nDiagnostic-Code: X-Unix; 67\n"), by + "ann@them.example 000 5.1.1 67"},
 		{"no empty lines", status(ann + "Action: failed\nStatus: 5.2.1\nFinal-Recipient: rfc822;bob@them.example\nAction: failed\nStatus: 5.7.1\n"),
 			by + "ann@them.example 000 5.2.1 ; bob@them.example 000 5.7.1"},
-		{"the reason is in the text alone", multipart("These failed:\n\n  ann@them.example\n    Unrouteable address\n", "delivery-status", ann+"Action: failed\nStatus: 5.0.0\n"),
+		{"the reason is in the text alone",
+			multipart("These failed:\n\n  ann@them.example\n    Unrouteable address\n", "delivery-status", ann+"Action: failed\nStatus: 5.0.0\n"),
 			`by "" about [ID]; ann@them.example 000 5.1.1 Unrouteable address`},
 		{"international and encoded", fromDaemon + "Content-Type: multipart/report; boundary=b\n\n--b\nContent-Type: message/global-delivery-status\nContent-Transfer-Encoding: base64\n\n" +
 			base64.StdEncoding.EncodeToString([]byte("Final-Recipient: utf-8; jörg@them.example\r\nAction: failed\r\nStatus: 5.1.1\r\n")) +
 			"\n--b\nContent-Type: text/rfc822-headers; charset=x-unknown\n\n" + returned + "\n--b--\n", `by "" about [ID]; jörg@them.example 000 5.1.1`},
-		{"cut off in the returned message", strings.TrimSuffix(status(ann+"Action: failed\nStatus: 5.1.1\n"), "\n--b--\n") + strings.Repeat("x\n", MaxParsedBytes),
+		{"cut off in the returned message",
+			strings.TrimSuffix(status(ann+"Action: failed\nStatus: 5.1.1\n"), "\n--b--\n") + strings.Repeat("x\n", MaxParsedBytes),
 			by + "ann@them.example 000 5.1.1"},
 		{"a report that somebody forwards", "From: bob@them.example\nContent-Type: multipart/mixed; boundary=o\n\n--o\nContent-Type: message/rfc822\n\n" +
 			status(ann+"Action: failed\nStatus: 5.1.1\n") + "\n--o--\n", "none"},
@@ -95,7 +110,8 @@ func TestRead(t *testing.T) {
 
 		{"a complaint", arf("Feedback-Type: Abuse\nOriginal-Rcpt-To: <ann@them.example>\n"), `abuse by "Desk/1" about [ID]; ann@them.example`},
 		{"a complaint of nobody", arf("Feedback-Type: fraud\nOriginal-Rcpt-To: redacted@them.example\n"), `fraud by "Desk/1" about [ID]`},
-		{"the recipient in the header", strings.Replace(arf("Feedback-Type: abuse\n"), "Return-Path:", "X-HmXmrOriginalRecipient: ann@them.example\nReturn-Path:", 1),
+		{"the recipient in the header",
+			strings.Replace(arf("Feedback-Type: abuse\n"), "Return-Path:", "X-HmXmrOriginalRecipient: ann@them.example\nReturn-Path:", 1),
 			`abuse by "Desk/1" about [ID]; ann@them.example`},
 		{"no spam", arf("Feedback-Type: not-spam\n"), "none"},
 		{"a failure of DMARC", arf("Feedback-Type: auth-failure\n"), "none"},
@@ -113,7 +129,8 @@ func TestReportsAreBounded(t *testing.T) {
 		fmt.Fprintf(&fields, "Final-Recipient: rfc822; a%d@them.example\nAction: failed\n\n", i)
 		fmt.Fprintf(&header, "Received: by x id 06h9c3f11c012wxx%04d;\n", i)
 	}
-	long := "Reporting-MTA: dns; " + strings.Repeat("\x1b", 5000) + "\n\nFinal-Recipient: rfc822; b@them.example\nAction: failed\nDiagnostic-Code: smtp; " + strings.Repeat("ü\x1b", 5000) + "\n\n"
+	long := "Reporting-MTA: dns; " + strings.Repeat("\x1b", 5000) +
+		"\n\nFinal-Recipient: rfc822; b@them.example\nAction: failed\nDiagnostic-Code: smtp; " + strings.Repeat("ü\x1b", 5000) + "\n\n"
 	r, err := Read(strings.NewReader(strings.Replace(status(long+fields.String()), "Return-Path:", header.String()+"Return-Path:", 1)))
 	if err != nil || len(r.Recipients) != maxRecipients || len(r.IDs) != maxIDs {
 		t.Fatalf("Read() error %v, %d recipients, %d IDs, want maxRecipients and maxIDs", err, len(r.Recipients), len(r.IDs))

@@ -82,7 +82,8 @@ func parseFailure(fields, reasons map[string]string) (Recipient, bool) {
 	diagnostic := fields["diagnostic-code"]
 	status := fields["status"]
 	// As in parseReply, a 5.1.x status is not trusted if the server's own reply is available.
-	if kind, reply, _ := strings.Cut(diagnostic, ";"); strings.EqualFold(strings.TrimSpace(kind), "smtp") && strings.TrimSpace(reply) != "" && strings.HasPrefix(status, "5.1.") {
+	if kind, reply, _ := strings.Cut(diagnostic, ";"); strings.EqualFold(strings.TrimSpace(kind), "smtp") &&
+		strings.TrimSpace(reply) != "" && strings.HasPrefix(status, "5.1.") {
 		status = "" // a reply is quoted, even if it lacks a code
 	}
 	r.Reply = parseReply(cmp.Or(stripType(diagnostic), reasons[r.Address.Key()]), status)

@@ -27,9 +27,10 @@ func TestASCII(t *testing.T) {
 		"List-Unsubscribe: <https://a.example/ü?a=b>":                "List-Unsubscribe: <https://a.example/%C3%BC?a=b>",
 		`Content-Type: application/pdf; name="Büro 1.pdf"`:           "Content-Type: application/pdf; name*=utf-8''B%C3%BCro%201.pdf",
 		`Content-Disposition: attachment; filename=Bü 1.pdf; size=3`: "Content-Disposition: attachment; filename*=utf-8''B%C3%BC%201.pdf; size=3",
-		`Content-Disposition: attachment; filename="ü.pdf"; filename*=utf-8''%C3%BC.pdf`:   "Content-Disposition: attachment; filename*=utf-8''%C3%BC.pdf",
-		`Content-Disposition: attachment; filename*0="aü"; filename*1="b.pdf"; size=3`:     "Content-Disposition: attachment; filename*=utf-8''a%C3%BCb.pdf; size=3",
-		`Content-Type: multipart/mixed; boundary="a=b" (für alle); charset=x; charset=utf`: `Content-Type: multipart/mixed; boundary="a=b" (f??r alle); charset=x;` + "\r\n charset=utf",
+		`Content-Disposition: attachment; filename="ü.pdf"; filename*=utf-8''%C3%BC.pdf`: "Content-Disposition: attachment; filename*=utf-8''%C3%BC.pdf",
+		`Content-Disposition: attachment; filename*0="aü"; filename*1="b.pdf"; size=3`:   "Content-Disposition: attachment; filename*=utf-8''a%C3%BCb.pdf; size=3",
+		`Content-Type: multipart/mixed; boundary="a=b" (für alle); charset=x; charset=utf`: `Content-Type: multipart/mixed; boundary="a=b" (f??r alle); charset=x;` +
+			"\r\n charset=utf",
 	} {
 		got, _ := Field(text + "\r\n").ToASCII()
 		if string(got) != want+"\r\n" {
@@ -79,9 +80,12 @@ func TestLongFields(t *testing.T) {
 // Malformed but common parameter syntax is accepted.
 func TestParameters(t *testing.T) {
 	for _, value := range []string{
-		` Multipart/Mixed; boundary="----=_1"`, "multipart/mixed; boundary=----=_1", "multipart/mixed;boundary=----=_1;", `multipart/mixed; boundary="----=_1" charset=utf-8`,
-		`multipart/mixed; boundary="----=_1"; charset=a; charset=b`, "multipart/mixed; charset=x;\r\n\tboundary = ----=_1 (RFC 2045; a)", "multipart/mixed boundary=----=_1",
-		`multipart/mixed; x; name="a;b=c\"" ; BOUNDARY="----=_1`, "multipart/mixed; boundary=----=_1 charset=utf-8", "multipart/mixed; boundary*0=----; boundary*1==_1",
+		` Multipart/Mixed; boundary="----=_1"`,
+		"multipart/mixed; boundary=----=_1", "multipart/mixed;boundary=----=_1;", `multipart/mixed; boundary="----=_1" charset=utf-8`,
+		`multipart/mixed; boundary="----=_1"; charset=a; charset=b`,
+		"multipart/mixed; charset=x;\r\n\tboundary = ----=_1 (RFC 2045; a)", "multipart/mixed boundary=----=_1",
+		`multipart/mixed; x; name="a;b=c\"" ; BOUNDARY="----=_1`,
+		"multipart/mixed; boundary=----=_1 charset=utf-8", "multipart/mixed; boundary*0=----; boundary*1==_1",
 		"multipart/mixed; boundary*=us-ascii''----%3D_1", `(a) multipart/mixed (b); "c"; boundary="----=_1"`,
 	} {
 		media, list := ParseParameters(value)

@@ -94,7 +94,9 @@ func (d *differ) keep(f Field) {
 // removeNext records the removal of the next original field.
 func (d *differ) removeNext() {
 	name := d.remaining[0].Name()
-	d.edits = append(d.edits, mail.HeaderEdit{Offset: d.offset, RemoveLength: uint32(len(d.remaining[0])), RemovePrefix: name[:min(len(name), maxRecordedName)]})
+	d.edits = append(d.edits, mail.HeaderEdit{
+		Offset: d.offset, RemoveLength: uint32(len(d.remaining[0])), RemovePrefix: name[:min(len(name), maxRecordedName)],
+	})
 	d.advance()
 }
 

@@ -37,7 +37,12 @@ func TestEdits(t *testing.T) {
 		"at top":   {append(Header{add}, from...), []mail.HeaderEdit{{Insert: string(add)}}},
 		"taken":    {Header{from[0], from[2], from[3]}, []mail.HeaderEdit{{Offset: 6, RemoveLength: 14, RemovePrefix: "B"}}},
 		"replaced": {Header{from[0], add, from[2], from[3]}, []mail.HeaderEdit{{Offset: 6, RemoveLength: 14, RemovePrefix: "B", Insert: string(add)}}},
-		"all gone": {nil, []mail.HeaderEdit{{RemoveLength: 6, RemovePrefix: "A"}, {Offset: 6, RemoveLength: 14, RemovePrefix: "B"}, {Offset: 20, RemoveLength: 6, RemovePrefix: "A"}, {Offset: 26, RemoveLength: 6, RemovePrefix: "C"}}},
+		"all gone": {
+			nil, []mail.HeaderEdit{
+				{RemoveLength: 6, RemovePrefix: "A"}, {Offset: 6, RemoveLength: 14, RemovePrefix: "B"},
+				{Offset: 20, RemoveLength: 6, RemovePrefix: "A"}, {Offset: 26, RemoveLength: 6, RemovePrefix: "C"},
+			},
+		},
 	} {
 		edits := Diff(from, c.to)
 		if !slices.Equal(edits, c.edits) {
@@ -73,7 +78,8 @@ func TestNewFieldsAreSanitized(t *testing.T) {
 			t.Errorf("NormalizeAdded(%q) = %q, %v, want %q", text, parsed, err, want)
 		}
 	}
-	if parsed, err := NormalizeAdded(Header{"X:  ü\r\n"}, Header{"X:  ü\r\n", "To: ü@b.c"}, true); err != nil || parsed[0] != "X:  ü\r\n" || parsed[1] != "To: ü@b.c\r\n" {
+	if parsed, err := NormalizeAdded(Header{"X:  ü\r\n"}, Header{"X:  ü\r\n", "To: ü@b.c"}, true); err != nil ||
+		parsed[0] != "X:  ü\r\n" || parsed[1] != "To: ü@b.c\r\n" {
 		t.Errorf("NormalizeAdded() with UTF-8 allowed = %q, %v, want both fields in UTF-8", parsed, err)
 	}
 }

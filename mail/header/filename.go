@@ -16,10 +16,7 @@ func FileExtension(name string) string {
 	}, name)
 	name = strings.TrimRight(name, `/\."'<>|*?:,;`)
 	name = name[strings.LastIndexAny(name, `/\`)+1:]
-	dot := strings.LastIndexByte(name, '.')
-	if dot < 0 {
-		return ""
-	}
-	x, _, _ := strings.Cut(name[dot+1:], ":") // an NTFS alternate data stream: "a.exe::$DATA"
+	_, extension, _ := strings.CutLast(name, ".")
+	x, _, _ := strings.Cut(extension, ":") // an NTFS alternate data stream: "a.exe::$DATA"
 	return strings.ToLower(x)
 }

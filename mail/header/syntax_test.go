@@ -11,8 +11,10 @@ func TestIsAddressList(t *testing.T) {
 			`Ann<a@b>`, `"a".b@c`, `"" <a@b>`, `a@b-`, `x: <a@b>`,
 		},
 		false: {
-			`<>`, `root`, `Ann <root>`, `a@b c@d`, `a@b; c@d`, `a@b;`, `Lee, Ann <a@b>`, `a@b <a@b>`, `undisclosed recipients`, `<a@b`, `a@b>`, `<<a@b>>`, `a@b.`,
-			`a@b..c`, `a@-b`, `a@b_c`, `a b@c`, `Ann <a@b> x`, `a@ö.de`, `a@`, `@b`, `<@b>`, `@b, a@b`, `a@b@c`, `"x <a@b>`, `[x] <a@b>`, `Ann <>`, `<a@b><c@d>`,
+			`<>`, `root`, `Ann <root>`, `a@b c@d`, `a@b; c@d`, `a@b;`, `Lee, Ann <a@b>`,
+			`a@b <a@b>`, `undisclosed recipients`, `<a@b`, `a@b>`, `<<a@b>>`, `a@b.`,
+			`a@b..c`, `a@-b`, `a@b_c`, `a b@c`, `Ann <a@b> x`, `a@ö.de`, `a@`, `@b`, `<@b>`,
+			`@b, a@b`, `a@b@c`, `"x <a@b>`, `[x] <a@b>`, `Ann <>`, `<a@b><c@d>`,
 			`<Undisclosed-Recipient:;>`, `a: b: c@d;;`, `a) <a@b>`, `<a@b.>`,
 		},
 	} {

@@ -27,7 +27,11 @@ type body struct {
 
 // newBody returns a body for a part of m whose first entry in the summary has the index part.
 func newBody(m *messageParser, info partInfo, part int) *body {
-	b := &body{summary: m.summary, info: info, partIndex: part, archive: archive{hasZipName: slices.ContainsFunc(info.names, func(name string) bool { return header.FileExtension(name) == "zip" })}}
+	b := &body{
+		summary: m.summary, info: info, partIndex: part, archive: archive{
+			hasZipName: slices.ContainsFunc(info.names, func(name string) bool { return header.FileExtension(name) == "zip" }),
+		},
+	}
 	if info.isMessage() {
 		b.nestedParser = newMessageParser(m.summary, m.depth+len(m.openLevels)+encodedMessageDepthCost)
 	}

@@ -53,7 +53,8 @@ func newMessageParser(s *Summary, depth int) *messageParser {
 	return &messageParser{summary: s, depth: depth, headerText: []byte{}}
 }
 
-// Write implements io.Writer.
+// Write implements io.Writer. It passes each line to processLine, and buffers an incomplete one until it ends or reaches
+// maxPieceBytes.
 func (m *messageParser) Write(b []byte) (int, error) {
 	n := len(b)
 	for len(b) > 0 {

@@ -120,9 +120,11 @@ func TestParts(t *testing.T) {
 			"Content-Type: message/rfc822\nContent-Transfer-Encoding: base64\n\n" + wrapped([]byte(inner)),
 			[]string{fmt.Sprintf("message/rfc822|||%d", len(inner)), "text/plain|a.js|js|1"},
 		},
-		"a digest":       {"Content-Type: multipart/digest; boundary=e\n\n--e\n\nSubject: x\n\nhi\n--e--\n", []string{"message/rfc822|||16", "text/plain|||2"}},
-		"types twice":    {"Content-Type: text/plain\nContent-Type: multipart/mixed; boundary=e\n\n--e\n\nx\n--e--\n", []string{"text/plain|||1"}},
-		"two names":      {"Content-Type: a/b; name=a.exe\nContent-Disposition: attachment; filename=a.txt\n\n", []string{"a/b|a.txt|txt|0", "a/b|a.exe|exe|0"}},
+		"a digest":    {"Content-Type: multipart/digest; boundary=e\n\n--e\n\nSubject: x\n\nhi\n--e--\n", []string{"message/rfc822|||16", "text/plain|||2"}},
+		"types twice": {"Content-Type: text/plain\nContent-Type: multipart/mixed; boundary=e\n\n--e\n\nx\n--e--\n", []string{"text/plain|||1"}},
+		"two names": {
+			"Content-Type: a/b; name=a.exe\nContent-Disposition: attachment; filename=a.txt\n\n", []string{"a/b|a.txt|txt|0", "a/b|a.exe|exe|0"},
+		},
 		"the same twice": {"Content-Type: a/b; name=\"?.exe\"\nContent-Disposition: attachment; filename=\"?.exe\"; filename*=utf-8''%C3%A9.exe\n\n", []string{"a/b|é.exe|exe|0"}},
 	} {
 		if got := found(t, lines(test.message)); !slices.Equal(got, test.want) {
@@ -218,9 +220,15 @@ func TestArchives(t *testing.T) {
 		head, content string
 		want          []string
 	}{
-		"by its name":  {"Content-Type: application/zip; name=a.zip", wrapped(archive), append([]string{fmt.Sprintf("application/zip|a.zip|zip|%d", len(archive))}, files...)},
-		"by content":   {"Content-Type: text/plain", wrapped(archive), append([]string{fmt.Sprintf("text/plain|||%d", len(archive))}, files...)},
-		"with a begin": {"Content-Type: a/b; name=a.zip", wrapped(append([]byte("#!/bin/sh\n"), archive...)), append([]string{fmt.Sprintf("a/b|a.zip|zip|%d", len(archive)+10)}, files...)},
+		"by its name": {
+			"Content-Type: application/zip; name=a.zip",
+			wrapped(archive), append([]string{fmt.Sprintf("application/zip|a.zip|zip|%d", len(archive))}, files...),
+		},
+		"by content": {"Content-Type: text/plain", wrapped(archive), append([]string{fmt.Sprintf("text/plain|||%d", len(archive))}, files...)},
+		"with a begin": {
+			"Content-Type: a/b; name=a.zip",
+			wrapped(append([]byte("#!/bin/sh\n"), archive...)), append([]string{fmt.Sprintf("a/b|a.zip|zip|%d", len(archive)+10)}, files...),
+		},
 		"by name only": {"Content-Type: a/b; name=a.zip", wrapped([]byte("Rar!")), []string{"a/b|a.zip|zip|4"}},
 		"empty":        {"Content-Type: a/b", wrapped(zipped(t)), []string{"a/b|||22"}},
 	} {
@@ -233,7 +241,8 @@ func TestArchives(t *testing.T) {
 		many[i] = fmt.Sprintf("a file with a long name, as many are, and number %d.txt", i)
 	}
 	for format, content := range map[string][]byte{"damaged": archive[:len(archive)-30], "too many files": zipped(t, many...)} {
-		if _, err := Read(strings.NewReader("Content-Transfer-Encoding: base64\r\n\r\n" + wrapped(content))); !errors.Is(err, ErrMalformed) || !strings.Contains(err.Error(), format) {
+		if _, err := Read(strings.NewReader("Content-Transfer-Encoding: base64\r\n\r\n" + wrapped(content))); !errors.Is(err, ErrMalformed) ||
+			!strings.Contains(err.Error(), format) {
 			t.Errorf("Read() = %v, want ErrMalformed containing %q", err, format)
 		}
 	}
@@ -241,7 +250,8 @@ func TestArchives(t *testing.T) {
 
 // Fields are listed unfolded, and a malformed header is a permanent error.
 func TestFields(t *testing.T) {
-	s, err := Read(strings.NewReader("From ann Mon Dec 21 08:00:00 2026\r\nSubject: a\r\n  b\r\nX-Empty:\r\nX \t: \xff\r\n\r\nno: field\r\n" + strings.Repeat("x", 5000)))
+	s, err := Read(strings.NewReader("From ann Mon Dec 21 08:00:00 2026\r\nSubject: a\r\n  b\r\nX-Empty:\r\nX \t: \xff\r\n\r\nno: field\r\n" +
+		strings.Repeat("x", 5000)))
 	if want := []string{"Subject: a  b", "X-Empty: ", "X: ?"}; err != nil || !slices.Equal(s.Fields, want) || s.LongestLineBytes != 5000 {
 		t.Errorf("Read() = %+v, %v, want the fields %q and a longest line of 5000", s, err, want)
 	}

@@ -127,7 +127,8 @@ func (r *Reader) endBody(atEnd bool) error {
 	return nil
 }
 
-// sample examines the start of the body once, for data that is declared as text or not at all.
+// sample examines the start of a body that is declared as text or not at all. It marks the part as binary if that is in
+// a wide charset or looks binary. Only the first call has an effect.
 func (p *part) sample(body []byte) {
 	if p.mode != sampling {
 		return

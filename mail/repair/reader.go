@@ -87,7 +87,7 @@ func (p *Pool) NewReader(src io.Reader, o Options) *Reader {
 // EndedInData reports whether the content, which must have been read completely, ended inside an encoded part.
 func (r *Reader) EndedInData() bool { return r.part.mode == encoding }
 
-// Read implements io.Reader.
+// Read implements io.Reader. Once it has some output, it does not wait for more input. It releases its buffers at the end.
 func (r *Reader) Read(p []byte) (int, error) {
 	if r.buffers == nil {
 		return 0, r.err

@@ -92,7 +92,8 @@ func TestDataThatCannotBeEncodedIsRefused(t *testing.T) {
 		"DKIM":             "DKIM-Signature: v=1\r\n" + attach("Content-Type: text/plain; charset=utf-16", "a\x00", "\r\n"),
 		"quoted-printable": attach("Content-Type: image/png\nContent-Transfer-Encoding: quoted-printable", "a\x00", "\r\n"),
 		"ambiguous dot":    attach("Content-Type: image/png", "a\x00\n..b", "\r\n"),
-		"too deep":         strings.Repeat("Content-Type: multipart/mixed; boundary=a\r\n\r\n--a\r\n", maxDepth) + "Content-Type: multipart/mixed; boundary=b\r\n\r\n--b\r\n\r\na\x00",
+		"too deep": strings.Repeat("Content-Type: multipart/mixed; boundary=a\r\n\r\n--a\r\n", maxDepth) +
+			"Content-Type: multipart/mixed; boundary=b\r\n\r\n--b\r\n\r\na\x00",
 	} {
 		if out, err := repaired(t, text, Options{StuffedAfterLF: true}); !errors.Is(err, ErrBinary) {
 			t.Errorf("%s: got %.300q, %v; want ErrBinary", name, out, err)

@@ -28,17 +28,21 @@ type CommandSettings struct {
 	OwnSender bool
 	// RemoveSender removes QualifySender fields. AddSender also adds one if the account is not the author.
 	RemoveSender, AddSender bool
+	// QueueFiles allows QueueFileCommand. Only ForAccount sets it.
+	QueueFiles bool
 }
 
 // ForAccount returns the settings that apply to a local account. account is "" for other clients.
 func (c *CommandSettings) ForAccount(account string) CommandSettings {
+	settings := *c
 	switch {
 	case account == "":
 		return CommandSettings{}
 	case slices.Contains(c.Trusted, account):
-		return CommandSettings{RemoveArguments: c.RemoveArguments}
+		settings = CommandSettings{RemoveArguments: c.RemoveArguments}
 	}
-	return *c
+	settings.QueueFiles = account == "root"
+	return settings
 }
 
 // Extension returns the EHLO line for the settings that the sendmail command applies, or "" if there are none.
@@ -52,6 +56,9 @@ func (c CommandSettings) Extension() string {
 	}
 	if c.OwnSender {
 		parameters += " " + OwnSender
+	}
+	if c.QueueFiles {
+		parameters += " " + QueueFileCommand
 	}
 	if parameters == "" {
 		return ""

@@ -43,7 +43,8 @@ type bodySeparator struct {
 	inBody      bool
 }
 
-// Read implements io.Reader.
+// Read implements io.Reader. In the header it returns at most one line, so that it can examine the start of each.
+// The body is passed through.
 func (s *bodySeparator) Read(p []byte) (int, error) {
 	if !s.inBody && !s.midLine {
 		s.examineLine()

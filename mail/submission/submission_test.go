@@ -43,15 +43,19 @@ func TestHeaderIsCompleted(t *testing.T) {
 		"bare names": {
 			whole + "Sender: (x) root\r\nReply-To: <ops>,\r\n b@c.example, \"night shift\"\r\nTo: Ops: ann, bob (Bob);, undisclosed:;\r\ncc: <>\r\nBCC:\r\nSubject: root\r\n",
 			whole + "Sender: (x) root@web1.corp.example\r\nReply-To: <ops@web1.corp.example>,\r\n b@c.example, \"night shift\"\r\nTo: Ops: ann@web1.corp.example, bob@web1.corp.example (Bob);, undisclosed:;\r\ncc: <>\r\nBCC:\r\nSubject: root\r\n", root, false},
-		"cron's":       {added + "From: root (Cron Daemon)\r\n", added + "From: root@web1.corp.example (Cron Daemon)\r\n", root, false},
-		"no address":   {whole + "To: Only A Name\r\n", whole + "To: Only A Name\r\n", root, false},
-		"8 bits":       {added + "From: Günther Öl <root>\r\n", added + "From: =?utf-8?q?G=C3=BCnther_=C3=96l?= <root@web1.corp.example>\r\n", root, false},
-		"quoted":       {added + "From: \"Günther \\\"G\\\"\" <root>, ann\r\n", added + "From: =?utf-8?q?G=C3=BCnther_=22G=22?= <root@web1.corp.example>, ann@web1.corp.example\r\n", root, false},
+		"cron's":     {added + "From: root (Cron Daemon)\r\n", added + "From: root@web1.corp.example (Cron Daemon)\r\n", root, false},
+		"no address": {whole + "To: Only A Name\r\n", whole + "To: Only A Name\r\n", root, false},
+		"8 bits":     {added + "From: Günther Öl <root>\r\n", added + "From: =?utf-8?q?G=C3=BCnther_=C3=96l?= <root@web1.corp.example>\r\n", root, false},
+		"quoted": {
+			added + "From: \"Günther \\\"G\\\"\" <root>, ann\r\n",
+			added + "From: =?utf-8?q?G=C3=BCnther_=22G=22?= <root@web1.corp.example>, ann@web1.corp.example\r\n", root, false,
+		},
 		"8 bits, told": {added + "From: Günther <root>\r\n", added + "From: Günther <root@web1.corp.example>\r\n", root, true},
 		"old code":     {added + "From: G\xfcnther <root>\r\n", added + "From: G\xfcnther <root>\r\n", root, false},
 		"sent on": {
 			whole + "Resent-To: ann\r\nResent-From: bob\r\n",
-			"Resent-Date: Mon, 21 Dec 2026 04:00:00 +0100\r\nResent-Message-ID: <x1@web1.corp.example>\r\n" + whole + "Resent-To: ann@web1.corp.example\r\nResent-From: bob@web1.corp.example\r\n", root, false},
+			"Resent-Date: Mon, 21 Dec 2026 04:00:00 +0100\r\nResent-Message-ID: <x1@web1.corp.example>\r\n" +
+				whole + "Resent-To: ann@web1.corp.example\r\nResent-From: bob@web1.corp.example\r\n", root, false},
 		"taken out": {whole + "Received: a\r\n b\r\nbcc: x@y.example\r\nX-Internal-Host: a\r\nX-Inter: b\r\n", whole + "X-Inter: b\r\n", root, false},
 		"long":      {whole + "To: " + strings.Repeat("x", 970) + " <ann>\r\n", whole + "To: " + strings.Repeat("x", 970) + " <ann>\r\n", root, false},
 	} {

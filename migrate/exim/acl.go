@@ -49,6 +49,9 @@ func (c *conversion) convertACLs() {
 		if !last {
 			steps = append(steps, migrate.Step{Name: a.Name + " rest", Action: "reject", Reply: "550 5.7.1 Access denied"})
 		}
+		if stage.rules == "rcpt" {
+			steps = migrate.AdmitApplications(steps)
+		}
 		rows := migrate.StepsToRules(steps, migrate.Always(), last)
 		switch stage.rules {
 		case "connect":
@@ -217,12 +220,15 @@ func (b *stepBuilder) reportUnconvertible(o configOption, reason error) (omitted
 		if slices.ContainsFunc(b.Options, changesMail) {
 			outcome = migrate.Changed
 		}
-	case b.OmitUnsupported || b.stage == "content" || slices.ContainsFunc(harmlessConditions, func(word string) bool { return strings.Contains(o.Name+" "+o.Value, word) }):
+	case b.OmitUnsupported || b.stage == "content" ||
+		slices.ContainsFunc(harmlessConditions, func(word string) bool { return strings.Contains(o.Name+" "+o.Value, word) }):
 		outcome = migrate.MorePermissive
 		omitted = true
 		text += migrate.OmittedAndAcceptedSuffix
 	default:
-		b.reportEntry(o, migrate.ReportEntry{Outcome: outcome, Reason: text + migrate.DeferredSuffix + " until you replace or remove the placeholder rule", PlaceholderCause: text})
+		b.reportEntry(o, migrate.ReportEntry{
+			Outcome: outcome, Reason: text + migrate.DeferredSuffix + " until you replace or remove the placeholder rule", PlaceholderCause: text,
+		})
 		return false
 	}
 	b.report(o, outcome, text)

@@ -87,12 +87,14 @@ func (b *stepBuilder) convertGenericCondition(o configOption, s scope) (migrate.
 	}
 	// Recognize a test that the login is in a comma-separated list that is looked up by the sender or From address.
 	table, _, isList := strings.Cut(e.Text, `.split(",").exists(x, x.trim()`)
-	if !isList || !strings.HasPrefix(table, "lookups.") || (!strings.HasSuffix(e.Text, "== client.login.lowerAscii())") && !strings.HasSuffix(e.Text, "== client.login)")) {
+	if !isList || !strings.HasPrefix(table, "lookups.") ||
+		(!strings.HasSuffix(e.Text, "== client.login.lowerAscii())") && !strings.HasSuffix(e.Text, "== client.login)")) {
 		return e, nil
 	}
 	for _, role := range []string{"sender", "from"} {
 		if strings.Contains(table, role+".address") {
-			b.senders = migrate.Member(strings.NewReplacer(role+".address", "address.address", role+".domain", "address.domain", role+".local", "address.local").Replace(table))
+			b.senders = migrate.Member(strings.NewReplacer(role+".address", "address.address", role+".domain",
+				"address.domain", role+".local", "address.local").Replace(table))
 			b.handledElsewhere = true
 			for i := range b.result.Logins {
 				b.result.Logins[i] = withoutKey(b.result.Logins[i], "senders").With("senders", b.senders.Text)
@@ -126,7 +128,8 @@ func (b *stepBuilder) convertVerify(o configOption) (migrate.Expression, error) 
 	kind, options, _ := strings.Cut(o.Value, "/")
 	callout := strings.Contains(options, "callout")
 	b.skipOnError = b.skipOnError || (callout && strings.Contains(options, "defer_ok") && b.Verb != "accept")
-	if strings.Contains(options, "success_on_redirect") || strings.Contains(options, "use_sender") || strings.Contains(options, "random") || strings.Contains(options, "postmaster") {
+	if strings.Contains(options, "success_on_redirect") || strings.Contains(options, "use_sender") ||
+		strings.Contains(options, "random") || strings.Contains(options, "postmaster") {
 		b.addCaveat(migrate.Stricter, "the options of the verification are not converted")
 	}
 	kind = strings.TrimSpace(kind)
@@ -232,7 +235,9 @@ func (b *stepBuilder) convertRateLimit(o configOption) (migrate.Expression, erro
 			}
 		}
 	}
-	row := migrate.Mapping{}.With("name", fmt.Sprintf("rate_%d", o.Number)).WithSource(migrate.ReportEntry{File: o.File, Line: o.Number, Option: o.Text}).WithCondition(migrate.And(b.reachable, b.cond)).With("per", keyExpr.Text).
+	row := migrate.Mapping{}.With("name", fmt.Sprintf("rate_%d", o.Number)).WithSource(migrate.ReportEntry{File: o.File, Line: o.Number, Option: o.Text}).
+		WithCondition(migrate.And(b.reachable, b.cond)).
+		With("per", keyExpr.Text).
 		With(unit, strings.TrimSpace(parts[0])+"/"+strings.TrimSpace(parts[1]))
 	if b.step.Action == "reject" {
 		row = row.With("do", "reject")
@@ -267,8 +272,8 @@ func (b *stepBuilder) convertNestedACL(o configOption) (migrate.Expression, erro
 	defer func() { b.depth-- }()
 	// An ACL ends with an implicit deny, and earlier statements take precedence, so the condition is built from the end.
 	condition := migrate.Never()
-	for i := len(a.Statements) - 1; i >= 0; i-- {
-		s := &stepBuilder{conversion: b.conversion, aclStatement: a.Statements[i], stage: b.stage, cond: migrate.Always(), reachable: migrate.Always()}
+	for _, v := range slices.Backward(a.Statements) {
+		s := &stepBuilder{conversion: b.conversion, aclStatement: v, stage: b.stage, cond: migrate.Always(), reachable: migrate.Always()}
 		for _, option := range s.Options {
 			if modifier, _ := s.applyModifier(option); modifier {
 				if changesMail(option) && (option.Name != "message" || s.Verb == "warn") {

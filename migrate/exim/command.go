@@ -21,7 +21,8 @@ func (c *conversion) commandSettings() migrate.Mapping {
 	}
 	senders, _ := findOption(c.file.Main, "untrusted_set_sender")
 	if senders.Value != "" && senders.Value != "*" {
-		c.report(senders, migrate.Changed, "the patterns are not converted, so untrusted accounts cannot choose their sender; add those that must to "+commandKey+".trusted_users")
+		c.report(senders, migrate.Changed,
+			"the patterns are not converted, so untrusted accounts cannot choose their sender; add those that must to "+commandKey+".trusted_users")
 	}
 	c.reportConverted(senders, "converted to "+commandKey)
 	senderHeader := ""
@@ -32,7 +33,8 @@ func (c *conversion) commandSettings() migrate.Mapping {
 	} else if !retain {
 		senderHeader = "remove"
 	}
-	c.result.ReportGeneral(c.Path, "sendmail command (default)", "it always removes Bcc, repairs a malformed From, and ends a full name at its first comma; for mail that it saves while no node is running, -t adds its arguments to the recipients, and a generated From has the address given with -f")
+	c.result.ReportGeneral(c.Path, "sendmail command (default)",
+		"it always removes Bcc, repairs a malformed From, and ends a full name at its first comma; for mail that it saves while no node is running, -t adds its arguments to the recipients, and a generated From has the address given with -f")
 	return migrate.Mapping{}.With("remove_arguments", flag("extract_addresses_remove_arguments", true)).With("trusted_users", c.trustedUsers()).
 		With("full_name", true).With("own_sender", senders.Value != "*").With("sender_header", senderHeader)
 }

@@ -28,8 +28,14 @@ func TestOptionsForLocalPrograms(t *testing.T) {
 		decision   bool
 	}{
 		{"", "remove_arguments: true trusted_users: [root] full_name: true own_sender: true sender_header: replace", false},
-		{"no_local_from_check\nno_extract_addresses_remove_arguments", "sendmail: trusted_users: [root] full_name: true own_sender: true sender_header: remove", false},
-		{"no_local_from_check\nlocal_sender_retain\nuntrusted_set_sender = *\ntrusted_users = uucp", "trusted_users: [root uucp] full_name: true policy:", false},
+		{
+			"no_local_from_check\nno_extract_addresses_remove_arguments",
+			"sendmail: trusted_users: [root] full_name: true own_sender: true sender_header: remove", false,
+		},
+		{
+			"no_local_from_check\nlocal_sender_retain\nuntrusted_set_sender = *\ntrusted_users = uucp",
+			"trusted_users: [root uucp] full_name: true policy:", false,
+		},
 		{"untrusted_set_sender = ^$sender_ident-", "own_sender: true", true},
 		{"trusted_users = 33", "trusted_users: [root]", true},
 		{"trusted_groups = www-data", "trusted_users: [root]", true},
@@ -95,7 +101,9 @@ t:
 		t.Fatal(err)
 	}
 	const reason = "remote host address is the local host"
-	for recipient, want := range map[string]string{"a@far.example": "accepted (a@far.example via", "a@loop.example": reason, "unverified@loop.example": reason} {
+	for recipient, want := range map[string]string{
+		"a@far.example": "accepted (a@far.example via", "a@loop.example": reason, "unverified@loop.example": reason,
+	} {
 		p := migrate.Probe{Listener: ":25", Client: netip.MustParseAddr("127.0.0.1"), Helo: "a.example", Sender: "a@a.example", Recipient: recipient}
 		if got, err := s.Query(t.Context(), []migrate.Probe{p}); err != nil || !strings.Contains(got[0].String(), want) {
 			t.Errorf("%s: Query() = %v, %v; want %s", recipient, got, err, want)

@@ -24,7 +24,8 @@ type scope struct {
 
 // globalVariables maps the Exim variables that mean the same in every context to policy expressions.
 var globalVariables = map[string]string{
-	"local_part": "rcpt.local", "domain": "rcpt.domain", "local_part_data": "rcpt.local", "domain_data": "rcpt.domain", "original_local_part": "rcpt.local", "original_domain": "rcpt.domain",
+	"local_part": "rcpt.local", "domain": "rcpt.domain", "local_part_data": "rcpt.local",
+	"domain_data": "rcpt.domain", "original_local_part": "rcpt.local", "original_domain": "rcpt.domain",
 	"sender_address": "sender.address", "sender_address_domain": "sender.domain", "sender_address_local_part": "sender.local",
 	"sender_host_address": "string(client.ip)", "sender_host_name": "client.name", "sender_helo_name": "client.helo",
 	"authenticated_id": "client.login", "message_size": "string(message.size)", "recipients_count": "string(message.recipients)",

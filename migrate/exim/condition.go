@@ -153,7 +153,8 @@ func (s scope) compileSimpleCondition(c *ifCondition) (migrate.Expression, error
 	if c.Name == "exists" {
 		return s.compileExists(c.Arguments[0])
 	}
-	if bound, isConstant := constantText(c.Arguments[len(c.Arguments)-1]); isConstant && c.Name == "<" && bound == "0" && isVariable(c.Arguments[0], "local_user_uid") {
+	if bound, isConstant := constantText(c.Arguments[len(c.Arguments)-1]); isConstant &&
+		c.Name == "<" && bound == "0" && isVariable(c.Arguments[0], "local_user_uid") {
 		return migrate.Never(), nil // user IDs are never negative
 	}
 	if c.Name == "bool" || c.Name == "bool_lax" {

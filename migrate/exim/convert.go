@@ -129,7 +129,10 @@ func (c *conversion) unusedTransports() map[string]bool {
 
 // convertFile converts a parsed configuration, except for the unused transports.
 func convertFile(s Source, f *configFile, unused map[string]bool, canonical migrate.CanonicalNames) *conversion {
-	c := &conversion{Source: s, file: f, skippedTransports: unused, result: &migrate.Result{}, knownVars: map[string]migrate.Expression{}, failedVars: map[string]error{}, reported: map[configLine]bool{}, fileChecks: map[string]bool{}, skippedDrivers: map[configLine]bool{}}
+	c := &conversion{
+		Source: s, file: f, skippedTransports: unused, result: &migrate.Result{}, knownVars: map[string]migrate.Expression{},
+		failedVars: map[string]error{}, reported: map[configLine]bool{}, fileChecks: map[string]bool{}, skippedDrivers: map[configLine]bool{},
+	}
 	c.canonical = canonical
 	c.owners = lineOwners(f)
 	c.result.Parser = s.Program + " -bP"
@@ -332,7 +335,9 @@ func (c *conversion) convertQualifyDomain(hostname string) string {
 	}
 	if o, ok := findOption(c.file.Main, "qualify_recipient"); ok {
 		if o.Value != domain {
-			c.report(o, migrate.Rerouted, "it qualifies only the targets of aliases; submitted recipients without a domain get "+domain+", because listeners[].submission.domain applies to both senders and recipients")
+			c.report(o, migrate.Rerouted,
+				"it qualifies only the targets of aliases; submitted recipients without a domain get "+
+					domain+", because listeners[].submission.domain applies to both senders and recipients")
 		}
 		c.reportConverted(o, "used to qualify addresses that have no domain")
 	}
@@ -350,7 +355,10 @@ var limitValue = lazyregexp.New(`^([1-9]\d*[KkMmGg]?|\$\{env\.\w+\}\w*)$`)
 // convertLimits returns the limits section, or nil if no limit is set.
 func (c *conversion) convertLimits() (limits migrate.Mapping) {
 	// Each pair is an Exim option and its key in the limits section.
-	for _, pair := range [][2]string{{"message_size_limit", "message"}, {"recipients_max", "recipients"}, {"smtp_accept_max", "connections"}, {"smtp_accept_max_per_host", "per_client"}, {"received_headers_max", "received"}} {
+	for _, pair := range [][2]string{
+		{"message_size_limit", "message"}, {"recipients_max", "recipients"}, {"smtp_accept_max", "connections"},
+		{"smtp_accept_max_per_host", "per_client"}, {"received_headers_max", "received"},
+	} {
 		o, ok := findOption(c.file.Main, pair[0])
 		if !ok {
 			continue

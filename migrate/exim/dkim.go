@@ -78,7 +78,8 @@ func (c *conversion) signatureSettings(d driverConfig) (row migrate.Mapping) {
 	}
 	before := c.caveats
 	value, _ := constantText(c.defaultScope().inlineEnvironment(t))
-	if names := splitList(value, ':'); !strings.ContainsAny(value, "=+") && slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, "from") }) {
+	if names := splitList(value, ':'); !strings.ContainsAny(value, "=+") &&
+		slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, "from") }) {
 		row = row.With("headers", names)
 		c.reportConverted(o, "dkim[].headers")
 	} else {

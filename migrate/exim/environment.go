@@ -25,7 +25,8 @@ func (s scope) compileEnvironment(n expansionNode) (migrate.Expression, error) {
 		s.addCaveat(migrate.Partial, "the environment variable "+name+" is set at import time, so its default is not converted; set it on every node")
 		return then, nil
 	}
-	s.addCaveat(migrate.Partial, "the environment variable "+name+" is not set at import time, so its default is always used; to use the variable, set it and import again")
+	s.addCaveat(migrate.Partial,
+		"the environment variable "+name+" is not set at import time, so its default is always used; to use the variable, set it and import again")
 	return otherwise, nil
 }
 
@@ -59,7 +60,8 @@ func (s scope) inlineVariable(n expansionNode, separator byte) expansionNode {
 	}
 	name := strings.TrimPrefix(e.Text, "env.")
 	if text := os.Getenv(name); strings.ContainsAny(text, string(separator)+"<!+*^;") || strings.HasPrefix(text, "/") || strings.HasPrefix(text, "@") {
-		s.addCaveat(migrate.Partial, "the environment variable "+name+" has several items or a pattern, so its value at import time is copied; later changes to it have no effect")
+		s.addCaveat(migrate.Partial,
+			"the environment variable "+name+" has several items or a pattern, so its value at import time is copied; later changes to it have no effect")
 		return literalText(text)[0]
 	}
 	s.addCaveat(migrate.Partial, "the environment variable "+name+" is read as a single item; if it can hold a list or a pattern, set it and import again")

@@ -87,7 +87,8 @@ func (c *conversion) receivedAddress() (migrate.Expression, error) {
 		if e.host == "" {
 			return address, errors.New("the connection's local IP address is unknown because a listener is bound to all addresses; list each address in local_interfaces")
 		}
-		address = migrate.Conditional(migrate.Relation(migrate.Member("client.listener"), "==", migrate.Text(e.name)), migrate.Text(strings.Trim(e.host, "[]")), address)
+		address = migrate.Conditional(migrate.Relation(migrate.Member("client.listener"), "==", migrate.Text(e.name)),
+			migrate.Text(strings.Trim(e.host, "[]")), address)
 	}
 	return address, nil
 }
@@ -112,8 +113,9 @@ func (c *conversion) convertListeners() {
 		if c.removesSender {
 			c.addSenderRemoval()
 		}
-		c.result.ReportGeneral(c.Path, "submissions (default)", "if listeners[].submission applies to the client, envelope addresses without a domain get @"+c.submissionDomain()+
-			"; Exim rejects those, except from sender_unqualified_hosts and recipient_unqualified_hosts. Header addresses are qualified too, and a malformed From is repaired unless a rule rejects it")
+		c.result.ReportGeneral(c.Path, "submissions (default)",
+			"if listeners[].submission applies to the client, envelope addresses without a domain get @"+c.submissionDomain()+
+				"; Exim rejects those, except from sender_unqualified_hosts and recipient_unqualified_hosts. Header addresses are qualified too, and a malformed From is repaired unless a rule rejects it")
 	}
 	submission := c.submission
 	if submission == nil {
@@ -176,6 +178,7 @@ func (c *conversion) addLocalListener() {
 	c.result.ExemptLocalListener()
 	c.result.Filters = migrate.ExceptLocalListener(c.result.Filters)
 	if len(c.result.Content) > 0 {
-		c.result.Content = append(migrate.StepsToRules([]migrate.Step{{Name: "programs", Action: "accept"}}, migrate.FromLocalListener(), true), c.result.Content...)
+		c.result.Content = append(migrate.StepsToRules([]migrate.Step{{Name: "programs", Action: "accept"}}, migrate.FromLocalListener(), true),
+			c.result.Content...)
 	}
 }

@@ -141,7 +141,10 @@ func (s scope) inlineFiles(itemType listType, list []expansionText) (all []expan
 					}
 					all = append(all, literalText(item))
 				}
-				s.result.AddEntry(migrate.ReportEntry{File: path, Option: "list", Outcome: migrate.Partial, Reason: "the file has patterns or exclusions, so its items are copied into the conditions that use it; later changes to it have no effect"})
+				s.result.AddEntry(migrate.ReportEntry{
+					File: path, Option: "list",
+					Outcome: migrate.Partial, Reason: "the file has patterns or exclusions, so its items are copied into the conditions that use it; later changes to it have no effect",
+				})
 				continue
 			}
 		}
@@ -160,8 +163,8 @@ func (s scope) matchItems(itemType listType, subject migrate.Expression, list []
 		}
 		constants = nil
 	}
-	for i := len(list) - 1; i >= 0; i-- {
-		m := list[i]
+	for i, m := range slices.Backward(list) {
+
 		negated := false
 		if m[0].Kind == nodeLiteral {
 			if bare, ok := strings.CutPrefix(m[0].Text, "!"); ok {
@@ -220,8 +223,11 @@ func (s scope) staticItem(itemType listType, m expansionText, separator byte, na
 			return "", true
 		}
 		// These are Exim's files, lookups, named lists, regular expressions and @ items, which need their own conditions.
-		hasSpecialSyntax := strings.HasPrefix(text, "/") || (strings.ContainsAny(text, "+^@;") && itemType != addressList) || text == "*" || strings.HasPrefix(text, "+") || strings.HasPrefix(text, "^") || strings.Contains(text, ";") || text == "@" || strings.HasPrefix(text, "@[") || strings.HasPrefix(text, "@@")
-		if (strings.Contains(text, "*") && (itemType != domainList || !plainItems[domainList].MatchString(text))) || (itemType == hostList && !isNet(text)) || (itemType == addressList && !oneAddress.MatchString(text)) {
+		hasSpecialSyntax := strings.HasPrefix(text, "/") || (strings.ContainsAny(text, "+^@;") && itemType != addressList) || text == "*" ||
+			strings.HasPrefix(text, "+") || strings.HasPrefix(text, "^") || strings.Contains(text, ";") ||
+			text == "@" || strings.HasPrefix(text, "@[") || strings.HasPrefix(text, "@@")
+		if (strings.Contains(text, "*") && (itemType != domainList || !plainItems[domainList].MatchString(text))) ||
+			(itemType == hostList && !isNet(text)) || (itemType == addressList && !oneAddress.MatchString(text)) {
 			return "", false
 		}
 		return maskNet(text), !hasSpecialSyntax
@@ -299,7 +305,8 @@ func (s scope) matchItem(itemType listType, subject migrate.Expression, m expans
 		words := e.Call("lowerAscii").Call("replaceMatches", migrate.Text(`[\s,:]+`), migrate.Text(" ")).Call("split", migrate.Text(" "))
 		return migrate.And(migrate.Relation(subject, "!=", migrate.Text("")), migrate.Relation(subject, "in", words)), nil
 	}
-	if !isConstant && ((m[0].Kind == nodeLiteral && strings.ContainsAny(m[0].Text, "*^;/+")) || slices.ContainsFunc(m, func(n expansionNode) bool { return n.Kind > nodeOperator && n.Name != "env" })) {
+	if !isConstant && ((m[0].Kind == nodeLiteral && strings.ContainsAny(m[0].Text, "*^;/+")) ||
+		slices.ContainsFunc(m, func(n expansionNode) bool { return n.Kind > nodeOperator && n.Name != "env" })) {
 		return e, errors.New("the list item cannot be converted because it depends on the message")
 	}
 	if !isConstant {
@@ -418,10 +425,12 @@ func (s scope) inTable(itemType listType, subject migrate.Expression, lookupType
 	}
 	if itemType == addressList && lookupType == "file" {
 		name := strings.TrimSuffix(path[strings.LastIndexByte(path, '/')+1:], ".txt")
-		return migrate.Relation(typedValue(subject), "in", s.result.AddLookup(name, migrate.Mapping{}.With("file", path).With("find", []string{"address", "@domain", "domain", ".parents"}))), nil
+		return migrate.Relation(typedValue(subject),
+			"in", s.result.AddLookup(name, migrate.Mapping{}.With("file", path).With("find", []string{"address", "@domain", "domain", ".parents"}))), nil
 	}
 	if lookupType == "file" {
-		return migrate.Relation(subject, "in", s.result.AddList(strings.TrimSuffix(path[strings.LastIndexByte(path, '/')+1:], ".txt"), migrate.Mapping{}.With("file", path))), nil
+		return migrate.Relation(subject,
+			"in", s.result.AddList(strings.TrimSuffix(path[strings.LastIndexByte(path, '/')+1:], ".txt"), migrate.Mapping{}.With("file", path))), nil
 	}
 	table, method, err := s.addFileLookup(lookupType, path, subject)
 	if err != nil {

@@ -15,7 +15,10 @@ func (c *conversion) convertAuthenticators() {
 		kind, _ := findOption(d.Options, "driver")
 		c.reportAdvertising(d)
 		c.reportConverted(configOption{configLine: d.configLine}, "converted to logins (inbound) or transports[].smtp.auth (outbound)")
-		for _, name := range []string{"driver", "public_name", "server_prompts", "server_set_id", "server_advertise_condition", "server_mail_auth_condition", "client_name", "client_secret"} {
+		for _, name := range []string{
+			"driver", "public_name", "server_prompts", "server_set_id", "server_advertise_condition",
+			"server_mail_auth_condition", "client_name", "client_secret",
+		} {
 			if o, ok := findOption(d.Options, name); ok {
 				c.reportConverted(o, "PLAIN and LOGIN are offered to clients; outbound authentication uses the credentials from client_send")
 			}
@@ -72,7 +75,8 @@ func (c *conversion) reportAdvertising(d driverConfig) {
 	if otherVariable.MatchString(requiresTLS.ReplaceAllString(condition.Value, "")) {
 		c.report(condition, migrate.MorePermissive, "the condition is not converted; SMTP AUTH is offered to all clients that use TLS, and to no others")
 	} else if !requiresTLS.MatchString(hosts+condition.Value) && c.plaintextLoginNetworks() == nil {
-		c.report(configOption{configLine: d.configLine}, migrate.Stricter, "Exim also offers this authenticator without TLS; clients need TLS to log in, unless listeners[].plaintext_logins names their network")
+		c.report(configOption{configLine: d.configLine}, migrate.Stricter,
+			"Exim also offers this authenticator without TLS; clients need TLS to log in, unless listeners[].plaintext_logins names their network")
 	}
 }
 
@@ -197,9 +201,10 @@ func (s scope) convertPasswordCheck(c *ifCondition) (migrate.Mapping, string) {
 	switch c.Name {
 	case "and": // one operand compares, and the others may only test for non-empty values
 		for _, inner := range c.Operands {
-			if row, name := s.convertPasswordCheck(inner); row != nil && (inner.Name == "crypteq" || len(c.Operands) == 1) && !slices.ContainsFunc(c.Operands, func(stored *ifCondition) bool {
-				return stored != inner && !isNotEmpty(stored)
-			}) {
+			if row, name := s.convertPasswordCheck(inner); row != nil && (inner.Name == "crypteq" || len(c.Operands) == 1) &&
+				!slices.ContainsFunc(c.Operands, func(stored *ifCondition) bool {
+					return stored != inner && !isNotEmpty(stored)
+				}) {
 				return row, name
 			}
 		}

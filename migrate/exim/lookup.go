@@ -142,7 +142,8 @@ func (s scope) compilePerDomainLookup(n expansionNode) (migrate.Expression, erro
 		return key, err
 	}
 	template := strings.ReplaceAll(path.Template(), "${rcpt.domain}", "${domain}")
-	if strings.Count(template, "${") != 1 || !strings.Contains(template, "${domain}") || !strings.HasPrefix(template, "/") || !strings.HasPrefix(n.LookupType, "lsearch") || (key.Text != "rcpt.local" && key.Text != "rcpt.address") {
+	if strings.Count(template, "${") != 1 || !strings.Contains(template, "${domain}") || !strings.HasPrefix(template, "/") ||
+		!strings.HasPrefix(n.LookupType, "lsearch") || (key.Text != "rcpt.local" && key.Text != "rcpt.address") {
 		return migrate.Expression{}, fmt.Errorf("${lookup…} cannot be converted because its file name is not constant")
 	}
 	table := s.result.AddLookup(filepath.Base(filepath.Dir(template)), migrate.Mapping{}.With("file", template))

@@ -133,7 +133,8 @@ func (c *conversion) convertRelayAuth(d driverConfig) migrate.Mapping {
 		login = append(migrate.Mapping{}.With("user", migrate.Conditional(noUser, migrate.Text("unknown"), user).Template()), login[1:]...)
 	}
 	if optional {
-		c.report(options[0], migrate.Partial, "converted to transports[].smtp.auth; "+withoutLogin[minSecurity]+"; mail is deferred if the credentials are rejected")
+		c.report(options[0], migrate.Partial,
+			"converted to transports[].smtp.auth; "+withoutLogin[minSecurity]+"; mail is deferred if the credentials are rejected")
 	}
 	auth := append(migrate.Mapping{}.WithCondition(cond), login...).With("over", minSecurity).With("optional", optional).With("per_host", true)
 	if !strings.Contains(cond.Text+user.Text, "site.hosts") {
@@ -204,7 +205,8 @@ func (c *conversion) clientCredentials() (login migrate.Mapping, user migrate.Ex
 		c.credentialsUseHost = strings.Contains(user.Text+secret.Text, nextHopHosts)
 		secured = strings.Contains(o.Value+condition.Value, "_cipher")
 		if !strings.Contains(o.Value, "{^^}") { // the expansion does not double the carets itself
-			c.checkValues(o.Value, func(value string) bool { return strings.Contains(value, "^^") }, "Exim sends ^^ in credentials as ^, but now both carets are sent; remove one")
+			c.checkValues(o.Value, func(value string) bool { return strings.Contains(value, "^^") },
+				"Exim sends ^^ in credentials as ^, but now both carets are sent; remove one")
 		}
 		c.reportConverted(condition, "transports[].smtp.auth")
 		c.reportConverted(o, "transports[].smtp.auth")

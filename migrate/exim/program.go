@@ -83,7 +83,7 @@ func createLogDirectory(program, dir string, quiet []string) error {
 // configurationError matches Exim's description of an error in its configuration.
 var configurationError = lazyregexp.New(`Exim configuration error(.*\n.*)`)
 
-// runEximListing runs exim -bP what on a configuration that consists of lines, and returns the non-empty output lines.
+// runEximListing runs exim -bP kind on a configuration that consists of lines, and returns the non-empty output lines.
 func runEximListing(program, dir string, lines []string, kind string) (listing []string, err error) {
 	path := filepath.Join(dir, "exim.conf")
 	if err := os.WriteFile(path, []byte(strings.Join(lines, "\n")+"\n"), 0o600); err != nil {

@@ -229,12 +229,17 @@ func TestListenerToleranceIsReported(t *testing.T) {
 // An alias for /dev/null discards mail in Exim only if the router has a file_transport.
 func TestNullAliasNeedsFileTransport(t *testing.T) {
 	for option, want := range map[string]int{"": 1, " file_transport = t\n": 0} {
-		r := convertFiles(t, "", map[string]string{"aliases": "both: ann,\n  /dev/null\n", "exim.conf": "begin routers\nr:\n driver = redirect\n data = ${lookup{$local_part}lsearch{@/aliases}}\n" + option})
+		r := convertFiles(t, "", map[string]string{
+			"aliases":   "both: ann,\n  /dev/null\n",
+			"exim.conf": "begin routers\nr:\n driver = redirect\n data = ${lookup{$local_part}lsearch{@/aliases}}\n" + option,
+		})
 		if got := r.Report.Count(migrate.Rerouted); got != want {
 			t.Errorf("%q: %d lines say that mail goes elsewhere, want %d: %v", option, got, want, r.Report)
 		}
 	}
-	for next, want := range map[string]string{"  transport = t": migrate.HopDiscarded, "*** Error in setting up pipe, file, or autoreply:": migrate.HopDeferred} {
+	for next, want := range map[string]string{
+		"  transport = t": migrate.HopDiscarded, "*** Error in setting up pipe, file, or autoreply:": migrate.HopDeferred,
+	} {
 		if got := new(Server).parseRoutes("a@b.example -> /dev/null\n" + next); got.Routes[0].Hop != want {
 			t.Errorf("%q: parseRoutes() = %v, want %s", next, got, want)
 		}

@@ -63,7 +63,8 @@ func (c *conversion) convertRewrite(l configLine) (migrate.Mapping, error) {
 			places = append(places, p.in)
 		}
 	}
-	return row.With("in", places).With("whole", strings.Contains(m[3], "w")).With("stop", strings.Contains(m[3], "q")).With("repeat", strings.Contains(m[3], "R")), nil
+	return row.With("in", places).With("whole", strings.Contains(m[3], "w")).With("stop", strings.Contains(m[3], "q")).
+		With("repeat", strings.Contains(m[3], "R")), nil
 }
 
 // compileRewritePattern converts the pattern of a rewrite rule to a condition, and binds $1, $2 and so on in s
@@ -96,7 +97,8 @@ func (s *scope) compileRewritePattern(pattern migrate.Expression) (migrate.Expre
 	var wildcardValues []migrate.Expression
 	for _, part := range [][2]string{{local, "address.local"}, {domain, "address.domain"}} {
 		if suffix, wildcard := strings.CutPrefix(part[0], "*"); wildcard && suffix != "" {
-			wildcardValues = append(wildcardValues, migrate.Member(part[1]).Call("replaceMatches", migrate.Text("(?i)"+regexp.QuoteMeta(suffix)+"$"), migrate.Text("")))
+			wildcardValues = append(wildcardValues,
+				migrate.Member(part[1]).Call("replaceMatches", migrate.Text("(?i)"+regexp.QuoteMeta(suffix)+"$"), migrate.Text("")))
 		} else if wildcard {
 			wildcardValues = append(wildcardValues, migrate.Member(part[1]))
 		}
@@ -116,6 +118,9 @@ func (s *scope) compileRewritePattern(pattern migrate.Expression) (migrate.Expre
 
 // retryRule matches a retry rule: pattern, error and schedule. It accepts the error names that both programs have.
 var retryRule = lazyregexp.New(`^(\S+)\s+(\*|(?:mail|rcpt|data)_4[\dx]{2}|lost_connection|refused|timeout(?:_connect)?|lookup|auth_failed|tls_required|quota)\s+([FGH].*)$`)
+
+// retryStep matches a step of a schedule, without its commas. A factor must be at least 1, and below 100.
+var retryStep = lazyregexp.New(`^(F( (\d+[smhdw])+){2}|[GH]( (\d+[smhdw])+){2} [1-9]\d?(\.\d*)?)$`)
 
 // convertRetries converts the retry section, whose schedules need only a change of punctuation.
 func (c *conversion) convertRetries() {
@@ -150,7 +155,11 @@ func (c *conversion) convertRetries() {
 		for _, step := range splitList(m[3], ';') {
 			steps = append(steps, strings.Join(strings.Fields(strings.ReplaceAll(step, ",", " ")), " "))
 		}
-		rows = append(rows, row.With("steps", steps))
+		if slices.ContainsFunc(steps, func(step string) bool { return !retryStep.MatchString(step) }) {
+			c.report(configOption{configLine: l}, migrate.Omitted, "this retry schedule cannot be converted; the remaining retry rules apply")
+			continue
+		}
+		rows = append(rows, row.WithRetrySteps(steps...))
 		c.reportConverted(configOption{configLine: l}, "retry")
 	}
 	c.result.Sections = c.result.Sections.With("retry", rows)

@@ -25,7 +25,8 @@ func (c *conversion) convertRouters() {
 			rows = c.placeholderRouter(d, err)
 		}
 		if slices.ContainsFunc(rows, func(r migrate.Mapping) bool { return strings.Contains(fmt.Sprint(r.Get("if")), "header[") }) {
-			c.report(configOption{configLine: d.configLine}, migrate.MorePermissive, "the router tests a header, which is not available at RCPT time; unknown recipients that it might match are accepted and bounced later")
+			c.report(configOption{configLine: d.configLine}, migrate.MorePermissive,
+				"the router tests a header, which is not available at RCPT time; unknown recipients that it might match are accepted and bounced later")
 		}
 		c.reportConverted(configOption{configLine: d.configLine}, "the router "+d.Name)
 		c.result.Routers = append(c.result.Routers, rows...)
@@ -49,7 +50,10 @@ func (c *conversion) placeholderRouter(d driverConfig, reason error) []migrate.M
 		}
 	}
 	c.report(at, migrate.Stricter, reason.Error()+"; mail that this router might match is deferred (451) until you rewrite the router")
-	return []migrate.Mapping{c.withAffixes(d, migrate.Mapping{}.With("name", d.Name).WithCondition(cond)).With("redirect", migrate.Mapping{}.With("data", migrate.Text(":defer: 451 4.3.5 "+d.Name+" has not been migrated yet").Text))}
+	return []migrate.Mapping{
+		c.withAffixes(d, migrate.Mapping{}.With("name", d.Name).WithCondition(cond)).With("redirect",
+			migrate.Mapping{}.With("data", migrate.Text(":defer: 451 4.3.5 "+d.Name+" has not been migrated yet").Text)),
+	}
 }
 
 // convertRouter converts one router. It returns several rows if the router has several route_list rules or
@@ -124,7 +128,8 @@ func (c *conversion) convertRouter(d driverConfig) ([]migrate.Mapping, error) {
 // no_more and its rows do not cover them.
 func (c *conversion) unmatchedRouteList(d driverConfig, base migrate.Mapping, rows []migrate.Mapping) []migrate.Mapping {
 	more, _ := findOption(d.Options, "more")
-	if _, has := findOption(d.Options, "route_list"); !has || more.Value != "false" || slices.ContainsFunc(rows, func(r migrate.Mapping) bool { return r.Get("if") == base.Get("if") }) {
+	if _, has := findOption(d.Options, "route_list"); !has || more.Value != "false" ||
+		slices.ContainsFunc(rows, func(r migrate.Mapping) bool { return r.Get("if") == base.Get("if") }) {
 		return nil
 	}
 	row := append(migrate.Mapping{}.With("name", d.Name+"_unmatched"), base[1:]...)
@@ -248,7 +253,8 @@ func (c *conversion) applyGenericOptions(d driverConfig, row migrate.Mapping) ([
 	c.reportConverted(o, "routers[].transport")
 	var rows []migrate.Mapping
 	for i, name := range names {
-		condition := migrate.TestString(e, func(text string) bool { return text == name }, func(migrate.Expression) migrate.Expression { return migrate.Never() })
+		condition := migrate.TestString(e, func(text string) bool { return text == name },
+			func(migrate.Expression) migrate.Expression { return migrate.Never() })
 		if condition.IsNever() || slices.Contains(names[:i], name) {
 			continue
 		}
@@ -335,7 +341,8 @@ func (c *conversion) convertManualRoute(d driverConfig, base migrate.Mapping, co
 				return nil, err
 			}
 		}
-		c.checkValues(o.Value, func(value string) bool { return !plainRoute.MatchString(value) }, "only host names, IPv4 addresses and ports are converted in a table of routes; rewrite the entry")
+		c.checkValues(o.Value, func(value string) bool { return !plainRoute.MatchString(value) },
+			"only host names, IPv4 addresses and ports are converted in a table of routes; rewrite the entry")
 		c.reportConverted(o, "routers[].hosts")
 		return []migrate.Mapping{base.With("hosts", hops)}, nil
 	}

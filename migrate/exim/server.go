@@ -249,11 +249,12 @@ func deferralReason(out, recipient, reply string) string {
 // answers. It returns how many it answered before Exim ended the session, which is at least one.
 func (r *probeRun) simulate(ctx context.Context, probes []migrate.Probe, indexes []int, answers []migrate.ProbeResult) (count int) {
 	client := probes[indexes[0]]
-	script := "EHLO " + client.Helo + "\r\n"
+	var script strings.Builder
+	script.WriteString("EHLO " + client.Helo + "\r\n")
 	for _, i := range indexes {
-		script += fmt.Sprintf("MAIL FROM:<%s>\r\nRCPT TO:<%s>\r\nRSET\r\n", probes[i].Sender, probes[i].Recipient)
+		script.WriteString(fmt.Sprintf("MAIL FROM:<%s>\r\nRCPT TO:<%s>\r\nRSET\r\n", probes[i].Sender, probes[i].Recipient))
 	}
-	out := strings.TrimSpace(r.runExim(ctx, script+"QUIT\r\n", append(clientArguments(client), "-bh", client.Client.String())...))
+	out := strings.TrimSpace(r.runExim(ctx, script.String()+"QUIT\r\n", append(clientArguments(client), "-bh", client.Client.String())...))
 	replies := replyLine.FindAllString(out, -1)
 	for n, i := range indexes {
 		// A probe's replies are the greeting, that to EHLO, and those to its MAIL and RCPT. Each probe sends three commands.
@@ -371,7 +372,10 @@ func (s *Server) parseRoutes(out string) (a migrate.ProbeResult) {
 	for i, line := range lines[:len(lines)-1] {
 		if m := finalLine.FindStringSubmatch(line); m != nil {
 			// The status text is in group 2 or 3. A line without one redirects to a file or a command.
-			hop := map[string]string{"": migrate.HopLocal, "is undeliverable": migrate.HopBounced, "cannot be resolved at this time": migrate.HopDeferred, "discarded": migrate.HopDiscarded}[m[2]+m[3]]
+			hop := map[string]string{
+				"": migrate.HopLocal, "is undeliverable": migrate.HopBounced,
+				"cannot be resolved at this time": migrate.HopDeferred, "discarded": migrate.HopDiscarded,
+			}[m[2]+m[3]]
 			if hop == migrate.HopLocal && (strings.Contains(line, "***") || strings.HasPrefix(lines[i+1], "***")) { // forbidden, or no transport
 				hop = migrate.HopDeferred
 			} else if strings.HasSuffix(line, "-> /dev/null") {
@@ -413,7 +417,8 @@ func (s *Server) hop(address, router, transport string, host []string) string {
 	}
 	port := cmp.Or(option("transports", transport, "port"), option("transports", transport, "protocol"), "25")
 	port = cmp.Or(netutil.MailServicePort(port), port)
-	if transportHosts := splitList(option("transports", transport, "hosts"), ':'); len(transportHosts) > 0 && (host == nil || isTrue(option("transports", transport, "hosts_override"))) {
+	if transportHosts := splitList(option("transports", transport, "hosts"), ':'); len(transportHosts) > 0 &&
+		(host == nil || isTrue(option("transports", transport, "hosts_override"))) {
 		name, hostPort, _ := strings.Cut(transportHosts[0], ":")
 		// The transport's hosts apply. An empty host[0] shows that they do not come from the output.
 		host = []string{"", name, "", hostPort}

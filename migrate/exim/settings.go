@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -342,7 +343,8 @@ func parseOption(l configLine) configOption {
 	}
 	value = strings.TrimSpace(value)
 	if ok {
-		if boolean := map[string]string{"yes": "true", "true": "true", "no": "false", "false": "false"}[strings.ToLower(value)]; boolean != "" && name != "data" {
+		if boolean := map[string]string{"yes": "true", "true": "true", "no": "false", "false": "false"}[strings.ToLower(value)]; boolean != "" &&
+			name != "data" {
 			value = boolean
 		}
 		return configOption{Name: name, Value: unquoteValue(value), configLine: l}
@@ -368,9 +370,9 @@ func unquoteValue(value string) string {
 
 // findOption returns the last option with the given name, and whether there is one.
 func findOption(options []configOption, name string) (configOption, bool) {
-	for i := len(options) - 1; i >= 0; i-- {
-		if options[i].Name == name {
-			return options[i], true
+	for _, option := range slices.Backward(options) {
+		if option.Name == name {
+			return option, true
 		}
 	}
 	return configOption{Name: name}, false

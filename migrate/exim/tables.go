@@ -57,7 +57,8 @@ func (c *conversion) checkKeys(lookupType, path string) error {
 		wildcard := strings.HasSuffix(lookupType, "wildlsearch")
 		switch {
 		case wildcard && !wildcardKey.MatchString(e.key), strings.HasPrefix(lookupType, "partial") && !partialKey.MatchString(e.key),
-			maskNet(e.key) != e.key, lookupType == "net-lsearch" && strings.Contains(e.key, "/"), strings.Contains(lookupType, "*@") && e.key != "" && e.key[0] == '@':
+			maskNet(e.key) != e.key, lookupType == "net-lsearch" && strings.Contains(e.key, "/"),
+			strings.Contains(lookupType, "*@") && e.key != "" && e.key[0] == '@':
 			c.reportTableEntry(path, e, migrate.Rerouted, "this form of key is not converted, so the entry may match different mail; rewrite it")
 		case wildcard:
 			for _, suffix := range earlierSuffixes {

@@ -39,7 +39,8 @@ func (c *conversion) convertTransports() {
 		case kind.Value == "pipe":
 			row = c.convertPipe(d, row)
 		default:
-			c.report(configOption{configLine: d.configLine}, migrate.Omitted, "the transport driver "+kind.Value+" cannot be converted; define a replacement in transports")
+			c.report(configOption{configLine: d.configLine}, migrate.Omitted,
+				"the transport driver "+kind.Value+" cannot be converted; define a replacement in transports")
 			row = nil
 		}
 		if row == nil {

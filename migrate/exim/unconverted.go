@@ -34,22 +34,27 @@ var mainKinds = []optionKind{
 	newOptionKind(`tls_on_connect_ports|tls_advertise_hosts=\*?$`, migrate.Converted, "listeners[].tls"),
 	newOptionKind(`auth_advertise_hosts`, migrate.Converted, "listeners[].logins"),
 	newOptionKind(`disable_ipv6`, migrate.Converted, "transports[].smtp.ip"),
-	newOptionKind(`exim_(path|user|group)|(split_)?spool_directory|pid_file_path|(keep|add)_environment|never_users|deliver_drop_privilege`, migrate.Converted, migrate.NotNeededPrefix+"it concerns Exim's own processes and files"),
-	newOptionKind(`log_\w+|syslog_\w+|write_rejectlog|message_logs|preserve_message_logs|slow_lookup_log`, migrate.Converted, migrate.NotNeededPrefix+"every step of a message is logged; see the log section"),
+	newOptionKind(`exim_(path|user|group)|(split_)?spool_directory|pid_file_path|(keep|add)_environment|never_users|deliver_drop_privilege`,
+		migrate.Converted, migrate.NotNeededPrefix+"it concerns Exim's own processes and files"),
+	newOptionKind(`log_\w+|syslog_\w+|write_rejectlog|message_logs|preserve_message_logs|slow_lookup_log`,
+		migrate.Converted, migrate.NotNeededPrefix+"every step of a message is logged; see the log section"),
 	newOptionKind(`rfc1413_\w+`, migrate.Converted, migrate.NotNeededPrefix+"ident (RFC 1413) lookups are never made"),
 	newOptionKind(`host_lookup(_order)?`, migrate.Converted, migrate.NotNeededPrefix+"the client's host name is looked up when a rule needs it"),
 	newOptionKind(`accept_8bitmime=true|smtp_enforce_sync=true|helo_allow_chars|helo_accept_junk_hosts|allow_domain_literals=true|(queue_only|strip_\w+)=false|local_from_check=false|local_sender_retain=true|untrusted_set_sender=\*$`,
 		migrate.Converted, migrate.NotNeededPrefix+"quorumta behaves like this by default"),
-	newOptionKind(`(system_filter|hold_domains|queue_domains|queue_smtp_domains|percent_hack_domains|\w+_unqualified_hosts|hosts_proxy|acl_\w+)=$`, migrate.Converted, migrate.NotNeededPrefix+"the option is empty"),
+	newOptionKind(`(system_filter|hold_domains|queue_domains|queue_smtp_domains|percent_hack_domains|\w+_unqualified_hosts|hosts_proxy|acl_\w+)=$`,
+		migrate.Converted, migrate.NotNeededPrefix+"the option is empty"),
 	newOptionKind(`allow_(domain_literals|utf8_domains|mx_to_ip)=false|acl_smtp_data_prdr=accept`, migrate.Omitted, notConverted),
 	newOptionKind(`acl_smtp_((not)?quit|vrfy|expn|etrn)|queue_only_(load\w*|override)|warn_message_file|helo_lookup_domains|hosts_connection_nolog|system_filter_\w+`, migrate.Omitted, notConverted),
 	newOptionKind(`lookup_open_max|finduser_retries|process_log_path|notifier_socket|prod_requires_admin|commandline_\w+|bi_command|debug_store|spool_wireformat|localhost_number|move_frozen_messages|exim_version|redis_servers`,
 		migrate.Converted, migrate.NotNeededPrefix+"it concerns Exim's own processes and files"),
-	newOptionKind(`acl_\w+|local_scan_path|host_reject_connection|helo_verify_hosts|tls_verify_hosts`, migrate.MorePermissive, "not converted"+migrate.OmittedAndAcceptedSuffix),
+	newOptionKind(`acl_\w+|local_scan_path|host_reject_connection|helo_verify_hosts|tls_verify_hosts`, migrate.MorePermissive,
+		"not converted"+migrate.OmittedAndAcceptedSuffix),
 	newOptionKind(`queue_(only\w*|domains|smtp_domains)|dns_again_means_nonexist`, migrate.Rerouted, unknownEffect),
 	newOptionKind(`\w+_unqualified_hosts`, migrate.Stricter, "not converted; addresses without a domain are accepted only from the clients in listeners[].submission"),
 	newOptionKind(`smtputf8_advertise_hosts=\*$`, migrate.Converted, migrate.NotNeededPrefix+"it is the default"),
-	newOptionKind(`smtp_(ratelimit_\w+|reserve_hosts)|header_(line_)?maxsize|recipients_max_reject|smtputf8_advertise_hosts|tls_crl|dkim_verify_(required|min\w+)`, migrate.MorePermissive, "not converted, so this restriction does not apply"),
+	newOptionKind(`smtp_(ratelimit_\w+|reserve_hosts)|header_(line_)?maxsize|recipients_max_reject|smtputf8_advertise_hosts|tls_crl|dkim_verify_(required|min\w+)`, migrate.MorePermissive,
+		"not converted, so this restriction does not apply"),
 	newOptionKind(`tls_advertise_hosts|received_header_text|message_id_header_\w+|local_(from|sender)_\w+|errors_(copy|reply_to)|dsn_from|bounce_sender_authentication|unknown_\w+|dns_(dane_ok|ipv4_lookup)|extract_\w+|delay_warning\w*|ignore_fromline_\w+`, migrate.Changed, mayChangeMail),
 	newOptionKind(`(smtp|tls|dns|queue|bounce|return|gecos|gnutls|openssl|check|local|trusted|admin|delay_warning|received|header|message|remote|deliver|retry|dkim|dmarc|spf|pipelining|chunking|prdr|dsn|callout|`+
 		`errors|freeze|keep|helo_try|untrusted|ldap|mysql|pgsql|sqlite|av|spamd|recipients|print|auto|ignore|timeout|daemon|smtputf8|tcp|envelope|delivery|extract|timezone|unknown|uucp)\w*`, migrate.Omitted, notConverted),
@@ -59,8 +64,10 @@ var mainKinds = []optionKind{
 var driverKinds = []optionKind{
 	newOptionKind(`debug_print|server_debug_print|driver|expn|log_\w+|disable_logging|retry_use_local_part|same_domain_copy_routing|maildir_format=true|create_directory=true|return_path_add=true|multi_domain=true`,
 		migrate.Converted, migrate.NotNeededPrefix+"it does not change how mail is handled"),
-	newOptionKind(`(more|verify|repeat_use)=true|(unseen|caseful_local_part|hosts_randomize|qualify_preserve_domain)=false`, migrate.Converted, migrate.NotNeededPrefix+"it is the default"),
-	newOptionKind(`verify(_sender|_recipient)?=false`, migrate.MorePermissive, "the router is also used to verify addresses, so those that only it handles count as known"),
+	newOptionKind(`(more|verify|repeat_use)=true|(unseen|caseful_local_part|hosts_randomize|qualify_preserve_domain)=false`,
+		migrate.Converted, migrate.NotNeededPrefix+"it is the default"),
+	newOptionKind(`verify(_sender|_recipient)?=false`, migrate.MorePermissive,
+		"the router is also used to verify addresses, so those that only it handles count as known"),
 	newOptionKind(`client_(send|condition)`, migrate.Converted, migrate.NotNeededPrefix+"no converted transport authenticates with it"),
 	newOptionKind(`host_find_failed=ignore`, migrate.Partial, "hosts without an address are skipped, and mail is deferred if none remains"),
 	newOptionKind(`hosts_require_(dane|ocsp|helo|alpn)|forbid_\w+|fail_verify\w*`, migrate.MorePermissive, "not converted, so this restriction does not apply"),
@@ -144,7 +151,9 @@ func (c *conversion) reportDefaults() {
 		note("alias loops", "a recipient whose alias leads back to itself counts as verified, so its mail is accepted and may bounce")
 	}
 	var accepted []string
-	for _, o := range [][2]string{{"helo_accept_junk_hosts", "malformed HELO names"}, {"allow_domain_literals", "addresses with an IP address as their domain"}} {
+	for _, o := range [][2]string{
+		{"helo_accept_junk_hosts", "malformed HELO names"}, {"allow_domain_literals", "addresses with an IP address as their domain"},
+	} {
 		if value, _ := c.option(o[0]); !isTrue(value) {
 			accepted = append(accepted, o[1])
 		}

@@ -18,7 +18,10 @@ func (c *conversion) convertAccessCheck(p *parameters, word, argument string, de
 	if word == "check_policy_service" && len(splitList(argument)) > 0 {
 		address := splitList(argument)[0]
 		if len(splitList(argument)) > 1 {
-			c.result.AddEntry(migrate.ReportEntry{File: c.Main, Option: word + " { " + argument + " }", Outcome: migrate.Stricter, Reason: "the options are not converted; mail is deferred if the service fails, unless you set on_error in the rule"})
+			c.result.AddEntry(migrate.ReportEntry{
+				File: c.Main, Option: word + " { " + argument + " }",
+				Outcome: migrate.Stricter, Reason: "the options are not converted; mail is deferred if the service fails, unless you set on_error in the rule",
+			})
 		}
 		address = strings.TrimPrefix(address, "inet:")
 		if path, ok := strings.CutPrefix(address, "unix:"); ok {
@@ -29,11 +32,14 @@ func (c *conversion) convertAccessCheck(p *parameters, word, argument string, de
 						return c.replaceSPFService(s), nil
 					}
 					c.result.AddEntry(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " " + s.text, Outcome: migrate.Stricter,
-						Reason: "policy.rcpt queries this policy service at " + address + ", but Postfix is what starts it; run it as a separate service on that socket"})
+						Reason: "policy.rcpt queries this policy service at " + address +
+							", but Postfix is what starts it; run it as a separate service on that socket"})
 				}
 			}
 		}
-		return []migrate.Step{{Name: "policy service", Verdict: migrate.Function("policy_service", migrate.Text(address)), OKEndsList: true, Effects: notFinal()}}, nil
+		return []migrate.Step{
+			{Name: "policy service", Verdict: migrate.Function("policy_service", migrate.Text(address)), OKEndsList: true, Effects: notFinal()},
+		}, nil
 	}
 	if depth > maxTableNesting {
 		return nil, fmt.Errorf("cannot convert %s: access tables and restriction classes are nested too deeply", argument)
@@ -42,7 +48,8 @@ func (c *conversion) convertAccessCheck(p *parameters, word, argument string, de
 	if err != nil {
 		return nil, err
 	}
-	c.result.ReportGeneral(c.Main, "REJECT and DEFER in access tables", "the reply codes are 550 and 451, not 554 and 450; an entry can name a code instead, as in \"554 5.7.1 Access denied\"")
+	c.result.ReportGeneral(c.Main, "REJECT and DEFER in access tables",
+		"the reply codes are 550 and 451, not 554 and 450; an entry can name a code instead, as in \"554 5.7.1 Access denied\"")
 	step := migrate.Step{Name: strings.TrimSuffix(strings.TrimPrefix(word, "check_"), "_access"), OKEndsList: true, Effects: notFinal()}
 	switch step.Name {
 	case "client":
@@ -86,7 +93,8 @@ func (c *conversion) replaceSPFService(s service) []migrate.Step {
 	c.result.AddEntry(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " " + s.text, Outcome: migrate.Changed,
 		Reason: "replaced by the rule \"SPF\", which rejects mail with an SPF result of fail; the policy service's own settings are not read, and no Received-SPF header is added"})
 	remote := migrate.Not(migrate.Member("client.ip").Call("isLoopback"))
-	return rejectSteps("SPF", migrate.And(remote, migrate.Relation(migrate.Member("spf.result"), "==", migrate.Text("fail"))), "550 5.7.23 SPF does not allow ${client.ip} to send mail for ${sender.domain}")
+	return rejectSteps("SPF", migrate.And(remote, migrate.Relation(migrate.Member("spf.result"), "==", migrate.Text("fail"))),
+		"550 5.7.23 SPF does not allow ${client.ip} to send mail for ${sender.domain}")
 }
 
 // notFinal returns the setting that leaves acceptance to later rules, so that a verdict such as HOLD does not
@@ -103,7 +111,8 @@ func (c *conversion) convertSenderLoginCheck(p *parameters, word string) ([]migr
 	owners := t(c.addressKey("sender"), emptyString())
 	login := migrate.Relation(migrate.Member("client.login"), "!=", emptyString())
 	owned := isFound(owners)
-	owns := migrate.Relation(migrate.Member("client.login"), "in", owners.Call("replaceMatches", migrate.Text(`[,\s]+`), migrate.Text(" ")).Call("split", migrate.Text(" ")))
+	owns := migrate.Relation(migrate.Member("client.login"),
+		"in", owners.Call("replaceMatches", migrate.Text(`[,\s]+`), migrate.Text(" ")).Call("split", migrate.Text(" ")))
 	var cond migrate.Expression
 	switch strings.TrimSuffix(strings.TrimPrefix(word, "reject_"), "sender_login_mismatch") {
 	case "":
@@ -202,7 +211,7 @@ func (c *conversion) hasKey(spec, name string) bool {
 }
 
 // tableResults returns the distinct constant results of a file-based table, or nil for any other table.
-func (c *conversion) tableResults(spec string) []string {
+func (c *sourceReader) tableResults(spec string) []string {
 	spec = strings.TrimPrefix(spec, "proxy:")
 	kind, path, _ := strings.Cut(spec, ":")
 	if strings.HasPrefix(path, "{") || (!slices.Contains(indexedTableTypes, kind) && !slices.Contains([]string{"cidr", "regexp", "pcre"}, kind)) {

@@ -11,7 +11,7 @@ import (
 const ownerNotSender = "an owner- alias does not become the envelope sender of its list's mail, so bounces go to the original sender; see routers[].errors_to"
 
 // addAliasRouters adds a redirect router for each table in alias_maps, keyed by the local part.
-func (c *conversion) addAliasRouters(cond migrate.Expression) {
+func (c *routeConverter) addAliasRouters(cond migrate.Expression) {
 	for _, spec := range splitList(c.main.value("alias_maps")) {
 		if c.isMissingDefaultAliases(spec) {
 			continue
@@ -30,7 +30,8 @@ func (c *conversion) addAliasRouters(cond migrate.Expression) {
 				continue
 			}
 			redirect = redirect.With("data", lookup(exactKey("rcpt.local"), emptyString()).Text)
-			if isEnabled(c.main, "owner_request_special") && (c.mayMatch(spec, "owner-list") || strings.Contains(strings.ToLower(spec), "owner-") || drivers[kind] != "" || kind == "ldap") {
+			if isEnabled(c.main, "owner_request_special") &&
+				(c.mayMatch(spec, "owner-list") || strings.Contains(strings.ToLower(spec), "owner-") || drivers[kind] != "" || kind == "ldap") {
 				c.report(c.main, "alias_maps", migrate.Changed, spec+" may have an entry owner-NAME for an alias; "+ownerNotSender)
 			}
 		}
@@ -44,7 +45,7 @@ func (c *conversion) addAliasRouters(cond migrate.Expression) {
 
 // withAliasTransports adds pipe and file transports to the redirect r if the alias file at path delivers to
 // commands or files.
-func (c *conversion) withAliasTransports(r migrate.Mapping, path string) migrate.Mapping {
+func (c *routeConverter) withAliasTransports(r migrate.Mapping, path string) migrate.Mapping {
 	hasCommand := false
 	hasFile := false
 	hasMaildir := false
@@ -86,8 +87,9 @@ func (c *conversion) withAliasTransports(r migrate.Mapping, path string) migrate
 
 // aliasesNeedForwarding reports whether the routers must tell the results of local aliases from other recipients:
 // some may leave the machine, or a table would change those that stay.
-func (c *conversion) aliasesNeedForwarding() bool {
-	if c.rewritesRecipients || c.main.value("virtual_alias_maps") != "" || !slices.Contains(splitList(c.main.value("mydestination")), c.main.value("myorigin")) ||
+func (c *routeConverter) aliasesNeedForwarding() bool {
+	if c.rewritesRecipients || c.main.value("virtual_alias_maps") != "" ||
+		!slices.Contains(splitList(c.main.value("mydestination")), c.main.value("myorigin")) ||
 		slices.ContainsFunc(c.result.Routers, func(r migrate.Mapping) bool { return r.Get("name") == "forward" }) {
 		return true
 	}
@@ -103,7 +105,7 @@ func (c *conversion) aliasesNeedForwarding() bool {
 // delivered without canonical or virtual mapping. Any other is forwarded: it gets a Delivered-To header for the
 // first alias, and is then mapped and routed like new mail. local is the index of the first router for local
 // recipients, and remote that of the first one after them.
-func (c *conversion) separateForwarding(local, remote int) {
+func (c *routeConverter) separateForwarding(local, remote int) {
 	routers := c.result.Routers
 	isLocal := c.isDeliveredLocally()
 	var aliasRouters, nested []migrate.Mapping
@@ -120,7 +122,8 @@ func (c *conversion) separateForwarding(local, remote int) {
 	}
 	isForwarded := migrate.Not(isLocal)
 	if t, err := c.convertTables(c.main.value("transport_maps")); err == nil && c.main.value("transport_maps") != "" {
-		isForwarded = migrate.Or(isForwarded, migrate.And(migrate.Not(t(c.transportKey(), emptyString()).Call("matches", migrate.Text("^:?$"))), migrate.Not(c.tableSelects("local"))))
+		isForwarded = migrate.Or(isForwarded,
+			migrate.And(migrate.Not(t(c.transportKey(), emptyString()).Call("matches", migrate.Text("^:?$"))), migrate.Not(c.tableSelects("local"))))
 	}
 	if moved, err := c.inAnyTable(c.main.value("relocated_maps"), "rcpt"); err == nil {
 		isForwarded = migrate.Or(isForwarded, moved)
@@ -130,9 +133,12 @@ func (c *conversion) separateForwarding(local, remote int) {
 	}
 	forwarded := append(migrate.Mapping{}.With("name", "forwarded").WithCondition(isForwarded), redirectSettings(migrate.Member("rcpt.address"))...)
 	if c.prependsDeliveredTo("forward") {
-		forwarded = forwarded.With("headers_add", []string{migrate.Concat(migrate.Text("Delivered-To: "), firstAlias(slices.Concat(aliasRouters, nested)).Call("lowerAscii")).Text})
+		forwarded = forwarded.With("headers_add", []string{
+			migrate.Concat(migrate.Text("Delivered-To: "), firstAlias(slices.Concat(aliasRouters, nested)).Call("lowerAscii")).Text,
+		})
 	}
-	c.result.Routers = slices.Concat(routers[:local], aliasRouters, migrate.Restrict(routers[remote:], migrate.Not(isLocal)), []migrate.Mapping{forwarded}, nested, routers[local+c.aliasRouters:remote])
+	c.result.Routers = slices.Concat(routers[:local], aliasRouters, migrate.Restrict(routers[remote:], migrate.Not(isLocal)),
+		[]migrate.Mapping{forwarded}, nested, routers[local+c.aliasRouters:remote])
 }
 
 // forwardedToOtherUser is the condition that a .forward file names the recipient, who is not the file's owner.

@@ -11,11 +11,14 @@ import (
 
 // splitClients returns the networks and the host name patterns among the literal items of a list in the named
 // parameter. It reports invalid networks and removes duplicate ones.
-func (c *conversion) splitClients(texts []string, parameter string) (nets, names []string) {
+func (c *sourceReader) splitClients(texts []string, parameter string) (nets, names []string) {
 	for _, text := range texts {
 		switch net, err := netip.ParsePrefix(withPrefixLength(text)); {
 		case isNetwork(text) && (err != nil || net != net.Masked()):
-			c.result.AddEntry(migrate.ReportEntry{File: c.Main, Line: c.main.settings[parameter].line, Option: parameter + ": " + text, Outcome: migrate.Stricter, Reason: "this is not a valid network, so it is omitted"})
+			c.result.AddEntry(migrate.ReportEntry{
+				File: c.Main, Line: c.main.settings[parameter].line, Option: parameter + ": " + text,
+				Outcome: migrate.Stricter, Reason: "this is not a valid network, so it is omitted",
+			})
 		case isNetwork(text):
 			nets = append(nets, text)
 		case text == "localhost":
@@ -38,7 +41,7 @@ func (c *conversion) splitClients(texts []string, parameter string) (nets, names
 }
 
 // addNetworkSets adds network sets for literal networks and for files, and returns references to them.
-func (c *conversion) addNetworkSets(preferred string, nets, files []string) (sets []migrate.Expression) {
+func (c *sourceReader) addNetworkSets(preferred string, nets, files []string) (sets []migrate.Expression) {
 	if len(nets) > 0 {
 		sets = append(sets, c.result.AddNet(preferred, nets))
 	}
@@ -50,7 +53,7 @@ func (c *conversion) addNetworkSets(preferred string, nets, files []string) (set
 
 // clientInList returns a condition that the client's IP address or host name is in l, which is part of the named
 // parameter. The sets that it adds are named after preferred.
-func (c *conversion) clientInList(l listRun, parameter, preferred string) migrate.Expression {
+func (c *sourceReader) clientInList(l listRun, parameter, preferred string) migrate.Expression {
 	is := migrate.Never()
 	nets, names := c.splitClients(l.texts, parameter)
 	for _, set := range c.addNetworkSets(preferred, nets, l.files) {
@@ -69,7 +72,7 @@ func (c *conversion) clientInList(l listRun, parameter, preferred string) migrat
 
 // trustedNetName returns the name of one network set for all of mynetworks, for listener settings that accept no
 // condition.
-func (c *conversion) trustedNetName(p *parameters) string {
+func (c *sourceReader) trustedNetName(p *parameters) string {
 	if name := c.combineClients(p, "mynetworks", "mynetworks"); name != "" {
 		return name
 	}
@@ -78,7 +81,7 @@ func (c *conversion) trustedNetName(p *parameters) string {
 
 // combineClients returns the name of one network set for the clients in the named parameter, or "" if there are none.
 // It reports the items that are not networks.
-func (c *conversion) combineClients(p *parameters, parameter, preferred string) string {
+func (c *sourceReader) combineClients(p *parameters, parameter, preferred string) string {
 	all, err := c.parseLists(p.value(parameter))
 	if err != nil {
 		c.report(p, parameter, migrate.Stricter, err.Error())
@@ -99,7 +102,8 @@ func (c *conversion) combineClients(p *parameters, parameter, preferred string) 
 			prefix = "!"
 		} else if len(others) > 0 {
 			c.report(p, parameter, migrate.Stricter, "listeners[].bare_lf and listeners[].submission select clients only by network, so bare line feeds and "+
-				"addresses without a domain are rejected from other clients in "+strings.Join(others, ", ")+"; add their networks to the sets that these keys name")
+				"addresses without a domain are rejected from other clients in "+
+				strings.Join(others, ", ")+"; add their networks to the sets that these keys name")
 		}
 		for _, set := range sets {
 			parts = append(parts, prefix+strings.TrimPrefix(set.Text, "nets."))
@@ -116,7 +120,7 @@ func (c *conversion) combineClients(p *parameters, parameter, preferred string) 
 
 // addTableNetworks adds network sets for the keys of a table in the named parameter. complete is false if the table
 // can also match other clients.
-func (c *conversion) addTableNetworks(spec, parameter, preferred string) (sets []migrate.Expression, complete bool) {
+func (c *sourceReader) addTableNetworks(spec, parameter, preferred string) (sets []migrate.Expression, complete bool) {
 	kind, name, _ := strings.Cut(strings.TrimPrefix(spec, "proxy:"), ":")
 	inner, _, isInline := cutBraces(strings.TrimSpace(name))
 	var keys []string
@@ -141,7 +145,10 @@ func (c *conversion) addTableNetworks(spec, parameter, preferred string) (sets [
 		if usable {
 			return c.addNetworkSets(preferred, nil, []string{path}), true
 		}
-		c.result.AddEntry(migrate.ReportEntry{File: path, Option: "table", Outcome: migrate.Partial, Reason: "its addresses are copied to nets for listeners[].bare_lf and listeners[].submission, so later changes to the file do not affect these keys"})
+		c.result.AddEntry(migrate.ReportEntry{
+			File: path, Option: "table",
+			Outcome: migrate.Partial, Reason: "its addresses are copied to nets for listeners[].bare_lf and listeners[].submission, so later changes to the file do not affect these keys",
+		})
 	default:
 		return nil, false
 	}

@@ -31,7 +31,8 @@ func (c *conversion) convertContentChecks() {
 		for _, name := range []string{"smtpd_data_restrictions", "smtpd_end_of_data_restrictions"} {
 			for _, word := range splitList(p.value(name)) {
 				word = strings.ToLower(word)
-				if word != "reject_unauth_pipelining" && !strings.HasPrefix(word, "permit") && !strings.HasPrefix(word, "inet:") && !strings.HasPrefix(word, "unix:") {
+				if word != "reject_unauth_pipelining" && !strings.HasPrefix(word, "permit") &&
+					!strings.HasPrefix(word, "inet:") && !strings.HasPrefix(word, "unix:") {
 					c.report(p, name, migrate.MorePermissive, word+" cannot be converted"+migrate.OmittedAndAcceptedSuffix)
 				}
 			}
@@ -157,8 +158,10 @@ func (c *conversion) addContentRule(name string, scopeCond, fields migrate.Expre
 		return
 	case row.testsFileNames():
 		disposition := migrate.Concat(migrate.Text(`Content-Disposition: attachment; filename="`), migrate.Member("p.name"), migrate.Text(`"`))
-		contentType := migrate.Concat(migrate.Text("Content-Type: "), migrate.Member("p.type"), migrate.Text(`; name="`), migrate.Member("p.name"), migrate.Text(`"`))
-		attached := migrate.And(migrate.And(nonEmpty("p.name"), nonEmpty("p.type")), migrate.Or(row.matches(disposition, earlier), row.matches(contentType, earlier)))
+		contentType := migrate.Concat(migrate.Text("Content-Type: "), migrate.Member("p.type"),
+			migrate.Text(`; name="`), migrate.Member("p.name"), migrate.Text(`"`))
+		attached := migrate.And(migrate.And(nonEmpty("p.name"), nonEmpty("p.type")),
+			migrate.Or(row.matches(disposition, earlier), row.matches(contentType, earlier)))
 		matches = migrate.Or(matches, migrate.Member("parts").Call("exists", migrate.Member("p"), attached))
 	case mime:
 		c.reportCheck(row, migrate.MorePermissive, "only MIME header checks that match attachment file names can be converted"+migrate.OmittedAndAcceptedSuffix)
@@ -181,7 +184,8 @@ func (c *conversion) addContentRule(name string, scopeCond, fields migrate.Expre
 		rule = rule.With(map[string]string{"REDIRECT": "redirect", "BCC": "copy"}[row.action], row.text)
 		if others := c.overriddenByRedirect(); row.action == "REDIRECT" && others != "" {
 			outcome = migrate.Rerouted
-			reason = "Postfix sends such mail only to this address, but here " + others + " can still add or change recipients; exclude the address in the conditions of those routers"
+			reason = "Postfix sends such mail only to this address, but here " + others +
+				" can still add or change recipients; exclude the address in the conditions of those routers"
 		}
 	default:
 		c.reportCheck(row, migrate.Rerouted, "this action cannot be converted; mail with a matching header is routed normally")

@@ -26,8 +26,9 @@ type Source struct {
 	CheckNextHop func(text string) error
 }
 
-// conversion holds the state of one call to Convert.
-type conversion struct {
+// sourceReader answers questions about the Postfix configuration and its tables, and reports on its settings. It holds
+// what all steps of a conversion share.
+type sourceReader struct {
 	Source
 	main     *parameters
 	services []service
@@ -36,20 +37,36 @@ type conversion struct {
 	reported map[setting]bool
 	// tableLines caches the lines of table files by path.
 	tableLines map[string][]logicalLine
-	// relayGuarded caches the result of preventsRelaying for each service.
-	relayGuarded map[*parameters]bool
-	// routersOf lists the names of the routers for each SMTP transport of Postfix.
-	routersOf map[string][]string
+
+	// The conversion of inbound mail sets these fields, and that of routing depends on them.
+	//
 	// rewritesRecipients is set once a rewrite applies to the envelope recipients of inbound mail.
 	rewritesRecipients bool
-	// aliasRouters is the number of routers for local aliases and .forward files.
-	aliasRouters int
 	// usesContentFilter is set once a rule can send mail to a content filter.
 	usesContentFilter bool
+	// usesVerification is set once a rule uses address verification.
+	usesVerification bool
+}
+
+// routeConverter creates the routers, transports and site rules.
+type routeConverter struct {
+	*sourceReader
+	// routersOf lists the names of the routers for each SMTP transport of Postfix.
+	routersOf map[string][]string
+	// aliasRouters is the number of routers for local aliases and .forward files.
+	aliasRouters int
 	// deliversVirtual is set if Postfix gives some mail to virtual(8).
 	deliversVirtual bool
-	// usesVerification is set once a rule uses address verification, and needsHop once a pipe command uses $nexthop.
-	usesVerification, needsHop bool
+	// needsHop is set once a pipe command uses $nexthop.
+	needsHop bool
+}
+
+// conversion holds the state of one call to Convert. It converts all settings except those for routing.
+type conversion struct {
+	*sourceReader
+	routes *routeConverter
+	// relayGuarded caches the result of preventsRelaying for each service.
+	relayGuarded map[*parameters]bool
 }
 
 // newConversion reads the configuration files.
@@ -58,7 +75,9 @@ func newConversion(s Source) (*conversion, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &conversion{Source: s, main: main, services: services, result: &migrate.Result{Parser: parser}, reported: map[setting]bool{}, relayGuarded: map[*parameters]bool{}, routersOf: map[string][]string{}}, nil
+	reader := &sourceReader{Source: s, main: main, services: services, result: &migrate.Result{Parser: parser}, reported: map[setting]bool{}}
+	routes := &routeConverter{sourceReader: reader, routersOf: map[string][]string{}}
+	return &conversion{sourceReader: reader, routes: routes, relayGuarded: map[*parameters]bool{}}, nil
 }
 
 // Convert reads a Postfix configuration and returns the equivalent configuration with its import report.
@@ -79,9 +98,9 @@ func Convert(s Source) (*migrate.Result, error) {
 	c.convertRateLimits()
 	c.result.ExemptLocalListener(c.contentFilterSteps(c.serviceParameters("pickup"))...)
 	c.convertRewrites()
-	c.convertRouting()
-	c.convertTransportLimits()
-	c.addDeliveryHeaders()
+	c.routes.convertRouting()
+	c.routes.convertTransportLimits()
+	c.routes.addDeliveryHeaders()
 	c.convertRetries()
 	c.convertBounces()
 	c.reportPrivateSockets()
@@ -92,7 +111,7 @@ func Convert(s Source) (*migrate.Result, error) {
 
 // report adds the outcome for a parameter to the report. A parameter that is not set explicitly is reported only
 // if the outcome is not Converted.
-func (c *conversion) report(p *parameters, name string, outcome migrate.Outcome, reason string) {
+func (c *sourceReader) report(p *parameters, name string, outcome migrate.Outcome, reason string) {
 	s, ok := p.find(name)
 	if !ok {
 		if outcome == migrate.Converted {
@@ -106,7 +125,7 @@ func (c *conversion) report(p *parameters, name string, outcome migrate.Outcome,
 
 // reportDefault reports a parameter whose value is not converted. If that value is the default, the difference is a
 // general one; otherwise it has the given outcome.
-func (c *conversion) reportDefault(p *parameters, name string, outcome migrate.Outcome, reason string) {
+func (c *sourceReader) reportDefault(p *parameters, name string, outcome migrate.Outcome, reason string) {
 	if _, set := p.find(name); set && p.value(name) != p.expand(parameterDefaults[name], 0) {
 		c.report(p, name, outcome, reason)
 		return
@@ -116,7 +135,7 @@ func (c *conversion) reportDefault(p *parameters, name string, outcome migrate.O
 }
 
 // reportConverted reports a main.cf parameter as fully converted.
-func (c *conversion) reportConverted(name, reason string) {
+func (c *sourceReader) reportConverted(name, reason string) {
 	c.report(c.main, name, migrate.Converted, reason)
 }
 
@@ -147,7 +166,8 @@ func (c *conversion) convertGeneral() {
 	origin := m.value("myorigin")
 	if slices.Contains(splitList(m.value("mydestination")), m.value("myhostname")) { // mail for postmaster@myhostname stays local
 		if !slices.Contains(splitList(m.value("mydestination")), origin) {
-			c.report(m, "myorigin", migrate.Rerouted, "mail for postmaster without a domain goes to the local postmaster instead of postmaster@"+origin+"; to send it there, set the postmaster key")
+			c.report(m, "myorigin", migrate.Rerouted,
+				"mail for postmaster without a domain goes to the local postmaster instead of postmaster@"+origin+"; to send it there, set the postmaster key")
 		}
 		origin = m.value("myhostname")
 	}
@@ -186,14 +206,17 @@ func (c *conversion) convertGeneral() {
 	}
 	c.reportConverted("message_size_limit", "limits.message")
 	// Each pair is a Postfix parameter and its key in the limits section.
-	for _, pair := range [][2]string{{"smtpd_recipient_limit", "recipients"}, {"smtpd_client_connection_count_limit", "per_client"}, {"hopcount_limit", "received"}} {
+	for _, pair := range [][2]string{
+		{"smtpd_recipient_limit", "recipients"}, {"smtpd_client_connection_count_limit", "per_client"}, {"hopcount_limit", "received"},
+	} {
 		value := m.value(pair[0])
 		n, err := strconv.Atoi(value)
 		if _, set := m.find(pair[0]); !set || err != nil || n <= 0 { // reportUnconverted lists a value that is set
 			continue
 		}
 		if pair[1] == "recipients" && n < minRecipients {
-			c.report(m, pair[0], migrate.MorePermissive, "limits.recipients is raised to its minimum of "+strconv.Itoa(minRecipients)+" (RFC 5321, section 4.5.3.1.8)")
+			c.report(m, pair[0], migrate.MorePermissive,
+				"limits.recipients is raised to its minimum of "+strconv.Itoa(minRecipients)+" (RFC 5321, section 4.5.3.1.8)")
 			n = minRecipients
 		}
 		limits = limits.With(pair[1], strconv.Itoa(n))

@@ -31,7 +31,7 @@ func nearestAddress(cond migrate.Expression) migrate.Expression {
 }
 
 // originalRecipient returns the address before any alias was expanded. A BCC copy is a recipient of its own.
-func (c *conversion) originalRecipient() migrate.Expression {
+func (c *routeConverter) originalRecipient() migrate.Expression {
 	if !slices.ContainsFunc(c.result.Routers, func(r migrate.Mapping) bool { return r.Get("copy") != nil }) {
 		return nearestAddress(migrate.Condition(`a.router == ""`))
 	}
@@ -39,7 +39,7 @@ func (c *conversion) originalRecipient() migrate.Expression {
 }
 
 // prependsDeliveredTo reports whether local(8) adds Delivered-To for a kind of delivery: command, file or forward.
-func (c *conversion) prependsDeliveredTo(kind string) bool {
+func (c *routeConverter) prependsDeliveredTo(kind string) bool {
 	const name = "prepend_delivered_header"
 	c.reportConverted(name, "routers[].headers_add and the key delivered_to of transports")
 	return slices.Contains(splitList(strings.ToLower(c.main.value(name))), kind)
@@ -47,7 +47,7 @@ func (c *conversion) prependsDeliveredTo(kind string) bool {
 
 // addDeliveryHeaders gives the transports that replace local(8) and virtual(8) the headers that those add, and
 // the variables that describe the message's origin.
-func (c *conversion) addDeliveryHeaders() {
+func (c *routeConverter) addDeliveryHeaders() {
 	for _, t := range c.result.Transports {
 		name := t.Get("name").(string)
 		// The key after a transport's name is its type, and holds its settings.
@@ -78,7 +78,7 @@ func (c *conversion) addDeliveryHeaders() {
 
 // commandEnvironment returns the variables of a delivery command. As in local(8), shell metacharacters in them are
 // replaced. Only a mailbox command has a router that separates the address extension.
-func (c *conversion) commandEnvironment(mailbox bool) (variables migrate.Mapping) {
+func (c *routeConverter) commandEnvironment(mailbox bool) (variables migrate.Mapping) {
 	list := [][2]string{
 		{"ORIGINAL_RECIPIENT", c.originalRecipient().Text}, {"SASL_USERNAME", "client.login"}, {"CLIENT_HELO", "client.helo"},
 		{"CLIENT_ADDRESS", `(message.report ? "" : string(client.ip))`}, {"CLIENT_HOSTNAME", `(client.name == "" ? "unknown" : client.name)`},
@@ -93,6 +93,7 @@ func (c *conversion) commandEnvironment(mailbox bool) (variables migrate.Mapping
 	for _, v := range list {
 		variables = variables.With(v[0], migrate.Member(v[1]).Call("replaceMatches", migrate.Text("[^0-9A-Za-z!@%_=+:,./-]"), migrate.Text("_")).Template())
 	}
-	c.result.ReportGeneral(c.Main, "variables of delivery commands", "CLIENT_PROTOCOL, SASL_METHOD and SASL_SENDER are not set, nor is EXTENSION for commands in aliases")
+	c.result.ReportGeneral(c.Main, "variables of delivery commands",
+		"CLIENT_PROTOCOL, SASL_METHOD and SASL_SENDER are not set, nor is EXTENSION for commands in aliases")
 	return variables
 }

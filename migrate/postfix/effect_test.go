@@ -69,7 +69,10 @@ func TestSettingsThatAffectMailAreDecisions(t *testing.T) {
 
 func TestSettingsWithoutEffectAreReady(t *testing.T) {
 	for _, c := range []struct{ main, master string }{
-		{main: "postscreen_greet_action = enforce\nmilter_default_action = accept", master: " -o milter_macro_daemon_name=ORIGINATING\n -o smtp_tls_security_level=none"},
+		{
+			main:   "postscreen_greet_action = enforce\nmilter_default_action = accept",
+			master: " -o milter_macro_daemon_name=ORIGINATING\n -o smtp_tls_security_level=none",
+		},
 		{main: "smtpd_sasl_type = dovecot\nsmtpd_sasl_path = private/auth\nsmtpd_sasl_local_domain = $myhostname\nsmtp_sasl_password_maps = static:u:p"},
 		{main: "smtpd_tls_CApath = /etc/ssl/certs\nsmtp_tls_CApath = /own\nunknown_address_reject_code = 554\nbounce_notice_recipient = ops"},
 		{main: "virtual_mailbox_domains = a.example\nvirtual_transport = lmtp:inet:10.0.0.1:24\nvirtual_uid_maps = static:5000\nvirtual_mailbox_base = /var/vmail"},
@@ -91,7 +94,10 @@ func TestFrequentSettingsAreConverted(t *testing.T) {
 		{main: "header_checks = regexp:{ {/^Subject: x/ REJECT} }", want: `fields \+ message.attached_fields`},
 		{main: flat + "regexp:{ {/^Subject: x/ REJECT} }", want: "fields.exists", not: "attached_fields"},
 		{main: "always_add_missing_headers = yes\nlocal_header_rewrite_clients = static:all", want: "submission", not: "headers_from"},
-		{main: "mailbox_command = /bin/cat\nprepend_delivered_header = file", want: `(?s)original_to.*ORIGINAL_RECIPIENT.*suffix.lowerAscii.*delivered_to: '""'`},
+		{
+			main: "mailbox_command = /bin/cat\nprepend_delivered_header = file",
+			want: `(?s)original_to.*ORIGINAL_RECIPIENT.*suffix.lowerAscii.*delivered_to: '""'`,
+		},
 		{main: "smtputf8_enable = no", want: "SMTPUTF8: nobody"},
 		{main: "smtpd_helo_required = yes", want: `client.helo == ""', do: reject`},
 		{main: "smtp_address_preference = ipv4", want: "ip: prefer4"},
@@ -126,7 +132,9 @@ func TestLoopbackOnlyListensOnBothAddresses(t *testing.T) {
 func TestOmittedMasterIsNoticed(t *testing.T) {
 	for master, ready := range map[string]bool{"relay unix - - n - - smtp\n -o syslog_name=relay\n": true, "submission inet n - n - - smtpd\n": false} {
 		dir := t.TempDir()
-		for name, text := range map[string]string{"main.cf": "compatibility_level = 3.6\nalias_maps =\n" + trusted, "master.cf": "smtp inet n - n - - smtpd\n" + master} {
+		for name, text := range map[string]string{
+			"main.cf": "compatibility_level = 3.6\nalias_maps =\n" + trusted, "master.cf": "smtp inet n - n - - smtpd\n" + master,
+		} {
 			if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 				t.Fatal(err)
 			}

@@ -150,7 +150,10 @@ func (c *conversion) parseHeaderChecks(kind, file string, rows []logicalLine) (c
 			continue
 		}
 		p, err := parsePattern(kind, row.text)
-		check := headerCheck{source: migrate.ReportEntry{File: file, Line: row.line, Option: row.text, Outcome: migrate.MorePermissive}, enclosing: slices.Clone(enclosing), header: nameMatchedBy(p)}
+		check := headerCheck{
+			source:    migrate.ReportEntry{File: file, Line: row.line, Option: row.text, Outcome: migrate.MorePermissive},
+			enclosing: slices.Clone(enclosing), header: nameMatchedBy(p),
+		}
 		check.action, p.text = splitEntry(p.text)
 		check.action = strings.ToUpper(check.action)
 		check.pattern = p

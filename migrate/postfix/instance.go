@@ -224,7 +224,8 @@ func (in *probeInstance) createFiles() error {
 	}
 	uid, _ := strconv.Atoi(owner.Uid)
 	gid, _ := strconv.Atoi(owner.Gid)
-	err = errors.Join(os.Chown(in.dir, 0, gid), os.Chmod(in.dir, 0o750), os.Mkdir(in.queuePath(""), 0o755), os.Chmod(in.queuePath(""), 0o755), os.Mkdir(in.queuePath("pid"), 0o755))
+	err = errors.Join(os.Chown(in.dir, 0, gid), os.Chmod(in.dir, 0o750), os.Mkdir(in.queuePath(""), 0o755),
+		os.Chmod(in.queuePath(""), 0o755), os.Mkdir(in.queuePath("pid"), 0o755))
 	for name := range strings.FieldsSeq("../data active bounce corrupt defer deferred flush hold incoming private public saved trace") {
 		err = errors.Join(err, os.Mkdir(in.queuePath(name), 0o700), os.Chown(in.queuePath(name), uid, gid))
 	}

@@ -52,7 +52,7 @@ func exactKey(variable string) lookupKey {
 }
 
 // withExtensionForm adds the address without its +extension to forms, if recipient_delimiter includes "+".
-func (c *conversion) withExtensionForm(forms ...string) []string {
+func (c *sourceReader) withExtensionForm(forms ...string) []string {
 	if strings.Contains(c.main.value("recipient_delimiter"), "+") {
 		return slices.Insert(forms, 1, "plain")
 	}
@@ -61,7 +61,7 @@ func (c *conversion) withExtensionForm(forms ...string) []string {
 
 // parentDomainForm returns the key form by which a Postfix feature matches subdomains, according to
 // parent_domain_matches_subdomains.
-func (c *conversion) parentDomainForm(feature string) string {
+func (c *sourceReader) parentDomainForm(feature string) string {
 	if slices.Contains(splitList(c.main.value("parent_domain_matches_subdomains")), feature) {
 		return "parents"
 	}
@@ -69,7 +69,7 @@ func (c *conversion) parentDomainForm(feature string) string {
 }
 
 // addressKey returns the key for an address in canonical(5), virtual(5) and most other tables.
-func (c *conversion) addressKey(variable string) lookupKey {
+func (c *sourceReader) addressKey(variable string) lookupKey {
 	return lookupKey{
 		typedValue: migrate.Member(variable), text: migrate.Member(variable + ".address"),
 		forms: c.withExtensionForm("address", "@domain"), domain: variable + ".domain",
@@ -77,8 +77,11 @@ func (c *conversion) addressKey(variable string) lookupKey {
 }
 
 // accessKey returns the key for a policy variable in an access(5) table.
-func (c *conversion) accessKey(variable string) lookupKey {
-	k := lookupKey{typedValue: migrate.Member(variable), text: migrate.Member(variable), forms: c.withExtensionForm("address", "domain", c.parentDomainForm("smtpd_access_maps"), "local@")}
+func (c *sourceReader) accessKey(variable string) lookupKey {
+	k := lookupKey{
+		typedValue: migrate.Member(variable), text: migrate.Member(variable),
+		forms: c.withExtensionForm("address", "domain", c.parentDomainForm("smtpd_access_maps"), "local@"),
+	}
 	switch variable {
 	case "sender", "rcpt":
 		k.text = migrate.Member(variable + ".address")
@@ -89,13 +92,16 @@ func (c *conversion) accessKey(variable string) lookupKey {
 }
 
 // transportKey returns the key for the recipient in a transport(5) table.
-func (c *conversion) transportKey() lookupKey {
-	return lookupKey{typedValue: migrate.Member("rcpt"), text: migrate.Member("rcpt.address"), forms: c.withExtensionForm("address", "domain", c.parentDomainForm("transport_maps"), "*")}
+func (c *sourceReader) transportKey() lookupKey {
+	return lookupKey{
+		typedValue: migrate.Member("rcpt"), text: migrate.Member("rcpt.address"),
+		forms: c.withExtensionForm("address", "domain", c.parentDomainForm("transport_maps"), "*"),
+	}
 }
 
 // isLocal returns a condition that domain is $myorigin or is in $mydestination. Bare names in a table match
 // addresses in those domains.
-func (c *conversion) isLocal(domain string) migrate.Expression {
+func (c *sourceReader) isLocal(domain string) migrate.Expression {
 	origin := migrate.Relation(migrate.Member(domain), "==", migrate.Text(c.main.value("myorigin")))
 	all, err := c.parseLists(c.main.value("mydestination"))
 	if err != nil || len(all) == 0 {

@@ -17,7 +17,10 @@ func (c *conversion) convertListeners() {
 	for i, s := range c.services {
 		isPostscreen := s.kind == "inet" && s.text == "postscreen"
 		if isPostscreen { // postscreen hands its clients to the smtpd service of type pass
-			c.result.AddEntry(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " postscreen", Outcome: migrate.Converted, Reason: "the postscreen access and DNSBL checks are converted to rules in policy.rcpt"})
+			c.result.AddEntry(migrate.ReportEntry{
+				File: s.file, Line: s.line, Option: s.name + " postscreen",
+				Outcome: migrate.Converted, Reason: "the postscreen access and DNSBL checks are converted to rules in policy.rcpt",
+			})
 			s.options = c.postscreenParameters(s)
 			c.services[i].options = s.options
 		}
@@ -26,7 +29,10 @@ func (c *conversion) convertListeners() {
 		}
 		addresses := c.listenAddresses(s)
 		if len(addresses) == 0 {
-			c.result.AddEntry(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " smtpd", Outcome: migrate.Stricter, Reason: "the listener is omitted because it has no valid address and port; add it to listeners"})
+			c.result.AddEntry(migrate.ReportEntry{
+				File: s.file, Line: s.line, Option: s.name + " smtpd",
+				Outcome: migrate.Stricter, Reason: "the listener is omitted because it has no valid address and port; add it to listeners",
+			})
 			continue
 		}
 		name := names.Reserve(listenerName(s.name))
@@ -39,17 +45,22 @@ func (c *conversion) convertListeners() {
 				row = row.With("name", name)
 			} else {
 				row = row.With("name", names.Reserve(name))
-				c.services[i].options.settings["#listener"] = setting{name: "#listener", text: c.services[i].options.settings["#listener"].text + " " + row.Get("name").(string)}
+				c.services[i].options.settings["#listener"] = setting{
+					name: "#listener", text: c.services[i].options.settings["#listener"].text + " " + row.Get("name").(string),
+				}
 			}
 			row = row.With("address", address)
 			c.result.Listeners = append(c.result.Listeners, c.configureListener(row, s.options))
 		}
-		c.result.AddEntry(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " smtpd", Outcome: migrate.Converted, Reason: "the listener " + name})
+		c.result.AddEntry(migrate.ReportEntry{
+			File: s.file, Line: s.line, Option: s.name + " smtpd", Outcome: migrate.Converted, Reason: "the listener " + name,
+		})
 	}
 	c.reportConverted("inet_interfaces", "listeners[].address")
 	if c.gainsIPv6() { // a temporary reply makes the client try its next address
 		isRemoteIPv6 := migrate.Relation(migrate.Member("client.ip"), "in", c.result.AddNet("ipv6", []string{"2000::/3", "fc00::/7", "fe80::/10"}))
-		c.result.Connect = append(c.result.Connect, migrate.Mapping{}.With("name", "IPv4 only").WithCondition(isRemoteIPv6).With("do", "defer").With("reply", "421 4.3.2 Connect over IPv4"))
+		c.result.Connect = append(c.result.Connect,
+			migrate.Mapping{}.With("name", "IPv4 only").WithCondition(isRemoteIPv6).With("do", "defer").With("reply", "421 4.3.2 Connect over IPv4"))
 	}
 }
 
@@ -108,7 +119,8 @@ func (c *conversion) listenAddresses(s service) []string {
 			iface = "[" + iface + "]"
 		}
 		if !listenHost.MatchString(iface) {
-			c.report(s.options, "inet_interfaces", migrate.Stricter, iface+" is not a host name or IP address, so nothing listens there; see listeners[].address")
+			c.report(s.options, "inet_interfaces", migrate.Stricter,
+				iface+" is not a host name or IP address, so nothing listens there; see listeners[].address")
 		} else if !slices.Contains(addresses, iface+":"+port) {
 			addresses = append(addresses, iface+":"+port)
 		}
@@ -132,7 +144,7 @@ func onlyFamily(p *parameters) string {
 
 // gainsIPv6 reports whether IPv6 clients can reach a node although Postfix uses only IPv4, because a listener for
 // all addresses accepts both versions.
-func (c *conversion) gainsIPv6() bool {
+func (c *sourceReader) gainsIPv6() bool {
 	return onlyFamily(c.main) == "4" && slices.Contains(splitList(c.main.value("inet_interfaces")), "all")
 }
 
@@ -165,7 +177,8 @@ func (c *conversion) configureListener(row migrate.Mapping, p *parameters) migra
 	c.report(p, "smtpd_sasl_auth_enable", migrate.Converted, "listeners[].logins")
 	row = c.withExtensions(row, p)
 	if s, set := p.find("smtpd_banner"); set {
-		if banner := strings.TrimSpace(strings.TrimPrefix(p.value("smtpd_banner"), p.value("myhostname"))); strings.Contains(s.text, "$mail_name") || banner == "" || banner == "ESMTP" {
+		if banner := strings.TrimSpace(strings.TrimPrefix(p.value("smtpd_banner"), p.value("myhostname"))); strings.Contains(s.text, "$mail_name") ||
+			banner == "" || banner == "ESMTP" {
 			c.report(p, "smtpd_banner", migrate.Converted, "the greeting contains only the host name")
 		} else {
 			row = row.With("banner", strings.TrimPrefix(banner, "ESMTP "))
@@ -266,7 +279,8 @@ func (c *conversion) addLoginBackend(p *parameters) string {
 		}
 	case "cyrus":
 		row = row.With("name", "saslauthd").With("saslauthd", "/run/saslauthd/mux")
-		c.report(p, "smtpd_sasl_type", migrate.Stricter, "converted to a logins backend that uses saslauthd; the Cyrus SASL file "+path+".conf is not read, so if it selects sasldb or another method, users cannot authenticate until you change logins")
+		c.report(p, "smtpd_sasl_type", migrate.Stricter, "converted to a logins backend that uses saslauthd; the Cyrus SASL file "+
+			path+".conf is not read, so if it selects sasldb or another method, users cannot authenticate until you change logins")
 	default:
 		c.report(p, "smtpd_sasl_type", migrate.Stricter, "this SASL type is not supported; users cannot authenticate until you add a backend to logins")
 		return ""

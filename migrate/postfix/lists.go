@@ -19,7 +19,7 @@ type listRun struct {
 
 // parseLists parses a domain or network list. It groups consecutive items into runs that are all negated or all not.
 // The first run that matches determines the result.
-func (c *conversion) parseLists(value string) ([]listRun, error) {
+func (c *sourceReader) parseLists(value string) ([]listRun, error) {
 	var runs []listRun
 	for _, word := range c.inlineListFiles(splitList(value), 0) {
 		bare, negated := strings.CutPrefix(word, "!")
@@ -49,7 +49,7 @@ func (c *conversion) parseLists(value string) ([]listRun, error) {
 
 // inlineListFiles replaces the name of each list file that a node could not read correctly with its items. A
 // node reads only the first word of a line, and no references to other files or tables.
-func (c *conversion) inlineListFiles(items []string, depth int) (all []string) {
+func (c *sourceReader) inlineListFiles(items []string, depth int) (all []string) {
 	const maxNesting = 5
 	for _, item := range items {
 		var inner []string
@@ -59,14 +59,18 @@ func (c *conversion) inlineListFiles(items []string, depth int) (all []string) {
 				text, _, _ := strings.Cut(l.text, "#")
 				entries := splitList(text)
 				inner = append(inner, entries...)
-				plain = plain && len(entries) == 1 && !strings.ContainsAny(text[:1], "/!.") && (!strings.Contains(text, ":") || isNetwork(normalizeNetwork(entries[0])))
+				plain = plain && len(entries) == 1 && !strings.ContainsAny(text[:1], "/!.") &&
+					(!strings.Contains(text, ":") || isNetwork(normalizeNetwork(entries[0])))
 			}
 		}
 		if plain {
 			all = append(all, item)
 			continue
 		}
-		c.result.AddEntry(migrate.ReportEntry{File: item, Option: "list", Outcome: migrate.Partial, Reason: "its items are copied into the configuration, so later changes to the file have no effect"})
+		c.result.AddEntry(migrate.ReportEntry{
+			File: item, Option: "list",
+			Outcome: migrate.Partial, Reason: "its items are copied into the configuration, so later changes to the file have no effect",
+		})
 		all = append(all, c.inlineListFiles(inner, depth+1)...)
 	}
 	return all
@@ -86,7 +90,7 @@ func firstMatch(all []listRun, has func(listRun) migrate.Expression) migrate.Exp
 }
 
 // inMyNetworks returns a condition that the client is in mynetworks.
-func (c *conversion) inMyNetworks(p *parameters) migrate.Expression {
+func (c *sourceReader) inMyNetworks(p *parameters) migrate.Expression {
 	if _, set := p.find("mynetworks"); !set && c.main.postconf != nil {
 		c.report(p, "mynetworks", migrate.MorePermissive, "Postfix derives these networks from the interfaces of this machine; check that nets.mynetworks is right for the nodes")
 	} else if !set {
@@ -106,12 +110,12 @@ func (c *conversion) inMyNetworks(p *parameters) migrate.Expression {
 }
 
 // netName adds a network set, or reuses an identical one, and returns its name.
-func (c *conversion) netName(preferred string, nets ...string) string {
+func (c *sourceReader) netName(preferred string, nets ...string) string {
 	return strings.TrimPrefix(c.result.AddNet(preferred, append([]string{}, nets...)).Text, "nets.")
 }
 
 // domainInParameter returns a condition that the domain subject is listed in the named parameter.
-func (c *conversion) domainInParameter(p *parameters, name, subject string) migrate.Expression {
+func (c *sourceReader) domainInParameter(p *parameters, name, subject string) migrate.Expression {
 	all, err := c.parseLists(p.value(name))
 	if err != nil {
 		c.report(p, name, migrate.Stricter, err.Error()+"; mail for these domains is rejected until you add them to lists")
@@ -131,7 +135,7 @@ func (c *conversion) domainInParameter(p *parameters, name, subject string) migr
 // domainInList returns a condition that the domain subject is in l. parentForm is the key form for parent domains, or
 // "" for exact matches only. With "parents", a name also matches its subdomains. With ".parents", only a name with a
 // leading dot does. name is the name for any lists and lookups that it adds.
-func (c *conversion) domainInList(l listRun, name, subject, parentForm string) migrate.Expression {
+func (c *sourceReader) domainInList(l listRun, name, subject, parentForm string) migrate.Expression {
 	domain := migrate.Member(subject)
 	inList := migrate.Never()
 	texts := slices.DeleteFunc(slices.Clone(l.texts), func(text string) bool { // these match nothing in Postfix
@@ -172,7 +176,7 @@ func isFound(result migrate.Expression) migrate.Expression {
 
 // inAcceptedDomains returns a condition that the recipient is in a local, virtual or relay domain, for which
 // any client may send mail.
-func (c *conversion) inAcceptedDomains(p *parameters) migrate.Expression {
+func (c *sourceReader) inAcceptedDomains(p *parameters) migrate.Expression {
 	is := migrate.Never()
 	for _, name := range []string{"mydestination", "virtual_alias_domains", "virtual_mailbox_domains", "relay_domains"} {
 		is = migrate.Or(is, c.domainInParameter(p, name, "rcpt.domain"))
@@ -181,7 +185,7 @@ func (c *conversion) inAcceptedDomains(p *parameters) migrate.Expression {
 }
 
 // isFinalDestination returns a condition that the domain subject is a local or virtual domain.
-func (c *conversion) isFinalDestination(p *parameters, subject string) migrate.Expression {
+func (c *sourceReader) isFinalDestination(p *parameters, subject string) migrate.Expression {
 	is := migrate.Never()
 	for _, name := range []string{"mydestination", "virtual_alias_domains", "virtual_mailbox_domains"} {
 		is = migrate.Or(is, c.domainInParameter(p, name, subject))
@@ -190,7 +194,7 @@ func (c *conversion) isFinalDestination(p *parameters, subject string) migrate.E
 }
 
 // senderInOwnDomains returns a condition that the sender is in a local, virtual or relay domain.
-func (c *conversion) senderInOwnDomains(p *parameters) migrate.Expression {
+func (c *sourceReader) senderInOwnDomains(p *parameters) migrate.Expression {
 	return migrate.Or(c.isFinalDestination(p, "sender.domain"), c.domainInParameter(p, "relay_domains", "sender.domain"))
 }
 

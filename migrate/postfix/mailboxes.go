@@ -8,12 +8,13 @@ import (
 )
 
 // addForwardRouters adds the routers for the .forward files of local accounts.
-func (c *conversion) addForwardRouters(isLocal migrate.Expression) {
+func (c *routeConverter) addForwardRouters(isLocal migrate.Expression) {
 	if c.main.raw("forward_path") == "" {
 		c.reportConverted("forward_path", ".forward files are not read")
 		return
 	}
-	rows, outcome, reason := c.result.ForwardRouters("forward", isLocal, c.main.value("myorigin"), func(a migrate.Account) string { return a.Home + "/.forward" })
+	rows, outcome, reason := c.result.ForwardRouters("forward",
+		isLocal, c.main.value("myorigin"), func(a migrate.Account) string { return a.Home + "/.forward" })
 	for _, row := range rows {
 		c.result.Routers = append(c.result.Routers, c.withSuffixes(row, "\x00"))
 	}
@@ -24,7 +25,7 @@ func (c *conversion) addForwardRouters(isLocal migrate.Expression) {
 
 // addAccountDelivery adds the router and transport that deliver to local accounts, through mailbox_command or
 // to an mbox file or Maildir.
-func (c *conversion) addAccountDelivery(isLocal migrate.Expression) {
+func (c *routeConverter) addAccountDelivery(isLocal migrate.Expression) {
 	m := c.main
 	account := migrate.Member("rcpt.local.lowerAscii()")
 	known := migrate.And(isLocal, isFound(c.result.AddLookup("accounts", migrate.Mapping{}.With("file", "/etc/passwd")).Call("get", account)))
@@ -66,7 +67,7 @@ func mailboxCommand(command string) migrate.Mapping {
 }
 
 // addVirtualMailboxes adds the routers and transports for virtual_mailbox_domains.
-func (c *conversion) addVirtualMailboxes() {
+func (c *routeConverter) addVirtualMailboxes() {
 	m := c.main
 	isVirtual := migrate.Or(c.domainInParameter(m, "virtual_mailbox_domains", "rcpt.domain"), c.tableSelects("virtual"))
 	if isVirtual.IsNever() {
@@ -88,7 +89,8 @@ func (c *conversion) addVirtualMailboxes() {
 		return
 	}
 	// As in virtual(8), a location that ends with a slash is a Maildir, and any other is an mbox file.
-	path := migrate.Concat(migrate.Text(strings.TrimSuffix(m.value("virtual_mailbox_base"), "/")+"/"), location.Call("replaceMatches", migrate.Text("/$"), emptyString()))
+	path := migrate.Concat(migrate.Text(strings.TrimSuffix(m.value("virtual_mailbox_base"), "/")+"/"),
+		location.Call("replaceMatches", migrate.Text("/$"), emptyString()))
 	settings := migrate.Mapping{}.With("path", path.Text).With("user", accounts[ownerIndex].Name)
 	c.addTransport(migrate.Mapping{}.With("name", "maildirs").With("maildir", settings))
 	c.addTransport(migrate.Mapping{}.With("name", "mboxes").With("mbox", settings))
@@ -102,18 +104,19 @@ func (c *conversion) addVirtualMailboxes() {
 
 // routeOrDefer adds a router for the transport that the named parameter specifies. If that transport cannot be
 // converted, the router defers the mail.
-func (c *conversion) routeOrDefer(router, name string, cond migrate.Expression) {
+func (c *routeConverter) routeOrDefer(router, name string, cond migrate.Expression) {
 	if c.routeToTransport(router, name, cond) {
 		return
 	}
 	transport, _, _ := strings.Cut(c.main.value(name), ":")
-	c.report(c.main, name, migrate.Stricter, "the transport "+transport+" cannot be converted; its mail is deferred (451) until you set a destination in the router "+router)
+	c.report(c.main, name, migrate.Stricter,
+		"the transport "+transport+" cannot be converted; its mail is deferred (451) until you set a destination in the router "+router)
 	c.addRouter(router, cond, redirectSettings(migrate.Text(":defer: 451 4.3.5 "+transport+" has not been migrated yet")))
 }
 
 // socketPath resolves a socket path as the named transport sees it. For a chrooted transport, queue_directory
 // is the root.
-func (c *conversion) socketPath(transport, path string) string {
+func (c *routeConverter) socketPath(transport, path string) string {
 	if slices.ContainsFunc(c.services, func(s service) bool { return s.kind == "unix" && s.name == transport && s.chroot }) {
 		path = strings.TrimPrefix(path, "/")
 	}

@@ -65,7 +65,8 @@ func (c *conversion) convertMilters() {
 	c.reportMilters(c.main, "non_smtpd_milters", "converted to filters for mail submitted through the local socket (the sendmail command)", unparsable)
 	names := migrate.NameAllocator{}
 	for _, m := range all {
-		c.result.Filters = append(c.result.Filters, append(migrate.Mapping{{Name: "name", Value: names.Reserve(milterName(m.row.Get("milter").(string)))}}, m.conditionalRow(c.result.Listeners)...))
+		c.result.Filters = append(c.result.Filters,
+			append(migrate.Mapping{{Name: "name", Value: names.Reserve(milterName(m.row.Get("milter").(string)))}}, m.conditionalRow(c.result.Listeners)...))
 	}
 	if len(all) == 0 {
 		return

@@ -43,7 +43,7 @@ var systemCAs = regexp.MustCompile(`/(ca-certificates|ca-bundle(\.trust)?)\.crt$
 
 // serviceParameters returns the parameters of the named non-inet service, or those of main.cf if there is no
 // such service.
-func (c *conversion) serviceParameters(transport string) *parameters {
+func (c *sourceReader) serviceParameters(transport string) *parameters {
 	for _, s := range c.services {
 		if s.kind != "inet" && s.name == transport {
 			return s.options
@@ -54,7 +54,7 @@ func (c *conversion) serviceParameters(transport string) *parameters {
 
 // addSMTPRouters adds a router for mail sent through an SMTP transport. It is preceded by one router for each
 // different TLS mode that smtp_tls_policy_maps can select.
-func (c *conversion) addSMTPRouters(name string, cond migrate.Expression, settings migrate.Mapping, transport string, hop migrate.Expression) {
+func (c *routeConverter) addSMTPRouters(name string, cond migrate.Expression, settings migrate.Mapping, transport string, hop migrate.Expression) {
 	row := c.withTransportSettings(settings, transport, hop)
 	p := c.serviceParameters(transport)
 	hosts, _ := settings.Get("hosts").([]string)
@@ -73,11 +73,13 @@ func (c *conversion) addSMTPRouters(name string, cond migrate.Expression, settin
 				if sameRouterSettings(level, securityLevel(p)) {
 					continue
 				}
-				selectsLevel := migrate.TestString(result, func(text string) bool { return strings.HasPrefix(strings.ToLower(text)+" ", level+" ") }, func(e migrate.Expression) migrate.Expression {
-					return e.Call("matches", migrate.Text("(?i)^"+level+`(\s|$)`))
-				})
+				selectsLevel := migrate.TestString(result, func(text string) bool { return strings.HasPrefix(strings.ToLower(text)+" ", level+" ") },
+					func(e migrate.Expression) migrate.Expression {
+						return e.Call("matches", migrate.Text("(?i)^"+level+`(\s|$)`))
+					})
 				if !selectsLevel.IsNever() {
-					c.addTransportRouter(transport, name+"_"+strings.ReplaceAll(level, "-", "_"), migrate.And(cond, selectsLevel), withSecurityLevel(row, level))
+					c.addTransportRouter(transport, name+"_"+strings.ReplaceAll(level, "-", "_"),
+						migrate.And(cond, selectsLevel), withSecurityLevel(row, level))
 				}
 			}
 			c.report(p, tlsPolicyMaps, migrate.Converted, "routers[].tls")
@@ -87,7 +89,7 @@ func (c *conversion) addSMTPRouters(name string, cond migrate.Expression, settin
 }
 
 // addTransportRouter is like addRouter, and records that the router stands for an SMTP transport.
-func (c *conversion) addTransportRouter(transport, name string, cond migrate.Expression, row migrate.Mapping) {
+func (c *routeConverter) addTransportRouter(transport, name string, cond migrate.Expression, row migrate.Mapping) {
 	c.addRouter(name, cond, row)
 	unique := c.result.Routers[len(c.result.Routers)-1].Get("name").(string)
 	c.routersOf[transport] = append(c.routersOf[transport], unique)
@@ -100,14 +102,15 @@ func sameRouterSettings(a, b string) bool {
 
 // needsOwnRouters reports whether the security level, policy tables or limits of an SMTP transport differ from those of
 // the transport smtp.
-func (c *conversion) needsOwnRouters(transport string) bool {
+func (c *routeConverter) needsOwnRouters(transport string) bool {
 	own := c.serviceParameters(transport)
 	standard := c.serviceParameters("smtp")
-	return securityLevel(own) != securityLevel(standard) || own.value(tlsPolicyMaps) != standard.value(tlsPolicyMaps) || c.limitsOf(transport) != c.limitsOf("smtp")
+	return securityLevel(own) != securityLevel(standard) ||
+		own.value(tlsPolicyMaps) != standard.value(tlsPolicyMaps) || c.limitsOf(transport) != c.limitsOf("smtp")
 }
 
 // servicesWithOwnRouters returns the names of the SMTP clients in master.cf that need their own routers.
-func (c *conversion) servicesWithOwnRouters() (names []string) {
+func (c *routeConverter) servicesWithOwnRouters() (names []string) {
 	for _, s := range c.services {
 		if s.kind == "unix" && s.text == "smtp" && c.needsOwnRouters(s.name) {
 			names = append(names, s.name)
@@ -142,7 +145,7 @@ func withSecurityLevel(row migrate.Mapping, level string) migrate.Mapping {
 
 // withTransportSettings adds a transport's name and TLS mode to a router. If passwords or
 // commands depend on the next hop, it stores hop, in Postfix syntax, as address_data.
-func (c *conversion) withTransportSettings(r migrate.Mapping, transport string, hop migrate.Expression) migrate.Mapping {
+func (c *routeConverter) withTransportSettings(r migrate.Mapping, transport string, hop migrate.Expression) migrate.Mapping {
 	p := c.serviceParameters(transport)
 	usesDefaultTransport := builtInTransports[transport] != ""
 	if transport == "relay" && c.limitsOf(transport) != c.limitsOf("smtp") { // limits apply to all mail of a transport for a host
@@ -154,7 +157,8 @@ func (c *conversion) withTransportSettings(r migrate.Mapping, transport string, 
 	}
 	level := securityLevel(p)
 	if usesDefaultTransport && isEnabled(p, "smtp_tls_wrappermode") != isEnabled(c.serviceParameters("smtp"), "smtp_tls_wrappermode") {
-		c.report(p, "smtp_tls_wrappermode", migrate.Changed, "the service "+transport+" shares the transport smtp, whose tls.implicit setting applies instead; port 465 always uses implicit TLS")
+		c.report(p, "smtp_tls_wrappermode", migrate.Changed,
+			"the service "+transport+" shares the transport smtp, whose tls.implicit setting applies instead; port 465 always uses implicit TLS")
 	}
 	if tls := tlsModes[level]; tls != "try" {
 		r = r.With("tls", tls)
@@ -176,7 +180,7 @@ func (c *conversion) withTransportSettings(r migrate.Mapping, transport string, 
 
 // hasSeveralNextHops reports whether mail can go to next hops other than relayhost, each of which may have its
 // own password.
-func (c *conversion) hasSeveralNextHops() bool {
+func (c *routeConverter) hasSeveralNextHops() bool {
 	for _, name := range []string{"transport_maps", "sender_dependent_relayhost_maps", "sender_dependent_default_transport_maps"} {
 		if c.main.value(name) != "" {
 			return true
@@ -191,7 +195,7 @@ func (c *conversion) hasSeveralNextHops() bool {
 }
 
 // convertHosts converts Postfix next hops to the syntax of routers[].hosts.
-func (c *conversion) convertHosts(hops []string) []string {
+func (c *routeConverter) convertHosts(hops []string) []string {
 	var hosts []string
 	for _, hop := range hops {
 		hosts = append(hosts, convertHost(hop))
@@ -201,9 +205,10 @@ func (c *conversion) convertHosts(hops []string) []string {
 
 // addTableRouters adds a router whose next hop is the table result to. transport applies unless the result names
 // another. Each SMTP transport with its own TLS settings or limits gets its own router.
-func (c *conversion) addTableRouters(name, parameter, transport string, cond, to migrate.Expression) {
+func (c *routeConverter) addTableRouters(name, parameter, transport string, cond, to migrate.Expression) {
 	// In these tables, DUNNO means that there is no result.
-	if parameter != "transport_maps" && slices.ContainsFunc(splitList(c.main.value(parameter)), func(spec string) bool { return slices.Contains(c.allResults(spec), "DUNNO") }) {
+	if parameter != "transport_maps" &&
+		slices.ContainsFunc(splitList(c.main.value(parameter)), func(spec string) bool { return slices.Contains(c.allResults(spec), "DUNNO") }) {
 		to = to.Call("replaceMatches", migrate.Text("^DUNNO$"), emptyString())
 	}
 	hop := to
@@ -253,7 +258,7 @@ func convertHost(hop string) string {
 
 // addOutboundRouters adds the routers for remote mail: relay_transport for relay_domains, and
 // default_transport for the rest. Both use relayhost unless they specify a next hop.
-func (c *conversion) addOutboundRouters() {
+func (c *routeConverter) addOutboundRouters() {
 	m := c.main
 	resolveHop := func(name string) string {
 		transport, next, _ := strings.Cut(m.value(name), ":")
@@ -262,7 +267,8 @@ func (c *conversion) addOutboundRouters() {
 	relayHop := resolveHop("relay_transport")
 	defaultHop := resolveHop("default_transport")
 	differs := relayHop != defaultHop || (m.value("relay_transport") != m.value("default_transport") && c.needsOwnRouters("relay"))
-	if isRelayDomain := c.domainInParameter(m, "relay_domains", "rcpt.domain"); !isRelayDomain.IsNever() && (differs || m.value("sender_dependent_default_transport_maps") != "") {
+	if isRelayDomain := c.domainInParameter(m, "relay_domains", "rcpt.domain"); !isRelayDomain.IsNever() &&
+		(differs || m.value("sender_dependent_default_transport_maps") != "") {
 		c.addRoutersForTransport("relay", "relay_transport", isRelayDomain)
 	}
 	c.reportConverted("relay_transport", migrate.NotNeededPrefix+"mail for relay_domains is routed like all other mail")
@@ -274,9 +280,9 @@ func (c *conversion) addOutboundRouters() {
 	c.addRoutersForTransport("", "default_transport", migrate.Always())
 }
 
-// withDefaultNextHop returns to, a result of the named parameter's tables, with relayhost added to an SMTP
-// transport that has no next hop.
-func (c *conversion) withDefaultNextHop(name string, to migrate.Expression) migrate.Expression {
+// withDefaultNextHop returns to, a result of the named parameter's tables, with the sender's relay host or else relayhost
+// added to an SMTP transport that has no next hop.
+func (c *routeConverter) withDefaultNextHop(name string, to migrate.Expression) migrate.Expression {
 	var transportsWithoutHop []string
 	for _, spec := range splitList(c.main.value(name)) {
 		for _, text := range c.allResults(spec) {
@@ -285,18 +291,29 @@ func (c *conversion) withDefaultNextHop(name string, to migrate.Expression) migr
 			}
 		}
 	}
-	if len(transportsWithoutHop) > 0 && c.main.value("sender_dependent_relayhost_maps") != "" {
-		c.report(c.main, name, migrate.Rerouted, "entries without a next hop do not consult sender_dependent_relayhost_maps; add the next hop to them")
-	}
-	if len(transportsWithoutHop) == 0 || c.main.value("relayhost") == "" {
+	if len(transportsWithoutHop) == 0 {
 		return to
 	}
-	return to.Call("replaceMatches", migrate.Text("^("+strings.Join(transportsWithoutHop, "|")+"):?$"), migrate.Text("$1:"+c.main.value("relayhost")))
+	withoutHop := migrate.Text("^(" + strings.Join(transportsWithoutHop, "|") + "):?$")
+	relayhost := c.main.value("relayhost")
+	if tables := c.main.value("sender_dependent_relayhost_maps"); tables != "" {
+		lookup, err := c.convertTables(tables)
+		if err == nil {
+			c.reportConverted("sender_dependent_relayhost_maps", "the router by_sender")
+			hop := lookup(c.addressKey("sender"), migrate.Text(relayhost)).Call("replaceMatches", migrate.Text("^DUNNO$"), migrate.Text(relayhost))
+			return migrate.Conditional(to.Call("matches", withoutHop), migrate.Concat(to.Call("replaceMatches", withoutHop, migrate.Text("$1:")), hop), to)
+		}
+		c.report(c.main, name, migrate.Rerouted, "entries without a next hop do not consult sender_dependent_relayhost_maps; add the next hop to them")
+	}
+	if relayhost == "" {
+		return to
+	}
+	return to.Call("replaceMatches", withoutHop, migrate.Text("$1:"+relayhost))
 }
 
 // addRoutersForTransport adds the routers for mail sent through the transport that the named parameter
 // specifies. Router names start with prefix.
-func (c *conversion) addRoutersForTransport(prefix, name string, cond migrate.Expression) {
+func (c *routeConverter) addRoutersForTransport(prefix, name string, cond migrate.Expression) {
 	m := c.main
 	transport, next, _ := strings.Cut(m.value(name), ":")
 	transportName := func(name string) string { return strings.TrimPrefix(prefix+"_"+name, "_") }
@@ -324,7 +341,8 @@ func (c *conversion) addRoutersForTransport(prefix, name string, cond migrate.Ex
 	if hops := splitList(m.value("relayhost")); len(hops) > 0 {
 		c.reportConverted("relayhost", "the router relayhost")
 		c.reportPoliciesOfFallbacks(c.serviceParameters(transport), c.convertHosts(hops[1:]))
-		c.addSMTPRouters(transportName("relayhost"), cond, migrate.Mapping{}.With("hosts", c.convertHosts(hops)).With("fallback", fallback), transport, migrate.Text(hops[0]))
+		c.addSMTPRouters(transportName("relayhost"), cond,
+			migrate.Mapping{}.With("hosts", c.convertHosts(hops)).With("fallback", fallback), transport, migrate.Text(hops[0]))
 		return
 	}
 	if prefix == "" {
@@ -335,7 +353,7 @@ func (c *conversion) addRoutersForTransport(prefix, name string, cond migrate.Ex
 
 // addSMTPTransport converts the smtp_* parameters in m to a transport. It omits the default transport if that
 // needs no settings.
-func (c *conversion) addSMTPTransport(name string, m *parameters) {
+func (c *routeConverter) addSMTPTransport(name string, m *parameters) {
 	settings := migrate.Mapping{}
 	if isEnabled(m, "smtp_sasl_auth_enable") {
 		settings = settings.With("auth", c.convertRelayAuth(m))
@@ -388,10 +406,11 @@ func (c *conversion) addSMTPTransport(name string, m *parameters) {
 // convertRelayAuth returns the transports[].smtp.auth settings for the user:password entries of
 // smtp_sasl_password_maps. Entries are found by sender (if enabled), by the connected host, or by the next hop
 // as a parameter or table spells it.
-func (c *conversion) convertRelayAuth(m *parameters) migrate.Mapping {
+func (c *routeConverter) convertRelayAuth(m *parameters) migrate.Mapping {
 	t, err := c.convertTables(m.value("smtp_sasl_password_maps"))
 	if err != nil {
-		c.report(m, "smtp_sasl_password_maps", migrate.Stricter, err.Error()+"; next hops that require authentication will reject mail until you set transports[].smtp.auth")
+		c.report(m, "smtp_sasl_password_maps", migrate.Stricter,
+			err.Error()+"; next hops that require authentication will reject mail until you set transports[].smtp.auth")
 		return nil
 	}
 	c.report(m, "smtp_sasl_password_maps", migrate.Converted, "transports[].smtp.auth")
@@ -418,7 +437,7 @@ func (c *conversion) convertRelayAuth(m *parameters) migrate.Mapping {
 }
 
 // authEntry returns the auth entry for an expression that yields user:password, or nil if it is always empty.
-func (c *conversion) authEntry(m *parameters, login migrate.Expression) migrate.Mapping {
+func (c *routeConverter) authEntry(m *parameters, login migrate.Expression) migrate.Mapping {
 	auth := migrate.Mapping{}
 	if text, ok := login.Constant(); ok {
 		user, password, _ := strings.Cut(text, ":")
@@ -447,7 +466,9 @@ func (c *conversion) authEntry(m *parameters, login migrate.Expression) migrate.
 	if !slices.Contains(splitList(strings.ToLower(m.value("smtp_sasl_tls_security_options"))), "noplaintext") {
 		c.report(m, "smtp_sasl_tls_security_options", migrate.Converted, "PLAIN and LOGIN are allowed over TLS")
 	}
-	if list := splitList(strings.ToUpper(m.value("smtp_sasl_mechanism_filter"))); !slices.ContainsFunc(list, func(name string) bool { return name != "PLAIN" && name != "LOGIN" }) {
+	if list := splitList(strings.ToUpper(m.value("smtp_sasl_mechanism_filter"))); !slices.ContainsFunc(list, func(name string) bool {
+		return name != "PLAIN" && name != "LOGIN"
+	}) {
 		auth = auth.With("mechanisms", slices.Compact(list))
 		c.report(m, "smtp_sasl_mechanism_filter", migrate.Converted, "transports[].smtp.auth.mechanisms")
 	}
@@ -456,7 +477,7 @@ func (c *conversion) authEntry(m *parameters, login migrate.Expression) migrate.
 
 // connectedNextHop returns an expression for the next hop, in Postfix syntax, that led to the connected host.
 // This keeps the password of one relayhost from being sent to another, or to smtp_fallback_relay.
-func (c *conversion) connectedNextHop(m *parameters) migrate.Expression {
+func (c *routeConverter) connectedNextHop(m *parameters) migrate.Expression {
 	all := splitList(m.value("relayhost"))
 	hop := migrate.Member("rcpt.data")
 	if !c.hasSeveralNextHops() && len(all) > 0 {
@@ -472,7 +493,8 @@ func (c *conversion) connectedNextHop(m *parameters) migrate.Expression {
 	for _, other := range others {
 		name, _, bracketed := strings.Cut(strings.TrimPrefix(other, "["), "]")
 		if !bracketed {
-			c.report(m, "smtp_sasl_password_maps", migrate.Rerouted, "the MX hosts of "+other+" receive the credentials of the preceding next hop, unless that hop is in brackets or the table lists the MX hosts by name")
+			c.report(m, "smtp_sasl_password_maps", migrate.Rerouted,
+				"the MX hosts of "+other+" receive the credentials of the preceding next hop, unless that hop is in brackets or the table lists the MX hosts by name")
 			continue
 		}
 		hop = migrate.Conditional(migrate.Relation(connected, "==", migrate.Text(strings.ToLower(name))), migrate.Text(other), hop)
@@ -482,7 +504,7 @@ func (c *conversion) connectedNextHop(m *parameters) migrate.Expression {
 
 // addFilterRouters adds the routers that send mail to content filters, with the TLS level of the transport
 // that the filter names.
-func (c *conversion) addFilterRouters() {
+func (c *routeConverter) addFilterRouters() {
 	const name = "access_filter" // a router with this name replaces the built-in one
 	if !c.usesContentFilter {
 		return
@@ -492,7 +514,10 @@ func (c *conversion) addFilterRouters() {
 		if hasOverride(c.main, "no_address_mappings") { // Postfix does the same
 			outcome = migrate.Partial
 		}
-		c.result.AddEntry(migrate.ReportEntry{File: c.Main, Option: "content filter", Outcome: outcome, Reason: "virtual aliases and BCC copies are applied once, when the filter hands the mail back, and never before it"})
+		c.result.AddEntry(migrate.ReportEntry{
+			File: c.Main, Option: "content filter",
+			Outcome: outcome, Reason: "virtual aliases and BCC copies are applied once, when the filter hands the mail back, and never before it",
+		})
 	}
 	to := migrate.Member("vars." + name)
 	hosts := []string{to.Template()}

@@ -349,7 +349,11 @@ func readMaster(path string, main *parameters) ([]service, error) {
 		}
 		// The fields are name, type, private, unprivileged, chroot, wakeup, process limit, command and arguments.
 		// The default for chroot ("-") is yes only at compatibility level 0.
-		s := service{setting{fields[0], fields[7], path, l.line}, fields[1], &parameters{settings: map[string]setting{}, parent: main, hostname: main.hostname, configDir: main.configDir}, fields[8:], fields[4] == "y" || (fields[4] == "-" && main.value("compatibility_level") == "0"), 0}
+		s := service{
+			setting{fields[0], fields[7], path, l.line}, fields[1],
+			&parameters{settings: map[string]setting{}, parent: main, hostname: main.hostname, configDir: main.configDir},
+			fields[8:], fields[4] == "y" || (fields[4] == "-" && main.value("compatibility_level") == "0"), 0,
+		}
 		s.processes, _ = strconv.Atoi(fields[6]) // "-" selects default_process_limit
 		for i := 8; i < len(fields); i++ {
 			option, ok := strings.CutPrefix(fields[i], "-o")
@@ -372,7 +376,9 @@ func defaultServices(main *parameters, path string) []service {
 	options := func() *parameters {
 		return &parameters{settings: map[string]setting{}, parent: main, hostname: main.hostname, configDir: main.configDir}
 	}
-	return []service{{setting{"smtp", "smtpd", path, 1}, "inet", options(), nil, false, 0}, {setting{"pickup", "pickup", path, 1}, "unix", options(), nil, false, 0}}
+	return []service{
+		{setting{"smtp", "smtpd", path, 1}, "inet", options(), nil, false, 0}, {setting{"pickup", "pickup", path, 1}, "unix", options(), nil, false, 0},
+	}
 }
 
 // resolvePath returns path, joined to dir if it is relative.

@@ -86,7 +86,8 @@ func (c *conversion) requireHelo() {
 	}
 	if len(listeners) > 0 {
 		missing := migrate.And(onListeners(listeners), migrate.Not(nonEmpty("client.helo")))
-		c.result.Rcpt = append(c.result.Rcpt, migrate.Mapping{}.With("name", "no HELO").WithCondition(missing).With("do", "reject").With("reply", "503 5.5.1 Send HELO or EHLO first"))
+		c.result.Rcpt = append(c.result.Rcpt,
+			migrate.Mapping{}.With("name", "no HELO").WithCondition(missing).With("do", "reject").With("reply", "503 5.5.1 Send HELO or EHLO first"))
 	}
 }
 
@@ -148,6 +149,9 @@ func (c *conversion) addGroupRules(p *parameters, scopeCond migrate.Expression, 
 			continue
 		}
 		list := c.convertRestrictions(p, name, value, 0)
+		if !c.requiresLogin(p, name) {
+			list = migrate.AdmitApplications(list)
+		}
 		c.report(p, name, migrate.Converted, "policy.rcpt")
 		if value == last && len(steps) > 1 { // repeating the same list cannot change the result
 			steps = steps[:len(steps)-1]
@@ -185,6 +189,13 @@ func (c *conversion) addGroupRules(p *parameters, scopeCond migrate.Expression, 
 	}
 }
 
+// requiresLogin reports whether a service in master.cf replaces the named list with one that permits logins but no
+// networks, as a submission port does. An application must log in there too.
+func (c *conversion) requiresLogin(p *parameters, name string) bool {
+	words := splitList(p.value(name))
+	return p.value(name) != c.main.value(name) && slices.Contains(words, "permit_sasl_authenticated") && !slices.Contains(words, "permit_mynetworks")
+}
+
 // mayDefer reports whether a step could defer or discard an unknown recipient in one of the server's own
 // domains.
 func mayDefer(s migrate.Step) bool {
@@ -204,15 +215,20 @@ func (c *conversion) unlistedRecipientSteps(p *parameters) []migrate.Step {
 		}
 		inClass := c.inAddressClass(p, class[0], "rcpt.domain")
 		if class[0] == "mydestination" && !inClass.IsNever() {
-			c.result.ReportGeneral(c.Main, "aliases for unknown users", "a local recipient whose aliases lead only to a user that does not exist is rejected at RCPT time (550), whereas Postfix accepts the mail and bounces it")
+			c.result.ReportGeneral(c.Main, "aliases for unknown users",
+				"a local recipient whose aliases lead only to a user that does not exist is rejected at RCPT time (550), whereas Postfix accepts the mail and bounces it")
 		}
 		if reply := c.buildReply(p, "unknown_"+class[1]+"_reject_code", ".1.1", "User unknown"); !strings.HasPrefix(reply, "550") {
-			steps = append(steps, rejectSteps("unknown "+class[1], migrate.And(migrate.And(inClass, migrate.Not(migrate.Or(c.isMapped(p, "rcpt"), c.routedToError()))), migrate.Not(migrate.Member("rcpt.known"))), reply)...)
+			steps = append(steps, rejectSteps("unknown "+class[1],
+				migrate.And(migrate.And(inClass, migrate.Not(migrate.Or(c.isMapped(p, "rcpt"), c.routedToError()))),
+					migrate.Not(migrate.Member("rcpt.known"))), reply)...)
 		}
 		routed = migrate.Or(routed, inClass)
 	}
 	if !routed.IsNever() {
-		steps = append(steps, migrate.Step{Name: "unknown", If: migrate.And(routed, migrate.Not(c.isMapped(p, "rcpt"))), Verdict: migrate.Member(rcptRefusalVar)})
+		steps = append(steps, migrate.Step{
+			Name: "unknown", If: migrate.And(routed, migrate.Not(c.isMapped(p, "rcpt"))), Verdict: migrate.Member(rcptRefusalVar),
+		})
 	}
 	// class[2] is the name of the address class.
 	for _, class := range addressClasses {
@@ -280,7 +296,9 @@ func (c *conversion) notInTables(p *parameters, class [3]string, variable string
 // valid for smtpd(8).
 func (c *conversion) isMapped(p *parameters, variable string) migrate.Expression {
 	is := migrate.Never()
-	for _, name := range []string{"virtual_alias_maps", map[string]string{"rcpt": "recipient", "sender": "sender"}[variable] + "_canonical_maps", "canonical_maps"} {
+	for _, name := range []string{
+		"virtual_alias_maps", map[string]string{"rcpt": "recipient", "sender": "sender"}[variable] + "_canonical_maps", "canonical_maps",
+	} {
 		if found, err := c.inAnyTable(p.value(name), variable); err == nil {
 			is = migrate.Or(is, found)
 		}
@@ -309,7 +327,7 @@ func (c *conversion) routedToError() migrate.Expression {
 
 // inAddressClass returns a condition that the domain subject is listed in the named parameter, but not in that
 // of an address class that takes precedence.
-func (c *conversion) inAddressClass(p *parameters, name, subject string) migrate.Expression {
+func (c *sourceReader) inAddressClass(p *parameters, name, subject string) migrate.Expression {
 	is := c.domainInParameter(p, name, subject)
 	order := []string{"mydestination", "virtual_alias_domains", "virtual_mailbox_domains", "relay_domains"}
 	for _, earlier := range order[:slices.Index(order, name)] {
@@ -322,7 +340,7 @@ func (c *conversion) inAddressClass(p *parameters, name, subject string) migrate
 
 // mayOverlap reports whether a domain in the list inner might also match the list outer, directly or as a
 // subdomain.
-func (c *conversion) mayOverlap(outer, inner string) bool {
+func (c *sourceReader) mayOverlap(outer, inner string) bool {
 	var texts [2][]string
 	for i, names := range []string{outer, inner} {
 		all, _ := c.parseLists(strings.TrimSpace(names)) // a list with an error matches nothing
@@ -341,7 +359,7 @@ func (c *conversion) mayOverlap(outer, inner string) bool {
 }
 
 // inAnyTable returns a condition that the address variable is in one of the tables listed in value.
-func (c *conversion) inAnyTable(value, variable string) (migrate.Expression, error) {
+func (c *sourceReader) inAnyTable(value, variable string) (migrate.Expression, error) {
 	is := migrate.Never()
 	for _, spec := range splitList(value) {
 		if c.isMissingDefaultAliases(spec) {

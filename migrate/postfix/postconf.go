@@ -71,7 +71,8 @@ func (s Source) load() (main *parameters, services []service, parser string, err
 	return main, services, parser, nil
 }
 
-// adopt replaces the text of each setting with the one in values, whose keys start with prefix.
+// adopt replaces what our parser has read with the values that postconf has printed, and keeps the line numbers. Their
+// keys start with prefix, which is "" for main.cf and names the service for an option in master.cf.
 func (p *parameters) adopt(values map[string]string, prefix string) {
 	for name, s := range p.settings {
 		if text, ok := values[prefix+name]; ok {
@@ -118,7 +119,7 @@ func (s Source) runPostconf() (*postconfOutput, error) {
 		return values
 	}
 	p := &postconfOutput{raw: run(), expanded: run("-x"), defaults: run("-d"), custom: run("-C", "user"), overrides: run("-P")}
-	if exit := (*exec.ExitError)(nil); errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		_, reason, _ := strings.Cut(string(exit.Stderr), "fatal: ")
 		err = fmt.Errorf("%w: %s", err, strings.TrimSpace(strings.ReplaceAll(reason, dir+"/", "")))
 	}

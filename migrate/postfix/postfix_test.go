@@ -84,7 +84,8 @@ func TestPostconf(t *testing.T) {
 		}
 		names := append([]string{}, p.order...)
 		for name := range parameterDefaults {
-			if name != "mynetworks" && name != "forward_path" && name != "alias_maps" && name != "local_recipient_maps" && name != "virtual_alias_maps" && name != "smtpd_relay_restrictions" {
+			if name != "mynetworks" && name != "forward_path" && name != "alias_maps" &&
+				name != "local_recipient_maps" && name != "virtual_alias_maps" && name != "smtpd_relay_restrictions" {
 				names = append(names, name)
 			}
 		}
@@ -182,7 +183,7 @@ func TestLocalAccountsKeepTheirMailboxes(t *testing.T) {
 // is an error.
 func TestSQLTablesUseBindParameters(t *testing.T) {
 	dir := t.TempDir()
-	c := &conversion{main: &parameters{settings: map[string]setting{"queue_directory": {text: dir}}}}
+	c := &sourceReader{main: &parameters{settings: map[string]setting{"queue_directory": {text: dir}}}}
 	for text, want := range map[string]string{
 		"user = u\npassword = p\nhosts = db.example\ndbname = mail\nquery = SELECT a FROM b WHERE l='%u' AND d='%d'": `sql: {driver: mysql, dsn: u:p@tcp(db.example)/mail, query: "SELECT a FROM b WHERE l=? AND d=?", args: [local, domain]}`,
 		"user = u\ndbname = mail\ntable = t\nselect_field = a\nwhere_field = k":                                      `sql: {driver: mysql, dsn: u:@unix(/run/mysqld/mysqld.sock)/mail, query: "SELECT a FROM t WHERE k = ?", args: [key]}`,

@@ -93,7 +93,8 @@ func (in *probeInstance) offer(ctx context.Context, p migrate.Probe, number int)
 	}
 	text := textproto.NewConn(conn)
 	for i, command := range []string{
-		"", "XCLIENT ADDR=" + address + " NAME=" + name + " REVERSE_NAME=" + name + " LOGIN=" + strings.ReplaceAll(cmp.Or(p.Login, "[UNAVAILABLE]"), "+", "+2B"),
+		"", "XCLIENT ADDR=" + address + " NAME=" + name + " REVERSE_NAME=" + name +
+			" LOGIN=" + strings.ReplaceAll(cmp.Or(p.Login, "[UNAVAILABLE]"), "+", "+2B"),
 		"EHLO " + p.Helo, "MAIL FROM:<" + p.Sender + ">", "RCPT TO:<" + p.Recipient + "> NOTIFY=NEVER", "DATA",
 		strings.Join(p.Header(), "\r\n") + "\r\n\r\n" + strconv.Itoa(number) + "\r\n.",
 	} {

@@ -25,15 +25,15 @@ func (c *conversion) convertRateLimits() {
 		if len(listeners) == 0 {
 			continue
 		}
-		signature := ""
+		var signature strings.Builder
 		for _, r := range rateParameters {
-			signature += s.options.value(r[0]) + "\n"
+			signature.WriteString(s.options.value(r[0]) + "\n")
 		}
-		signature += s.options.value(rateExceptions)
-		i := slices.IndexFunc(groups, func(g *listenerGroup) bool { return g.signature == signature })
+		signature.WriteString(s.options.value(rateExceptions))
+		i := slices.IndexFunc(groups, func(g *listenerGroup) bool { return g.signature == signature.String() })
 		if i < 0 {
 			i = len(groups)
-			groups = append(groups, &listenerGroup{signature: signature})
+			groups = append(groups, &listenerGroup{signature: signature.String()})
 		}
 		groups[i].others = append(groups[i].others, s.options)
 		groups[i].listeners = append(groups[i].listeners, listeners...)

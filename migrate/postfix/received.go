@@ -39,7 +39,8 @@ func (c *conversion) expectsPostfixHeader(h headerCheck) bool {
 // hidesClients reports whether a header check replaces or removes the Received header of a listener's mail, but may
 // miss the one of a node. submission.hide_client then makes sure that the client stays hidden.
 func (c *conversion) hidesClients(listener *parameters) bool {
-	return slices.ContainsFunc(append(c.loadHeaderChecks(c.cleanupParameters(listener), "header_checks"), c.loadHeaderChecks(c.main, "smtp_header_checks")...), func(row headerCheck) bool {
-		return row.editsHeader() && row.action != "PREPEND" && strings.HasPrefix(row.header, "received") && c.expectsPostfixHeader(row)
-	})
+	return slices.ContainsFunc(append(c.loadHeaderChecks(c.cleanupParameters(listener), "header_checks"), c.loadHeaderChecks(c.main, "smtp_header_checks")...),
+		func(row headerCheck) bool {
+			return row.editsHeader() && row.action != "PREPEND" && strings.HasPrefix(row.header, "received") && c.expectsPostfixHeader(row)
+		})
 }

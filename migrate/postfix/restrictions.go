@@ -96,7 +96,7 @@ func (c *conversion) handleUnconvertible(p *parameters, list, word string, reaso
 }
 
 // restrictionLine returns a report line for a restriction in the named list, with the outcome Stricter.
-func (c *conversion) restrictionLine(p *parameters, list, word string) migrate.ReportEntry {
+func (c *sourceReader) restrictionLine(p *parameters, list, word string) migrate.ReportEntry {
 	s, _ := p.find(list)
 	if s.file == "" {
 		s.file = c.Main
@@ -185,7 +185,8 @@ func (c *conversion) convertRestriction(p *parameters, word, argument string, de
 		return c.unlistedSenderSteps(p), nil
 	case "reject_multi_recipient_bounce":
 		several := migrate.Relation(migrate.Member("message.recipients"), ">", migrate.Member("0"))
-		return rejectSteps("multi-recipient bounce", migrate.And(migrate.Relation(migrate.Member("sender.address"), "==", emptyString()), several), "550 5.5.3 A bounce must have exactly one recipient"), nil
+		return rejectSteps("multi-recipient bounce", migrate.And(migrate.Relation(migrate.Member("sender.address"), "==", emptyString()), several),
+			"550 5.5.3 A bounce must have exactly one recipient"), nil
 	}
 	if strings.HasSuffix(word, "_sender_login_mismatch") {
 		if !isEnabled(p, "smtpd_sasl_auth_enable") {
@@ -210,13 +211,18 @@ func (c *conversion) convertValidityCheck(p *parameters, word string) ([]migrate
 	}
 	switch word {
 	case "reject_unknown_sender_domain":
-		return rejectSteps("sender's domain", migrate.And(migrate.Not(c.isFinalDestination(p, "sender.domain")), migrate.Not(acceptsMail("sender.domain"))), c.buildReply(p, "unknown_address_reject_code", ".1.8", "Sender domain ${sender.domain} does not exist or does not accept mail")), nil
+		return rejectSteps("sender's domain", migrate.And(migrate.Not(c.isFinalDestination(p, "sender.domain")), migrate.Not(acceptsMail("sender.domain"))),
+			c.buildReply(p, "unknown_address_reject_code", ".1.8", "Sender domain ${sender.domain} does not exist or does not accept mail")), nil
 	case "reject_unknown_recipient_domain":
-		return rejectSteps("recipient's domain", migrate.And(migrate.Not(c.isFinalDestination(p, "rcpt.domain")), migrate.Not(acceptsMail("rcpt.domain"))), c.buildReply(p, "unknown_address_reject_code", ".1.2", "Recipient domain ${rcpt.domain} does not exist or does not accept mail")), nil
+		return rejectSteps("recipient's domain", migrate.And(migrate.Not(c.isFinalDestination(p, "rcpt.domain")), migrate.Not(acceptsMail("rcpt.domain"))),
+			c.buildReply(p, "unknown_address_reject_code", ".1.2", "Recipient domain ${rcpt.domain} does not exist or does not accept mail")), nil
 	case "reject_non_fqdn_sender":
-		return rejectSteps("non-FQDN sender", migrate.And(nonEmpty("sender.address"), hasNoDot("sender.domain")), c.buildReply(p, "non_fqdn_reject_code", ".5.2", "The sender address must have a fully qualified domain")), nil
+		return rejectSteps("non-FQDN sender", migrate.And(nonEmpty("sender.address"), hasNoDot("sender.domain")),
+			c.buildReply(p, "non_fqdn_reject_code", ".5.2", "The sender address must have a fully qualified domain")), nil
 	case "reject_non_fqdn_recipient":
-		return rejectSteps("non-FQDN recipient", migrate.And(migrate.Relation(migrate.Member("rcpt.local"), "!=", migrate.Text("postmaster")), hasNoDot("rcpt.domain")), c.buildReply(p, "non_fqdn_reject_code", ".5.2", "The recipient address must have a fully qualified domain")), nil
+		return rejectSteps("non-FQDN recipient",
+			migrate.And(migrate.Relation(migrate.Member("rcpt.local"), "!=", migrate.Text("postmaster")), hasNoDot("rcpt.domain")),
+			c.buildReply(p, "non_fqdn_reject_code", ".5.2", "The recipient address must have a fully qualified domain")), nil
 	case "reject_non_fqdn_helo_hostname", "reject_non_fqdn_hostname":
 		helo := migrate.Member("client.helo") // an IP address is valid only in brackets
 		is := migrate.Or(migrate.And(hasNoDot("client.helo"), migrate.Not(helo.Call("startsWith", migrate.Text("[")))), migrate.Function("isIP", helo))
@@ -226,22 +232,26 @@ func (c *conversion) convertValidityCheck(p *parameters, word string) ([]migrate
 		return rejectSteps("invalid HELO", migrate.Not(is), c.buildReply(p, "invalid_hostname_reject_code", ".5.2", "Invalid HELO name")), nil
 	case "reject_unknown_helo_hostname", "reject_unknown_hostname":
 		is := migrate.Or(migrate.Member("client.helo").Call("startsWith", migrate.Text("[")), acceptsMail("client.helo"))
-		return rejectSteps("unknown HELO", migrate.Not(is), c.buildReply(p, "unknown_hostname_reject_code", ".7.1", "HELO name ${client.helo} not found in DNS")), nil
+		return rejectSteps("unknown HELO",
+			migrate.Not(is), c.buildReply(p, "unknown_hostname_reject_code", ".7.1", "HELO name ${client.helo} not found in DNS")), nil
 	case "reject_unknown_reverse_client_hostname":
 		line := c.restrictionLine(p, "smtpd_client_restrictions", word)
 		line.Reason = "a client is also rejected if its reverse DNS name does not resolve back to its IP address"
 		c.result.AddEntry(line)
 		fallthrough
 	case "reject_unknown_client_hostname", "reject_unknown_client":
-		return rejectSteps("client without a name", migrate.Not(nonEmpty("client.name")), c.buildReply(p, "unknown_client_reject_code", ".7.25", "${client.ip} has no verified reverse DNS name")), nil
+		return rejectSteps("client without a name",
+			migrate.Not(nonEmpty("client.name")), c.buildReply(p, "unknown_client_reject_code", ".7.25", "${client.ip} has no verified reverse DNS name")), nil
 	case "reject_plaintext_session":
 		return rejectSteps("no TLS", migrate.Not(migrate.Member("client.tls")), c.buildReply(p, "plaintext_reject_code", ".7.1", "TLS is required")), nil
 	case "reject_unverified_recipient":
 		c.usesVerification = true
-		return rejectSteps("not verified", migrate.Not(migrate.Member("rcpt.verified")), c.buildReply(p, "unverified_recipient_reject_code", ".1.1", "The recipient address could not be verified at the next hop")), nil
+		return rejectSteps("not verified", migrate.Not(migrate.Member("rcpt.verified")),
+			c.buildReply(p, "unverified_recipient_reject_code", ".1.1", "The recipient address could not be verified at the next hop")), nil
 	case "reject_unverified_sender":
 		c.usesVerification = true
-		return rejectSteps("sender not verified", migrate.Not(migrate.Member("sender.verified")), c.buildReply(p, "unverified_sender_reject_code", ".1.8", "The sender address could not be verified")), nil
+		return rejectSteps("sender not verified", migrate.Not(migrate.Member("sender.verified")),
+			c.buildReply(p, "unverified_sender_reject_code", ".1.8", "The sender address could not be verified")), nil
 	}
 	return nil, fmt.Errorf("%s cannot be converted", word)
 }

@@ -28,10 +28,11 @@ func (c *conversion) convertRetries() {
 	longest := c.timeValue("maximal_backoff_time")
 	lifetime := c.timeValue("maximal_queue_lifetime")
 	rows := []migrate.Mapping{}
-	if reports := c.timeValue("bounce_queue_lifetime"); reports != lifetime {
-		rows = append(rows, migrate.Mapping{}.With("name", "reports").With("if", `sender.address == ""`).With("steps", retrySteps(first, longest, reports)))
+	// Postfix limits the lifetime of bounces to that of other mail.
+	if reports := c.timeValue("bounce_queue_lifetime"); isShorter(reports, lifetime) {
+		rows = append(rows, migrate.Mapping{}.With("name", "reports").With("if", `sender.address == ""`).WithRetrySteps(retrySteps(first, longest, reports)...))
 	}
-	rows = append(rows, migrate.Mapping{}.With("name", "default").With("steps", retrySteps(first, longest, lifetime)))
+	rows = append(rows, migrate.Mapping{}.With("name", "default").WithRetrySteps(retrySteps(first, longest, lifetime)...))
 	c.result.Sections = c.result.Sections.With("retry", rows)
 }
 
@@ -40,6 +41,7 @@ func (c *conversion) convertBounces() {
 	m := c.main
 	warnings := []string{}
 	if warn := c.timeValue("delay_warning_time"); strings.Trim(warn, "0smhdw") != "" {
+		warn, _ = migrate.RetryTime(warn) // no mail is retried for longer
 		warnings = append(warnings, warn)
 	}
 	c.reportConverted("delay_warning_time", "dsn.warn_after")
@@ -65,10 +67,17 @@ func (c *conversion) convertBounces() {
 }
 
 // retrySteps returns a schedule that retries at the interval first until longest has elapsed, and then at the
-// interval longest until life has elapsed.
+// interval longest until lifetime has elapsed.
 func retrySteps(first, longest, lifetime string) []string {
-	if first == longest || lifetime == "0d" {
+	if !isShorter(first, longest) || !isShorter(longest, lifetime) {
 		return []string{"F " + lifetime + " " + first}
 	}
 	return []string{"F " + longest + " " + first, "F " + lifetime + " " + longest}
+}
+
+// isShorter compares two results of timeValue.
+func isShorter(a, b string) bool {
+	_, first := migrate.RetryTime(a)
+	_, second := migrate.RetryTime(b)
+	return first < second
 }

@@ -41,7 +41,9 @@ func (c *conversion) addRewrite(name string, cond migrate.Expression, classes st
 		return
 	}
 	if len(c.result.Filters) > 0 {
-		c.result.AddEntry(migrate.ReportEntry{File: c.Main, Option: "header rewriting with milters", Outcome: migrate.Changed, Reason: "addresses in headers are rewritten" + afterMilters})
+		c.result.AddEntry(migrate.ReportEntry{
+			File: c.Main, Option: "header rewriting with milters", Outcome: migrate.Changed, Reason: "addresses in headers are rewritten" + afterMilters,
+		})
 	}
 	if clients := c.rewritesHeaders(); clients.IsAlways() {
 		add(name, cond, append(envelope, headers...))
@@ -56,7 +58,7 @@ const afterMilters = " after the milters have run, which invalidates the signatu
 
 // mayMatch reports whether one of the tables in value has a pattern, or a constant result, that applies to key. It
 // assumes that a pattern which it cannot parse does.
-func (c *conversion) mayMatch(value, key string) bool {
+func (c *sourceReader) mayMatch(value, key string) bool {
 	for _, spec := range splitList(value) {
 		kind, path, _ := strings.Cut(strings.TrimPrefix(spec, "proxy:"), ":")
 		if kind == "static" {
@@ -66,7 +68,8 @@ func (c *conversion) mayMatch(value, key string) bool {
 			continue
 		}
 		for _, l := range c.patternLines(path, 0) {
-			if p, err := parsePattern(kind, l.text); l.text != "endif" && !strings.HasPrefix(l.text, "if ") && (err != nil || regexp.MustCompile(p.expr).MatchString(key) != p.negated) {
+			if p, err := parsePattern(kind, l.text); l.text != "endif" && !strings.HasPrefix(l.text, "if ") &&
+				(err != nil || regexp.MustCompile(p.expr).MatchString(key) != p.negated) {
 				return true
 			}
 		}
@@ -96,7 +99,8 @@ func (c *conversion) convertRewrites() {
 	}
 	c.convertMasquerade()
 	if to := c.rewriteExpression("smtp_generic_maps"); to != "" {
-		row := migrate.Mapping{}.With("name", "generic").With("to", to).With("in", append([]string{"headers", "envelope_from", "envelope_to", "apparently_to"}, rareSenderHeaders...))
+		row := migrate.Mapping{}.With("name", "generic").With("to", to).With("in",
+			append([]string{"headers", "envelope_from", "envelope_to", "apparently_to"}, rareSenderHeaders...))
 		c.result.Rewrites = append(c.result.Rewrites, row.With("transports", c.transportsSharing("smtp_generic_maps")))
 	}
 }
@@ -138,7 +142,7 @@ func (c *conversion) rewriteExpression(name string) string {
 }
 
 // qualifyResult returns to, a result of the named parameter's tables, with $myorigin appended to a bare name.
-func (c *conversion) qualifyResult(name string, to migrate.Expression) migrate.Expression {
+func (c *sourceReader) qualifyResult(name string, to migrate.Expression) migrate.Expression {
 	if !slices.ContainsFunc(splitList(c.main.value(name)), func(spec string) bool {
 		texts := append(c.tableResults(spec), to.PossibleLiterals()...)
 		return len(texts) == 0 || slices.ContainsFunc(texts, func(text string) bool { return text != "" && !strings.Contains(text, "@") })

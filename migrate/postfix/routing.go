@@ -12,7 +12,7 @@ import (
 
 // convertRouting generates the transports and routers. The routers follow Postfix's order of precedence:
 // virtual aliases, then transport_maps, then the address class of the domain.
-func (c *conversion) convertRouting() {
+func (c *routeConverter) convertRouting() {
 	m := c.main
 	c.addSMTPTransport("smtp", c.serviceParameters("smtp"))
 	c.convertTransports()
@@ -22,7 +22,8 @@ func (c *conversion) convertRouting() {
 	aliasStart := len(c.result.Routers)
 	c.addVirtualAliases()
 	if to, ok := c.routingLookup("relocated_maps", c.addressKey("rcpt")); ok {
-		moved := migrate.Conditional(migrate.Relation(to, "==", emptyString()), emptyString(), migrate.Concat(migrate.Text(":fail: 550 5.1.6 User has moved to "), to))
+		moved := migrate.Conditional(migrate.Relation(to, "==", emptyString()), emptyString(),
+			migrate.Concat(migrate.Text(":fail: 550 5.1.6 User has moved to "), to))
 		c.addRouter("relocated", migrate.Always(), redirectSettings(moved))
 	}
 	c.addUnknownUserRouter("virtual alias", c.inAddressClass(m, "virtual_alias_domains", "rcpt.domain"))
@@ -46,7 +47,7 @@ func (c *conversion) convertRouting() {
 }
 
 // addCopyRouter adds one router for always_bcc and the BCC tables, so that no copy is copied again.
-func (c *conversion) addCopyRouter() {
+func (c *routeConverter) addCopyRouter() {
 	var all []migrate.Expression
 	if to := c.main.value("always_bcc"); to != "" {
 		if !strings.Contains(to, "@") {
@@ -71,13 +72,14 @@ func (c *conversion) addCopyRouter() {
 // routerNames maps a table parameter to the name of the router that uses it.
 var routerNames = map[string]string{
 	"relocated_maps": "relocated", "virtual_alias_maps": "virtual", "transport_maps": "transport", "virtual_mailbox_maps": "mailboxes",
-	"sender_bcc_maps": "bcc", "recipient_bcc_maps": "bcc", "sender_dependent_relayhost_maps": "by_sender", "sender_dependent_default_transport_maps": "by_sender",
+	"sender_bcc_maps": "bcc", "recipient_bcc_maps": "bcc", "sender_dependent_relayhost_maps": "by_sender",
+	"sender_dependent_default_transport_maps": "by_sender",
 }
 
 // routingLookup returns an expression that looks up k in the named parameter's tables, and false if they are
 // unset or cannot be converted. In the latter case it adds a router that defers all mail, unless OmitUnsupported is
 // set.
-func (c *conversion) routingLookup(name string, k lookupKey) (migrate.Expression, bool) {
+func (c *routeConverter) routingLookup(name string, k lookupKey) (migrate.Expression, bool) {
 	value := c.main.value(name)
 	if value == "" {
 		return emptyString(), false
@@ -97,7 +99,7 @@ func (c *conversion) routingLookup(name string, k lookupKey) (migrate.Expression
 }
 
 // addRouter appends a router, making its name unique.
-func (c *conversion) addRouter(name string, cond migrate.Expression, settings migrate.Mapping) {
+func (c *routeConverter) addRouter(name string, cond migrate.Expression, settings migrate.Mapping) {
 	names := migrate.NameAllocator{}
 	for _, r := range c.result.Routers {
 		names[r.Get("name").(string)] = 1
@@ -112,7 +114,7 @@ func redirectSettings(data migrate.Expression) migrate.Mapping {
 
 // addUnknownUserRouter adds a router that fails all remaining recipients in an address class with "User
 // unknown".
-func (c *conversion) addUnknownUserRouter(table string, class migrate.Expression) {
+func (c *routeConverter) addUnknownUserRouter(table string, class migrate.Expression) {
 	if class.IsNever() {
 		return
 	}
@@ -121,7 +123,7 @@ func (c *conversion) addUnknownUserRouter(table string, class migrate.Expression
 
 // withSuffixes makes a router also match addresses with an extension, according to recipient_delimiter. It
 // skips the delimiter known, which indexed tables handle themselves.
-func (c *conversion) withSuffixes(r migrate.Mapping, known string) migrate.Mapping {
+func (c *routeConverter) withSuffixes(r migrate.Mapping, known string) migrate.Mapping {
 	var list []string
 	for _, delimiter := range strings.ReplaceAll(c.main.value("recipient_delimiter"), known, "") {
 		list = append(list, string(delimiter)+"*")
@@ -134,7 +136,7 @@ func (c *conversion) withSuffixes(r migrate.Mapping, known string) migrate.Mappi
 
 // isMissingDefaultAliases reports whether spec is the default value of alias_maps and /etc/aliases does not
 // exist.
-func (c *conversion) isMissingDefaultAliases(spec string) bool {
+func (c *sourceReader) isMissingDefaultAliases(spec string) bool {
 	kind, path, _ := strings.Cut(strings.TrimPrefix(spec, "proxy:"), ":")
 	if _, set := c.main.find("alias_maps"); set || kind != "hash" || path != "/etc/aliases" {
 		return false
@@ -144,7 +146,7 @@ func (c *conversion) isMissingDefaultAliases(spec string) bool {
 }
 
 // addVirtualAliases adds a redirect router for virtual_alias_maps.
-func (c *conversion) addVirtualAliases() {
+func (c *routeConverter) addVirtualAliases() {
 	to, ok := c.routingLookup("virtual_alias_maps", c.addressKey("rcpt"))
 	if !ok {
 		return
@@ -159,7 +161,7 @@ func (c *conversion) addVirtualAliases() {
 // propagateExtension returns to, the result of looking up the address variable in the tables of parameter, modified
 // to keep the +extension of an address that matched without it. feature is the keyword that enables this. The
 // extension is untrusted input, so it is propagated only if it cannot add another item to a list.
-func (c *conversion) propagateExtension(parameter, feature, variable string, to migrate.Expression) migrate.Expression {
+func (c *sourceReader) propagateExtension(parameter, feature, variable string, to migrate.Expression) migrate.Expression {
 	const name = "propagate_unmatched_extensions"
 	lookup, err := c.convertTables(c.main.value(parameter))
 	features := splitList(c.main.value(name))
@@ -174,25 +176,27 @@ func (c *conversion) propagateExtension(parameter, feature, variable string, to 
 	k := c.addressKey(variable)
 	k.noCatchAll = true
 	resultWithoutExtension := lookup(k, emptyString())
-	matchedWithoutExtension := migrate.And(local.Call("matches", migrate.Text("^[^+]+[+][A-Za-z0-9_.=+-]+$")), migrate.And(migrate.Not(isFound(lookup(exactKey(k.text.Text), emptyString()))), isFound(resultWithoutExtension)))
+	matchedWithoutExtension := migrate.And(local.Call("matches", migrate.Text("^[^+]+[+][A-Za-z0-9_.=+-]+$")),
+		migrate.And(migrate.Not(isFound(lookup(exactKey(k.text.Text), emptyString()))), isFound(resultWithoutExtension)))
 	extension := local.Call("replaceMatches", migrate.Text("^[^+]+"), emptyString())
-	return migrate.Conditional(matchedWithoutExtension, resultWithoutExtension.Call("replaceMatches", migrate.Text(`(^|[,\s])([^@,\s]+)`), migrate.Concat(migrate.Text("$1$2"), extension)), to)
+	return migrate.Conditional(matchedWithoutExtension,
+		resultWithoutExtension.Call("replaceMatches", migrate.Text(`(^|[,\s])([^@,\s]+)`), migrate.Concat(migrate.Text("$1$2"), extension)), to)
 }
 
 // addTransport appends a transport, unless one with the same name exists.
-func (c *conversion) addTransport(t migrate.Mapping) {
+func (c *routeConverter) addTransport(t migrate.Mapping) {
 	if !c.hasTransport(t.Get("name").(string)) {
 		c.result.Transports = append(c.result.Transports, t)
 	}
 }
 
-func (c *conversion) hasTransport(name string) bool {
+func (c *sourceReader) hasTransport(name string) bool {
 	return slices.ContainsFunc(c.result.Transports, func(r migrate.Mapping) bool { return r.Get("name") == name })
 }
 
 // hasMailboxFallback reports whether a transport parameter or luser_relay can deliver mail for $mydestination
 // to recipients without a local account.
-func (c *conversion) hasMailboxFallback() bool {
+func (c *sourceReader) hasMailboxFallback() bool {
 	for _, name := range []string{"mailbox_transport", "fallback_transport", "local_transport"} {
 		if kind, _, _ := strings.Cut(c.main.value(name), ":"); kind != "" && kind != "local" && kind != "error" {
 			return true
@@ -203,16 +207,18 @@ func (c *conversion) hasMailboxFallback() bool {
 
 // isDeliveredLocally returns a condition for the recipients that Postfix gives to its local transport, unless a
 // table selects another.
-func (c *conversion) isDeliveredLocally() migrate.Expression {
+func (c *routeConverter) isDeliveredLocally() migrate.Expression {
 	return migrate.Or(c.domainInParameter(c.main, "mydestination", "rcpt.domain"), c.tableSelects("local"))
 }
 
 // addLocalRouters adds the routers for $mydestination: aliases and .forward files first, then mailboxes.
-func (c *conversion) addLocalRouters() {
+func (c *routeConverter) addLocalRouters() {
 	m := c.main
 	isLocal := c.isDeliveredLocally()
 	if isLocal.IsNever() {
-		for _, name := range []string{"alias_maps", "local_recipient_maps", "luser_relay", "local_transport", "mailbox_transport", "mailbox_command", "home_mailbox"} {
+		for _, name := range []string{
+			"alias_maps", "local_recipient_maps", "luser_relay", "local_transport", "mailbox_transport", "mailbox_command", "home_mailbox",
+		} {
 			c.reportConverted(name, migrate.NotNeededPrefix+"mydestination is empty")
 		}
 		return
@@ -274,7 +280,7 @@ func convertLuserRelay(text, origin string) migrate.Expression {
 
 // routeToTransport adds a router for the transport:nexthop value of the named parameter. It returns false if
 // the transport has no equivalent.
-func (c *conversion) routeToTransport(router, name string, cond migrate.Expression) bool {
+func (c *routeConverter) routeToTransport(router, name string, cond migrate.Expression) bool {
 	transport, nextHop, _ := strings.Cut(c.main.value(name), ":")
 	settings := migrate.Mapping{}
 	path, isUnix := strings.CutPrefix(nextHop, "unix:")
@@ -285,7 +291,8 @@ func (c *conversion) routeToTransport(router, name string, cond migrate.Expressi
 		settings = settings.With("accept", transportName)
 	case kind == "lmtp":
 		c.addTransport(migrate.Mapping{}.With("name", transport).With("lmtp", migrate.Mapping{}))
-		settings = settings.With("hosts", []string{strings.NewReplacer("[", "", "]", "").Replace(strings.TrimPrefix(nextHop, "inet:"))}).With("transport", transport)
+		settings = settings.With("hosts", []string{strings.NewReplacer("[", "", "]", "").Replace(strings.TrimPrefix(nextHop, "inet:"))}).
+			With("transport", transport)
 	case kind == "pipe" && c.hasTransport(transport):
 		settings = settings.With("accept", transport)
 		if nextHop != "" {
@@ -311,7 +318,7 @@ func (c *conversion) routeToTransport(router, name string, cond migrate.Expressi
 }
 
 // lmtpTransport returns the name of the transport for the LMTP socket at path, adding one if necessary.
-func (c *conversion) lmtpTransport(path string) string {
+func (c *routeConverter) lmtpTransport(path string) string {
 	for _, t := range c.result.Transports {
 		if l, ok := t.Get("lmtp").(migrate.Mapping); ok && l.Get("socket") == path {
 			return t.Get("name").(string)

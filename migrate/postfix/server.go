@@ -91,7 +91,8 @@ func (s *server) Subjects() migrate.ProbeSubjects {
 			continue
 		}
 		subjects.Listeners = append(subjects.Listeners, svc.Name)
-		if slices.Contains(svc.Options, "smtpd_sasl_auth_enable = yes") || (isEnabled(s.main, "smtpd_sasl_auth_enable") && !slices.Contains(svc.Options, "smtpd_sasl_auth_enable = no")) {
+		if slices.Contains(svc.Options, "smtpd_sasl_auth_enable = yes") ||
+			(isEnabled(s.main, "smtpd_sasl_auth_enable") && !slices.Contains(svc.Options, "smtpd_sasl_auth_enable = no")) {
 			subjects.Authenticating = append(subjects.Authenticating, svc.Name)
 		}
 	}
@@ -126,7 +127,8 @@ func (s *server) Subjects() migrate.ProbeSubjects {
 // or maps the key to an address.
 func (s *server) scanTable(subjects *migrate.ProbeSubjects, path string, isAliasTable bool) {
 	// The local domain is the first entry of mydestination that has a dot, or else myhostname.
-	localDomain := append(slices.DeleteFunc(splitList(s.main.value("mydestination")), func(d string) bool { return !strings.Contains(d, ".") }), s.main.value("myhostname"))[0]
+	localDomain := append(slices.DeleteFunc(splitList(s.main.value("mydestination")), func(d string) bool { return !strings.Contains(d, ".") }),
+		s.main.value("myhostname"))[0]
 	for _, line := range s.readTable(path) {
 		subjects.Scan(line.text)
 		// In an alias table, a colon follows the key.

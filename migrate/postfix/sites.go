@@ -31,7 +31,7 @@ type transportLimits struct {
 // limitSetting returns the parameter that sets a limit of a transport, and its value as a number or in seconds. The
 // name is "" if the value is invalid or no parameter departs from the defaults of Postfix, which suit fewer
 // destinations than the provider profiles do.
-func (c *conversion) limitSetting(transport, suffix string) (name string, value int) {
+func (c *routeConverter) limitSetting(transport, suffix string) (name string, value int) {
 	p := c.serviceParameters("qmgr") // the transport's own process does not read these parameters
 	name = transport + suffix
 	if _, set := p.find(name); !set {
@@ -48,7 +48,7 @@ func (c *conversion) limitSetting(transport, suffix string) (name string, value 
 }
 
 // limitsOf returns the limits of an SMTP transport for each destination.
-func (c *conversion) limitsOf(transport string) (l transportLimits) {
+func (c *routeConverter) limitsOf(transport string) (l transportLimits) {
 	_, l.recipients = c.limitSetting(transport, recipientLimit)
 	if l.recipients != 1 { // otherwise these limits apply to each recipient
 		_, l.connections = c.limitSetting(transport, concurrencyLimit)
@@ -70,7 +70,7 @@ func (c *conversion) limitsOf(transport string) (l transportLimits) {
 }
 
 // convertTransportLimits adds a rule to sites for the routers of each SMTP transport that has limits.
-func (c *conversion) convertTransportLimits() {
+func (c *routeConverter) convertTransportLimits() {
 	for _, transport := range slices.Sorted(maps.Keys(c.routersOf)) {
 		c.reportTransportLimits(transport)
 		l := c.limitsOf(transport)
@@ -104,7 +104,7 @@ func withLimit(row migrate.Mapping, key string, value int) migrate.Mapping {
 }
 
 // reportTransportLimits reports the parameters that limit a transport.
-func (c *conversion) reportTransportLimits(transport string) {
+func (c *routeConverter) reportTransportLimits(transport string) {
 	p := c.serviceParameters("qmgr")
 	perRecipient := c.limitsOf(transport).recipients == 1
 	for _, suffix := range []string{concurrencyLimit, recipientLimit, destinationDelay, transportDelay} {

@@ -19,7 +19,7 @@ var drivers = map[string]string{"mysql": "mysql", "pgsql": "postgres", "sqlite":
 var unsupportedPlaceholder = lazyregexp.New(`%[^sud]`)
 
 // databaseTable converts the SQL or LDAP table whose configuration file is at path.
-func (c *conversion) databaseTable(kind, path string) (table, error) {
+func (c *sourceReader) databaseTable(kind, path string) (table, error) {
 	file, err := readMain(c.resolveQueuePath(path), "")
 	if err != nil { // do not wrap: the error might quote a password
 		return nil, fmt.Errorf("cannot read or parse the table configuration %s:%s", kind, path)
@@ -43,13 +43,14 @@ func (c *conversion) databaseTable(kind, path string) (table, error) {
 	}
 	return func(k lookupKey, otherwise migrate.Expression) migrate.Expression {
 		found := t(k, emptyString())
-		return migrate.Conditional(isFound(found), found.Call("replaceMatches", migrate.Text("[^,]+"), migrate.Text(strings.ReplaceAll(format, "%s", "$0"))), otherwise)
+		return migrate.Conditional(isFound(found),
+			found.Call("replaceMatches", migrate.Text("[^,]+"), migrate.Text(strings.ReplaceAll(format, "%s", "$0"))), otherwise)
 	}, nil
 }
 
 // restrictToDomains wraps t so that it is searched only for full addresses in the listed domains. An empty
 // list leaves t unchanged.
-func (c *conversion) restrictToDomains(t table, domains string) (table, error) {
+func (c *sourceReader) restrictToDomains(t table, domains string) (table, error) {
 	all, err := c.parseLists(domains)
 	if err != nil || len(all) == 0 {
 		return t, err

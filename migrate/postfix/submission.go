@@ -32,8 +32,9 @@ func (c *conversion) withSubmission(row migrate.Mapping, p *parameters) migrate.
 	allHeaders := rewritesAllHeaders(p) || isEnabled(c.cleanupParameters(p), "always_add_missing_headers")
 	appliesToAllClients := allHeaders || (hidesClient && c.cleanupParameters(p) != c.cleanupParameters(c.main)) // a dedicated cleanup service indicates a submission port
 	if allHeaders && !rewritesAllHeaders(p) {
-		c.report(c.cleanupParameters(p), "always_add_missing_headers", migrate.Changed, "converted to listeners[].submission, which also appends myorigin to header addresses without a domain "+
-			"in mail from remote clients, so that they look like yours; to change the headers of only some clients, set submission.headers_from")
+		c.report(c.cleanupParameters(p), "always_add_missing_headers", migrate.Changed,
+			"converted to listeners[].submission, which also appends myorigin to header addresses without a domain "+
+				"in mail from remote clients, so that they look like yours; to change the headers of only some clients, set submission.headers_from")
 	}
 	c.report(c.cleanupParameters(p), "always_add_missing_headers", migrate.Converted, "listeners[].submission")
 	if domain := p.value("remote_header_rewrite_domain"); domain != "" && !strings.EqualFold(domain, p.value("myorigin")) {

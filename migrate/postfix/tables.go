@@ -26,7 +26,7 @@ func emptyString() migrate.Expression { return migrate.Text("") }
 
 // convertTables combines a list of tables into one. Every table is searched for the full address before any is
 // searched for its domain.
-func (c *conversion) convertTables(value string) (table, error) {
+func (c *sourceReader) convertTables(value string) (table, error) {
 	var list []table
 	for _, spec := range splitList(value) {
 		t, err := c.convertTable(spec)
@@ -53,7 +53,7 @@ func (c *conversion) convertTables(value string) (table, error) {
 var indexedTableTypes = []string{"hash", "btree", "lmdb", "cdb", "dbm", "sdbm", "texthash"}
 
 // convertTable converts a table specification of the form type:name.
-func (c *conversion) convertTable(spec string) (table, error) {
+func (c *sourceReader) convertTable(spec string) (table, error) {
 	kind, name, _ := strings.Cut(spec, ":")
 	name = strings.TrimSpace(name)
 	inline := ""
@@ -103,17 +103,20 @@ func (c *conversion) convertTable(spec string) (table, error) {
 }
 
 // fileTable returns a table backed by a file. It reads the source file instead of the compiled .db file.
-func (c *conversion) fileTable(path string, settings migrate.Mapping) table {
+func (c *sourceReader) fileTable(path string, settings migrate.Mapping) table {
 	path = c.resolveQueuePath(strings.TrimSuffix(path, ".db"))
 	return c.lookupTable(strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)), append(migrate.Mapping{}.With("file", path), settings...))
 }
 
 // reportStaleTable reports a table whose source was edited after it was last compiled.
-func (c *conversion) reportStaleTable(kind, path string) {
+func (c *sourceReader) reportStaleTable(kind, path string) {
 	suffix := map[string]string{"hash": ".db", "btree": ".db", "lmdb": ".lmdb", "cdb": ".cdb"}[kind]
 	source, err := os.Stat(path)
 	if compiled, bad := os.Stat(path + suffix); err == nil && bad == nil && source.ModTime().After(compiled.ModTime().Add(time.Minute)) {
-		c.result.AddEntry(migrate.ReportEntry{File: path, Option: "table", Outcome: migrate.Rerouted, Reason: "the file is newer than " + path + suffix + ", so it may have changes that Postfix does not use yet"})
+		c.result.AddEntry(migrate.ReportEntry{
+			File: path, Option: "table",
+			Outcome: migrate.Rerouted, Reason: "the file is newer than " + path + suffix + ", so it may have changes that Postfix does not use yet",
+		})
 	}
 }
 
@@ -121,7 +124,7 @@ func (c *conversion) reportStaleTable(kind, path string) {
 var accountFiles = map[string]string{"passwd.byname": "/etc/passwd", "group.byname": "/etc/group"}
 
 // lookupTable returns a table backed by an entry in lookups, which is added on first use.
-func (c *conversion) lookupTable(name string, settings migrate.Mapping) table {
+func (c *sourceReader) lookupTable(name string, settings migrate.Mapping) table {
 	lookup := func(k lookupKey, forms []string, otherwise migrate.Expression) migrate.Expression {
 		row := settings
 		method := "find"
@@ -145,7 +148,8 @@ func (c *conversion) lookupTable(name string, settings migrate.Mapping) table {
 		}
 		// For an address in a local domain, Postfix tries the bare local part before @domain.
 		if at := slices.Index(k.forms, "@domain"); k.domain != "" && at >= 0 && c.hasBareNames(settings) {
-			return migrate.Conditional(c.isLocal(k.domain), lookup(k, slices.Insert(slices.Clone(k.forms), at, "local"), otherwise), lookup(k, k.forms, otherwise))
+			return migrate.Conditional(c.isLocal(k.domain), lookup(k, slices.Insert(slices.Clone(k.forms), at, "local"), otherwise),
+				lookup(k, k.forms, otherwise))
 		}
 		return lookup(k, k.forms, otherwise)
 	}
@@ -153,7 +157,7 @@ func (c *conversion) lookupTable(name string, settings migrate.Mapping) table {
 
 // hasBareNames reports whether a table has a key that is a local part without a domain. It assumes that SQL
 // and LDAP tables do.
-func (c *conversion) hasBareNames(settings migrate.Mapping) bool {
+func (c *sourceReader) hasBareNames(settings migrate.Mapping) bool {
 	path, ok := settings.Get("file").(string)
 	if !ok || settings.Get("form") != nil {
 		return !ok
@@ -165,7 +169,7 @@ func (c *conversion) hasBareNames(settings migrate.Mapping) bool {
 }
 
 // unionTable converts a unionmap, which joins the results of all its tables with commas.
-func (c *conversion) unionTable(specs []string) (table, error) {
+func (c *sourceReader) unionTable(specs []string) (table, error) {
 	var list []table
 	for _, spec := range specs {
 		t, err := c.convertTable(spec)
@@ -191,7 +195,7 @@ func joinFound(results []migrate.Expression) migrate.Expression {
 }
 
 // resolveQueuePath returns the path of a file as Postfix finds it: its processes run in queue_directory.
-func (c *conversion) resolveQueuePath(name string) string {
+func (c *sourceReader) resolveQueuePath(name string) string {
 	return resolvePath(c.main.value("queue_directory"), name)
 }
 
@@ -206,7 +210,7 @@ func splitEntry(line string) (string, string) {
 }
 
 // inlineTable converts inline:{a=b, {c = d}}. The most specific key wins, regardless of its position.
-func (c *conversion) inlineTable(list []string) table {
+func (c *sourceReader) inlineTable(list []string) table {
 	rows := make([][2]string, len(list))
 	for i, pair := range list {
 		name, text, _ := strings.Cut(pair, "=")
@@ -236,7 +240,7 @@ func keyPriority(name string) int {
 }
 
 // keyMatches returns a condition that the table key name matches one of the forms of k.
-func (c *conversion) keyMatches(k lookupKey, name string) migrate.Expression {
+func (c *sourceReader) keyMatches(k lookupKey, name string) migrate.Expression {
 	equal := func(e migrate.Expression, text string) migrate.Expression {
 		if known, constant := e.Constant(); constant {
 			return migrate.EqualFold(migrate.Text(known), text)
@@ -353,7 +357,7 @@ func parsePattern(kind, line string) (pattern, error) {
 var extendedSyntax = lazyregexp.New(`(\\.|\[\^?\]?(?:\[:\w+:\]|\\.|[^\]\\])*\])|\s+|#.*`)
 
 // patternLines returns the entries of a regexp or pcre table, which is a file or is inline at the given line.
-func (c *conversion) patternLines(name string, line int) (rows []logicalLine) {
+func (c *sourceReader) patternLines(name string, line int) (rows []logicalLine) {
 	inner, _, inline := cutBraces(strings.TrimSpace(name))
 	if !inline {
 		return c.readTable(c.resolveQueuePath(name))
@@ -388,7 +392,8 @@ func inlinePatternTable(kind string, list []string) (table, error) {
 			}
 			text := migrate.Text(row.text)
 			if groupReference.MatchString(row.text) {
-				text = k.text.Call("replaceMatches", migrate.Text("(?s)^.*?(?:"+row.expr+").*$"), migrate.Text(groupReference.ReplaceAllString(row.text, "$$$1$2$3")))
+				text = k.text.Call("replaceMatches",
+					migrate.Text("(?s)^.*?(?:"+row.expr+").*$"), migrate.Text(groupReference.ReplaceAllString(row.text, "$$$1$2$3")))
 			}
 			otherwise = migrate.Conditional(is, text, otherwise)
 		}
@@ -404,9 +409,10 @@ func inlineCIDRTable(list []string) (table, error) {
 		}
 	}
 	return func(k lookupKey, otherwise migrate.Expression) migrate.Expression {
-		for i := len(list) - 1; i >= 0; i-- {
-			net, text := splitEntry(list[i])
-			otherwise = migrate.Conditional(migrate.Function("cidr", migrate.Text(withPrefixLength(net))).Call("containsIP", k.typedValue), migrate.Text(text), otherwise)
+		for _, l := range slices.Backward(list) {
+			net, text := splitEntry(l)
+			otherwise = migrate.Conditional(migrate.Function("cidr", migrate.Text(withPrefixLength(net))).Call("containsIP", k.typedValue),
+				migrate.Text(text), otherwise)
 		}
 		return otherwise
 	}, nil
@@ -425,7 +431,7 @@ func withPrefixLength(net string) string {
 }
 
 // pipeTable converts a pipemap, which looks up the result of each table in the next.
-func (c *conversion) pipeTable(specs []string) (table, error) {
+func (c *sourceReader) pipeTable(specs []string) (table, error) {
 	var list []table
 	for _, spec := range specs {
 		t, err := c.convertTable(spec)
@@ -464,7 +470,7 @@ func isNetwork(word string) bool {
 }
 
 // readTable returns the logical lines of a table file, or nil if it is unreadable. The result is cached.
-func (c *conversion) readTable(path string) []logicalLine {
+func (c *sourceReader) readTable(path string) []logicalLine {
 	lines, read := c.tableLines[path]
 	if !read {
 		if text, err := textfile.Read(path); err == nil {

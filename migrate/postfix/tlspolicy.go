@@ -16,7 +16,7 @@ const byMXName = "the level secure becomes the weaker verify: the certificate mu
 
 // policyLevels returns the distinct TLS security levels that appear in the tables listed in value. It reports the
 // entries that become weaker.
-func (c *conversion) policyLevels(value string) (list []string) {
+func (c *routeConverter) policyLevels(value string) (list []string) {
 	for _, spec := range splitList(value) {
 		texts := c.allResults(spec)
 		if len(texts) == 0 { // a database can return any level
@@ -58,7 +58,7 @@ func hasUnknownResults(spec string) bool {
 }
 
 // reportSecureLevel reports the level secure in the settings of a service that finds some hosts by MX records.
-func (c *conversion) reportSecureLevel(p *parameters) {
+func (c *routeConverter) reportSecureLevel(p *parameters) {
 	if securityLevel(p) == "secure" {
 		c.report(p, "smtp_tls_security_level", migrate.Changed, byMXName)
 	}
@@ -74,7 +74,7 @@ func (c *conversion) reportSecureLevel(p *parameters) {
 
 // reportSecureLevelInTables calls reportSecureLevel for a transport if the tables of the named parameter may give it a
 // next hop without brackets.
-func (c *conversion) reportSecureLevelInTables(parameter, transport string) {
+func (c *routeConverter) reportSecureLevelInTables(parameter, transport string) {
 	for _, spec := range splitList(c.main.value(parameter)) {
 		if hasUnknownResults(spec) || slices.ContainsFunc(c.allResults(spec), func(text string) bool {
 			if !strings.HasSuffix(parameter, "transport_maps") {
@@ -89,7 +89,7 @@ func (c *conversion) reportSecureLevelInTables(parameter, transport string) {
 
 // reportSecureLevelOfFilters calls reportSecureLevel for a transport unless the next hops of all content filters are
 // known to be in brackets.
-func (c *conversion) reportSecureLevelOfFilters(transport string) {
+func (c *routeConverter) reportSecureLevelOfFilters(transport string) {
 	isSet := c.anyService(func(p *parameters) bool { return p.value("content_filter") != "" })
 	if !isSet || c.anyService(func(p *parameters) bool {
 		return p.value("content_filter") != "" && c.resolvesMX(p.value("content_filter"), transport)
@@ -100,7 +100,7 @@ func (c *conversion) reportSecureLevelOfFilters(transport string) {
 
 // resolvesMX reports whether the routers of a transport handle a result of the form transport:nexthop, and look up MX
 // records for it.
-func (c *conversion) resolvesMX(result, transport string) bool {
+func (c *routeConverter) resolvesMX(result, transport string) bool {
 	resultTransport, next, _ := strings.Cut(result, ":")
 	// An SMTP transport without routers of its own is handled by those of smtp.
 	if resultTransport == "" || (resultTransport != transport && c.transportKind(resultTransport) == "smtp" && !c.needsOwnRouters(resultTransport)) {
@@ -115,8 +115,9 @@ func isFoundByMX(host string) bool { return strings.HasSuffix(host, "/mx") }
 
 // reportPoliciesOfFallbacks reports that hosts, which follow a router's first next hop, do not get their own entries of
 // the policy tables.
-func (c *conversion) reportPoliciesOfFallbacks(p *parameters, hosts []string) {
+func (c *routeConverter) reportPoliciesOfFallbacks(p *parameters, hosts []string) {
 	if len(hosts) > 0 && p.value(tlsPolicyMaps) != "" {
-		c.report(p, tlsPolicyMaps, migrate.Changed, strings.Join(hosts, ", ")+" get the TLS policy of the first next hop, which may be weaker than their own; see routers[].upstreams")
+		c.report(p, tlsPolicyMaps, migrate.Changed,
+			strings.Join(hosts, ", ")+" get the TLS policy of the first next hop, which may be weaker than their own; see routers[].upstreams")
 	}
 }

@@ -17,7 +17,7 @@ var builtInTransports = map[string]string{
 
 // transportKind returns the command of the named transport, such as smtp, lmtp, pipe, error or discard, or ""
 // if the transport is unknown.
-func (c *conversion) transportKind(name string) string {
+func (c *sourceReader) transportKind(name string) string {
 	for _, s := range c.services {
 		if s.kind == "unix" && s.name == name {
 			return s.text
@@ -27,7 +27,7 @@ func (c *conversion) transportKind(name string) string {
 }
 
 // convertTransports converts the custom transports in master.cf that are, or might be, referred to.
-func (c *conversion) convertTransports() {
+func (c *routeConverter) convertTransports() {
 	for _, s := range c.services {
 		if s.kind != "unix" || builtInTransports[s.name] != "" || !c.mayUseTransport(s.name) {
 			continue
@@ -58,12 +58,12 @@ func (c *conversion) convertTransports() {
 }
 
 // mayUseTransport reports whether the configuration refers to the named transport, or a database could.
-func (c *conversion) mayUseTransport(name string) bool {
+func (c *sourceReader) mayUseTransport(name string) bool {
 	return c.usesTransport(name) || c.usesDatabase("transport_maps") || c.usesDatabase("sender_dependent_default_transport_maps")
 }
 
 // usesDatabase reports whether a parameter includes an SQL or LDAP table, which could return anything.
-func (c *conversion) usesDatabase(name string) bool {
+func (c *sourceReader) usesDatabase(name string) bool {
 	return slices.ContainsFunc(splitList(c.main.value(name)), func(spec string) bool {
 		kind, _, _ := strings.Cut(strings.TrimPrefix(spec, "proxy:"), ":")
 		return drivers[kind] != "" || kind == "ldap"
@@ -84,7 +84,7 @@ func userExists(transport migrate.Mapping) bool {
 
 // usesTransport reports whether any parameter, or any table that selects transports, refers to the named
 // transport.
-func (c *conversion) usesTransport(name string) bool {
+func (c *sourceReader) usesTransport(name string) bool {
 	for _, p := range c.allParameters() {
 		for parameter := range p.settings {
 			if c.parameterUsesTransport(p, parameter, name) {
@@ -96,12 +96,13 @@ func (c *conversion) usesTransport(name string) bool {
 }
 
 // parameterUsesTransport reports whether one parameter, or a table that it lists, refers to transport.
-func (c *conversion) parameterUsesTransport(p *parameters, parameter, transport string) bool {
+func (c *sourceReader) parameterUsesTransport(p *parameters, parameter, transport string) bool {
 	named := regexp.MustCompile(`(^|[\s,={:])` + regexp.QuoteMeta(transport) + `(:|[\s,}]|$)`)
 	if strings.HasSuffix(parameter, "_transport") || parameter == "content_filter" {
 		return named.MatchString(p.value(parameter))
 	}
-	if !strings.HasSuffix(parameter, "transport_maps") && !strings.HasSuffix(parameter, "_restrictions") && !slices.Contains(splitList(p.value("smtpd_restriction_classes")), parameter) {
+	if !strings.HasSuffix(parameter, "transport_maps") && !strings.HasSuffix(parameter, "_restrictions") &&
+		!slices.Contains(splitList(p.value("smtpd_restriction_classes")), parameter) {
 		return false
 	}
 	return named.MatchString(p.value(parameter)) || slices.ContainsFunc(splitList(p.value(parameter)), func(spec string) bool {
@@ -110,7 +111,7 @@ func (c *conversion) parameterUsesTransport(p *parameters, parameter, transport 
 }
 
 // allParameters returns the parameters of main.cf and of every service.
-func (c *conversion) allParameters() []*parameters {
+func (c *sourceReader) allParameters() []*parameters {
 	all := []*parameters{c.main}
 	for _, s := range c.services {
 		all = append(all, s.options)
@@ -129,11 +130,12 @@ var pipeMacros = map[string]string{
 
 // convertPipeMacro returns the expression for a macro in a transport's command, or "" if it has no equivalent. For
 // ${nexthop}, it may set c.needsHop, so that the routers store the next hop as address data.
-func (c *conversion) convertPipeMacro(transport, name string) string {
+func (c *routeConverter) convertPipeMacro(transport, name string) string {
 	delimiters := regexp.QuoteMeta(c.main.value("recipient_delimiter"))
 	// The result is the local part without the match of pattern, in which D stands for the recipient delimiters.
 	localPartWithout := func(pattern string) string {
-		return migrate.Member("rcpt.local").Call("replaceMatches", migrate.Text(strings.ReplaceAll(pattern, "D", strings.ReplaceAll(delimiters, "-", `\-`))), emptyString()).Text
+		return migrate.Member("rcpt.local").Call("replaceMatches",
+			migrate.Text(strings.ReplaceAll(pattern, "D", strings.ReplaceAll(delimiters, "-", `\-`))), emptyString()).Text
 	}
 	switch {
 	case name == "user" && delimiters != "":
@@ -150,7 +152,7 @@ func (c *conversion) convertPipeMacro(transport, name string) string {
 }
 
 // hasNextHop reports whether a parameter or table specifies, or could specify, a next hop for transport.
-func (c *conversion) hasNextHop(transport string) bool {
+func (c *routeConverter) hasNextHop(transport string) bool {
 	var texts []string
 	for name := range c.main.settings {
 		if strings.HasSuffix(name, "_transport") {
@@ -160,7 +162,8 @@ func (c *conversion) hasNextHop(transport string) bool {
 	for _, spec := range splitList(c.main.value("transport_maps")) {
 		texts = append(texts, c.tableResults(spec)...)
 	}
-	return c.usesDatabase("transport_maps") || slices.ContainsFunc(texts, func(text string) bool { return strings.HasPrefix(text, transport+":") && text != transport+":" })
+	return c.usesDatabase("transport_maps") ||
+		slices.ContainsFunc(texts, func(text string) bool { return strings.HasPrefix(text, transport+":") && text != transport+":" })
 }
 
 // unneededFlags removes the flags of pipe(8) that are converted, or whose effect every pipe transport has.
@@ -168,7 +171,7 @@ var unneededFlags = strings.NewReplacer("F", "", "u", "", "h", "", "D", "", "R",
 
 // convertPipe converts a pipe(8) service to a transport. It returns false if the user or command is missing,
 // or a macro is unsupported.
-func (c *conversion) convertPipe(s service) (migrate.Mapping, bool) {
+func (c *routeConverter) convertPipe(s service) (migrate.Mapping, bool) {
 	p := migrate.Mapping{}
 	var command []string
 	lowercase := false // the u flag lowercases the recipient
@@ -202,7 +205,9 @@ func (c *conversion) convertPipe(s service) (migrate.Mapping, bool) {
 			p = p.With("from_line", strings.Contains(value, "F"))
 			lowercase = strings.Contains(value, "u")
 			if other := strings.Trim(unneededFlags.Replace(value), " "); other != "" && c.usesTransport(s.name) {
-				c.result.AddEntry(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " " + word, Outcome: migrate.Changed, Reason: "the flags " + other + " are not converted"})
+				c.result.AddEntry(migrate.ReportEntry{
+					File: s.file, Line: s.line, Option: s.name + " " + word, Outcome: migrate.Changed, Reason: "the flags " + other + " are not converted",
+				})
 			}
 		case ok && c.usesTransport(s.name):
 			c.result.AddEntry(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " " + word, Outcome: migrate.Changed, Reason: "not converted"})
@@ -215,14 +220,16 @@ func (c *conversion) convertPipe(s service) (migrate.Mapping, bool) {
 		command[0] = "/usr/bin/" + command[0]
 	}
 	if program := migrate.SetIDProgram(command[:1]); program != "" && c.usesTransport(s.name) {
-		c.result.AddEntry(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " argv", Outcome: migrate.Stricter, Reason: program + migrate.LosesPrivilegesReason})
+		c.result.AddEntry(migrate.ReportEntry{
+			File: s.file, Line: s.line, Option: s.name + " argv", Outcome: migrate.Stricter, Reason: program + migrate.LosesPrivilegesReason,
+		})
 	}
 	return migrate.Mapping{}.With("name", s.name).With("pipe", append(migrate.Mapping{{Name: "command", Value: command}}, p...)), true
 }
 
 // tableSelects returns a condition that transport_maps gives the recipient a standard transport of the given
 // kind. It is never true if the tables are known to have no such entry.
-func (c *conversion) tableSelects(kind string) migrate.Expression {
+func (c *sourceReader) tableSelects(kind string) migrate.Expression {
 	value := c.main.value("transport_maps")
 	t, err := c.convertTables(value)
 	pattern := regexp.MustCompile("^" + cmp.Or(map[string]string{"error": "(error|retry)"}[kind], kind) + "(:|$)")
@@ -235,7 +242,7 @@ func (c *conversion) tableSelects(kind string) migrate.Expression {
 }
 
 // allResults is like tableResults, but also covers inline and static tables.
-func (c *conversion) allResults(spec string) []string {
+func (c *sourceReader) allResults(spec string) []string {
 	if t, err := c.convertTable(spec); err == nil && (strings.Contains(spec, ":{") || strings.HasPrefix(spec, "static:")) && !strings.Contains(spec, "map:") {
 		return slices.DeleteFunc(t(exactKey("rcpt.address"), emptyString()).PossibleLiterals(), func(text string) bool { return text == "" })
 	}
@@ -244,7 +251,7 @@ func (c *conversion) allResults(spec string) []string {
 
 // scanTransportTables adds the LMTP transports that the named parameter's tables refer to, and reports the
 // results that the routers cannot follow.
-func (c *conversion) scanTransportTables(name string) {
+func (c *routeConverter) scanTransportTables(name string) {
 	for _, spec := range splitList(c.main.value(name)) {
 		for _, text := range c.allResults(spec) {
 			transport, next, _ := strings.Cut(text, ":")
@@ -279,12 +286,12 @@ func (c *conversion) scanTransportTables(name string) {
 
 // isValidNextHop reports whether a router can use the hosts in a table's result. A result that refers to the groups
 // of a pattern is not known yet.
-func (c *conversion) isValidNextHop(hosts string) bool {
+func (c *routeConverter) isValidNextHop(hosts string) bool {
 	return !strings.ContainsAny(hosts, "%@/<>*") && (c.CheckNextHop == nil || strings.Contains(hosts, "$") || c.CheckNextHop("smtp:"+hosts) == nil)
 }
 
 // resultLine returns a report line for the first entry with the given result in a table of the named parameter.
-func (c *conversion) resultLine(name, spec, result string) migrate.ReportEntry {
+func (c *routeConverter) resultLine(name, spec, result string) migrate.ReportEntry {
 	_, path, _ := strings.Cut(strings.TrimPrefix(spec, "proxy:"), ":")
 	for _, l := range c.readTable(c.resolveQueuePath(path)) {
 		if strings.HasSuffix(l.text, result) {

@@ -76,7 +76,10 @@ func (c *conversion) reportUnconverted() {
 				c.reportParameters(p, s.text, referenced)
 			}
 			if i := slices.IndexFunc(s.words, deliveryFlags.MatchString); i >= 0 && s.text != "pipe" {
-				c.result.AddEntry(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " " + s.words[i], Outcome: migrate.Changed, Reason: "not converted; these headers are not added"})
+				c.result.AddEntry(migrate.ReportEntry{
+					File: s.file, Line: s.line, Option: s.name + " " + s.words[i],
+					Outcome: migrate.Changed, Reason: "not converted; these headers are not added",
+				})
 			}
 			continue
 		}
@@ -199,7 +202,8 @@ func (c *conversion) reportDefaults() {
 		c.report(m, "inet_protocols", migrate.MorePermissive, "mail is sent only over IPv6, but listeners also accept IPv4 clients")
 	}
 	c.result.ReportGeneral(c.Main, "duplicate recipients", "a recipient who also results from an alias or gets a BCC copy receives the message once, not twice")
-	c.result.ReportGeneral(c.Main, "postmaster@"+m.value("myhostname"), "this address is accepted from every client and bypasses rules, rewrites and content_filter; its mail goes to the address in the postmaster key")
+	c.result.ReportGeneral(c.Main, "postmaster@"+m.value("myhostname"),
+		"this address is accepted from every client and bypasses rules, rewrites and content_filter; its mail goes to the address in the postmaster key")
 	c.result.ReportGeneral(c.Main, "user@[ADDRESS]", "Postfix treats the IP addresses in inet_interfaces and proxy_interfaces as local domains and local clients; here they are like any other, except for loopback clients")
 	c.result.ReportCommonDifferences(c.Main)
 	if isEnabled(m, "append_dot_mydomain") {
@@ -212,13 +216,25 @@ func (c *conversion) reportDefaults() {
 		outcome migrate.Outcome
 		reason  string
 	}{
-		{"recipient_delimiter", !strings.Contains(m.value("recipient_delimiter"), "+"), migrate.Rerouted, "a table entry for user or user@, without a domain, also matches user+detail"},
+		{
+			"recipient_delimiter", !strings.Contains(m.value("recipient_delimiter"), "+"), migrate.Rerouted,
+			"a table entry for user or user@, without a domain, also matches user+detail",
+		},
 		{"smtpd_helo_required", !isEnabled(m, "smtpd_helo_required"), migrate.Stricter, heloRequired},
 		{"allow_percent_hack", isEnabled(m, "allow_percent_hack"), migrate.Rerouted, "a local part of the form user%site is not rewritten to user@site"},
 		{"swap_bangpath", isEnabled(m, "swap_bangpath"), migrate.Rerouted, "a local part of the form site!user is not rewritten to user@site"},
-		{"resolve_dequoted_address", m.value("resolve_dequoted_address") != "no", migrate.Rerouted, `a quoted local part such as "user@site" is not treated as an address`},
-		{"mailbox_size_limit", c.hasTransport("accounts") && m.value("mailbox_size_limit") != "0", migrate.MorePermissive, conditionalParameters["mailbox_size_limit"].reason},
-		{"smtpd_client_event_limit_exceptions", hasConnectionLimit && m.value("smtpd_client_connection_count_limit") != "0", migrate.Partial, "limits.per_client also applies to the clients in mynetworks"},
+		{
+			"resolve_dequoted_address", m.value("resolve_dequoted_address") != "no",
+			migrate.Rerouted, `a quoted local part such as "user@site" is not treated as an address`,
+		},
+		{
+			"mailbox_size_limit", c.hasTransport("accounts") && m.value("mailbox_size_limit") != "0",
+			migrate.MorePermissive, conditionalParameters["mailbox_size_limit"].reason,
+		},
+		{
+			"smtpd_client_event_limit_exceptions", hasConnectionLimit && m.value("smtpd_client_connection_count_limit") != "0",
+			migrate.Partial, "limits.per_client also applies to the clients in mynetworks",
+		},
 	} {
 		if d.differs {
 			c.reportDefault(m, d.name, d.outcome, d.reason)
@@ -229,11 +245,14 @@ func (c *conversion) reportDefaults() {
 // reportMissingMaster reports that master.cf was not given. That needs a decision if the one next to main.cf has
 // other listeners or overrides.
 func (c *conversion) reportMissingMaster() {
-	line := migrate.ReportEntry{File: c.Main, Option: "master.cf", Outcome: migrate.Partial, Reason: "it was not given, so there is one listener, on port 25, and no custom transport"}
+	line := migrate.ReportEntry{
+		File: c.Main, Option: "master.cf", Outcome: migrate.Partial, Reason: "it was not given, so there is one listener, on port 25, and no custom transport",
+	}
 	path := filepath.Join(filepath.Dir(c.Main), "master.cf")
 	services, _ := readMaster(path, c.main) // nothing is known about a file that cannot be read
 	if slices.ContainsFunc(services, func(s service) bool {
-		return (s.kind == "inet" && (s.name != "smtp" || s.text != "smtpd")) || slices.ContainsFunc(s.options.order, func(name string) bool { return notNeeded[name] == "" })
+		return (s.kind == "inet" && (s.name != "smtp" || s.text != "smtpd")) ||
+			slices.ContainsFunc(s.options.order, func(name string) bool { return notNeeded[name] == "" })
 	}) {
 		line.Outcome = migrate.Changed
 		line.Reason = path + " has other listeners or overrides, but was not given; import again with both files"

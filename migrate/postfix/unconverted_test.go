@@ -16,7 +16,9 @@ func convertText(t *testing.T, postconf, main, master string) *migrate.Result {
 	t.Helper()
 	dir := t.TempDir()
 	s := Source{Main: filepath.Join(dir, "main.cf"), Master: filepath.Join(dir, "master.cf"), Hostname: "mx.corp.example", Postconf: postconf}
-	for path, text := range map[string]string{s.Main: "compatibility_level = 3.6\nalias_maps =\n" + main + "\n", s.Master: "smtp inet n - n - - smtpd\n" + master + "\n"} {
+	for path, text := range map[string]string{
+		s.Main: "compatibility_level = 3.6\nalias_maps =\n" + main + "\n", s.Master: "smtp inet n - n - - smtpd\n" + master + "\n",
+	} {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -29,7 +31,10 @@ func convertText(t *testing.T, postconf, main, master string) *migrate.Result {
 }
 
 func TestKeywordsIgnoreCase(t *testing.T) {
-	for _, line := range []string{"smtp_tls_security_level = Encrypt", "always_add_missing_headers = Yes", "smtpd_client_restrictions = Permit_Mynetworks, REJECT", "inet_protocols = IPv4"} {
+	for _, line := range []string{
+		"smtp_tls_security_level = Encrypt", "always_add_missing_headers = Yes",
+		"smtpd_client_restrictions = Permit_Mynetworks, REJECT", "inet_protocols = IPv4",
+	} {
 		got, want := convertText(t, "", line, "").Format("", ""), convertText(t, "", strings.ToLower(line), "").Format("", "")
 		if got != want || got == convertText(t, "", "", "").Format("", "") {
 			t.Errorf("%s yields\n%s\nwant the effect of its lowercase form:\n%s", line, got, want)
@@ -51,7 +56,10 @@ func TestWhatIsNotUnderstoodIsReported(t *testing.T) {
 		{main: "smtp_tls_policy_maps = inline:{a.example=encrpyt}", want: "not a TLS security level"},
 		{main: "smtpd_sasl_auth_enable = yes", want: "sasldb"},
 		{master: " -o smtpd_upstream_proxy_protocol=haproxy", want: "listeners[].proxy"},
-		{master: "pickup unix n - n 60 1 pickup\n -o receive_override_options=no_milters\n -o myorigin=a.example", want: "goes elsewhere: myorigin = a.example"},
+		{
+			master: "pickup unix n - n 60 1 pickup\n -o receive_override_options=no_milters\n -o myorigin=a.example",
+			want:   "goes elsewhere: myorigin = a.example",
+		},
 		{main: "mydestination = a.example", want: "aliases for unknown users"},
 		{main: "virtual_mailbox_domains = a.example\nvirtual_uid_maps = static:54321", want: "create the account"},
 		{main: "transport_maps = inline:{a.example=smtp:[%HOST%]:26}", want: "is not a valid next hop"},
@@ -63,8 +71,14 @@ func TestWhatIsNotUnderstoodIsReported(t *testing.T) {
 		{main: "header_checks = regexp:{ {/^Subject: x/ IGNORE} }", want: "nested_header_checks"},
 		{main: "always_bcc = vault", want: "once, not twice"},
 		{main: "smtpd_sender_restrictions = check_sender_access inline:{a.example=REJECT}", want: "not 554"},
-		{main: "smtpd_sender_restrictions = reject_non_fqdn_sender", want: "stricter: local_header_rewrite_clients = permit_inet_interfaces (default): RCPT TO:<root>"},
-		{main: "smtpd_recipient_restrictions = reject_non_fqdn_recipient", want: "stricter: local_header_rewrite_clients = permit_inet_interfaces (default): MAIL FROM:<root>"},
+		{
+			main: "smtpd_sender_restrictions = reject_non_fqdn_sender",
+			want: "stricter: local_header_rewrite_clients = permit_inet_interfaces (default): RCPT TO:<root>",
+		},
+		{
+			main: "smtpd_recipient_restrictions = reject_non_fqdn_recipient",
+			want: "stricter: local_header_rewrite_clients = permit_inet_interfaces (default): MAIL FROM:<root>",
+		},
 		{main: "strict_rfc821_envelopes = yes", want: "RFC 5321, except from"},
 		{want: "before MAIL, except from"},
 		{want: "bare LF"},
@@ -108,7 +122,8 @@ func TestConvertedDefaultsAreNotReported(t *testing.T) {
 // A setting that takes effect through another listener's rules or another parameter's default counts as converted.
 func TestIndirectlyConvertedSettingsAreTaken(t *testing.T) {
 	const options = " inet n - n - - smtpd\n -o smtpd_client_restrictions=permit_mynetworks,reject\n -o smtpd_recipient_restrictions=\n"
-	r := convertText(t, "", "virtual_maps = inline:{a@a.example=b@b.example}\nsmtpd_recipient_restrictions = reject_unauth_destination", "submission"+options+"smtps"+options)
+	r := convertText(t, "", "virtual_maps = inline:{a@a.example=b@b.example}\nsmtpd_recipient_restrictions = reject_unauth_destination",
+		"submission"+options+"smtps"+options)
 	for _, l := range r.Report {
 		if l.Outcome != migrate.Converted && (strings.Contains(l.Option, "_restrictions") || strings.HasPrefix(l.Option, "virtual_maps")) {
 			t.Errorf("%v; want it to be taken", l)

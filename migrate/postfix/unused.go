@@ -19,26 +19,43 @@ var features = []struct {
 		return c.anyService(func(p *parameters) bool { return p.value("#screen") != "" })
 	}, "no listener uses postscreen"},
 	{lazyregexp.New(`^milter_`), func(c *conversion) bool { return len(c.result.Filters) > 0 }, "no milter is used"},
-	{lazyregexp.New(`^smtpd_(sasl_|sender_login_maps$)`), func(c *conversion) bool { return c.anyEnabled("smtpd_sasl_auth_enable") }, "no listener offers SMTP AUTH"},
+	{
+		lazyregexp.New(`^smtpd_(sasl_|sender_login_maps$)`), func(c *conversion) bool { return c.anyEnabled("smtpd_sasl_auth_enable") },
+		"no listener offers SMTP AUTH",
+	},
 	{lazyregexp.New(`^smtpd_sasl_local_domain$`), func(c *conversion) bool {
 		return c.anyService(func(p *parameters) bool {
 			return isEnabled(p, "smtpd_sasl_auth_enable") && p.value("smtpd_sasl_type") != "dovecot"
 		})
 	}, "only Cyrus SASL uses it"},
-	{lazyregexp.New(`^smtp_(sasl_|sender_dependent_authentication$)`), func(c *conversion) bool { return c.anyEnabled("smtp_sasl_auth_enable") }, "smtp_sasl_auth_enable is off"},
+	{
+		lazyregexp.New(`^smtp_(sasl_|sender_dependent_authentication$)`), func(c *conversion) bool { return c.anyEnabled("smtp_sasl_auth_enable") },
+		"smtp_sasl_auth_enable is off",
+	},
 	{lazyregexp.New(`^smtpd_tls_(CA(file|path)|ccert_verifydepth)$`), func(c *conversion) bool {
 		return c.anyEnabled("smtpd_tls_ask_ccert") || c.anyEnabled("smtpd_tls_req_ccert")
 	}, "client certificates are not requested"},
-	{lazyregexp.New(`^smtp_tls_(CA(file|path)|scert_verifydepth)$`), func(c *conversion) bool { return c.anyService(verifiesServers) }, "no TLS level verifies servers with it"},
-	{lazyregexp.New(`^virtual_(mailbox_(base|limit)|[ug]id_maps|minimum_uid)$`), func(c *conversion) bool { return c.deliversVirtual }, "no mail is delivered by virtual(8)"},
-	{lazyregexp.New(`^(home_mailbox|mail_spool_directory|mailbox_(command|size_limit))$`), func(c *conversion) bool { return c.hasTransport("accounts") }, "no mail is delivered to local mailboxes"},
+	{
+		lazyregexp.New(`^smtp_tls_(CA(file|path)|scert_verifydepth)$`), func(c *conversion) bool { return c.anyService(verifiesServers) },
+		"no TLS level verifies servers with it",
+	},
+	{
+		lazyregexp.New(`^virtual_(mailbox_(base|limit)|[ug]id_maps|minimum_uid)$`), func(c *conversion) bool { return c.routes.deliversVirtual },
+		"no mail is delivered by virtual(8)",
+	},
+	{
+		lazyregexp.New(`^(home_mailbox|mail_spool_directory|mailbox_(command|size_limit))$`), func(c *conversion) bool { return c.hasTransport("accounts") },
+		"no mail is delivered to local mailboxes",
+	},
 	{lazyregexp.New(`^(bounce|delay)_notice_recipient$`), func(c *conversion) bool {
-		return slices.ContainsFunc(splitList(strings.ToLower(c.main.value("notify_classes"))), func(class string) bool { return class == "bounce" || class == "delay" })
+		return slices.ContainsFunc(splitList(strings.ToLower(c.main.value("notify_classes"))), func(class string) bool {
+			return class == "bounce" || class == "delay"
+		})
 	}, "notify_classes does not request these notices"},
 }
 
 // anyService reports whether a test is true for main.cf or for a service.
-func (c *conversion) anyService(matches func(*parameters) bool) bool {
+func (c *sourceReader) anyService(matches func(*parameters) bool) bool {
 	return slices.ContainsFunc(c.allParameters(), matches)
 }
 

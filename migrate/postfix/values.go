@@ -79,7 +79,8 @@ func (c *conversion) repairValues() {
 	m := c.main
 	for _, name := range m.order {
 		s := m.settings[name]
-		if before, _, found := strings.Cut(s.text, " #"); found && !strings.Contains(before, "{") && !strings.HasSuffix(name, "_command") && name != "smtpd_banner" {
+		if before, _, found := strings.Cut(s.text, " #"); found && !strings.Contains(before, "{") &&
+			!strings.HasSuffix(name, "_command") && name != "smtpd_banner" {
 			c.report(m, name, migrate.Rerouted, "Postfix reads the text after # as part of the value; the import ignores it, so check the result")
 			s.text = strings.TrimSpace(before)
 			m.replace(s)

@@ -22,7 +22,9 @@ var macroByDefinition = map[string]string{
 }
 
 // featureByTable maps the map names of sendmail.cf to the features that declare them.
-var featureByTable = map[string]string{"access": "access_db", "mailertable": "mailertable", "virtuser": "virtusertable", "generics": "genericstable", "authinfo": "authinfo"}
+var featureByTable = map[string]string{
+	"access": "access_db", "mailertable": "mailertable", "virtuser": "virtusertable", "generics": "genericstable", "authinfo": "authinfo",
+}
 
 var (
 	classLine      = lazyregexp.New(`^([CF])(?:\{(\w+)\}|(\w))\s*(.*)$`)

@@ -75,7 +75,7 @@ func (c *conversion) inClass(set class, variable string) migrate.Expression {
 	return is
 }
 
-// inClassOrBelow is like contains, but also matches subdomains of the members, and IP addresses that start with one.
+// inClassOrBelow is like inClass, but also matches subdomains of the members, and IP addresses that start with one.
 func (c *conversion) inClassOrBelow(set class, variable string) migrate.Expression {
 	is := migrate.Never()
 	if len(set.words) > 0 {
@@ -83,7 +83,8 @@ func (c *conversion) inClassOrBelow(set class, variable string) migrate.Expressi
 		is = migrate.Relation(migrate.Member(variable), "in", c.result.AddLookup(set.name, pairs))
 	}
 	for _, file := range set.files {
-		is = migrate.Or(is, migrate.Relation(migrate.Member(variable), "in", c.result.AddFileLookup(file, migrate.Key{Name: "find", Value: []string{"domain", "parents"}})))
+		is = migrate.Or(is, migrate.Relation(migrate.Member(variable),
+			"in", c.result.AddFileLookup(file, migrate.Key{Name: "find", Value: []string{"domain", "parents"}})))
 	}
 	return is
 }

@@ -218,7 +218,7 @@ func (c *conversion) convertGeneral() {
 	sections = sections.With("limits", limits)
 	lifetime := c.timeout("confTO_QUEUERETURN", "5d", "retry")
 	// Retry at a fixed interval of 30 minutes until the queue lifetime ends.
-	sections = sections.With("retry", []migrate.Mapping{migrate.Mapping{}.With("name", "default").With("steps", []string{"F " + lifetime + " 30m"})})
+	sections = sections.With("retry", []migrate.Mapping{migrate.Mapping{}.With("name", "default").WithRetrySteps("F " + lifetime + " 30m")})
 	c.result.Sections = sections.With("dsn", c.convertBounces())
 }
 

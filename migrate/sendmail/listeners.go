@@ -92,7 +92,8 @@ func (c *conversion) convertListeners() {
 			l.name = names.Reserve("port" + l.port)
 			c.addListener(l)
 		} else if o := c.listeners[i]; strings.Trim(o.flags, "EO") != strings.Trim(l.flags, "EO") {
-			c.reportDefault("DAEMON_OPTIONS for port "+l.port, migrate.MorePermissive, "the daemons on this port have different modifiers, but share the listener "+o.name)
+			c.reportDefault("DAEMON_OPTIONS for port "+l.port, migrate.MorePermissive,
+				"the daemons on this port have different modifiers, but share the listener "+o.name)
 		}
 	}
 	if c.callsOf("FEATURE", "accept_unqualified_senders") == nil {
@@ -109,12 +110,14 @@ func (c *conversion) addListener(l listener) {
 	case hasCertificate && strings.Contains(l.flags, "s"):
 		row = row.With("tls", "implicit")
 	case strings.Contains(l.flags, "s"):
-		c.reportDefault("DAEMON_OPTIONS for port "+l.port, migrate.MorePermissive, "the listener does not use TLS, because there is no certificate; set tls and listeners[].tls")
+		c.reportDefault("DAEMON_OPTIONS for port "+l.port, migrate.MorePermissive,
+			"the listener does not use TLS, because there is no certificate; set tls and listeners[].tls")
 	case hasCertificate && !strings.Contains(l.flags, "S"):
 		row = row.With("tls", "offer")
 	}
 	row = c.result.WithBareLF(row, "Sendmail", c.Path)
-	submission := migrate.Mapping{}.With("from", strings.TrimPrefix(c.localMachineNet().Text, "nets.")).With("headers_from", strings.TrimPrefix(c.result.AllNetworks().Text, "nets."))
+	submission := migrate.Mapping{}.With("from", strings.TrimPrefix(c.localMachineNet().Text, "nets.")).
+		With("headers_from", strings.TrimPrefix(c.result.AllNetworks().Text, "nets."))
 	submission = submission.With("unqualified_for", c.mailboxDomains())
 	if c.claimFeature("accept_unqualified_senders", "listeners[].submission applies to all clients") {
 		submission = migrate.Mapping{}
@@ -194,5 +197,6 @@ func (c *conversion) addMilter(call *macroCall) {
 		c.report(call, migrate.MorePermissive, "the milter is omitted because its socket address cannot be parsed")
 		return
 	}
-	c.result.Filters = append(c.result.Filters, migrate.Mapping{}.With("name", c.result.ReserveName(call.Arg(0))).With("milter", address).With("on_error", onError))
+	c.result.Filters = append(c.result.Filters,
+		migrate.Mapping{}.With("name", c.result.ReserveName(call.Arg(0))).With("milter", address).With("on_error", onError))
 }

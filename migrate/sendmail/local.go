@@ -99,7 +99,8 @@ func (c *conversion) convertLocalDelivery(local migrate.Expression, qualify stri
 		c.addRouter("mailboxes", local, redirectTo(migrate.Text(":defer: 451 4.3.5 Local delivery has not been migrated yet")))
 		return hubs
 	}
-	c.result.Transports = append(c.result.Transports, migrate.Mapping{}.With("name", "accounts").With("mbox", migrate.Mapping{}.With("path", migrate.Concat(migrate.Text("/var/mail/"), account).Text)))
+	c.result.Transports = append(c.result.Transports,
+		migrate.Mapping{}.With("name", "accounts").With("mbox", migrate.Mapping{}.With("path", migrate.Concat(migrate.Text("/var/mail/"), account).Text)))
 	c.addRouter("accounts", migrate.And(local, hasAccount), withDetail(migrate.Mapping{}.With("accept", "accounts")))
 	c.addRouter("no_mailbox", local, redirectTo(migrate.Text(":fail: 550 5.1.1 User unknown")))
 	c.reportGeneral("MAILER(`local')", "mail for the accounts in /etc/passwd is appended to /var/mail/NAME; procmail and other delivery agents are not run")

@@ -121,7 +121,8 @@ func (t *m4Tracer) addRecord(record string) {
 	line, _ := strconv.Atoi(m[2])
 	c := newCall(m[3], tracedArguments(record[len(m[0]):]), t.absolute(m[1]), line)
 	generated := t.isGenerator(m[1])
-	if _, isUserMacro := t.defined[c.Name]; generated || isUserMacro || (!isSectionMacro(c.Name) && (c.Args == nil || !publicMacro.MatchString(c.Name))) || t.isDerived(c) {
+	if _, isUserMacro := t.defined[c.Name]; generated || isUserMacro ||
+		(!isSectionMacro(c.Name) && (c.Args == nil || !publicMacro.MatchString(c.Name))) || t.isDerived(c) {
 		return
 	}
 	if c.Name == "define" && len(c.Args) > 1 {

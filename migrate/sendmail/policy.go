@@ -68,7 +68,8 @@ func (c *conversion) convertPolicy() {
 	anonymous := migrate.Relation(migrate.Member("client.login"), "==", migrate.Text(""))
 	for _, l := range c.listeners {
 		if strings.Contains(l.flags, "a") {
-			c.addRejectRule("login on "+l.name, migrate.And(migrate.Relation(migrate.Member("client.listener"), "==", migrate.Text(l.name)), anonymous), "530 5.7.0 Authentication required")
+			c.addRejectRule("login on "+l.name, migrate.And(migrate.Relation(migrate.Member("client.listener"), "==", migrate.Text(l.name)), anonymous),
+				"530 5.7.0 Authentication required")
 			outcome := migrate.Partial // clients on this machine need no login on the other ports
 			if l.isPublic() {
 				outcome = migrate.Stricter
@@ -93,7 +94,8 @@ func (c *conversion) convertPolicy() {
 		mode = strings.ToLower(cmp.Or(delayed.Arg(1), " ")[:1])
 		checked := untrusted
 		if mode == "f" {
-			checked = migrate.And(checked, migrate.Not(isKeyword(c.findRecipient("spam", "Spam:", []string{"address", "plain", "domain", "parents", "local@"}), "FRIEND")))
+			checked = migrate.And(checked,
+				migrate.Not(isKeyword(c.findRecipient("spam", "Spam:", []string{"address", "plain", "domain", "parents", "local@"}), "FRIEND")))
 		} else if mode == "h" {
 			checked = migrate.And(checked, isKeyword(c.findRecipient("spam", "Spam:", []string{"address", "plain", "domain", "parents", "local@"}), "HATER"))
 		}
@@ -107,7 +109,8 @@ func (c *conversion) convertHeaderChecks() {
 	value, call := c.definition("confMAX_HEADERS_LENGTH")
 	if n, err := strconv.Atoi(value); err == nil && n > 0 {
 		tooLong := migrate.Relation(migrate.Member("fields").Call("join", migrate.Text("")).Call("size"), ">", migrate.Member(strconv.Itoa(n)))
-		c.result.Content = append(c.result.Content, migrate.Mapping{}.With("name", "header size").WithCondition(tooLong).With("do", "reject").With("reply", "552 5.6.0 The header is too large"))
+		c.result.Content = append(c.result.Content,
+			migrate.Mapping{}.With("name", "header size").WithCondition(tooLong).With("do", "reject").With("reply", "552 5.6.0 The header is too large"))
 		c.report(call, migrate.Converted, "the rule header size")
 	}
 	if action, call := c.definition("confNO_RCPT_ACTION"); strings.EqualFold(action, "add-to-undisclosed") {
@@ -116,14 +119,16 @@ func (c *conversion) convertHeaderChecks() {
 			missing = migrate.And(missing, migrate.Relation(migrate.Member(`header["`+name+`"]`), "==", migrate.Text("")))
 		}
 		field := migrate.Text("To: undisclosed-recipients:;").Text
-		c.result.Content = append(c.result.Content, migrate.Mapping{}.With("name", "undisclosed recipients").WithCondition(missing).With("headers_add", []string{field}))
+		c.result.Content = append(c.result.Content,
+			migrate.Mapping{}.With("name", "undisclosed recipients").WithCondition(missing).With("headers_add", []string{field}))
 		c.report(call, migrate.Converted, "the rule undisclosed recipients")
 	}
 }
 
 // findRecipient searches the access database for the recipient. order applies to local recipients.
 func (c *conversion) findRecipient(name, tag string, order []string) migrate.Expression {
-	return migrate.Conditional(c.inClass(c.local, "rcpt.domain"), c.findAccess("local_"+name, tag, order, "rcpt"), c.findAccess(name, tag, byOtherAddress, "rcpt"))
+	return migrate.Conditional(c.inClass(c.local, "rcpt.domain"),
+		c.findAccess("local_"+name, tag, order, "rcpt"), c.findAccess(name, tag, byOtherAddress, "rcpt"))
 }
 
 // addClientRules appends the rules of check_relay: the access database, then the DNS blocklists.
@@ -144,7 +149,8 @@ func (c *conversion) addClientRules(cond migrate.Expression) {
 			for _, reply := range call.Args[4:] {
 				reply = strings.TrimSuffix(strings.TrimSpace(reply), ".")
 				if hostName.MatchString(reply) {
-					listed = migrate.Or(listed, migrate.Relation(migrate.Function("dnsbl", migrate.Text(zone+"="+reply), migrate.Member("client.ip")), "!=", migrate.Text("")))
+					listed = migrate.Or(listed,
+						migrate.Relation(migrate.Function("dnsbl", migrate.Text(zone+"="+reply), migrate.Member("client.ip")), "!=", migrate.Text("")))
 				} else {
 					c.report(call, migrate.MorePermissive, "the pattern "+reply+" is not converted"+migrate.OmittedAndAcceptedSuffix)
 				}
@@ -175,12 +181,14 @@ func (c *conversion) addSenderRules(cond migrate.Expression) (permitted migrate.
 	notNull := migrate.Relation(migrate.Member("sender.address"), "!=", migrate.Text(""))
 	domain := migrate.Member("sender.domain")
 	localhost := migrate.Relation(domain, "==", migrate.Text("localhost"))
-	c.addRejectRule("localhost", migrate.And(cond, migrate.And(localhost, migrate.Not(c.isLocalClient()))), "553 5.5.4 The sender address needs a real domain name")
+	c.addRejectRule("localhost", migrate.And(cond, migrate.And(localhost, migrate.Not(c.isLocalClient()))),
+		"553 5.5.4 The sender address needs a real domain name")
 	result := c.findAccess("senders", "From:", byAddress, "sender")
 	c.applyAccess("sender", migrate.And(cond, notNull), result)
 	permitted = migrate.And(notNull, isKeyword(result, "OK", "RELAY"))
 	if !c.claimFeature("accept_unresolvable_domains", "sender domains are not checked in DNS") {
-		known := migrate.Or(migrate.Relation(domain, "in", migrate.List(migrate.Text(c.host), migrate.Text("localhost"))), migrate.Or(permitted, migrate.Function("dns.takes_mail", domain)))
+		known := migrate.Or(migrate.Relation(domain, "in", migrate.List(migrate.Text(c.host), migrate.Text("localhost"))),
+			migrate.Or(permitted, migrate.Function("dns.takes_mail", domain)))
 		c.addRejectRule("sender's domain", migrate.And(cond, migrate.Not(known)), "553 5.1.8 ${sender.domain} does not exist")
 	}
 	return permitted
@@ -206,10 +214,11 @@ func (c *conversion) addRecipientRules(untrusted migrate.Expression) {
 	if _, domain, ok := strings.Cut(c.host, "."); ok && c.claimFeature("relay_entire_domain", "the host's domain is a relay domain") {
 		relay.words = append(relay.words, domain)
 	}
-	allowed := migrate.Or(migrate.Or(c.inClass(c.local, "rcpt.domain"), c.inClassOrBelow(relay, "rcpt.domain")), isKeyword(c.findAccess("destinations", "To:", byDomain, "rcpt.domain"), "RELAY"))
+	allowed := migrate.Or(migrate.Or(c.inClass(c.local, "rcpt.domain"), c.inClassOrBelow(relay, "rcpt.domain")),
+		isKeyword(c.findAccess("destinations", "To:", byDomain, "rcpt.domain"), "RELAY"))
 	for _, e := range []migrate.Expression{
 		c.inClassOrBelow(relay, "client.ip"), isKeyword(c.findAccess("clients", "Connect:", byDomain, "client.ip"), "RELAY"), c.isLocalClient(),
-		c.inClassOrBelow(relay, "client.name"), isKeyword(c.findAccess("clients", "Connect:", byDomain, "client.name"), "RELAY"),
+		migrate.IsApplication(), c.inClassOrBelow(relay, "client.name"), isKeyword(c.findAccess("clients", "Connect:", byDomain, "client.name"), "RELAY"),
 	} {
 		allowed = migrate.Or(allowed, e)
 	}

@@ -31,7 +31,9 @@ func (c *conversion) convertRewrites() {
 	add := func(name string, cond, to migrate.Expression) {
 		cond = migrate.And(cond, migrate.Not(migrate.IsBounceAuthor()))
 		if !cond.IsNever() {
-			c.result.Rewrites = append(c.result.Rewrites, migrate.Mapping{}.With("name", name).WithCondition(cond).With("to", to.Text).With("in", places).With("stop", true).With("transports", transports))
+			c.result.Rewrites = append(c.result.Rewrites,
+				migrate.Mapping{}.With("name", name).WithCondition(cond).With("to", to.Text).With("in", places).With("stop", true).
+					With("transports", transports))
 		}
 	}
 	local := migrate.Member("address.local")
@@ -42,8 +44,10 @@ func (c *conversion) convertRewrites() {
 	}
 	if t := c.openTable("genericstable", "genericstable", migrate.Rerouted, "rewrites"); t.path != "" && !generic.isEmpty() {
 		c.checkEntries(t.entries, genericsKey, genericsValue, migrate.Rerouted)
-		found := c.result.AddFileLookup(t.path, migrate.Key{Name: "find", Value: []string{"address", "plain", "@domain", "local"}}).Call("find", migrate.Member("address"))
-		add("genericstable", migrate.And(matches(generic, "address.domain"), migrate.Relation(found, "!=", migrate.Text(""))), found.Call("replace", migrate.Text("%1"), local))
+		found := c.result.AddFileLookup(t.path, migrate.Key{Name: "find", Value: []string{"address", "plain", "@domain", "local"}}).
+			Call("find", migrate.Member("address"))
+		add("genericstable", migrate.And(matches(generic, "address.domain"), migrate.Relation(found, "!=", migrate.Text(""))),
+			found.Call("replace", migrate.Text("%1"), local))
 	}
 	masqueraded := c.readClass("MASQUERADE_DOMAIN", "masqueraded")
 	exceptions := c.readClass("MASQUERADE_EXCEPTION", "unmasqueraded")

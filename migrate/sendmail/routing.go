@@ -104,7 +104,8 @@ func (c *conversion) rejectErrorSenders(name string, t table, cond migrate.Expre
 	} {
 		if value := regexp.MustCompile(kind.pattern); slices.ContainsFunc(t.entries, func(e entry) bool { return value.MatchString(e.value) }) {
 			found := c.result.AddFileLookup(t.path, migrate.Key{Name: "find", Value: order}).Call("find", migrate.Member(key))
-			c.addRule("sender in "+name, migrate.And(cond, found.Call("matches", migrate.Text(kind.pattern))), migrate.Mapping{}.With("do", kind.do).With("reply", kind.reply))
+			c.addRule("sender in "+name, migrate.And(cond, found.Call("matches", migrate.Text(kind.pattern))),
+				migrate.Mapping{}.With("do", kind.do).With("reply", kind.reply))
 		}
 	}
 	// Move the new rules to the front.
@@ -156,7 +157,8 @@ func (c *conversion) reportMailerPorts(mailertable []entry) {
 		}
 		// m[1] is the port. Without a smarthost, Sendmail uses the mailer esmtp for remote mail.
 		switch {
-		case m[1] != "" && m[1] != "25" && ((smarthost == "" && mailer == "esmtp") || slices.ContainsFunc(mailertable, func(e entry) bool { return strings.HasPrefix(e.value, mailer+":") })):
+		case m[1] != "" && m[1] != "25" &&
+			((smarthost == "" && mailer == "esmtp") || slices.ContainsFunc(mailertable, func(e entry) bool { return strings.HasPrefix(e.value, mailer+":") })):
 			c.report(call, migrate.Rerouted, "the routers mailertable and internet use port 25 instead; add the port to their hosts")
 		case !c.reported[call]:
 			c.report(call, migrate.Converted, migrate.NotNeededPrefix+"no mail uses this mailer with another port")

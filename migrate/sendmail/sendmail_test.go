@@ -139,7 +139,9 @@ func TestSubmissionProgramIsReported(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := slices.ContainsFunc(r.Report, func(l migrate.ReportEntry) bool { return filepath.Base(l.File) == c.file && l.Outcome.IsDecision() }); got != c.want {
+		if got := slices.ContainsFunc(r.Report, func(l migrate.ReportEntry) bool {
+			return filepath.Base(l.File) == c.file && l.Outcome.IsDecision()
+		}); got != c.want {
 			t.Errorf("%s needs a decision: %t, want %t", c.text, got, c.want)
 		}
 	}

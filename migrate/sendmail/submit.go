@@ -27,7 +27,10 @@ func (c *conversion) reportSubmissionProgram() {
 		}
 		config, err := readConfig(path, "")
 		if err != nil {
-			c.result.AddEntry(migrate.ReportEntry{File: path, Option: "submission program", Outcome: migrate.Rerouted, Reason: err.Error() + "; mail from the sendmail command may be routed differently"})
+			c.result.AddEntry(migrate.ReportEntry{
+				File: path, Option: "submission program",
+				Outcome: migrate.Rerouted, Reason: err.Error() + "; mail from the sendmail command may be routed differently",
+			})
 			continue
 		}
 		if config.CF != "" {
@@ -41,7 +44,8 @@ func (c *conversion) reportSubmissionProgram() {
 			case call.Name == "FEATURE" && call.Arg(0) == "msp" && !ownDaemon.MatchString(call.Arg(1)+" "+call.Arg(2)):
 				c.report(call, migrate.Rerouted, bypassed)
 			case submissionSetting.MatchString(call.Name + " " + call.Arg(0)):
-				c.report(call, migrate.Changed, "not converted; mail from the sendmail command is rewritten and routed only as "+filepath.Base(c.Path)+" specifies")
+				c.report(call, migrate.Changed,
+					"not converted; mail from the sendmail command is rewritten and routed only as "+filepath.Base(c.Path)+" specifies")
 			}
 		}
 	}

@@ -25,24 +25,32 @@ func newSettingKind(pattern string, outcome migrate.Outcome, reason string) sett
 
 // unclaimedKinds classifies the calls that no converter has claimed. The first match applies.
 var unclaimedKinds = []settingKind{
-	newSettingKind(`s?include|VERSIONID|confCF_VERSION|_USE_ETC_MAIL_|_FFR_(MILTER|MAIL_MACRO)|DEBIAN_MTA|DATABASE_MAP_TYPE`, migrate.Converted, migrate.NotNeededPrefix+"it affects only how sendmail.cf is built"),
+	newSettingKind(`s?include|VERSIONID|confCF_VERSION|_USE_ETC_MAIL_|_FFR_(MILTER|MAIL_MACRO)|DEBIAN_MTA|DATABASE_MAP_TYPE`,
+		migrate.Converted, migrate.NotNeededPrefix+"it affects only how sendmail.cf is built"),
 	newSettingKind(`MAILER (e?smtp|local|procmail)`, migrate.Converted, migrate.NotNeededPrefix+"routers and transports determine how mail is delivered"),
 	newSettingKind(`MAIL_FILTER|INPUT_MAIL_FILTER`, migrate.Converted, migrate.NotNeededPrefix+"the milter is not among the input filters"),
-	newSettingKind(`FEATURE (nocanonify|always_add_domain|nouucp|nopercenthack|smrsh)`, migrate.Partial, "not converted: addresses are qualified but never canonicalized, UUCP is not supported, and aliases run no commands"),
-	newSettingKind(`FEATURE promiscuous_relay`, migrate.Stricter, "an open relay is never generated; list the networks that may relay in nets, and accept them in policy.rcpt"),
-	newSettingKind(`FEATURE (relay_\w+|loose_relay_check)`, migrate.Stricter, "not converted, so relaying and sender checks may give different results; edit policy.rcpt"),
-	newSettingKind(`FEATURE (greet_pause|ratecontrol|conncontrol)|conf(CONNECTION_RATE_\w+|BAD_RCPT_\w+|MAX_DAEMON_CHILDREN)`, migrate.Omitted, "not converted; see rates, limits and the delay of policy.connect rules"),
-	newSettingKind(`FEATURE (badmx|block_bad_helo|require_rdns|rhsbl|compat_check|mtamark|lookupdotdomain|(enh)?dnsbl)`, migrate.MorePermissive, "not converted"+migrate.OmittedAndAcceptedSuffix),
+	newSettingKind(`FEATURE (nocanonify|always_add_domain|nouucp|nopercenthack|smrsh)`, migrate.Partial,
+		"not converted: addresses are qualified but never canonicalized, UUCP is not supported, and aliases run no commands"),
+	newSettingKind(`FEATURE promiscuous_relay`, migrate.Stricter,
+		"an open relay is never generated; list the networks that may relay in nets, and accept them in policy.rcpt"),
+	newSettingKind(`FEATURE (relay_\w+|loose_relay_check)`, migrate.Stricter,
+		"not converted, so relaying and sender checks may give different results; edit policy.rcpt"),
+	newSettingKind(`FEATURE (greet_pause|ratecontrol|conncontrol)|conf(CONNECTION_RATE_\w+|BAD_RCPT_\w+|MAX_DAEMON_CHILDREN)`, migrate.Omitted,
+		"not converted; see rates, limits and the delay of policy.connect rules"),
+	newSettingKind(`FEATURE (badmx|block_bad_helo|require_rdns|rhsbl|compat_check|mtamark|lookupdotdomain|(enh)?dnsbl)`, migrate.MorePermissive,
+		"not converted"+migrate.OmittedAndAcceptedSuffix),
 	newSettingKind(`LOCAL_MAILER_MAX`, migrate.MorePermissive, "not converted"+migrate.OmittedAndAcceptedSuffix),
 	newSettingKind(`FEATURE (notsticky|preserve_local_plus_detail)|\w+_MAILER_MAX(MSGS|RCPTS)`, migrate.Omitted, "not converted; quorumta's default applies"),
-	newSettingKind(`FEATURE local_(procmail|lmtp)|(LOCAL|PROCMAIL|USENET|UUCP)_(MAILER|SHELL)_\w+`, migrate.Omitted, "not converted; local mail is appended to /var/mail/NAME, without a delivery agent"),
+	newSettingKind(`FEATURE local_(procmail|lmtp)|(LOCAL|PROCMAIL|USENET|UUCP)_(MAILER|SHELL)_\w+`, migrate.Omitted,
+		"not converted; local mail is appended to /var/mail/NAME, without a delivery agent"),
 	newSettingKind(`STATUS_FILE|HELP_FILE|QUEUE_DIR|MSP_QUEUE_DIR|UUCP_MAILER_MAX|FEATURE use_ct_file|`+
 		`conf(EBINDIR|PID_FILE|CONTROL_SOCKET_NAME|PROCESS_TITLE_PREFIX|HOST_STATUS_DIRECTORY|DEAD_LETTER_DROP|\w+_FILE_MODE|SAFE_QUEUE|SAFE_FILE_ENV|DONT_BLAME_SENDMAIL|`+
 		`TRUSTED_USERS?|CT_FILE|DEF_USER_ID|RUN_AS_USER|(MILTER_)?LOG_LEVEL|(QUEUE|REFUSE|DELAY)_LA|MAX_RUNNERS_PER_QUEUE|MAX_QUEUE_\w+|MIN_QUEUE_AGE|QUEUE_SORT_ORDER|MCI_\w+|`+
 		`MIN_FREE_BLOCKS|SHARED_MEMORY_\w+|SEPARATE_PROC|ALIAS_WAIT|AUTO_REBUILD|CHECK_ALIASES|WORK_\w+|CHECKPOINT_INTERVAL|DONT_PROBE_INTERFACES|BIND_OPTS|`+
 		`CON_EXPENSIVE|\w+_BUFFER_SIZE|DIAL_DELAY|DEF_GROUP_ID|DONT_INIT_GROUPS|FAST_SPLIT|NICE_QUEUE_RUN|QUEUE_FACTOR|RAND_FILE|REJECT_LOG_INTERVAL|REQUIRES_DIR_FSYNC|SINGLE_THREAD_DELIVERY|SSL_ENGINE\w*)`,
 		migrate.Omitted, "not converted: it concerns Sendmail's own files, processes and queue runs"),
-	newSettingKind(`confTO_QUEUE(RETURN|WARN)`, migrate.Changed, "the value is not converted, so senders are notified at different times; see retry and dsn.warn_after"),
+	newSettingKind(`confTO_QUEUE(RETURN|WARN)`, migrate.Changed,
+		"the value is not converted, so senders are notified at different times; see retry and dsn.warn_after"),
 	newSettingKind(`conf(TO_\w+|\w+_MSG|ERROR_MESSAGE|READ_TIMEOUT|MAX_NOOP_COMMANDS|DONT_EXPAND_CNAMES|PRIVACY_FLAGS|MUST_QUOTE_CHARS|RRT_IMPLIES_DSN|REJECT_NUL|AUTH_OPTIONS|CACERT\w*|SERVER_KEY|DH_PARAMETERS|MILTER_MACROS_\w+|MIME_FORMAT_ERRORS|ALLOW_BOGUS_HELO)`,
 		migrate.Omitted, "not converted; quorumta's default applies"),
 	newSettingKind(`conf(RECEIVED_HEADER|NO_RCPT_ACTION|DEF_CHAR_SET|HELO_NAME|MAILER_NAME|CLIENT_(CERT|KEY)|CRL\w*|TLS_SRV_OPTIONS|CIPHER_LIST|\w+_SSL_OPTIONS|MAX_MIME_HEADER_LENGTH)|_REC_\w+`, migrate.Changed, mayChangeMail),

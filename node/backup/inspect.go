@@ -16,7 +16,6 @@ import (
 	"quorumta/internal/encryption"
 	"quorumta/mail"
 	"quorumta/mail/header"
-	"quorumta/node/compile"
 	"quorumta/node/setup"
 	"quorumta/policy"
 	"quorumta/queue/content"
@@ -24,6 +23,8 @@ import (
 	"quorumta/queue/leader"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
+	"quorumta/queue/summary"
+	"quorumta/toolchain/compile"
 )
 
 // File is an open backup file. It is not safe for concurrent use.
@@ -58,8 +59,9 @@ func Open(path string) (*File, error) {
 	}
 	createdAt := func() time.Time { return b.Header.CreatedAt }
 	b.querier = query.New(query.Options{
-		Members: noMembers{}, Leaders: localLeader{b}, Replicas: backupReplicas{b}, Now: createdAt, CompileFilter: compile.MessageFilter(func() *policy.Env { return env }, createdAt),
-		Spawn: func(f func(context.Context)) bool { go f(context.Background()); return true },
+		Members: noMembers{}, Leaders: localLeader{b}, Replicas: backupReplicas{b}, Now: createdAt,
+		CompileFilter: compile.MessageFilter(func() *policy.Env { return env }, createdAt),
+		Spawn:         func(f func(context.Context)) bool { go f(context.Background()); return true },
 	})
 	return b, nil
 }
@@ -108,8 +110,8 @@ func (b *File) Show(ctx context.Context, q api.ShowRequest) (*api.ShowResponse, 
 		queued := admin.ToAPIMessage(m, b.Header.CreatedAt)
 		out.Message = &queued
 	}
-	to := admin.HistoryRecipients(history)
-	for _, r := range history {
+	to := summary.Names(history)
+	for _, r := range summary.WithDoubtCauses(history) {
 		out.History = append(out.History, admin.ToAPIEvents(r, to)...)
 	}
 	return out, nil
@@ -120,7 +122,7 @@ func (b *File) findMessage(ctx context.Context, id mail.MessageID) (*state.Messa
 	if !slices.Contains(localLeader{b}.Shards(), id.Shard()) {
 		return nil, nil, fmt.Errorf("%w: %s", leader.ErrNotFound, id)
 	}
-	m, history, err := b.querier.Show(ctx, id)
+	m, history, _, err := b.querier.Show(ctx, id)
 	if err == nil && m == nil && len(history) == 0 {
 		err = fmt.Errorf("%w: %s", leader.ErrNotFound, id)
 	}
@@ -259,7 +261,10 @@ func (b *File) Summary(ctx context.Context) (*Summary, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := &Summary{File: b.file.Name(), Cluster: b.Header.Cluster, CreatedAt: api.Time{Time: b.Header.CreatedAt}, Bytes: info.Size(), Shards: []ShardSummary{}, Keys: b.Header.Keys.IDs()}
+	out := &Summary{
+		File: b.file.Name(), Cluster: b.Header.Cluster, CreatedAt: api.Time{Time: b.Header.CreatedAt},
+		Bytes: info.Size(), Shards: []ShardSummary{}, Keys: b.Header.Keys.IDs(),
+	}
 	out.Queued, err = b.Count(ctx, api.CountRequest{})
 	if err != nil {
 		return nil, err

@@ -14,6 +14,7 @@ import (
 
 	"quorumta/config/value"
 	"quorumta/internal/timeutil"
+	"quorumta/security/tsig"
 )
 
 const (
@@ -56,7 +57,7 @@ type dnsPublisher struct {
 func (p dnsPublisher) Publish(ctx context.Context, challenges []dnsChallenge) (cleanup func(), err error) {
 	var to dnsProvider = commandProvider{argv: p.Settings.Command, start: p.Start, log: p.Log}
 	if p.Settings.Server != "" {
-		key, err := ReadTSIGKey(p.Settings.KeyFile)
+		key, err := tsig.ReadKey(p.Settings.KeyFile)
 		if err != nil {
 			return func() {}, err
 		}

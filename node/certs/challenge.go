@@ -125,7 +125,7 @@ func listenForChallenges(address string, log *slog.Logger) net.Listener {
 		log.Error("cannot listen for ACME challenges", "error", err)
 		return nil
 	}
-	return clientlimit.Listen(l, clientlimit.Options{Name: "acme", MaxTotal: maxConnections, Guard: clientlimit.Guard{Log: log}})
+	return clientlimit.Listen(l, clientlimit.Options{Name: "acme", MaxTotal: maxConnections, Log: log})
 }
 
 // serveHandshakes completes a TLS handshake with each connection and closes it, which is all that tls-alpn-01

@@ -56,12 +56,21 @@ func TestDNSChallenges(t *testing.T) {
 		names    []string
 		problem  string
 	}{
-		{value.ACMEDNS{Server: ns.Address, KeyFile: ns.KeyFile, Check: []string{ns.Address}}, []string{"mx.corp.example", "*.mx.corp.example", "aliased.corp.example"}, ""},
-		{value.ACMEDNS{Server: ns.Address, KeyFile: ns.KeyFile}, []string{"*.hosted.corp.example", "a.b.hosted.corp.example", "mx.site.corp.example", "same.site.corp.example"}, ""},
+		{
+			value.ACMEDNS{Server: ns.Address, KeyFile: ns.KeyFile, Check: []string{ns.Address}},
+			[]string{"mx.corp.example", "*.mx.corp.example", "aliased.corp.example"}, "",
+		},
+		{
+			value.ACMEDNS{Server: ns.Address, KeyFile: ns.KeyFile},
+			[]string{"*.hosted.corp.example", "a.b.hosted.corp.example", "mx.site.corp.example", "same.site.corp.example"}, "",
+		},
 		{value.ACMEDNS{Command: script}, []string{"command.corp.example"}, ""},
 		{value.ACMEDNS{Command: script, Alias: "delegated.corp.example"}, []string{"*.aliased.corp.example"}, ""},
 		{value.ACMEDNS{Server: ns.Address, KeyFile: wrongKey}, []string{"a.corp.example"}, "rejected the key relay. with BADSIG"},
-		{value.ACMEDNS{Server: ns.Address, KeyFile: ns.KeyFile}, []string{"b.corp.example", "mx.else.example"}, "has no zone for _acme-challenge.mx.else.example"},
+		{
+			value.ACMEDNS{Server: ns.Address, KeyFile: ns.KeyFile}, []string{"b.corp.example", "mx.else.example"},
+			"has no zone for _acme-challenge.mx.else.example",
+		},
 		{value.ACMEDNS{Command: []string{"/bin/false"}}, []string{"c.corp.example"}, "/bin/false present: exit status 1"},
 		{value.ACMEDNS{Command: []string{"/bin/true"}}, []string{"d.corp.example"}, "cannot complete the ACME dns-01 challenge for d.corp.example"},
 	} {

@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
@@ -8,6 +9,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"quorumta/admin/api"
 	"quorumta/config"
@@ -165,6 +167,30 @@ func (ls Listeners) choose(configured *tls.Certificate, hello *tls.ClientHelloIn
 		}
 	}
 	return configured
+}
+
+// Describe returns what the status reports about the certificate of l, without the given names of the node. It returns
+// false if l presents none.
+func (ls Listeners) Describe(l *value.Listener, ownNames ...string) (api.PresentedCertificate, bool) {
+	cert := ls.named[l.Certificate]
+	if cert == nil || l.TLSMode() == "off" {
+		return api.PresentedCertificate{}, false
+	}
+	pair := cert.Get()
+	if pair == nil {
+		return api.PresentedCertificate{}, false
+	}
+	described := api.PresentedCertificate{Listener: l.Name}
+	if issuer := pair.Leaf.Issuer; !bytes.Equal(pair.Leaf.RawIssuer, pair.Leaf.RawSubject) {
+		// A public CA signs with several intermediates, which differ in their common names.
+		described.Issuer = cmp.Or(strings.Join(issuer.Organization, ", "), issuer.CommonName)
+	}
+	for _, name := range pair.Leaf.DNSNames {
+		if !slices.ContainsFunc(ownNames, func(own string) bool { return strings.EqualFold(own, name) }) {
+			described.Names = append(described.Names, strings.ToLower(name))
+		}
+	}
+	return described, true
 }
 
 // List returns the expiry time of each certificate, by file or configured name.

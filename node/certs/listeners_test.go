@@ -98,11 +98,13 @@ func TestObsoleteTLSWorksOnlyWhereEnabled(t *testing.T) {
 			done := make(chan error, 1)
 			go func() { done <- tls.Server(server, all.ListenerConfig(l)).Handshake(); _ = server.Close() }()
 			err := tls.Client(client, &tls.Config{
-				ServerName: "mx.example", InsecureSkipVerify: true, MinVersion: version, MaxVersion: version, CipherSuites: []uint16{tls.TLS_RSA_WITH_AES_128_CBC_SHA},
+				ServerName:         "mx.example",
+				InsecureSkipVerify: true, MinVersion: version, MaxVersion: version, CipherSuites: []uint16{tls.TLS_RSA_WITH_AES_128_CBC_SHA},
 			}).Handshake()
 			_ = client.Close()
 			if <-done; (err == nil) != (l == devices) {
-				t.Errorf("handshake with version %x and minimum %q = %v, want success only on the legacy listener", version, config.ListenerTLSMinimum(l).MinVersion, err)
+				t.Errorf("handshake with version %x and minimum %q = %v, want success only on the legacy listener",
+					version, config.ListenerTLSMinimum(l).MinVersion, err)
 			}
 		}
 	}

@@ -43,11 +43,16 @@ const (
 	// minFetchRetry is the first pause after a failure to fetch a certificate from the cluster. It doubles up to
 	// acmeCheckInterval.
 	minFetchRetry = time.Second
+	// silenceCheckInterval is how often a silent node checks whether it may place orders.
+	silenceCheckInterval = time.Second
 )
 
-// ACMEOptions configures a ACMEManager. All fields are required, except that only acme.dns.command needs Start.
+// ACMEOptions configures a ACMEManager. All fields are required, except for IsSilent and Commands.
 type ACMEOptions struct {
 	Node *cluster.Node
+	// IsSilent reports whether the CA must not be contacted, because the account and the names may belong to another
+	// cluster. The stored certificates are still served.
+	IsSilent func() bool
 	// DataDir is the data directory.
 	DataDir string
 	// Listen holds this node's challenge ports.
@@ -262,11 +267,12 @@ func (k *ACMEManager) Run(ctx context.Context) error {
 		settings := k.settings
 		k.mu.Unlock()
 		k.abandonOrders(settings)
+		silent := k.o.IsSilent != nil && k.o.IsSilent()
 		fetchFailed := false
 		if k.o.Node.Restricted() {
 			k.deleteLocalCopies()
 		} else if settings != nil {
-			fetchFailed = k.reconcile(ctx, settings)
+			fetchFailed = k.reconcile(ctx, settings, silent)
 		}
 		pause := acmeCheckInterval
 		if fetchFailed {
@@ -274,6 +280,9 @@ func (k *ACMEManager) Run(ctx context.Context) error {
 			retry = timeutil.Backoff{Min: minFetchRetry, Max: acmeCheckInterval}.Next(retry)
 		} else {
 			retry = minFetchRetry
+		}
+		if silent && settings != nil && !fetchFailed {
+			pause = silenceCheckInterval
 		}
 		select {
 		case <-changed:
@@ -306,11 +315,11 @@ func (k *ACMEManager) deleteLocalCopies() {
 	}
 }
 
-// reconcile fetches the certificates that other nodes ordered, and orders those that are due. It does nothing
-// while the cluster cannot store them; the map changes once it can. It reports whether a fetch has failed, as
-// happens on a new node that has not reached the other members yet.
-func (k *ACMEManager) reconcile(ctx context.Context, settings *value.ACME) (fetchFailed bool) {
-	if !k.mayOrder(k.o.Node.Map()) {
+// reconcile fetches the certificates that other nodes ordered, and orders those that are due unless the node is
+// silent. It does nothing while the cluster cannot store them; the map changes once it can. It reports whether a fetch
+// has failed, as happens on a new node that has not reached the other members yet.
+func (k *ACMEManager) reconcile(ctx context.Context, settings *value.ACME, silent bool) (fetchFailed bool) {
+	if !k.updateReadiness(k.o.Node.Map()) {
 		return false
 	}
 	for _, x := range settings.Certificates {
@@ -321,16 +330,16 @@ func (k *ACMEManager) reconcile(ctx context.Context, settings *value.ACME) (fetc
 			fetchFailed = true
 			continue
 		}
-		if k.isOrderer() {
+		if !silent && k.isOrderer() {
 			k.maintain(ctx, settings, x)
 		}
 	}
 	return fetchFailed
 }
 
-// mayOrder reports whether the cluster can store certificates yet. If not, that must not count as a failed
-// order, whose backoff would delay the first one.
-func (k *ACMEManager) mayOrder(m control.Map) bool {
+// updateReadiness records and reports whether the cluster can store certificates yet. If not, that must not count as a
+// failed order, whose backoff would delay the first one.
+func (k *ACMEManager) updateReadiness(m control.Map) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.notReady = m.CheckItemsSupported()

@@ -19,21 +19,22 @@ import (
 	"quorumta/queue"
 )
 
-// TestOrderWaitsForFormatVersion checks that no certificate is ordered until the cluster can store it, that
+// TestOrderWaitsForBootstrap checks that no certificate is ordered until the cluster can store it, that
 // the reason is shown, and that the wait causes no backoff.
-func TestOrderWaitsForFormatVersion(t *testing.T) {
+func TestOrderWaitsForBootstrap(t *testing.T) {
 	x := value.ACMECertificate{Name: "public", Names: []string{"mx.corp.example"}}
 	pair, err := temporaryCertificate(x.Names, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
 	k := &ACMEManager{settings: &value.ACME{Certificates: []value.ACMECertificate{x}}, states: map[string]*certState{x.Name: {pair: pair}}}
-	for level, allowed := range []bool{6: false, 7: true} {
-		if got := k.mayOrder(control.Map{FormatVersion: level}); got != allowed {
-			t.Errorf("mayOrder() at format version %d = %v, want %v", level, got, allowed)
+	for _, level := range []int{0, formatversion.Released} {
+		allowed := level != 0
+		if got := k.updateReadiness(control.Map{FormatVersion: level}); got != allowed {
+			t.Errorf("updateReadiness() at format version %d = %v, want %v", level, got, allowed)
 		}
-		if reported := k.List()[0].Error; (reported == "") != allowed || level == 6 && !strings.Contains(reported, "upgrade finish") {
-			t.Errorf("error at format version %d = %q, want one only before the upgrade is finished", level, reported)
+		if reported := k.List()[0].Error; (reported == "") != allowed || (!allowed && !strings.Contains(reported, "bootstrapping")) {
+			t.Errorf("error at format version %d = %q, want one only while the cluster is bootstrapping", level, reported)
 		}
 	}
 	if !k.isOrderDue(x, "", time.Now()) {
@@ -100,7 +101,9 @@ func TestReloadCancelsBackoff(t *testing.T) {
 func TestFailedFetchIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		discard := slog.New(slog.DiscardHandler)
-		node, err := cluster.Open(cluster.Options{Name: "n1", Shards: 1, MaxFormatVersion: formatversion.Certificates, FS: vfs.NewMem(), MemoryBytes: 16 << 20, Log: discard})
+		node, err := cluster.Open(cluster.Options{
+			Name: "n1", Shards: 1, MaxFormatVersion: formatversion.Newest, FS: vfs.NewMem(), MemoryBytes: 16 << 20, Log: discard,
+		})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -99,7 +99,9 @@ func TestOnlyAValidCertificateIsPresentedToServers(t *testing.T) {
 	until := func(d time.Duration) *tls.Certificate {
 		return &tls.Certificate{Leaf: &x509.Certificate{NotAfter: time.Now().Add(d)}}
 	}
-	k := &ACMEManager{states: map[string]*certState{"valid": {pair: until(day)}, "expired": {pair: until(-day)}, "pending": {pair: until(day), isSelfSigned: true}}}
+	k := &ACMEManager{
+		states: map[string]*certState{"valid": {pair: until(day)}, "expired": {pair: until(-day)}, "pending": {pair: until(day), isSelfSigned: true}},
+	}
 	for _, name := range []string{"valid", "expired", "pending", "unknown"} {
 		if _, err := k.ClientCertificate(name); (err == nil) != (name == "valid") {
 			t.Errorf("ClientCertificate(%s) = %v", name, err)

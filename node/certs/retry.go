@@ -81,7 +81,8 @@ func withPolling(ctx context.Context) context.Context {
 // The client would otherwise sleep for as long as the CA says while it polls.
 type boundedWaitTransport struct{ http.RoundTripper }
 
-// RoundTrip implements http.RoundTripper.
+// RoundTrip implements http.RoundTripper. It returns a retryLaterError if a poll finds the order or authorization
+// unfinished, and the CA asks for a wait of more than maxPollWait.
 func (t boundedWaitTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := t.RoundTripper.RoundTrip(r)
 	if err != nil || resp.StatusCode >= http.StatusMultipleChoices || r.Context().Value(pollingKey{}) == nil {

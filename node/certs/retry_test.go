@@ -117,7 +117,9 @@ func TestRetryDelaysRespectExpiryAndRetryAfter(t *testing.T) {
 		}
 	}
 	now := time.Now()
-	for text, want := range map[string]time.Duration{"": 0, "soon": 0, "-5": 0, "120": 2 * time.Minute, "999999999": maxRetryAfter, now.Add(time.Hour).UTC().Format(http.TimeFormat): time.Hour} {
+	for text, want := range map[string]time.Duration{
+		"": 0, "soon": 0, "-5": 0, "120": 2 * time.Minute, "999999999": maxRetryAfter, now.Add(time.Hour).UTC().Format(http.TimeFormat): time.Hour,
+	} {
 		if got := retryAfter(http.Header{"Retry-After": {text}}, now); got.Round(time.Minute) != want {
 			t.Errorf("retryAfter(%q) = %s, want %s", text, got, want)
 		}

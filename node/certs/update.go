@@ -10,6 +10,7 @@ import (
 	miekg "github.com/miekg/dns"
 
 	"quorumta/dns"
+	"quorumta/security/tsig"
 )
 
 const (
@@ -24,7 +25,7 @@ const (
 // dnsUpdater changes records with DNS UPDATE.
 type dnsUpdater struct {
 	server string
-	key    TSIGKey
+	key    tsig.Key
 }
 
 // resolveName implements provider. It follows CNAME records, because a server silently ignores a record that is added
@@ -109,13 +110,16 @@ func (u dnsUpdater) update(ctx context.Context, r txtRecord, change func(*miekg.
 		return err
 	}
 	m := new(miekg.Msg).SetUpdate(zone)
-	change(m, []miekg.RR{&miekg.TXT{Hdr: miekg.RR_Header{Name: r.name, Rrtype: miekg.TypeTXT, Class: miekg.ClassINET, Ttl: recordTTLSeconds}, Txt: []string{r.text}}})
+	change(m, []miekg.RR{
+		&miekg.TXT{Hdr: miekg.RR_Header{Name: r.name, Rrtype: miekg.TypeTXT, Class: miekg.ClassINET, Ttl: recordTTLSeconds}, Txt: []string{r.text}},
+	})
 	reply, err := u.exchange(ctx, m)
 	if err != nil {
 		return err
 	}
 	if reply.Rcode != miekg.RcodeSuccess {
-		return fmt.Errorf("name server %s rejected the update with %s; allow the key %s to update TXT records at %s", u.server, miekg.RcodeToString[reply.Rcode], u.key.name, r.name)
+		return fmt.Errorf("name server %s rejected the update with %s; allow the key %s to update TXT records at %s",
+			u.server, miekg.RcodeToString[reply.Rcode], u.key.Name, r.name)
 	}
 	return nil
 }
@@ -141,15 +145,16 @@ func (u dnsUpdater) query(ctx context.Context, name string, kind uint16) (*miekg
 
 // exchange sends a signed message and returns the reply, which may accompany an error.
 func (u dnsUpdater) exchange(ctx context.Context, m *miekg.Msg) (*miekg.Msg, error) {
-	client := miekg.Client{Net: "tcp", Timeout: dnsQueryTimeout, TsigSecret: map[string]string{u.key.name: u.key.secret}}
-	reply, _, err := client.ExchangeContext(ctx, m.SetTsig(u.key.name, u.key.algorithm, tsigFudgeSeconds, time.Now().Unix()), u.server)
+	client := miekg.Client{Net: "tcp", Timeout: dnsQueryTimeout, TsigSecret: map[string]string{u.key.Name: u.key.Secret}}
+	reply, _, err := client.ExchangeContext(ctx, m.SetTsig(u.key.Name, u.key.Algorithm, tsigFudgeSeconds, time.Now().Unix()), u.server)
 	switch {
 	case reply != nil && reply.Rcode == miekg.RcodeNotAuth:
 		code := miekg.RcodeNotAuth
 		if tsig := reply.IsTsig(); tsig != nil && tsig.Error != 0 {
 			code = int(tsig.Error)
 		}
-		return reply, fmt.Errorf("name server %s rejected the key %s with %s; check acme.dns.key_file, the key's permissions at the server, and both clocks", u.server, u.key.name, miekg.RcodeToString[code])
+		return reply, fmt.Errorf("name server %s rejected the key %s with %s; check acme.dns.key_file, the key's permissions at the server, and both clocks",
+			u.server, u.key.Name, miekg.RcodeToString[code])
 	case err != nil:
 		return reply, fmt.Errorf("name server %s: %w", u.server, err)
 	}

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"quorumta/admin/api"
-	"quorumta/node/testsession"
+	"quorumta/toolchain/simulation"
 )
 
 // exchange is a session of one client. want lists what its transcript must contain, or must lack after a "!".
@@ -20,7 +20,7 @@ type exchange struct {
 func (r testServer) check(exchanges ...exchange) {
 	r.t.Helper()
 	for i, x := range exchanges {
-		c := testsession.Client{Addr: netip.MustParseAddr(x.client), Login: x.login, TLS: x.login != ""}
+		c := simulation.Client{Addr: netip.MustParseAddr(x.client), Login: x.login, TLS: x.login != ""}
 		out := r.runSession(c, append([]string{"EHLO x"}, x.lines...)...)
 		for _, want := range x.want {
 			if text, absent := strings.CutPrefix(want, "!"); strings.Contains(out, text) == absent {
@@ -110,7 +110,7 @@ rates: [{name: shared, messages: 7/1h}]
 		exchange{"10.0.0.1", "", one, []string{"< 450 4.7.1 Message rate", "!accepted:"}},
 		exchange{"10.0.0.1", "", one, []string{"!accepted:"}},
 		exchange{"10.0.0.2", "", two, []string{"accepted:", "!< 450"}},
-		exchange{"10.0.0.2", "", two, []string{"to <c@", "< 450 4.7.1 Recipient rate", "!to <d@"}},
+		exchange{"10.0.0.2", "", two, []string{"< 450 4.7.1 Recipient rate limit exceeded (3 recipients per 1d for shop)", "!accepted:"}},
 		exchange{"10.0.0.3", "", one, []string{"accepted:"}},
 	)
 	list, err := r.by.listCounts(t.Context(), api.RatesRequest{Key: "billing", Limit: 10})
@@ -168,7 +168,11 @@ rewrites:
 	for name, rules := range namingRules {
 		t.Run(name, func(t *testing.T) {
 			newTestServer(t, load(t, t.TempDir(), rules+rewrites)).check(
-				exchange{"10.0.0.1", "", lines, []string{"from <xa@corp.example>", "billing\n  to <qa@corp.example>\n  to <ann@corp.example>\n", "!to <c@", "!to <d@"}},
+				exchange{
+					"10.0.0.1", "", lines, []string{
+						"from <xa@corp.example>", "billing\n  to <qa@corp.example>\n  to <ann@corp.example>\n", "!to <c@", "!to <d@",
+					},
+				},
 				exchange{"10.0.0.2", "", lines, []string{"from <a@corp.example>", "to <c@", "to <d@", "!to <qa@"}},
 			)
 		})
@@ -187,5 +191,56 @@ rates: [{name: r, if: 'message.application == "shop"', messages: 1/1h}]
 		exchange{"10.0.0.1", "", one, []string{"accepted:"}},
 		exchange{"10.0.0.2", "", aborted, []string{"!< 450"}},
 		exchange{"10.0.0.2", "", one, []string{"< 450 4.7.1"}},
+	)
+}
+
+func TestQuotaTakesAMessageWhole(t *testing.T) {
+	r := newTestServer(t, load(t, t.TempDir(), `
+applications: [{name: shop, clients: [10.0.0.1], recipients: 3/1d}, {name: news, clients: [10.0.0.2], recipients: 2/1d}]
+policy: {content: [{name: drop, if: sender.local == "test", do: discard}]}
+`))
+	three := message("a@corp.example", "c@x.example", "d@x.example", "e@x.example")
+	r.check(
+		exchange{"10.0.0.1", "", message("test@corp.example", "c@x.example"), []string{"!< 450"}},
+		exchange{"10.0.0.1", "", message("a@corp.example", "c@x.example", "c@x.example"), []string{"accepted:"}},
+		exchange{"10.0.0.1", "", three, []string{"< 354", "< 450 4.7.1", "!accepted:"}},
+		exchange{"10.0.0.1", "", message("a@corp.example", "c@x.example", "d@x.example"), []string{"to <c@", "to <d@", "!< 450"}},
+		exchange{"10.0.0.1", "", three, []string{"!< 354", "< 450 4.7.1"}},
+		exchange{"10.0.0.2", "", three, []string{"to <c@", "to <d@", "< 450 4.7.1", "!to <e@"}},
+	)
+}
+
+func TestRecipientDomainsOfAnEntry(t *testing.T) {
+	r := newTestServer(t, load(t, t.TempDir(), `
+applications: [{name: printers, clients: [10.0.0.1], recipient_domains: [corp.example]}]
+policy:
+  rcpt: [{name: named, if: sender.local == "early", application: printers}, {name: all, do: accept}]
+  content: [{name: late, if: sender.local == "late", application: printers}]
+rewrites:
+  - {name: in, if: address.domain == "old.example", to: 'address.local + "@corp.example"', in: [envelope_to]}
+  - {name: out, if: address.local == "away", to: '"away@else.example"', in: [envelope_to]}
+`))
+	refused := []string{"< 550 5.7.1 Application printers is not authorized to send to", "!accepted:"}
+	for _, to := range []string{"b@else.example", "b%else.example@corp.example", "else.example!b@corp.example", "away@corp.example"} {
+		r.check(
+			exchange{"10.0.0.1", "", message("a@corp.example", to), refused},
+			exchange{"10.0.0.2", "", message("early@corp.example", to), refused},
+			exchange{"10.0.0.2", "", message("late@corp.example", "b@corp.example", to), refused},
+			exchange{"10.0.0.2", "", message("a@corp.example", to), []string{"accepted:"}},
+		)
+	}
+	inside := []string{"to <B@", "to <c@corp.example>", "!< 550"}
+	r.check(
+		exchange{"10.0.0.1", "", message("a@corp.example", "B@CORP.example", "c@old.example"), inside},
+		exchange{"10.0.0.2", "", message("late@corp.example", "B@CORP.example", "c@old.example"), inside},
+		exchange{"10.0.0.1", "", message("a@corp.example", "@corp.example:b@else.example"), []string{"!accepted:"}},
+	)
+}
+
+func TestAuthorWithoutADomainGetsThatOfItsHost(t *testing.T) {
+	r := newTestServer(t, load(t, t.TempDir(), "applications: [{name: cron, clients: [10.0.0.1], senders: [root@web1.corp.example]}]\n"))
+	r.check(
+		exchange{"10.0.0.1", "", withHeader("root@web1.corp.example", "From: root (Cron Daemon)"), []string{"accepted:"}},
+		exchange{"10.0.0.1", "", withHeader("root@web1.corp.example", "From: ceo"), []string{"From header: ceo@relay1.example.com", "!accepted:"}},
 	)
 }

@@ -28,7 +28,9 @@ type LoginGuard struct {
 
 // NewLoginGuard returns a LoginGuard that applies the limits in t and the lockout table g to l. known records successful
 // logins, and name looks up a client's name.
-func NewLoginGuard(l smtp.Logins, t *rules.RateTable, shared Shared, lockouts *login.Lockout, name func(context.Context, netip.Addr) (string, error), log *slog.Logger) *LoginGuard {
+func NewLoginGuard(
+	l smtp.Logins, t *rules.RateTable, shared Shared, lockouts *login.Lockout, name func(context.Context, netip.Addr) (string, error), log *slog.Logger,
+) *LoginGuard {
 	return &LoginGuard{l, t, shared, lockouts, name, log}
 }
 

@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 
 	"quorumta/admin/api"
-	"quorumta/node/testsession"
 	"quorumta/security/login"
+	"quorumta/toolchain/simulation"
 )
 
 // anyUserBackend accepts the password "right" for every account.
@@ -32,7 +32,6 @@ type sharedAddress struct {
 
 func newSharedAddress(t *testing.T) *sharedAddress {
 	r := newTestServer(t, load(t, t.TempDir(), toAll+"rates: [{name: guessing, per: client.ip, failed_logins: 5/1h}]\n"))
-	r.policy.Connect.(connectionLimitStage).offersAuth["submission"] = true
 	a := &sharedAddress{nodes: [2]testServer{r, r}}
 	for i := range a.nodes {
 		a.nodes[i].policy.Logins = NewLoginGuard(anyUserBackend{}, r.policy.Rates, r.by, new(login.Lockout), nil, slog.New(slog.DiscardHandler))
@@ -45,7 +44,7 @@ func (a *sharedAddress) logIn(name, password, want string) {
 	a.turn++
 	r := a.nodes[a.turn%2]
 	r.t.Helper()
-	out := r.runSession(testsession.Client{TLS: true}, "EHLO x", "AUTH PLAIN "+base64.StdEncoding.EncodeToString([]byte("\x00"+name+"\x00"+password)))
+	out := r.runSession(simulation.Client{TLS: true}, "EHLO x", "AUTH PLAIN "+base64.StdEncoding.EncodeToString([]byte("\x00"+name+"\x00"+password)))
 	if !strings.Contains(out, "< "+want+" ") {
 		r.t.Errorf("AUTH as %s with %q: want %s, got\n%s", name, password, want, out)
 	}

@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"quorumta/config"
-	"quorumta/node/compile"
 	"quorumta/policy"
 	"quorumta/smtp/rules"
+	"quorumta/toolchain/compile"
 )
 
 // FailureCounter returns a function that counts delivery results against the failure limits of f, or nil if there
@@ -18,7 +18,8 @@ func FailureCounter(f *config.File, shared Shared) (func(ctx context.Context, in
 	}
 	return func(ctx context.Context, input *policy.Input, failed bool) {
 		if err := t.CountOutcome(ctx, failed, input); err != nil {
-			shared.log.WarnContext(ctx, "failed to count a delivery result for rate limiting", "login", input.Login, "sender", input.Sender.String(), "error", err)
+			shared.log.WarnContext(ctx, "failed to count a delivery result for rate limiting", "login", input.Login,
+				"sender", input.Sender.String(), "error", err)
 		}
 	}, nil
 }

@@ -20,14 +20,16 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"quorumta/config"
+	"quorumta/config/value"
 	"quorumta/internal/testenv"
 	"quorumta/mail"
-	"quorumta/node/compile"
-	"quorumta/node/testsession"
 	"quorumta/policy"
 	"quorumta/security/login"
 	"quorumta/smtp"
 	"quorumta/smtp/rules"
+	"quorumta/toolchain/compile"
+	"quorumta/toolchain/inbound"
+	"quorumta/toolchain/simulation"
 )
 
 // load loads a minimal configuration with more appended.
@@ -64,35 +66,21 @@ type testServer struct {
 
 func newTestServer(t *testing.T, f *config.File) testServer {
 	t.Helper()
-	stage, err := compile.Stage(f, f.Policy.RCPT)
-	if err != nil {
-		t.Fatal(err)
-	}
 	by, err := NewStandalone(time.Now)
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := smtp.Policy{Env: f.Env(), Applications: f.ApplicationSet(), Rcpt: smtp.Rules(stage)}
-	content, err := compile.Stage(f, f.Policy.Content, policy.ContentStageGroups()...)
+	f.Listeners = []value.Listener{{Name: "submission", Logins: []string{"staff"}}}
+	o, err := inbound.New(f, inbound.ListenerSet{}, inbound.Answers{Counters: by.ForInbound()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(content) > 0 {
-		p.Content = smtp.ContentRules(content)
-	}
-	p.Rewrites, err = compile.Rewrites(f)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := AddLimits(&p, f, by); err != nil {
-		t.Fatal(err)
-	}
-	p.Sources.RateUsage = p.Rates.CurrentCount
-	return testServer{t, p, by}
+	o.Policy.Inspection.Routers = nil
+	return testServer{t, o.Policy, by}
 }
 
 // runSession sends the client's lines and returns the transcript.
-func (r testServer) runSession(c testsession.Client, lines ...string) string {
+func (r testServer) runSession(c simulation.Client, lines ...string) string {
 	r.t.Helper()
 	o := smtp.Options{
 		Hostname: "relay1.example.com", Policy: r.policy, Log: slog.New(slog.DiscardHandler),
@@ -106,7 +94,7 @@ func (r testServer) runSession(c testsession.Client, lines ...string) string {
 	}
 	c.Written = true
 	var out strings.Builder
-	if err := testsession.Play(r.t.Context(), o, c, bufio.NewReader(strings.NewReader(strings.Join(lines, "\n")+"\n")), &out); err != nil {
+	if err := simulation.Play(r.t.Context(), o, c, bufio.NewReader(strings.NewReader(strings.Join(lines, "\n")+"\n")), &out); err != nil {
 		r.t.Fatal(err)
 	}
 	return out.String()
@@ -145,7 +133,7 @@ rates:
 	o.Activate()
 	r := newTestServer(t, f)
 	send := func(login string) string {
-		return r.runSession(testsession.Client{TLS: true, Login: login}, append([]string{"EHLO x"}, message("a@corp.example", "b@example.org")...)...)
+		return r.runSession(simulation.Client{TLS: true, Login: login}, append([]string{"EHLO x"}, message("a@corp.example", "b@example.org")...)...)
 	}
 	for i, c := range []struct{ login, want string }{
 		{"bob@corp.example", "accepted:"},
@@ -176,7 +164,8 @@ rates:
   - {name: all, messages: "${lookups.quota.get(sender)}/1h", on_error: `+onError+`}
 `)
 		f.Env().Bind(nil, nil, map[string]policy.Table{"quota": failingTable{}})
-		if out := newTestServer(t, f).runSession(testsession.Client{}, append([]string{"EHLO x"}, message("a@example.net", "b@example.org")...)...); !strings.Contains(out, want) {
+		if out := newTestServer(t, f).runSession(simulation.Client{},
+			append([]string{"EHLO x"}, message("a@example.net", "b@example.org")...)...); !strings.Contains(out, want) {
 			t.Errorf("%s: want %s, got\n%s", onError, want, out)
 		}
 	}
@@ -205,18 +194,28 @@ func TestExceededLimitAppliesVerdict(t *testing.T) {
 `)
 	r := newTestServer(t, f)
 	send := func(lines ...string) string {
-		return r.runSession(testsession.Client{}, append([]string{"EHLO x"}, lines...)...)
+		return r.runSession(simulation.Client{}, append([]string{"EHLO x"}, lines...)...)
 	}
-	if out := send(append(message("a@held.example", "b@x.example"), message("a@held.example", "b@x.example")...)...); strings.Count(out, "accepted:") != 2 || strings.Count(out, "held puts it on hold") != 1 {
+	if out := send(append(message("a@held.example", "b@x.example"), message("a@held.example", "b@x.example")...)...); strings.Count(out, "accepted:") != 2 ||
+		strings.Count(out, "held puts it on hold") != 1 {
 		t.Errorf("want 2 messages accepted and 1 of them held, got\n%s", out)
 	}
-	if out := send(message("a@dropped.example", "first@x.example", "second@x.example")...); !strings.Contains(out, "to <first@x.example>") || strings.Contains(out, "to <second@x.example>") {
+	if out := send(message("a@dropped.example", "first@x.example", "second@x.example")...); !strings.Contains(out, "to <first@x.example>") ||
+		strings.Contains(out, "to <second@x.example>") {
 		t.Errorf("want the second recipient discarded, got\n%s", out)
 	}
-	if out := send("MAIL FROM:<a@both.example>", "RSET", "MAIL FROM:<a@both.example>", "MAIL FROM:<a@both.example>", "MAIL FROM:<x@both.example>", "RSET", "MAIL FROM:<x@both.example>"); strings.Count(out, "< 450 4.7.1") != 2 || strings.Count(out, "< 550 5.7.1") != 1 {
+	attempts := func(senders ...string) (lines []string) {
+		for _, sender := range senders {
+			lines = append(lines, "MAIL FROM:"+sender, "RCPT TO:<b@x.example>", "RSET")
+		}
+		return lines
+	}
+	out := send(attempts("<a@both.example>", "<a@both.example>", "<a@both.example>", "<x@both.example>", "<x@both.example>")...)
+	if strings.Count(out, "< 450 4.7.1") != 2 || strings.Count(out, "< 550 5.7.1") != 1 {
 		t.Errorf("want 2 deferrals and 1 rejection, got\n%s", out)
 	}
-	if out := send("MAIL FROM:<a@large.example> SIZE=90000", "RSET", "MAIL FROM:<a@large.example> SIZE=90000", "RSET", "MAIL FROM:<b@large.example> SIZE=110000"); strings.Count(out, "< 550 5.7.1") != 1 {
+	out = send(attempts("<a@large.example> SIZE=90000", "<a@large.example> SIZE=90000", "<b@large.example> SIZE=110000")...)
+	if strings.Count(out, "< 550 5.7.1") != 1 {
 		t.Errorf("want only the oversized message rejected, got\n%s", out)
 	}
 }
@@ -227,7 +226,8 @@ func TestPolicyRulesSeeRateUsage(t *testing.T) {
 rates: [{name: hour, per: sender.domain, messages: 100/1h}]
 `)
 	r, again := newTestServer(t, f), message("a@example.net", "b@example.org")
-	if out := r.runSession(testsession.Client{}, slices.Concat([]string{"EHLO x"}, again, again, again)...); strings.Count(out, "accepted:") != 2 || !strings.Contains(out, "< 550 5.7.1 3 of you") {
+	if out := r.runSession(simulation.Client{}, slices.Concat([]string{"EHLO x"}, again, again, again)...); strings.Count(out, "accepted:") != 2 ||
+		!strings.Contains(out, "< 550 5.7.1 3 of you") {
 		t.Errorf("want 2 messages accepted and the third rejected, got\n%s", out)
 	}
 }
@@ -275,20 +275,20 @@ func TestConcurrentConnectionsAreLimited(t *testing.T) {
 			Hostname: "relay1.example.com", Policy: r.policy, Log: slog.New(slog.DiscardHandler),
 			Listeners: []smtp.Listener{{Name: "submission", TLS: smtp.TLSOff}},
 		}
-		gone <- testsession.Play(t.Context(), o, testsession.Client{Addr: netip.MustParseAddr("192.0.2.1"), Written: true}, bufio.NewReader(lines), first)
+		gone <- simulation.Play(t.Context(), o, simulation.Client{Addr: netip.MustParseAddr("192.0.2.1"), Written: true}, bufio.NewReader(lines), first)
 	}()
 	<-first
-	if out := r.runSession(testsession.Client{}, "EHLO x"); !strings.HasPrefix(out, "< 421 4.7.1 Connection rate limit exceeded") {
+	if out := r.runSession(simulation.Client{}, "EHLO x"); !strings.HasPrefix(out, "< 421 4.7.1 Connection rate limit exceeded") {
 		t.Errorf("second concurrent connection got %s, want 421", out)
 	}
-	if out := r.runSession(testsession.Client{Addr: netip.MustParseAddr("192.0.2.2")}, "EHLO x"); !strings.HasPrefix(out, "< 220 ") {
+	if out := r.runSession(simulation.Client{Addr: netip.MustParseAddr("192.0.2.2")}, "EHLO x"); !strings.HasPrefix(out, "< 220 ") {
 		t.Errorf("connection from another address got %s, want 220", out)
 	}
 	_ = more.Close()
 	if err := <-gone; err != nil {
 		t.Error(err)
 	}
-	if out := r.runSession(testsession.Client{}, "EHLO x"); !strings.HasPrefix(out, "< 220 ") {
+	if out := r.runSession(simulation.Client{}, "EHLO x"); !strings.HasPrefix(out, "< 220 ") {
 		t.Errorf("connection after the first one closed got %s, want 220", out)
 	}
 }
@@ -298,12 +298,11 @@ func TestFailedLoginsBlockClient(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	f := load(t, t.TempDir(), toAll+"rates: [{name: guessing, per: client.ip, failed_logins: 2/1h}]\n")
 	r := newTestServer(t, f)
-	r.policy.Connect.(connectionLimitStage).offersAuth["submission"] = true
 	r.policy.Logins = NewLoginGuard(singleUserBackend{}, r.policy.Rates, r.by, new(login.Lockout), nil, slog.New(slog.DiscardHandler))
 	auth := func(password string) string {
 		return "AUTH PLAIN " + base64.StdEncoding.EncodeToString([]byte("\x00ann\x00"+password))
 	}
-	guesser, other := testsession.Client{TLS: true, Addr: netip.MustParseAddr("2001:db8::1")}, testsession.Client{TLS: true}
+	guesser, other := simulation.Client{TLS: true, Addr: netip.MustParseAddr("2001:db8::1")}, simulation.Client{TLS: true}
 	if out := r.runSession(guesser, "EHLO x", auth("a"), auth("b"), auth("right")); strings.Count(out, "< 535 ") != 2 || strings.Count(out, "< 454 ") != 1 {
 		t.Errorf("want two 535 replies and then 454, got\n%s", out)
 	}
@@ -321,14 +320,13 @@ func TestFailedLoginsBlockClient(t *testing.T) {
 func TestFailedLoginsOfOthersDoNotLockOutKnownClients(t *testing.T) {
 	f := load(t, t.TempDir(), toAll+"rates: [{name: guessing, per: client.login, failed_logins: 2/1h}]\n")
 	r := newTestServer(t, f)
-	r.policy.Connect.(connectionLimitStage).offersAuth["submission"] = true
 	var seen login.Lockout
 	r.policy.Logins = NewLoginGuard(singleUserBackend{}, r.policy.Rates, r.by, &seen, nil, slog.New(slog.DiscardHandler))
 	auth := func(password string) string {
 		return "AUTH PLAIN " + base64.StdEncoding.EncodeToString([]byte("\x00ann\x00"+password))
 	}
-	from := func(address string) testsession.Client {
-		return testsession.Client{TLS: true, Addr: netip.MustParseAddr(address)}
+	from := func(address string) simulation.Client {
+		return simulation.Client{TLS: true, Addr: netip.MustParseAddr(address)}
 	}
 	expectReply := func(address, password, want string) {
 		t.Helper()
@@ -436,17 +434,20 @@ func TestFailureRateBlocksSenderUntilReset(t *testing.T) {
 		for n := range step.succeeded + step.failed {
 			tried(t.Context(), &policy.Input{Sender: ann}, n >= step.succeeded)
 		}
-		if got := r.runSession(testsession.Client{}, append([]string{"EHLO x"}, message("Ann+x@corp.example", "bob@example.com")...)...); !strings.Contains(got, step.want) {
+		if got := r.runSession(simulation.Client{},
+			append([]string{"EHLO x"}, message("Ann+x@corp.example", "bob@example.com")...)...); !strings.Contains(got, step.want) {
 			t.Errorf("step %d: want %s, got\n%s", i, step.want, got)
 		}
 	}
-	if got := r.runSession(testsession.Client{}, append([]string{"EHLO x"}, message("bob@corp.example", "bob@example.com")...)...); !strings.Contains(got, "250 2.0.0") {
+	if got := r.runSession(simulation.Client{},
+		append([]string{"EHLO x"}, message("bob@corp.example", "bob@example.com")...)...); !strings.Contains(got, "250 2.0.0") {
 		t.Errorf("want another sender's mail accepted, got\n%s", got)
 	}
 	if n, err := r.by.resetCounts(t.Context(), "", "ann@corp.example"); n.Changed != 2 || err != nil {
 		t.Errorf("resetCounts() = %+v, %v; want 2, nil", n, err)
 	}
-	if got := r.runSession(testsession.Client{}, append([]string{"EHLO x"}, message("ann@corp.example", "bob@example.com")...)...); !strings.Contains(got, "250 2.0.0") {
+	if got := r.runSession(simulation.Client{},
+		append([]string{"EHLO x"}, message("ann@corp.example", "bob@example.com")...)...); !strings.Contains(got, "250 2.0.0") {
 		t.Errorf("want mail accepted after the reset, got\n%s", got)
 	}
 	if tried, err := FailureCounter(load(t, t.TempDir(), "rates: [{name: all, messages: 1/1h}]\n"), r.by); tried != nil || err != nil {
@@ -469,16 +470,28 @@ func TestBytesAreCountedWithoutSIZE(t *testing.T) {
 	} {
 		for _, announce := range []string{"", " SIZE=1", " SIZE=3000"} {
 			r := newTestServer(t, load(t, t.TempDir(), toAll+"rates: [{name: volume, per: client.ip, bytes: 2KB/1h"+do.do+"}]\n"))
-			if out := r.runSession(testsession.Client{}, sized(announce, 900)...); announce != " SIZE=3000" && !strings.Contains(out, "accepted:") {
+			if out := r.runSession(simulation.Client{}, sized(announce, 900)...); announce != " SIZE=3000" && !strings.Contains(out, "accepted:") {
 				t.Errorf("%q%s: want the first message accepted, got %s", announce, do.do, out)
 			}
-			out := r.runSession(testsession.Client{}, sized(announce, 3000)...)
+			out := r.runSession(simulation.Client{}, sized(announce, 3000)...)
 			if !strings.Contains(out, do.refused) || strings.Contains(out, "accepted:") != (do.refused == "accepted:") {
 				t.Errorf("%q%s: oversized message: want %s, got %s", announce, do.do, do.refused, out)
 			}
-			if out := r.runSession(testsession.Client{}, sized("", 900)...); do.do == "" && !strings.Contains(out, "accepted:") {
+			if out := r.runSession(simulation.Client{}, sized("", 900)...); do.do == "" && !strings.Contains(out, "accepted:") {
 				t.Errorf("%q%s: want another small message accepted, got %s", announce, do.do, out)
 			}
+		}
+	}
+}
+
+// A quota is reported to the recipient, so that a search finds it. The limit of a client's address is reported at once.
+func TestStageOfAMessageLimit(t *testing.T) {
+	for per, delayed := range map[string]bool{"sender.address": true, "client.ip": false} {
+		r := newTestServer(t, load(t, t.TempDir(), toAll+"rates: [{name: hourly, per: "+per+", messages: 1/1h}]\n"))
+		lines := []string{"EHLO x", "MAIL FROM:<a@corp.example>", "RSET", "MAIL FROM:<a@corp.example>", "RCPT TO:<b@x.example>"}
+		out := r.runSession(simulation.Client{}, lines...)
+		if strings.Count(out, "< 450 4.7.1") != 1 || strings.Contains(out, "< 503") == delayed {
+			t.Errorf("per %s: want one deferral, delayed until RCPT: %t, got\n%s", per, delayed, out)
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"quorumta/internal/errutil"
 	"quorumta/internal/rpc"
 	"quorumta/smtp/rules"
+	"quorumta/toolchain/inbound"
 )
 
 // Shared provides a node's cluster-wide counters. It implements rules.RateCounters and rules.GreylistStore.
@@ -57,6 +58,11 @@ func NewStandalone(now func() time.Time) (Shared, error) {
 	return Shared{Counters: c, now: now, connections: new(rules.ConnectionCounter)}, err
 }
 
+// ForInbound returns the counters as the state of rate limits and greylisting.
+func (s Shared) ForInbound() *inbound.Counters {
+	return &inbound.Counters{Rates: s, Connections: s.connections, Greylist: func(string) rules.GreylistStore { return s }, IsKnownAddress: s.isKnownAddress}
+}
+
 // Add implements rules.RateCounters.
 func (s Shared) Add(ctx context.Context, set, key string, n int64, period time.Duration, limit int64) (rules.RateCount, error) {
 	x, err := s.Counters.Add(ctx, counters.Key{Set: set, Name: key}, n, period, limit)
@@ -90,9 +96,9 @@ func (s Shared) Reserve(ctx context.Context, key string, limit int) bool {
 	return err == nil && !x.Exceeded
 }
 
-// RegisterAdminHandlers registers the admin API handlers that list and reset counts.
-func (s Shared) RegisterAdminHandlers(server *admin.Server) {
-	server.SetRates(admin.Rates{List: s.listCounts, Reset: s.resetCounts})
+// AdminRates returns the admin API's access to the counts.
+func (s Shared) AdminRates() admin.Rates {
+	return admin.Rates{List: s.listCounts, Reset: s.resetCounts}
 }
 
 // listCounts returns the matching counts in API form, and names the members that did not respond.
@@ -105,11 +111,7 @@ func (s Shared) listCounts(ctx context.Context, q api.RatesRequest) (*api.Rates,
 	for _, x := range slices.DeleteFunc(list, isKnownLoginCount) {
 		count := api.RateCount{Key: x.Name, Used: x.Used, PerSeconds: int64(x.Window.Seconds()), Until: api.Time{Time: x.Expires}}
 		// Set is the name of the rate limit, optionally followed by a dot and the unit.
-		count.Rate = x.Set
-		if i := strings.LastIndexByte(x.Set, '.'); i >= 0 {
-			count.Rate = x.Set[:i]
-			count.Unit = x.Set[i+1:]
-		}
+		count.Rate, count.Unit, _ = strings.CutLast(x.Set, ".")
 		// Failures have no absolute limit, only a percentage.
 		if x.Window > 0 && (x.Limit > 0 || (x.Limit == 0 && x.Used == 0)) {
 			count.Limit = &x.Limit

@@ -30,8 +30,9 @@ func (c *checker) checkAddresses(ctx context.Context) {
 			case isPublicName(s.Helo):
 				x.names = appendNew(x.names, s.Helo)
 			case s.Helo != "":
-				c.staticFindings = append(c.staticFindings, errorFinding(checkEHLO, "The EHLO name %s is not a public host name, which many receivers reject.", s.Helo).forNodes(node).
-					withAdvice("Set hostname, or helo in the transport or pool, to a name in one of your domains."))
+				c.staticFindings = append(c.staticFindings,
+					errorFinding(checkEHLO, "The EHLO name %s is not a public host name, which many receivers reject.", s.Helo).forNodes(node).
+						withAdvice("Set hostname, or helo in the transport or pool, to a name in one of your domains."))
 			}
 		}
 	}
@@ -106,7 +107,8 @@ func (c *checker) checkHelo(ctx context.Context, name string, addr netip.Addr, c
 		case isLookupFailure(err):
 			return lookupFailureFinding(checkEHLO, "address", name, err)
 		case err != nil:
-			return errorFinding(checkEHLO, "The EHLO name %s has no address.", name).withAdvice("Add an A record with the public address from which the node sends.")
+			return errorFinding(checkEHLO, "The EHLO name %s has no address.", name).
+				withAdvice("Add an A record with the public address from which the node sends.")
 		}
 		return unknownFinding(checkEHLO, "The EHLO name %s exists, but the address that it must have is unknown.", name)
 	}

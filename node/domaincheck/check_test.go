@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"quorumta/dns"
-	"quorumta/node/compile"
 	"quorumta/security/spf"
+	"quorumta/toolchain/compile"
 )
 
 // mistake replaces records, which are separated by newlines, and names the finding that must result.
@@ -37,7 +37,10 @@ func (f *fixture) tenMistakes() []mistake {
 			"error spf 192.0.2.13 (n3), 192.0.2.20 (pool bulk/a), 2001:db8::20 (pool bulk/a)"},
 		{"two SPF records", "", `n1.corp.example. TXT "v=spf1 include:p1.example ~all"`, "error spf 2 records"},
 		{"no PTR", "12.2.0.192.in-addr.arpa. PTR n2.corp.example.", "", "error ptr 192.0.2.12 (n2) has no"},
-		{"unconfirmed PTR", "20.2.0.192.in-addr.arpa. PTR bulk.corp.example.", "20.2.0.192.in-addr.arpa. PTR host20.isp.example.", "error ptr host20.isp.example"},
+		{
+			"unconfirmed PTR", "20.2.0.192.in-addr.arpa. PTR bulk.corp.example.",
+			"20.2.0.192.in-addr.arpa. PTR host20.isp.example.", "error ptr host20.isp.example",
+		},
 		{"EHLO name with an old address", "n3.corp.example. A 192.0.2.13", "n3.corp.example. A 192.0.2.99", "error ehlo n3.corp.example does not resolve"},
 		{"truncated DKIM key", f.goodDKIM, strings.Split(f.goodDKIM, `" "`)[0] + `"`, "error dkim does not have our key"},
 		{"two DMARC records", "", `_dmarc.corp.example. TXT "v=DMARC1; p=quarantine"`, "error dmarc 2 DMARC records"},

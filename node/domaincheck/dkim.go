@@ -33,8 +33,9 @@ func (c *checker) checkDKIM(ctx context.Context) {
 	uses := map[string]*selectorUse{}
 	for node, f := range c.flows() {
 		if len(f.Keys) == 0 && !f.Bounce && !f.Uncertain {
-			c.staticFindings = append(c.staticFindings, warningFinding(checkDKIM, "Mail from %s is not signed, so it fails DMARC when it is forwarded.", f.Author).forNodes(node).
-				withAdvice("Run quorumta dkim create "+f.Author+", unless a smarthost signs the mail."))
+			c.staticFindings = append(c.staticFindings,
+				warningFinding(checkDKIM, "Mail from %s is not signed, so it fails DMARC when it is forwarded.", f.Author).forNodes(node).
+					withAdvice("Run quorumta dkim create "+f.Author+", unless a smarthost signs the mail."))
 		}
 		for _, k := range f.Keys {
 			name := publishedKeyFor(k).name

@@ -65,7 +65,9 @@ func (c *checker) checkPolicy(ctx context.Context, author string) bool {
 		if len(records) > 1 {
 			f = errorFinding(checkDMARC, "%s has %d DMARC records, so receivers ignore them all.", author, len(records))
 		}
-		c.add(f.withReplacement(records, dns.NewRecord(origin.Name, "TXT", dmarc.WithoutEnforcement(amended))).withAdvice("Tighten the policy once all your mail passes.").withCNAMENote(name, origin))
+		c.add(f.withReplacement(records, dns.NewRecord(origin.Name, "TXT", dmarc.WithoutEnforcement(amended))).
+			withAdvice("Tighten the policy once all your mail passes.").
+			withCNAMENote(name, origin))
 		return false
 	}
 	inherited := dmarc.Check(ctx, c.resolver.ForClients(), author, nil)

@@ -140,7 +140,9 @@ func newReport(domain string, nodes []string, findings []finding) *api.DomainRep
 	}
 	for i, f := range findings {
 		if i == 0 || order(findings[i-1], f) != 0 {
-			r.Findings = append(r.Findings, api.DomainFinding{Check: f.Check, Result: f.Result, Temporary: f.Temporary, Text: f.Text, Advice: f.Advice, Policy: f.Policy})
+			r.Findings = append(r.Findings, api.DomainFinding{
+				Check: f.Check, Result: f.Result, Temporary: f.Temporary, Text: f.Text, Advice: f.Advice, Policy: f.Policy,
+			})
 		}
 		last := &r.Findings[len(r.Findings)-1]
 		last.Nodes = slices.Compact(slices.Sorted(slices.Values(append(last.Nodes, f.Nodes...))))

@@ -32,8 +32,8 @@ import (
 	"quorumta/dns"
 	"quorumta/dns/dnstest"
 	"quorumta/internal/testenv"
-	"quorumta/node/compile"
 	"quorumta/security/dkim"
+	"quorumta/toolchain/compile"
 )
 
 // Settings that tests combine. Node nN has the address 192.0.2.1N unless a test changes it.
@@ -127,7 +127,9 @@ func newFixture(t *testing.T, settings string) *fixture {
 	t.Cleanup(web.Close)
 	key, _ := dkim.ParseKey(signingKey())
 	f.goodDKIM, f.goodTLSA = dns.TXTLine("s1._domainkey.corp.example", key.Record()), tlsaRecord("_25._tcp.n1.corp.example", cert.Leaf).Line
-	zone := strings.Join([]string{goodSPF, goodDMARC, goodMX, goodSTS, f.goodDKIM, f.goodTLSA, `corp.example. TXT "site-verification=1"`, "mta-sts.corp.example. A 127.0.0.1\n"}, "\n")
+	zone := strings.Join([]string{
+		goodSPF, goodDMARC, goodMX, goodSTS, f.goodDKIM, f.goodTLSA, `corp.example. TXT "site-verification=1"`, "mta-sts.corp.example. A 127.0.0.1\n",
+	}, "\n")
 	zone += hostRecords("bulk.corp.example", "192.0.2.20", "2001:db8::20")
 	for i := range 12 {
 		zone += fmt.Sprintf("p%d.example. TXT \"v=spf1 ip4:198.51.100.%[1]d -all\"\n", i)
@@ -139,7 +141,8 @@ func newFixture(t *testing.T, settings string) *fixture {
 		n.listener = Listener{TLS: presenting(cert), Settings: value.Listener{Name: "mx", Address: ":25", TLS: &value.ListenerTLS{Mode: "offer"}}}
 		var err error
 		n.Monitor, err = New(Options{
-			Node: n, Hostname: n.name + ".corp.example", Listeners: func() []Listener { return []Listener{n.listener} }, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
+			Node: n, Hostname: n.name + ".corp.example",
+			Listeners: func() []Listener { return []Listener{n.listener} }, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
 		})
 		f.check(err)
 		n.host = host{

@@ -33,14 +33,12 @@ func (p *profiler) addFlows(ctx context.Context) {
 	from := mail.Address{Local: "postmaster", Domain: p.domain}
 	to := mail.Address{Local: "anybody", Domain: "elsewhere.invalid"}
 	env := p.File.Env()
-	p.addRoutes(ctx, sample{author: from, PartialEvaluator: policy.PartialEvaluator{
+	p.addRoutes(ctx, sample{author: from,
 		Env: env, KnownVariables: []string{"sender.domain", "message.report"},
-		Input: &policy.Input{ClientIP: netip.AddrFrom4([4]byte{127, 0, 0, 1}), Sender: from, Rcpt: to, Recipients: 1},
-	}})
-	p.addRoutes(ctx, sample{bounce: true, author: p.BounceAuthor(), PartialEvaluator: policy.PartialEvaluator{
+		Input: &policy.Input{ClientIP: netip.AddrFrom4([4]byte{127, 0, 0, 1}), Sender: from, Rcpt: to, Recipients: 1}})
+	p.addRoutes(ctx, sample{bounce: true, author: p.BounceAuthor(),
 		Env: env, KnownVariables: []string{"client", "sender", "message.report", "message.application"},
-		Input: &policy.Input{IsDSN: true, Rcpt: to, Recipients: 1},
-	}})
+		Input: &policy.Input{IsDSN: true, Rcpt: to, Recipients: 1}})
 }
 
 // addRoutes adds a flow for each MX router that may take the mail, and for each smarthost that may take it if the
@@ -62,7 +60,8 @@ func (p *profiler) addRoutes(ctx context.Context, s sample) {
 		}
 		isFinal := len(r.Prefix)+len(r.Suffix) == 0 && !r.Unseen && !r.PassOnTimeout && !canPass(r.HostFindFailed) && !canPass(r.Self)
 		hosts, isComputed := p.smarthosts(r, s)
-		if matchesArbitraryDomain, mayNotMatch := s.withKnown("rcpt.domain").EvalCondition(r.If); reachesRouter && matchesArbitraryDomain && len(hosts)+len(r.Upstreams) > 0 {
+		if matchesArbitraryDomain, mayNotMatch := s.withKnown("rcpt.domain").EvalCondition(r.If); reachesRouter &&
+			matchesArbitraryDomain && len(hosts)+len(r.Upstreams) > 0 {
 			if !named[r.Name] {
 				p.addSmarthostFlows(ctx, s, r, hosts)
 			}
@@ -150,7 +149,8 @@ func (p *profiler) addSmarthostFlows(ctx context.Context, s sample, r *config.Ro
 func (p *profiler) addFlow(ctx context.Context, s sample, r *config.Router, transport string, sources []source) {
 	f := flow{Bounce: s.bounce, Sources: sources}
 	input := outgoing.Input{
-		Content: strings.NewReader("From: <" + s.author.String() + ">\r\n\r\n"), PolicyInput: s.Input, From: s.Input.Sender, Transport: transport, Now: time.Now(),
+		Content:     strings.NewReader("From: <" + s.author.String() + ">\r\n\r\n"),
+		PolicyInput: s.Input, From: s.Input.Sender, Transport: transport, Now: time.Now(),
 	}
 	if r.ErrorsTo != nil && !s.bounce {
 		values, complete := s.EvalText(*r.ErrorsTo)

@@ -10,10 +10,10 @@ import (
 	"testing"
 
 	"quorumta/dns"
-	"quorumta/node/compile"
 	"quorumta/security/dkim"
 	"quorumta/security/dmarc"
 	"quorumta/security/spf"
+	"quorumta/toolchain/compile"
 )
 
 var generatedZones = flag.Int("zones", 50, "number of zones that TestAdviceHarmsNoOtherSender generates")
@@ -38,22 +38,27 @@ func generateCompany(seed int, otherKey string) company {
 	one := func(choices ...string) string { return choices[r.IntN(len(choices))] }
 	c := company{apex: fmt.Sprintf("c%d.example", seed), gateway: fmt.Sprintf("198.18.%d.%d", seed/256, seed%256)}
 	c.domain = one("", "", "news.") + c.apex
-	expand := strings.NewReplacer("@", c.apex, "DOMAIN", c.domain, "GATEWAY", c.gateway, "REVERSE", dns.ReverseName(parseAddr(c.gateway)), "KEY", otherKey).Replace
+	expand := strings.NewReplacer("@", c.apex, "DOMAIN", c.domain, "GATEWAY", c.gateway,
+		"REVERSE", dns.ReverseName(parseAddr(c.gateway)), "KEY", otherKey).Replace
 	lines := func(parts ...string) []string {
 		return strings.FieldsFunc(expand(strings.Join(parts, "|")), func(r rune) bool { return r == '|' })
 	}
 	policy := func() string {
-		return `"v=spf1 ` + one("", "a ", "mx ", "ip4:GATEWAY ") + one("", "include:p0.example ", "include:p0.example include:gone.example ") + one("-all", "~all", "-all include:p1.example") + `"`
+		return `"v=spf1 ` + one("", "a ", "mx ", "ip4:GATEWAY ") +
+			one("", "include:p0.example ", "include:p0.example include:gone.example ") + one("-all", "~all", "-all include:p1.example") + `"`
 	}
 	c.public = lines(`@. A 203.0.113.80|@. TXT "site-verification=1"|mail.@. A 203.0.113.25|office.@. A GATEWAY|web.hoster-@. A 203.0.113.80`,
 		one("", "@. MX 10 mail.@.", "@. MX 10 mail.@.|@. MX 20 gone.hoster-@.", "@. MX 10 in.@.|in.@. CNAME mail.@."),
 		one("", "@. TXT "+policy(), "@. TXT "+policy(), "@. TXT "+policy()+"|@. TXT "+policy()),
 		one("", "", "*.@. CNAME @.", "*.@. CNAME web.hoster-@.", "*.@. A 203.0.113.80|*.@. MX 10 mail.@.", "*.@. A 203.0.113.80|*.@. TXT "+policy()),
-		one("", "", `_dmarc.@. TXT "v=DMARC1; p=reject; adkim=s"`, `_dmarc.@. TXT "v=DMARC1; p=reject"|_dmarc.@. TXT "v=DMARC1; p=quarantine"`, `_dmarc.@. TXT "v=DMARC1; p=rejct; sp=reject"`),
-		one("", "", "", `s1._domainkey.DOMAIN. TXT "KEY"`, `s1._domainkey.DOMAIN. CNAME key.hoster-@.|key.hoster-@. TXT "KEY"`, `s1._domainkey.DOMAIN. TXT "ticket=7"`, `s2._domainkey.DOMAIN. TXT "KEY"`),
+		one("", "", `_dmarc.@. TXT "v=DMARC1; p=reject; adkim=s"`,
+			`_dmarc.@. TXT "v=DMARC1; p=reject"|_dmarc.@. TXT "v=DMARC1; p=quarantine"`, `_dmarc.@. TXT "v=DMARC1; p=rejct; sp=reject"`),
+		one("", "", "", `s1._domainkey.DOMAIN. TXT "KEY"`, `s1._domainkey.DOMAIN. CNAME key.hoster-@.|key.hoster-@. TXT "KEY"`,
+			`s1._domainkey.DOMAIN. TXT "ticket=7"`, `s2._domainkey.DOMAIN. TXT "KEY"`),
 		one("", "REVERSE. PTR office.@.", "REVERSE. PTR dynamic.hoster-@."),
 		one("", "www.@. CNAME @."))
-	c.internal = lines(one("", "", "", "", "", "", "", "@. A 10.0.0.5", "_ldap._tcp.dc._msdcs.@. SRV 0 0 389 dc.@.", "DOMAIN. MX 10 exchange.@.|exchange.@. A 192.168.0.5"))
+	c.internal = lines(one("", "", "", "", "", "", "", "@. A 10.0.0.5",
+		"_ldap._tcp.dc._msdcs.@. SRV 0 0 389 dc.@.", "DOMAIN. MX 10 exchange.@.|exchange.@. A 192.168.0.5"))
 	c.hosts = lines("@|DOMAIN|mail.@|office.@|shop.@|shop.DOMAIN|web.hoster-@")
 	c.settings = expand(`routers: [{name: internet, mx: {}}]
 transports: [{name: smtp, smtp: {helo: '"` + one("relay.@", "relay.@", "relay.shop.@", "mail.@", "www.@", "DOMAIN") + `"'}}]
@@ -172,7 +177,10 @@ func TestNoRecordAtAnotherServersExpense(t *testing.T) {
 	otherKey, _ := dkim.ParseKey(newSigningKey())
 	for _, m := range []mistake{
 		{"another DKIM key", f.goodDKIM, dns.TXTLine("s1._domainkey.corp.example", otherKey.Record()), "error dkim different key"},
-		{"first usable TLSA record", f.goodTLSA, "n1.corp.example. A 203.0.113.9\n_25._tcp.n1.corp.example. TLSA 1 1 1 " + strings.Repeat("0", 64), "warning tlsa usable"},
+		{
+			"first usable TLSA record", f.goodTLSA,
+			"n1.corp.example. A 203.0.113.9\n_25._tcp.n1.corp.example. TLSA 1 1 1 " + strings.Repeat("0", 64), "warning tlsa usable",
+		},
 		{"dormant MTA-STS policy", goodSTS, "n1.corp.example. A 203.0.113.9\n" + `_mta-sts.corp.example. TXT "v=STSv1; id=-"`, "error mta-sts ignore"},
 		{"private node name", goodSPF, "n2.corp.example. A 10.0.0.12", "error setup 10.0.0.12"},
 		{"unknown view", goodSPF, "_ldap._tcp.dc._msdcs.corp.example. CNAME loop.example.\nloop.example. CNAME _ldap._tcp.dc._msdcs.corp.example.", "unknown setup No records"},

@@ -32,7 +32,7 @@ import (
 	"quorumta/delivery/outgoing"
 	"quorumta/internal/rpc"
 	"quorumta/mail"
-	"quorumta/node/compile"
+	"quorumta/toolchain/compile"
 )
 
 const (

@@ -50,7 +50,8 @@ func (c *checker) checkSTS(ctx context.Context, hosts []mxHost) bool {
 func (c *checker) fetchPolicy(ctx context.Context, valid dns.Record, records []dns.Record) *mtasts.Policy {
 	host := "mta-sts." + c.domain
 	if _, _, err := c.resolver.LookupHost(ctx, host); err != nil && !isLookupFailure(err) {
-		c.add(errorFinding(checkSTS, "The MTA-STS policy host %s has no address.", host).withAdvice("Publish its address, or remove the record:").withReplacement(records))
+		c.add(errorFinding(checkSTS, "The MTA-STS policy host %s has no address.", host).withAdvice("Publish its address, or remove the record:").
+			withReplacement(records))
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
@@ -91,13 +92,15 @@ func (c *checker) checkSTSPolicy(policy *mtasts.Policy, hosts []mxHost, records 
 		for _, e := range x.endpoints {
 			if err := c.verifyChains(e.chains, x.name); err != nil {
 				valid = false
-				c.add(errorFinding(checkSTS, "The policy (mode %s) requires a valid certificate for %s, which listener %s lacks: %v.", policy.Mode, x.name, e.Name, err).
+				c.add(errorFinding(checkSTS, "The policy (mode %s) requires a valid certificate for %s, which listener %s lacks: %v.",
+					policy.Mode, x.name, e.Name, err).
 					errorIf(policy.Mode == mtasts.Enforce).forNodes(e.node).withAdvice("Install a certificate from a public CA for this name."))
 			}
 		}
 	}
 	if len(unlisted) > 0 {
-		f := errorFinding(checkSTS, "The policy (mode %s) does not list the MX host %s.", policy.Mode, strings.Join(unlisted, ", ")).errorIf(policy.Mode == mtasts.Enforce)
+		f := errorFinding(checkSTS, "The policy (mode %s) does not list the MX host %s.", policy.Mode, strings.Join(unlisted, ", ")).
+			errorIf(policy.Mode == mtasts.Enforce)
 		f.Policy = strings.Join(lines, "\n") + "\n"
 		f = f.withAdvice("Serve this policy at https://mta-sts." + c.domain + "/.well-known/mta-sts.txt.")
 		if _, err := mtasts.ParseRecord(recordValues(records)); err == nil { // otherwise the policy is not in effect yet

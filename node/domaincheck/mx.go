@@ -154,7 +154,8 @@ func (c *checker) missingMXFinding(ctx context.Context, mx mxRecords) finding {
 	for _, f := range c.flows() {
 		sendsDirectly = sendsDirectly || (f.Sender == c.domain && !slices.ContainsFunc(f.Sources, func(s source) bool { return s.Smarthost }))
 	}
-	f := errorFinding(checkMX, "%s has no MX record, so it gets no replies or bounces, and many receivers reject its mail.", c.domain).errorIf(sendsDirectly || len(proposedRecords) > 0)
+	f := errorFinding(checkMX, "%s has no MX record, so it gets no replies or bounces, and many receivers reject its mail.", c.domain).
+		errorIf(sendsDirectly || len(proposedRecords) > 0)
 	if len(mx.records) > 0 {
 		f.Text = c.domain + " has a null MX record, so it gets no replies or bounces, and many receivers reject its mail."
 	} else if addrs, _, err := c.resolver.LookupHost(ctx, c.domain); isLookupFailure(err) {
@@ -225,7 +226,8 @@ func (c *checker) rejectingMXFinding(host string, e endpoint) finding {
 // danglingMXFinding returns the finding for an MX record that names no existing host.
 func (c *checker) danglingMXFinding(ctx context.Context, x *mxHost, all []mxHost) finding {
 	if parseAddr(x.name).IsValid() { // some senders deliver to it
-		return errorFinding(checkMX, "An MX record has the IP address %s instead of a host name.", x.name).withAdvice("Give that server a name, and put the name in the record.")
+		return errorFinding(checkMX, "An MX record has the IP address %s instead of a host name.", x.name).
+			withAdvice("Give that server a name, and put the name in the record.")
 	}
 	f := errorFinding(checkMX, "The MX host %s has no address.", x.name)
 	_, origin, err := c.lookUp(ctx, x.name, "A")

@@ -12,8 +12,8 @@ import (
 	"quorumta/delivery/outgoing"
 	"quorumta/dns"
 	"quorumta/mail"
-	"quorumta/node/compile"
 	"quorumta/policy"
+	"quorumta/toolchain/compile"
 )
 
 // profileRequest asks for a node's profile for Domain, with its certificates for the MX hosts in Hosts.
@@ -28,7 +28,7 @@ type profile struct {
 	Hostname string            `json:"hostname"`
 	Flows    []flow            `json:"flows"`
 	Inbound  []inboundListener `json:"inbound"`
-	// KeepsKeys is false for older versions, which generate a key for every ACME renewal.
+	// KeepsKeys is always set. Without it, release 28b0bacb warns that ACME renewals replace the key.
 	KeepsKeys bool `json:"keeps_keys"`
 	// Findings holds what the node has found out by itself.
 	Findings []finding `json:"findings"`
@@ -83,7 +83,7 @@ type profiler struct {
 	usedPools map[string]bool
 }
 
-// profile implements methodProfile.
+// profile serves methodProfile. It describes how this node sends a domain's mail, and how its MX listeners receive it.
 func (m *Monitor) profile(ctx context.Context, q profileRequest) (profile, error) {
 	p := &profiler{Settings: m.settings.Load(), host: m.host, domain: q.Domain, usedPools: map[string]bool{}}
 	p.Hostname = dns.Canonical(m.o.Hostname)

@@ -90,7 +90,8 @@ func (p *profiler) poolSources(pool *config.AddressPool) (all []source) {
 		for _, text := range member.Source {
 			x := source{Addr: parseAddr(text), Helo: member.Helo, Pool: pool.Name + "/" + member.Name}
 			// An address of this node without its own EHLO name uses the node's host name.
-			if x.Helo == "" && (slices.Contains(member.Nodes, p.File.Node) || (len(member.Nodes) == 0 && (slices.Contains(local, x.Addr) || x.Addr.IsLoopback()))) {
+			if x.Helo == "" &&
+				(slices.Contains(member.Nodes, p.File.Node) || (len(member.Nodes) == 0 && (slices.Contains(local, x.Addr) || x.Addr.IsLoopback()))) {
 				x.Helo = p.Hostname
 			}
 			all = append(all, x)

@@ -109,7 +109,8 @@ func (c *checker) checkSPFRecord(ctx context.Context, name string, use *spfUse) 
 		return
 	}
 	if len(results[api.DomainUnknown]) > 0 {
-		c.add(temporaryFinding(checkSPF, "A lookup failed while the SPF record of %s was evaluated for %s.", name, describeAddresses(results[api.DomainUnknown])))
+		c.add(temporaryFinding(checkSPF, "A lookup failed while the SPF record of %s was evaluated for %s.",
+			name, describeAddresses(results[api.DomainUnknown])))
 	}
 	amendment := spf.Amend(ctx, c.resolver.ForClients(), name, recordValues(records), rejected)
 	if amendment.Err != nil {
@@ -124,7 +125,8 @@ func (c *checker) checkSPFRecord(ctx context.Context, name string, use *spfUse) 
 	}
 	switch {
 	case len(problems) > 0:
-		f := errorFinding(checkSPF, "The SPF record of %s %s.", name, strings.Join(problems, " and ")).errorIf(len(rejected) > 0 || use.hasUnknownClients).withAdvice(amendment.Cautions...)
+		f := errorFinding(checkSPF, "The SPF record of %s %s.", name, strings.Join(problems, " and ")).errorIf(len(rejected) > 0 || use.hasUnknownClients).
+			withAdvice(amendment.Cautions...)
 		if amendment.Record != "" {
 			f = f.withReplacement(records, dns.NewRecord(origin.Name, "TXT", amendment.Record))
 		}
@@ -135,7 +137,8 @@ func (c *checker) checkSPFRecord(ctx context.Context, name string, use *spfUse) 
 		c.add(unknownFinding(checkSPF, "The SPF record of %s is valid, but the addresses that it must allow are unknown.", name))
 	}
 	if terms := strings.Fields(strings.ToLower(records[0].Value)); slices.Contains(terms, "+all") || slices.Contains(terms, "all") {
-		c.add(warningFinding(checkSPF, "The SPF record of %s allows every host on the Internet.", name).withAdvice("List your senders, and end the record with ~all."))
+		c.add(warningFinding(checkSPF, "The SPF record of %s allows every host on the Internet.", name).
+			withAdvice("List your senders, and end the record with ~all."))
 	}
 }
 
@@ -163,7 +166,8 @@ func (c *checker) evaluateSPF(ctx context.Context, use *spfUse) map[api.DomainRe
 func missingSPFFinding(ctx context.Context, r *dns.Resolver, name string, origin dns.Origin, use *spfUse, addrs []netip.Addr) finding {
 	f := warningFinding(checkSPF, "The EHLO name %s has no SPF record, which receivers check for bounces.", name)
 	if use.isEnvelopeDomain {
-		f = errorFinding(checkSPF, "%s has no SPF record.", name).errorIf(use.hasOwnClients).withAdvice("It must list every service that sends mail from this domain.")
+		f = errorFinding(checkSPF, "%s has no SPF record.", name).errorIf(use.hasOwnClients).
+			withAdvice("It must list every service that sends mail from this domain.")
 	}
 	if len(addrs) == 0 {
 		return f

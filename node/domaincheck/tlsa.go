@@ -38,7 +38,8 @@ func (c *checker) checkTLSA(ctx context.Context, x *mxHost, mx mxRecords) {
 		policy := tlspolicy.NewDANEPolicy(base, 25, records, c.domain, mx.origin.Name)
 		for _, e := range x.endpoints {
 			if len(e.chains) == 0 {
-				c.add(errorFinding(checkTLSA, "%s has TLSA records, but listener %s does not offer STARTTLS, so senders that use DANE cannot deliver.", base, e.Name).forNodes(e.node).
+				c.add(errorFinding(checkTLSA, "%s has TLSA records, but listener %s does not offer STARTTLS, so senders that use DANE cannot deliver.", base, e.Name).
+					forNodes(e.node).
 					withAdvice("Give the listener a certificate and set tls: offer."))
 			}
 			for _, chain := range e.chains {
@@ -100,8 +101,6 @@ func (c *checker) keyChangeAdvice(issued *value.ACMECertificate, leaf *x509.Cert
 		return "Every renewal replaces the key. Remove rotate_key from the certificate, and repeat the check."
 	case bytes.Equal(leaf.RawIssuer, leaf.RawSubject):
 		return "The key is temporary. Repeat the check once the CA has issued the certificate."
-	case slices.ContainsFunc(c.profiles, func(p profile) bool { return !p.KeepsKeys }):
-		return "A node runs an older version, whose renewals replace the key. Upgrade it, and repeat the check."
 	}
 	return ""
 }

@@ -116,7 +116,8 @@ func (c *checker) removeInternalViewProposals(ctx context.Context) error {
 				return err
 			}
 			if evidence != "" {
-				c.findings[i] = f.withoutProposal().withAdvice("No record is proposed, because this appears to be an internal view: "+evidence+".", publicViewAdvice)
+				c.findings[i] = f.withoutProposal().withAdvice("No record is proposed, because this appears to be an internal view: "+evidence+".",
+					publicViewAdvice)
 				break
 			}
 		}

@@ -27,10 +27,10 @@ import (
 	"quorumta/delivery/site"
 	"quorumta/delivery/suspension"
 	"quorumta/internal/rpc"
-	"quorumta/node/simulation"
 	"quorumta/policy/rewrite"
 	"quorumta/queue"
 	"quorumta/security/tlspolicy"
+	"quorumta/toolchain/simulation"
 )
 
 const (
@@ -77,6 +77,9 @@ type Settings struct {
 	Rewrites rewrite.Rules
 	// Accept runs a message through policy. It fails if no listener can serve the client.
 	Accept func(context.Context, *simulation.Mail) (*simulation.Acceptance, error)
+
+	// revision is as in alterations.
+	revision uint64
 }
 
 // Checker runs tests on request and checks periodically. It is safe for concurrent use.
@@ -87,7 +90,8 @@ type Checker struct {
 	// recheck is set if the next round should repeat the failed checks.
 	recheck atomic.Bool
 	// slots holds a value for each test in progress.
-	slots chan struct{}
+	slots       chan struct{}
+	alterations alterations
 
 	mu sync.Mutex // guards next
 	// dueAt holds the time at which each periodic check is due. The results are in the records of the hops.
@@ -106,6 +110,7 @@ func New(o Options) (*Checker, error) {
 
 // Configure applies new settings. After a reload, all hops are checked at once.
 func (c *Checker) Configure(s Settings) {
+	c.alterations.load(&s)
 	if c.settings.Swap(&s) != nil {
 		c.o.Schedule(roundTask, 0, c.runDueChecks)
 	}

@@ -31,7 +31,8 @@ func TestFailuresAreAttributedToTheirStage(t *testing.T) {
 			"failed: a.example:25/mx recipient ok, typo.example:25 dns failed",
 		},
 		"no server": {
-			"transports: [{name: box, maildir: {path: '\"/absent/box\"'}}]\nrouters: [{name: out, accept: box}]", "", "", "unknown: transport box recipient unknown",
+			"transports: [{name: box, maildir: {path: '\"/absent/box\"'}}]\nrouters: [{name: out, accept: box}]",
+			"", "", "unknown: transport box recipient unknown",
 		},
 		"signing key": {
 			oneHost + `dkim: [{name: d, if: 'true', selector: '"s"', key: '"/absent/" + from.domain'}]`, "", "", "failed: a.example:25 sender failed",

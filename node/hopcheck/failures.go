@@ -25,7 +25,7 @@ func (r *testRun) recordResults(key string, hops []*hop) {
 	failing := map[string]site.CheckFailure{}
 	var retryDelay time.Duration
 	for _, h := range hops {
-		name := cmp.Or(h.Hop, "router "+cmp.Or(h.Router, "(none)"))
+		name := h.failureName()
 		old, wasFailing := before[name]
 		switch {
 		case h.failure != nil:
@@ -50,10 +50,14 @@ func (r *testRun) recordResults(key string, hops []*hop) {
 		wait = min(wait, retryDelay)
 	}
 	r.o.Sites.SetCheckFailures(key, slices.Collect(maps.Values(failing)))
+	r.alterations.recordCheck(key, r.revision, hops)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.dueAt[key] = time.Now().Add(wait)
 }
+
+// failureName returns the name under which a failure of h is reported.
+func (h *hop) failureName() string { return cmp.Or(h.Hop, "router "+cmp.Or(h.Router, "(none)")) }
 
 // updateFailure returns the failure of h, given its previous one, which may be zero. A reply may contain a port or a
 // session ID, so its text changes only with the stage or the codes, and an outage is one time series.

@@ -29,7 +29,7 @@ import (
 	"quorumta/delivery/suspension"
 	"quorumta/dns"
 	"quorumta/internal/rpc"
-	"quorumta/node/compile"
+	"quorumta/toolchain/compile"
 )
 
 // Settings that tests combine.

@@ -25,11 +25,13 @@ type hop struct {
 	// failure is set if the stage failedStage has failed.
 	failure     *site.Failure
 	failedStage api.TestStage
+	// unreachable is set if none of the hop's addresses has accepted a connection.
+	unreachable bool
 }
 
 // newHop returns a hop without steps for recipient n of m.
 func newHop(m *message, n uint32, router string) *hop {
-	return &hop{HopTest: api.HopTest{Recipient: m.Recipients[n].Address.String(), Router: router}, message: m, recipientIndex: n}
+	return &hop{Recipient: m.Recipients[n].Address.String(), Router: router, message: m, recipientIndex: n}
 }
 
 // addStep records a step.

@@ -14,11 +14,11 @@ import (
 	"quorumta/admin/api"
 	"quorumta/delivery/recipient"
 	"quorumta/mail"
-	"quorumta/node/simulation"
 	"quorumta/policy/rewrite"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
 	"quorumta/queue/state"
+	"quorumta/toolchain/simulation"
 )
 
 // testSubject is the subject of a test message.
@@ -194,5 +194,7 @@ func (c *Checker) submit(ctx context.Context, s *Settings, m *message) (mail.Mes
 		return upload.Commit(*m.submission)
 	}
 	a := &m.Accepted
-	return upload.Commit(intake.Submission{Envelope: a.Envelope, Client: a.Client, AssignedApplication: a.AssignedApplication, HeaderID: a.HeaderID, Subject: testSubject})
+	return upload.Commit(intake.Submission{
+		Envelope: a.Envelope, Client: a.Client, AssignedApplication: a.AssignedApplication, HeaderID: a.HeaderID, Subject: testSubject,
+	})
 }

@@ -93,10 +93,8 @@ func (r *testRun) listChecks(ctx context.Context) map[string]check {
 		return nil
 	}
 	checks := map[string]check{}
-	for _, h := range r.configuredHops(ctx) {
-		if !slices.Contains(wanted.Except, h.Router) { // routers that use a hop in the same way share a check
-			checks[cmp.Or(h.Name, h.Router)+" "+h.Transport+" "+string(h.TLS)] = func(ctx context.Context) []*hop { return r.checkHop(ctx, h) }
-		}
+	for _, h := range r.checkedHops(ctx) {
+		checks[checkKey(h)] = func(ctx context.Context) []*hop { return r.checkHop(ctx, h) }
 	}
 	for _, to := range wanted.Recipients {
 		checks[mail.Address(to).String()] = func(ctx context.Context) []*hop {
@@ -105,6 +103,19 @@ func (r *testRun) listChecks(ctx context.Context) map[string]check {
 		}
 	}
 	return checks
+}
+
+// checkedHops returns the configured hops that this node checks.
+func (s *Settings) checkedHops(ctx context.Context) []route.ConfiguredHop {
+	if !s.wantsChecks() {
+		return nil
+	}
+	return slices.DeleteFunc(s.configuredHops(ctx), func(h route.ConfiguredHop) bool { return slices.Contains(s.File.NextHopCheck.Except, h.Router) })
+}
+
+// checkKey returns the key of a hop's check. Routers that use a hop in the same way share it.
+func checkKey(h route.ConfiguredHop) string {
+	return cmp.Or(h.Name, h.Router) + " " + h.Transport + " " + string(h.TLS)
 }
 
 // checkHop opens a session with a configured hop, and offers no mail.

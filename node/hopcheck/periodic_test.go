@@ -99,7 +99,10 @@ func TestRejectedCredentialsAreSentOnceAnHour(t *testing.T) {
 
 func TestLoginFailureEndsSoonAfterTheRepair(t *testing.T) {
 	for name, repair := range map[string]func(*fixture){
-		"new password": func(f *fixture) { f.write("password", "new\n") },
+		"new password": func(f *fixture) {
+			f.write("password", "new\n")
+			f.configure(checking + oneHost + loggingIn)
+		},
 		"test delivery": func(f *fixture) {
 			f.requirePassword("sesame")
 			f.test(toBob)

@@ -98,7 +98,7 @@ func expandAlias(m *message, n uint32, d *route.Decision) []*hop {
 	m.Recipients[n].Complete(state.Expanded)
 	for _, part := range events.Parts {
 		for _, c := range part.Children {
-			m.Recipients = append(m.Recipients, state.Recipient{Recipient: c.Recipient, Origin: state.Origin{Parent: n + 1, Item: c.Item, SkipHandling: c.SkipHandling}})
+			m.Recipients = append(m.Recipients, state.Recipient{Recipient: c.Recipient, Parent: n + 1, Item: c.Item, SkipHandling: c.SkipHandling})
 		}
 	}
 	return nil

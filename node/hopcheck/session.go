@@ -58,17 +58,18 @@ func (r *testRun) tryHop(ctx context.Context, h *hop) {
 // addRouteSteps records the results of routing, and anything that makes real mail wait although the hop may work.
 func (r *testRun) addRouteSteps(h *hop) {
 	result := api.TestOK
-	detail := "router " + h.Router + ", transport " + h.Transport
+	var detail strings.Builder
+	detail.WriteString("router " + h.Router + ", transport " + h.Transport)
 	if h.suspended {
 		result = api.TestUnknown
-		detail += "; this mail is suspended, see quorumta site list"
+		detail.WriteString("; this mail is suspended, see quorumta site list")
 	}
 	for _, s := range r.o.Sites.All() {
 		if _, open := s.Breaker().Refusal(); open && s.Key() == h.target.Key {
-			detail += "; the circuit breaker is open until the hop accepts queued mail"
+			detail.WriteString("; the circuit breaker is open until the hop accepts queued mail")
 		}
 	}
-	h.addStep(api.StageRoute, result, detail)
+	h.addStep(api.StageRoute, result, detail.String())
 	var addresses []string
 	for _, host := range h.target.Hosts {
 		addresses = append(addresses, describeHost(host))
@@ -116,6 +117,7 @@ func (h *hop) addLogin(t *site.Diagnostic) {
 // addSetupFailure records the steps of a session that could not be set up.
 func (h *hop) addSetupFailure(diagnostic *site.Diagnostic, f *site.Failure) {
 	stage := failureStage(f)
+	h.unreachable = !diagnostic.Host.Addr.IsValid() && (f.Kind == event.ErrorRefused || f.Kind == event.ErrorConnectTimeout)
 	// First record the stages that succeeded before the failure.
 	if stage != api.StageConnection && diagnostic.Host.Addr.String() == f.IP {
 		h.addConnection(diagnostic)
@@ -187,9 +189,10 @@ func (r *testRun) prepare(ctx context.Context, h *hop, peer transport.Peer) (out
 	input = r.Router.VariablesFor(h.Router, input)
 	prepared, err := r.Outgoing.Prepare(ctx, outgoing.Input{
 		ID: a.ID, Content: strings.NewReader(h.message.content), Open: func() (io.ReadCloser, error) { return h.message.OpenContent(a) }, Size: a.Size,
-		PolicyInput: input, From: h.handling.ReturnPath(a.Envelope.From), Forwarded: recipient.IsForwarded(h.message.Message, h.recipientIndex), FinalDelivery: peer.FinalDelivery,
+		PolicyInput: input, From: h.handling.ReturnPath(a.Envelope.From),
+		Forwarded: recipient.IsForwarded(h.message.Message, h.recipientIndex), FinalDelivery: peer.FinalDelivery,
 		Add: h.handling.Add, Remove: h.handling.Remove, UTF8: a.Envelope.UTF8, Now: h.message.At, Transport: h.Transport,
-		Untrusted: func() bool { return a.Client.IP != "" && r.o.Queue.IsKnownUntrusted(a) },
+		Untrusted: func() bool { return a.Client.IP != "" && !r.o.Queue.IsOwnMail(a) },
 	})
 	if err != nil {
 		return prepared, mail.Address{}, err

@@ -23,20 +23,21 @@ const maxDisallowed = 20
 
 // Examiner implements admin.ClientExaminer. It must be used by one goroutine.
 type Examiner struct {
-	file            *config.File
-	clients         *rules.Clients
-	hostnames, keys []string
+	file      *config.File
+	clients   *rules.Clients
+	hostnames []string
+	accounts  func() (keys, logins []string, err error)
 	// connect and rcpt hold the rules that decide whether mail is permitted, and positions the indexes in rcpt by name.
 	connect, rcpt []rules.Rule
 	positions     map[string]int
 }
 
 // NewExaminer returns an Examiner for f, whose compiled rules are in clients. hostnames lists the names of the nodes, and
-// keys those of the API keys.
-func NewExaminer(f *config.File, clients *rules.Clients, hostnames, keys []string) *Examiner {
+// accounts returns those of the API keys and logins.
+func NewExaminer(f *config.File, clients *rules.Clients, hostnames []string, accounts func() (keys, logins []string, err error)) *Examiner {
 	// Greylisting would record the mail, and a hold permits nothing.
 	isIgnored := func(r rules.Rule) bool { return r.DryRun || r.Greylist != nil || r.Verdict == policy.Hold }
-	x := &Examiner{file: f, clients: clients, hostnames: hostnames, keys: keys, positions: map[string]int{}}
+	x := &Examiner{file: f, clients: clients, hostnames: hostnames, accounts: accounts, positions: map[string]int{}}
 	x.connect = slices.DeleteFunc(slices.Clone(clients.Connect), isIgnored)
 	x.rcpt = slices.DeleteFunc(slices.Clone(clients.Rcpt), isIgnored)
 	for i := range x.rcpt {
@@ -50,7 +51,15 @@ func (x *Examiner) Hostnames() []string { return x.hostnames }
 
 // Policy implements admin.ClientExaminer.
 func (x *Examiner) Policy() *api.RelayPolicy {
-	p := &api.RelayPolicy{Keys: x.keys}
+	keys, logins, err := x.accounts()
+	p := &api.RelayPolicy{Keys: keys}
+	p.Logins = slices.DeleteFunc(logins, func(name string) bool {
+		return x.clients.Applications.Identify(applications.Client{Login: name}) != nil
+	})
+	p.Networks, p.Unexamined = x.trustedNetworks()
+	if err != nil {
+		p.Unexamined = append(p.Unexamined, "the logins and API keys ("+err.Error()+")")
+	}
 	for _, e := range x.clients.Applications.Entries() {
 		p.Declared = append(p.Declared, e.Name)
 	}
@@ -72,7 +81,8 @@ func describeRule(r *value.Rule, condition *policy.Analysis) api.RelayRule {
 	}
 }
 
-// Examine implements admin.ClientExaminer.
+// Examine implements admin.ClientExaminer. It adds to found what an accepted message shows about its client: the entry
+// that declares it, its recipients, and the senders that the entry forbids. It returns the envelope and header senders.
 func (x *Examiner) Examine(a *event.Accepted, found *api.ClientRelay) (senders []string) {
 	given := smtp.GivenAddressesOf(a)
 	input := inputFor(a, given.Sender)

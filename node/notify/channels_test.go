@@ -112,7 +112,8 @@ func TestSlackSectionsShareTheTotalSize(t *testing.T) {
 	for _, block := range newSlackMessage(m).Blocks {
 		all += block.Text.Text
 	}
-	if len(all) > maxSlackTotalBytes || len(all) < maxSlackTotalBytes-100 || !strings.Contains(all, "Next step: wait") || !strings.Contains(all, "current state.") {
+	if len(all) > maxSlackTotalBytes || len(all) < maxSlackTotalBytes-100 ||
+		!strings.Contains(all, "Next step: wait") || !strings.Contains(all, "current state.") {
 		t.Errorf("want almost %d bytes with the short sections intact, got %d: %s", maxSlackTotalBytes, len(all), all)
 	}
 }

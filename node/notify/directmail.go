@@ -71,7 +71,9 @@ func (s *DirectSender) Send(ctx context.Context, from, to mail.Address, content 
 		}
 		routed := *q.Input
 		routed.Data = d.Handling.Data
-		delivery := directDelivery{DirectSender: s, sites: sites, id: id, content: content, decision: d, address: routed.Rcpt, input: s.Router.VariablesFor(d.Router, &routed)}
+		delivery := directDelivery{
+			DirectSender: s, sites: sites, id: id, content: content, decision: d, address: routed.Rcpt, input: s.Router.VariablesFor(d.Router, &routed),
+		}
 		if err := delivery.deliver(ctx); err != nil {
 			failures = append(failures, err)
 			return

@@ -2,6 +2,7 @@ package notify
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -14,16 +15,30 @@ import (
 
 	"quorumta/config"
 	"quorumta/mail"
+	"quorumta/toolchain/compile"
 )
 
 // errPartial means that somebody has the notification, so that it is not sent again.
 var errPartial = errors.New("only some members of the alias were reached")
 
+// MailSettings are the settings of a mail channel.
+type MailSettings struct {
+	config.AlertMail
+	// password, unless empty, takes the place of PasswordFile.
+	password string
+}
+
 // mailChannel sends notifications to one recipient.
 type mailChannel struct {
 	env      Environment
-	settings config.AlertMail
+	settings MailSettings
 	from, to mail.Address
+}
+
+// newMailChannel returns the channel that sends to one recipient with the given settings.
+func newMailChannel(f *config.File, env Environment, settings config.AlertMail, to mail.Address) mailChannel {
+	from := cmp.Or(mail.Address(settings.From), mail.Address{Local: "quorumta", Domain: f.Hostname})
+	return mailChannel{env: env, settings: MailSettings{settings, compile.ReadPassword(f, settings.PasswordFile)}, from: from, to: to}
 }
 
 // send delivers m to the configured host, or else as the routers say.

@@ -33,6 +33,8 @@ type origin struct {
 	Node    string `json:"node"`
 	Host    string `json:"host"`
 	WebURL  string `json:"web_url,omitempty"`
+	// application is set in a notification for its contacts.
+	application string
 }
 
 // notification is a group of changes. Its JSON form is a public interface, which docs/alerts.md describes.
@@ -158,7 +160,11 @@ func (m *notification) paragraphs(limit int) (all [][]string) {
 	if omittedCount := len(m.Alerts) - limit; omittedCount > 0 {
 		footer = append(footer, fmt.Sprintf("Further changes that are not listed here: %d.", omittedCount))
 	}
-	if m.Status != statusTest {
+	switch {
+	case m.Status == statusTest:
+	case m.application != "":
+		footer = append(footer, fmt.Sprintf("You are a contact of application %[1]s. Run quorumta app show %[1]s for its current state.", m.application))
+	default:
 		footer = append(footer, fmt.Sprintf("Active alerts: %d. Run quorumta cluster status for the current state.", m.Active))
 	}
 	if m.WebURL != "" {

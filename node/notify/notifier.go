@@ -103,7 +103,7 @@ func (n *Notifier) Configure(settings Settings) {
 	for _, d := range settings.destinations {
 		s := n.states[d.id()]
 		if s == nil {
-			s = &destinationState{tracker: tracker{ledger: ledger{}, observed: map[string]*observation{}}}
+			s = &destinationState{ledger: ledger{}, observed: map[string]*observation{}}
 		}
 		s.shortenBackoff(time.Now())
 		states[d.id()] = s
@@ -131,7 +131,7 @@ func (n *Notifier) Run(ctx context.Context) error {
 		}
 		for _, j := range n.poll(ctx) {
 			running.Go(func() {
-				if first := j.changes[0]; first.alert.Critical && first.endedAt.IsZero() {
+				if first := j.changes[0]; first.alert.Critical && first.endedAt.IsZero() && j.destination.application == "" {
 					j.notification.setImpact(n.fetchImpact(ctx, &running))
 				}
 				n.deliver(ctx, j)
@@ -186,7 +186,8 @@ type sendJob struct {
 	notification *notification
 }
 
-// poll merges the other nodes' reports, and returns the notifications that this node must send.
+// poll merges the other nodes' reports with this node's alerts, and starts the jobs for the notifications that this node
+// must send. It returns these jobs.
 func (n *Notifier) poll(ctx context.Context) []sendJob {
 	v := clusterSnapshot{active: map[string]api.Alert{}}
 	var senders []string
@@ -233,7 +234,7 @@ func (n *Notifier) startJobs(v clusterSnapshot, reports map[string]peerReport) (
 	defer n.mu.Unlock()
 	for _, d := range n.settings.destinations {
 		s := n.states[d.id()]
-		s.observe(v, d.wants)
+		s.observe(v, d)
 		changes := s.pending(v.now)
 		s.upToDate = len(changes) == 0
 		if s.upToDate {
@@ -247,7 +248,7 @@ func (n *Notifier) startJobs(v clusterSnapshot, reports map[string]peerReport) (
 		if slices.ContainsFunc(changes, func(c alertChange) bool { return alert.IsQuorumLoss(c.alert) }) {
 			wait += quorumWait
 		}
-		if !s.isDue(v.now, wait) {
+		if !s.scheduleSend(v.now, wait) {
 			continue
 		}
 		active := 0
@@ -257,7 +258,9 @@ func (n *Notifier) startJobs(v clusterSnapshot, reports map[string]peerReport) (
 			}
 		}
 		s.sending = true
-		jobs = append(jobs, sendJob{d, s, changes, newNotification(n.settings.origin, changes, active, v.now)})
+		from := n.settings.origin
+		from.application = d.application
+		jobs = append(jobs, sendJob{d, s, changes, newNotification(from, changes, active, v.now)})
 	}
 	return jobs
 }

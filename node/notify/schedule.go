@@ -45,8 +45,9 @@ func (s *sendSchedule) phase(now time.Time) sendPhase {
 	return phaseIdle
 }
 
-// isDue reports whether this node should send the pending changes. It waits for the given time beyond their due time.
-func (s *sendSchedule) isDue(now time.Time, wait time.Duration) bool {
+// scheduleSend sets the due time of the pending changes unless they have one, and reports whether this node should send
+// them now. It waits for the given time beyond their due time.
+func (s *sendSchedule) scheduleSend(now time.Time, wait time.Duration) (isDue bool) {
 	if s.dueAt.IsZero() {
 		s.dueAt = now.Add(max(groupWait, s.notifiedAt.Add(minInterval).Sub(now)))
 	}

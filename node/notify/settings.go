@@ -32,7 +32,7 @@ type Environment struct {
 	// SendRouted delivers a message as the routers say, and returns the number of addresses that have accepted it.
 	SendRouted func(ctx context.Context, from, to mail.Address, content []byte, why limit.Purpose) (int, error)
 	// Submit delivers a message over a new connection to a channel's own host.
-	Submit func(ctx context.Context, conn net.Conn, channel config.AlertMail, from, to mail.Address, content []byte, why limit.Purpose) error
+	Submit func(ctx context.Context, conn net.Conn, channel MailSettings, from, to mail.Address, content []byte, why limit.Purpose) error
 	// MemberAt returns the member that accepts mail at an address.
 	MemberAt func(netip.AddrPort) (string, bool)
 	// Start starts a command as the node's user, in its own process group.
@@ -61,8 +61,8 @@ type Settings struct {
 	heartbeatInterval time.Duration
 }
 
-// NewSettings returns the settings of f. Files are read for each notification, so they can change without a reload.
-// A witness gets no channels, because it may lack the routers and the secrets.
+// NewSettings returns the settings of f. Files other than passwords are read for each notification, so they can change
+// without a reload. A witness gets no channels, because it may lack the routers and the secrets.
 func NewSettings(f *config.File, env Environment) Settings {
 	if f.Cluster.Witness {
 		return Settings{witness: true}
@@ -73,10 +73,9 @@ func NewSettings(f *config.File, env Environment) Settings {
 		d := destination{channel: c.Name, criticalOnly: c.Severity == "critical"}
 		switch {
 		case c.Mail != nil:
-			from := cmp.Or(mail.Address(c.Mail.From), mail.Address{Local: "quorumta", Domain: f.Hostname})
 			for _, to := range c.Mail.To {
 				d.recipient = mail.Address(to).String()
-				d.transmit = mailChannel{env: env, settings: *c.Mail, from: from, to: mail.Address(to)}.send
+				d.transmit = newMailChannel(f, env, *c.Mail, mail.Address(to)).send
 				s.destinations = append(s.destinations, d)
 			}
 		case c.Webhook != nil:
@@ -87,6 +86,7 @@ func NewSettings(f *config.File, env Environment) Settings {
 			s.destinations = append(s.destinations, d)
 		}
 	}
+	s.destinations = append(s.destinations, contactDestinations(f, env)...)
 	if h := f.Alerts.Heartbeat; h != nil {
 		w := webhookChannel{env, config.AlertWebhook{URL: h.URL, URLFile: h.URLFile, CA: h.CA}}
 		s.heartbeatInterval = time.Duration(strict.WithDefaults(*h).Interval)
@@ -98,12 +98,14 @@ func NewSettings(f *config.File, env Environment) Settings {
 	return s
 }
 
-// destination is a channel, or one recipient of a mail channel. Recipients are separate so that retries for one
-// send no duplicates to the others.
+// destination is a channel, one recipient of a mail channel, or one contact of an application. Recipients are separate
+// so that retries for one send no duplicates to the others.
 type destination struct {
 	channel, recipient string
 	criticalOnly       bool
-	transmit           func(context.Context, *notification) error
+	// application is set for a contact, who gets only the alerts about that application.
+	application string
+	transmit    func(context.Context, *notification) error
 }
 
 // id identifies the destination on all nodes.
@@ -116,6 +118,9 @@ func (d destination) id() string {
 
 // wants reports whether the destination is told of a. The news of its own failure could reach it only when outdated.
 func (d destination) wants(a api.Alert) bool {
+	if d.application != "" {
+		return a.Application == d.application
+	}
 	if a.Name == channelFailsAlert {
 		return a.Subject != d.channel && !d.criticalOnly
 	}

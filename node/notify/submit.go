@@ -8,7 +8,6 @@ import (
 	"net/netip"
 	"strconv"
 
-	"quorumta/config"
 	"quorumta/delivery/egress"
 	"quorumta/delivery/limit"
 	"quorumta/delivery/route"
@@ -18,7 +17,7 @@ import (
 )
 
 // Submit sends a message unchanged over nc, a new connection to the host of a mail channel. It uses no router.
-func (s *DirectSender) Submit(ctx context.Context, nc net.Conn, channel config.AlertMail, from, to mail.Address, content []byte, why limit.Purpose) error {
+func (s *DirectSender) Submit(ctx context.Context, nc net.Conn, channel MailSettings, from, to mail.Address, content []byte, why limit.Purpose) error {
 	options := s.siteOptions(why)
 	options.Dial = func(context.Context, netip.AddrPort) (net.Conn, error) { return nc, nil }
 	conn, failure := site.New(options).Site(targetOf(channel, nc.RemoteAddr()), site.Origin{}).Connect(ctx, nil)
@@ -33,7 +32,7 @@ func (s *DirectSender) Submit(ctx context.Context, nc net.Conn, channel config.A
 }
 
 // targetOf returns the destination of a validated mail channel whose host has the given address.
-func targetOf(channel config.AlertMail, remote net.Addr) route.Target {
+func targetOf(channel MailSettings, remote net.Addr) route.Target {
 	name, digits, _ := net.SplitHostPort(channel.Host)
 	port, _ := strconv.ParseUint(digits, 10, 16)
 	address, _ := netip.ParseAddrPort(remote.String())
@@ -45,7 +44,9 @@ func targetOf(channel config.AlertMail, remote net.Addr) route.Target {
 		t.TLS = route.TLSOff
 	}
 	if channel.User != "" {
-		t.Egress.Login = &egress.Login{User: channel.User, PasswordFile: channel.PasswordFile, RequiredSecurity: egress.OverVerified}
+		t.Egress.Login = &egress.Login{
+			User: channel.User, Password: channel.password, PasswordFile: channel.PasswordFile, RequiredSecurity: egress.OverVerified,
+		}
 	}
 	return t
 }

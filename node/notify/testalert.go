@@ -64,12 +64,13 @@ func (n *Notifier) testLocally(ctx context.Context, channel string) []api.AlertT
 	return results
 }
 
-// selectDestinations returns the destinations of the named channel or the heartbeat, or all of them for "".
+// selectDestinations returns the destinations of the named channel or the heartbeat, or all of them for "". Contacts
+// are included only if their channel is named.
 func (s Settings) selectDestinations(channel string) ([]destination, error) {
 	if s.witness {
 		return nil, errors.New("a witness sends no notifications; run the command on a full node")
 	}
-	all := slices.Clone(s.destinations)
+	all := slices.DeleteFunc(slices.Clone(s.destinations), func(d destination) bool { return d.application != "" && d.channel != channel })
 	if s.heartbeat != nil {
 		all = append(all, *s.heartbeat)
 	}

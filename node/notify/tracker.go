@@ -72,7 +72,7 @@ type tracker struct {
 }
 
 // observe records the active alerts that the destination wants or has been told of.
-func (t *tracker) observe(snapshot clusterSnapshot, wants func(api.Alert) bool) {
+func (t *tracker) observe(snapshot clusterSnapshot, d destination) {
 	// Adopt the alerts that have been announced but that this process has not seen.
 	for key, e := range t.ledger {
 		if e.Firing != nil && t.observed[key] == nil {
@@ -87,9 +87,10 @@ func (t *tracker) observe(snapshot clusterSnapshot, wants func(api.Alert) bool) 
 	for key, a := range snapshot.active {
 		old := t.observed[key]
 		due := old != nil || alert.IsNotificationDue(a, t.outageAt, snapshot.now)
-		if (!wants(a) || !due) && t.ledger[key].Firing == nil {
+		if (!d.wants(a) || !due) && t.ledger[key].Firing == nil {
 			continue
 		}
+		a = d.visibleForm(a, t.ledger[key].Firing)
 		o := &observation{alert: a, firstSeen: snapshot.now, lastSeen: snapshot.now, causeSince: snapshot.now, version: t.ledger[key].Version}
 		if old != nil {
 			o.firstSeen = old.firstSeen

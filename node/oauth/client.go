@@ -77,6 +77,9 @@ type client struct {
 	// to work, testAt is when to request a token with them; otherwise it is zero.
 	digest string
 	testAt time.Time
+	// awaitedSerial and awaitedSince also belong to run. Another node has had a record with that Serial since then.
+	awaitedSerial uint64
+	awaitedSince  time.Time
 
 	// localToken is the token from obtainLocalToken, which is renewed at localTokenDue. localTokenLock guards both.
 	localToken     tokenRecord
@@ -90,7 +93,9 @@ type client struct {
 
 // newClient returns a client for one token. It does nothing until run is called.
 func newClient(k *Manager, name string, settings egress.OAuthClient) *client {
-	return &client{Manager: k, name: name, settings: settings, wake: make(chan struct{}, 1), updated: make(chan struct{}), localTokenLock: make(chan struct{}, 1)}
+	return &client{
+		Manager: k, name: name, settings: settings, wake: make(chan struct{}, 1), updated: make(chan struct{}), localTokenLock: make(chan struct{}, 1),
+	}
 }
 
 // run renews the token as needed until ctx ends.
@@ -142,6 +147,12 @@ func (c *client) step(ctx, requestCtx context.Context) (wait time.Duration, err 
 		return pollInterval, nil
 	}
 	err = c.store.read(ctx)
+	if c.settings.Grant == egress.GrantRefreshToken {
+		c.store.updateCopy()
+	}
+	if readErr == nil && c.isLastNode() {
+		return c.renewAlone(requestCtx, credentials, err)
+	}
 	c.publishStatus()
 	switch {
 	case err != nil:
@@ -167,7 +178,15 @@ func (c *client) step(ctx, requestCtx context.Context) (wait time.Duration, err 
 	if wait := c.untilDue(&record, s.retry); wait > 0 {
 		return wait, nil
 	}
+	if c.askForNewerToken(ctx) {
+		return pollInterval, nil
+	}
 	return pollInterval, c.acquireLease(ctx, record)
+}
+
+// isPaused reports whether the client must make no request. Other grants use nothing up, so they continue.
+func (c *client) isPaused() bool {
+	return c.settings.Grant == egress.GrantRefreshToken && c.o.IsSilent != nil && c.o.IsSilent()
 }
 
 // scheduleTest makes the token due if the credentials have changed, so that a mistake is reported while the old
@@ -220,6 +239,8 @@ func (c *client) untilDue(r *tokenRecord, retry bool) time.Duration {
 	recordAge := time.Since(c.store.seenAt)
 	now := c.o.Now()
 	switch {
+	case c.isPaused():
+		return pollInterval
 	case r.Lease != lease{}:
 		// A node that seems dead may only be slow, and a refresh token may be single-use. Take over its lease
 		// early only if mail would otherwise be delayed.
@@ -292,7 +313,7 @@ func (c *client) requestToken(ctx context.Context, credentials *egress.OAuthCred
 	if remaining := r.Expires.Sub(c.o.Now()); remaining > 0 {
 		r.Backoff = min(r.Backoff, max(remaining/4, expiryBackoff))
 	}
-	if failure := new(egress.OAuthError); errors.As(err, &failure) {
+	if failure, ok := errors.AsType[*egress.OAuthError](err); ok {
 		r.Backoff = max(r.Backoff, failure.RetryAfter)
 	}
 	r.Error = err.Error()

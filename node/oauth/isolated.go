@@ -8,8 +8,8 @@ import (
 	"quorumta/delivery/egress"
 )
 
-// needsLocalToken reports whether this node must request a token without the cluster. A refresh token is never used
-// that way, because it may be valid only once.
+// needsLocalToken reports whether this node must request a token without the cluster. A refresh token is left to
+// renewAlone, because it may be valid only once.
 func (c *client) needsLocalToken() bool {
 	s, _ := c.currentStatus()
 	expiring := s.Expires.Sub(c.o.Now()) < time.Minute

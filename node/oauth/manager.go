@@ -19,6 +19,7 @@ import (
 	"quorumta/cluster"
 	"quorumta/delivery/egress"
 	"quorumta/internal/goroutine"
+	"quorumta/internal/rpc"
 )
 
 const (
@@ -35,10 +36,20 @@ type Options struct {
 	// Name is this node's name. IsAlive reports whether another node is responsive.
 	Name    string
 	IsAlive func(node string) bool
+	// Others, unless it is nil, returns the other members, which Call reaches.
+	Others func() []string
+	Call   rpc.Transport
 	// IsIsolated, unless it is nil, reports whether this node delivers mail without a quorum.
 	IsIsolated func() bool
+	// IsLastNode, unless it is nil, reports whether it does so in survival mode, and may therefore use a refresh token.
+	IsLastNode func() bool
+	// IsSilent, unless it is nil, reports whether refresh tokens must not be used, because they may belong to another
+	// cluster.
+	IsSilent func() bool
 	// Dir holds refresh tokens until the cluster has stored them.
 	Dir string
+	// CopyDir, unless it is "", holds the refresh tokens that the cluster has, for survival mode after a crash.
+	CopyDir string
 	// Now returns the cluster's time.
 	Now func() time.Time
 	// Transport, if not nil, overrides the HTTP transport.
@@ -134,13 +145,16 @@ func (k *Manager) Run(ctx context.Context) error {
 // errRemoved means that a token is requested by mail that was routed before a reload.
 var errRemoved = errors.New("the OAuth credentials have been removed from the configuration")
 
+// errPaused means that a token is due, but that Options.IsSilent forbids its renewal.
+var errPaused = errors.New("a restored cluster does not spend its OAuth refresh token until it is in use; unless this is a drill, run quorumta queue release --restored")
+
 // Token implements site.Tokens. It returns the named access token, waiting briefly if a renewal is pending.
 func (k *Manager) Token(ctx context.Context, name string) (string, error) {
 	c := k.currentClients()[name]
 	if c == nil {
 		return "", errRemoved
 	}
-	if c.needsLocalToken() {
+	if c.needsLocalToken() && !c.isPaused() {
 		return c.obtainLocalToken(ctx)
 	}
 	s := c.awaitStatus(ctx, func(s *status) bool {
@@ -151,6 +165,8 @@ func (k *Manager) Token(ctx context.Context, name string) (string, error) {
 	switch {
 	case k.o.Now().Before(s.Expires):
 		return s.AccessToken, nil
+	case c.isPaused():
+		return "", errPaused
 	case s.problem() != "":
 		return "", errors.New(s.problem())
 	}
@@ -176,6 +192,8 @@ func (k *Manager) Replace(ctx context.Context, name, rejected string) (string, e
 	switch {
 	case s.AccessToken != "" && s.AccessToken != rejected:
 		return s.AccessToken, nil
+	case c.isPaused():
+		return "", errPaused
 	case s.problem() != "":
 		return "", errors.New(s.problem())
 	}

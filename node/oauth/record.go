@@ -14,6 +14,9 @@ import (
 	"quorumta/node/pki"
 )
 
+// Dir is the subdirectory of the data directory for Options.Dir.
+const Dir = "oauth"
+
 // itemPrefix is the prefix of the cluster items that hold records.
 const itemPrefix = "oauth/"
 
@@ -59,6 +62,8 @@ type recordStore struct {
 	// unsaved is the result of this node's request under unsavedLease, until the cluster has stored it.
 	unsaved      *tokenRecord
 	unsavedLease lease
+	// copiedSerial is the Serial of the record that updateCopy has saved.
+	copiedSerial uint64
 }
 
 // openStore returns a store, with any unsaved result that an earlier run left on disk.

@@ -67,7 +67,9 @@ func (b *fixture) write(refresh string) {
 
 // startCluster starts a new, empty cluster.
 func (b *fixture) startCluster() {
-	node, err := cluster.Open(cluster.Options{Name: "n1", Shards: 1, MaxFormatVersion: formatversion.Certificates, FS: vfs.NewMem(), MemoryBytes: 16 << 20, Log: slog.New(slog.DiscardHandler)})
+	node, err := cluster.Open(cluster.Options{
+		Name: "n1", Shards: 1, MaxFormatVersion: formatversion.Newest, FS: vfs.NewMem(), MemoryBytes: 16 << 20, Log: slog.New(slog.DiscardHandler),
+	})
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -96,6 +98,12 @@ func (b *fixture) run(service func(context.Context) error) (stop func()) {
 
 // start runs the keeper of a node whose clock is off by skew.
 func (b *fixture) start(name string, skew time.Duration) (k *Manager, stop func()) {
+	k = b.newManager(name, skew)
+	return k, b.run(k.Run)
+}
+
+// newManager is like start, but does not run the manager.
+func (b *fixture) newManager(name string, skew time.Duration) *Manager {
 	k, err := New(Options{
 		Cluster: b.node, Name: name, Dir: filepath.Join(b.dir, name), Transport: b.server,
 		IsAlive: func(name string) bool {
@@ -108,7 +116,7 @@ func (b *fixture) start(name string, skew time.Duration) (k *Manager, stop func(
 		b.t.Fatal(err)
 	}
 	k.Configure(map[string]egress.OAuthClient{"out": b.client})
-	return k, b.run(k.Run)
+	return k
 }
 
 // requireValidToken fails the test unless every keeper has a valid token, and returns the last one.

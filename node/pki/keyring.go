@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -103,6 +104,22 @@ func (r *Keyring) activeLocked() *issuedCredentials {
 		return r.issued
 	}
 	return nil
+}
+
+// IssuedCA returns the DER certificate of the CA that has replaced the configured one, or nil. It must follow
+// EffectiveCertificate.
+func (r *Keyring) IssuedCA() []byte {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	g := r.activeLocked()
+	if g == nil {
+		return nil
+	}
+	block, _ := pem.Decode([]byte(g.CA))
+	if block == nil {
+		return nil
+	}
+	return block.Bytes
 }
 
 // HasCAKey reports whether the node has the CA key.

@@ -74,7 +74,7 @@ func (c *CatchUp) checkLocked(status *api.Status, shard api.Shard) error {
 	if shard.StopReason != "" {
 		return fmt.Errorf("the replica of shard %d has stopped", shard.ID)
 	}
-	reason := c.goal.Obstacle(shard, c.node)
+	reason := c.goal.ObserveShard(shard, c.node)
 	last, wasInSync := c.lastInSyncAt[shard.ID]
 	switch {
 	case reason == "", wasInSync && shard.ReplicaOn(shard.Leader).Applied == 0: // without a leader, nothing is written

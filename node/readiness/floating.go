@@ -92,6 +92,13 @@ func (m *FloatingMonitor) RecordCheck(value string) {
 	}
 }
 
+// IsChecked reports whether the node has recently received a health check that RecordCheck counts.
+func (m *FloatingMonitor) IsChecked() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return time.Since(m.state.checkedAt) <= maxHealthCheckGap
+}
+
 // SetKnownAddresses sets the addresses that Status reports in addition to the installed one.
 func (m *FloatingMonitor) SetKnownAddresses(known []api.NodeAddress) {
 	m.mu.Lock()

@@ -45,14 +45,18 @@ func TestStates(t *testing.T) {
 		"only by a load balancer": {currentTemplate, "", usual, api.AddressFaulty},
 		"earlier file":            {earlierTemplate, "", usual, api.AddressReady},
 		"no listener":             {currentTemplate, "", FloatingNode{MetricsAddress: ":9125"}, api.AddressExcluded},
-		"second node":             {currentTemplate, "", FloatingNode{ConfigPath: "/srv/n4.yaml", MetricsAddress: ":8204", Listeners: []string{":2525"}}, api.AddressExcluded},
+		"second node": {
+			currentTemplate, "", FloatingNode{ConfigPath: "/srv/n4.yaml", MetricsAddress: ":8204", Listeners: []string{":2525"}}, api.AddressExcluded,
+		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			m := NewFloatingMonitor(FloatingOptions{
 				Path: install(t, c.template), Node: func() FloatingNode { return c.node },
 				AcceptsMail: func() bool { return true }, Stopping: func() bool { return false },
 				Addresses: func() ([]keepalived.LocalAddress, error) {
-					return []keepalived.LocalAddress{{Prefix: netip.MustParsePrefix("10.0.0.1/24"), Interface: "eth0", Flags: net.FlagUp | net.FlagRunning}}, nil
+					return []keepalived.LocalAddress{
+						{Prefix: netip.MustParsePrefix("10.0.0.1/24"), Interface: "eth0", Flags: net.FlagUp | net.FlagRunning},
+					}, nil
 				},
 			})
 			m.SetKnownAddresses([]api.NodeAddress{{Address: "10.0.0.10"}})
@@ -71,7 +75,9 @@ func TestNodeWithAnotherAddressGetsNoSetupCommand(t *testing.T) {
 		Path: install(t, currentTemplate), Node: func() FloatingNode { return FloatingNode{MetricsAddress: ":9125", Listeners: []string{":25"}} },
 		AcceptsMail: func() bool { return true }, Stopping: func() bool { return false },
 		Addresses: func() ([]keepalived.LocalAddress, error) {
-			return []keepalived.LocalAddress{{Prefix: netip.MustParsePrefix("10.0.0.1/24"), Interface: "eth0", Flags: net.FlagUp | net.FlagRunning | net.FlagBroadcast | net.FlagMulticast}}, nil
+			return []keepalived.LocalAddress{
+				{Prefix: netip.MustParsePrefix("10.0.0.1/24"), Interface: "eth0", Flags: net.FlagUp | net.FlagRunning | net.FlagBroadcast | net.FlagMulticast},
+			}, nil
 		},
 	})
 	m.SetKnownAddresses([]api.NodeAddress{{Address: "10.0.0.9"}})

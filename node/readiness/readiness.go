@@ -33,7 +33,8 @@ type Reason string
 
 // The reasons.
 const (
-	Starting   Reason = "starting"    // not a member yet, or no shard has accepted mail since the start
+	Starting   Reason = "starting"    // not a member yet, no shard has accepted mail since the start, or fetching a configuration
+	StoodDown  Reason = "stood_down"  // a recovery on another node has replaced the cluster
 	NoQuorum   Reason = "no_quorum"   // at most half of the members are reachable
 	NoShard    Reason = "no_shard"    // every shard lacks a leader or a required second zone
 	MissingKey Reason = "missing_key" // the node lacks an encryption key that the cluster needs
@@ -58,10 +59,14 @@ type Observation struct {
 	Draining, SlowDisk bool
 	// WaitingErr is what a new node is waiting for, or nil once it is a member.
 	WaitingErr error
+	// StandDownErr is nil unless the node has stood down. WaitingErr is then set too.
+	StandDownErr error
 	// KeysErr is nil unless the node lacks an encryption key.
 	KeysErr error
 	// DependencyErr is nil unless a service or resource that mail needs fails on this node and works on a ready peer.
 	DependencyErr error
+	// ConfigErr is nil unless the node is fetching a configuration that it has missed.
+	ConfigErr error
 	// QueueErr is nil if some shard accepts mail.
 	QueueErr error
 	// Reachable counts the members that respond, including this node. It and Members are needed only if QueueErr
@@ -103,7 +108,7 @@ type Monitor struct {
 func New(observe func() Observation, meter metric.Meter) (*Monitor, error) {
 	m := &Monitor{observe: observe}
 	_, err := meter.Int64ObservableGauge("quorumta_not_ready",
-		metric.WithDescription("1 while the node is not ready for mail: starting, no_quorum, no_shard, missing_key, disk_full, slow_disk, draining, dependency, overloaded; by reason"),
+		metric.WithDescription("1 while the node is not ready for mail: starting, stood_down, no_quorum, no_shard, missing_key, disk_full, slow_disk, draining, dependency, overloaded; by reason"),
 		metric.WithInt64Callback(m.observeMetric))
 	return m, err
 }
@@ -127,6 +132,8 @@ func (m *Monitor) Check() *Problem {
 		return &Problem{Draining, "draining"}
 	case outage != nil:
 		return outage
+	case o.ConfigErr != nil:
+		return &Problem{Starting, o.ConfigErr.Error()}
 	case errors.Is(o.QueueErr, intake.ErrDiskFull):
 		return &Problem{DiskFull, o.QueueErr.Error()}
 	case errors.Is(o.DependencyErr, errOverloaded):
@@ -239,8 +246,8 @@ func (m *Monitor) record(o Observation) (outage *Problem, slowDisk bool) {
 	m.undecided = unavailable && outage == nil && now.Sub(m.resumedAt) < gracePeriod
 	couldWait := m.waitLimit > 0
 	m.waitLimit = o.MaxWait
-	// A missing key needs an operator.
-	if o.KeysErr != nil || (unavailable && now.Sub(m.outageStart) >= o.MaxWait) {
+	// A missing key and a node that has stood down need an operator.
+	if o.KeysErr != nil || o.StandDownErr != nil || (unavailable && now.Sub(m.outageStart) >= o.MaxWait) {
 		m.waitLimit = 0
 	}
 	if !unavailable || (wasUndecided && !m.undecided) || (couldWait && m.waitLimit == 0) {
@@ -270,6 +277,8 @@ func (m *Monitor) advanceLocked() time.Time {
 func (m *Monitor) classifyLocked(o Observation, now time.Time) *Problem {
 	justResumed := now.Sub(m.resumedAt) < resumeGrace
 	switch {
+	case o.StandDownErr != nil:
+		return &Problem{StoodDown, o.StandDownErr.Error()}
 	case o.WaitingErr != nil:
 		return &Problem{Starting, o.WaitingErr.Error()}
 	case o.KeysErr != nil:
@@ -291,7 +300,7 @@ func (m *Monitor) observeMetric(_ context.Context, o metric.Int64Observer) error
 		return nil
 	}
 	p := m.Check()
-	for _, reason := range []Reason{Starting, NoQuorum, NoShard, MissingKey, DiskFull, SlowDisk, Draining, Dependency, Overloaded} {
+	for _, reason := range []Reason{Starting, StoodDown, NoQuorum, NoShard, MissingKey, DiskFull, SlowDisk, Draining, Dependency, Overloaded} {
 		var value int64
 		if p != nil && p.Reason == reason {
 			value = 1

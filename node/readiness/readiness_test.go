@@ -36,9 +36,13 @@ func TestVerdicts(t *testing.T) {
 		"not a member":       {{Observation{WaitingErr: errors.New("waiting for n2")}, 0, Starting, true}},
 		"drain":              {healthy, {Observation{Draining: true}, 0, Draining, false}},
 		"drain in an outage": {healthy, {Observation{Draining: true, QueueErr: intake.ErrUnavailable, Reachable: 1, Members: 3}, time.Second, Draining, true}},
-		"missing key":        {healthy, {Observation{KeysErr: errors.New("no key"), QueueErr: intake.ErrUnavailable, Reachable: 3, Members: 3}, time.Second, MissingKey, true}, {}},
-		"full disks":         {healthy, {Observation{QueueErr: intake.ErrDiskFull, Reachable: 3, Members: 3}, 0, DiskFull, false}},
-		"slow disk":          {healthy, {Observation{SlowDisk: true}, 2 * time.Second, "", false}, {Observation{SlowDisk: true}, 4 * time.Second, SlowDisk, false}, {}},
+		"missing key": {
+			healthy, {Observation{KeysErr: errors.New("no key"), QueueErr: intake.ErrUnavailable, Reachable: 3, Members: 3}, time.Second, MissingKey, true}, {},
+		},
+		"full disks": {healthy, {Observation{QueueErr: intake.ErrDiskFull, Reachable: 3, Members: 3}, 0, DiskFull, false}},
+		"slow disk": {
+			healthy, {Observation{SlowDisk: true}, 2 * time.Second, "", false}, {Observation{SlowDisk: true}, 4 * time.Second, SlowDisk, false}, {},
+		},
 	} {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { runSteps(t, steps) }) })
 	}

@@ -46,14 +46,18 @@ func (r *Recovered) auditRecords(o Options) []audit.Record {
 	if len(r.LostMembers) > 0 || len(r.AbsentShards) > 0 || slices.ContainsFunc(r.Shards, func(s Shard) bool { return s.Truncation != "" }) {
 		list = append(list, audit.NewLossRecord(0, "any records that had not reached "+r.Node, "the cluster was recovered from one node"))
 	}
-	return list
+	return append(list, r.Credentials.auditRecords("recover")...)
 }
 
 // auditRecords returns the records of a restore on one node, and of the audit records that the backup lacks.
 func (r *Restored) auditRecords() []audit.Record {
 	backupTime := r.BackupTime.UTC().Format(time.RFC3339)
-	return []audit.Record{
-		{By: localUser(), Action: "cluster restore", Arguments: "from cluster " + r.SourceCluster + "; backup of " + backupTime, Affected: []string{r.Node}, Count: 1},
+	list := []audit.Record{
+		{
+			By: localUser(), Action: "cluster restore",
+			Arguments: "from cluster " + r.SourceCluster + "; backup of " + backupTime, Affected: []string{r.Node}, Count: 1,
+		},
 		audit.NewLossRecord(0, "any records after "+backupTime, "the cluster was restored from a backup"),
 	}
+	return append(list, r.Credentials.auditRecords("cluster restore")...)
 }

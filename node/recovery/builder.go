@@ -18,6 +18,7 @@ import (
 	"quorumta/config"
 	"quorumta/internal/fileutil"
 	"quorumta/node/notify"
+	"quorumta/node/oauth"
 	"quorumta/node/pki"
 	"quorumta/node/setup"
 	"quorumta/queue/fallback"
@@ -105,8 +106,8 @@ func (db *dataBuilder) copyUnconfirmed() error {
 
 // installData moves the old data aside and the new data into place, resuming an interrupted call. The "id"
 // file leaves first and arrives last, so no node can start in between. The node's user owns all new files
-// before any is in place. The fallback queue stays, so that the node hands it to the new cluster. So do the
-// open alerts and their notifications, so that each alert is resolved when it ends.
+// before any is in place. The fallback queue and any unreplicated refresh token stay, so that the node hands them to
+// the new cluster. So do the open alerts and their notifications, so that each alert is resolved when it ends.
 func installData(f *config.File) error {
 	dataDir := f.DataDir
 	built := filepath.Join(f.DataDir, buildDir)
@@ -119,7 +120,8 @@ func installData(f *config.File) error {
 		return fmt.Errorf("cannot make the node's user the owner of the new data: %w", err)
 	}
 	if _, err := os.Lstat(filepath.Join(built, oldDataMovedFile)); errors.Is(err, fs.ErrNotExist) {
-		names, err := listEntries(dataDir, buildDir, copyDir, oldDataDir, setup.CAFingerprintFile, pki.CredentialsFile, fallback.Dir, alert.FileName, notify.LedgerFile)
+		names, err := listEntries(dataDir, buildDir, copyDir, oldDataDir, setup.CAFingerprintFile,
+			pki.CredentialsFile, fallback.Dir, oauth.Dir, alert.FileName, notify.LedgerFile)
 		if err != nil {
 			return err
 		}

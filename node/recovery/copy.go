@@ -24,6 +24,8 @@ type storeCopy struct {
 	store        *store.Store
 	dataDir, dir string
 	locks        []io.Closer
+	// missing is the error for a database whose directory is lost, or nil.
+	missing error
 }
 
 // openStoreCopy locks the stores of a data directory. They are copied when they are first read.
@@ -36,7 +38,8 @@ func openStoreCopy(dataDir string) (_ *storeCopy, err error) {
 	}()
 	for _, name := range []string{"log", "state"} {
 		if _, err := os.Lstat(filepath.Join(dataDir, name)); err != nil {
-			return nil, fmt.Errorf("no data to recover; check the \"data\" setting in the configuration: %w", err)
+			l.missing = err // the other database may still have mail
+			continue
 		}
 		lock, err := pebble.LockDirectory(filepath.Join(dataDir, name), vfs.Default)
 		if err != nil {
@@ -44,12 +47,18 @@ func openStoreCopy(dataDir string) (_ *storeCopy, err error) {
 		}
 		l.locks = append(l.locks, lock)
 	}
+	if len(l.locks) == 0 {
+		return nil, fmt.Errorf("no data to recover; check the \"data\" setting in the configuration: %w", l.missing)
+	}
 	return l, nil
 }
 
 // open copies and opens the stores. Immutable files, which are most of the data, are hard-linked if possible.
 // The damage records are left out, so that the store does not refuse a replica that may still be readable.
 func (c *storeCopy) open() (err error) {
+	if c.missing != nil { // the store would create an empty database in its place
+		return fmt.Errorf("one of the node's databases is missing: %w", c.missing)
+	}
 	if err := os.RemoveAll(c.dir); err != nil {
 		return fmt.Errorf("cannot remove the working copy left by an earlier attempt: %w", err)
 	}

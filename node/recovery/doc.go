@@ -8,4 +8,7 @@
 //
 // Shards start from a snapshot with a new lineage (PROTOCOL 4). Their mail stays suspended until an operator
 // releases it, since it may already have been delivered.
+//
+// A recovery replaces the old cluster, whose nodes then stand down (PROTOCOL 76). A restore may be a drill next to
+// it, and is silent until it is used (Silence).
 package recovery

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"context"
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
@@ -25,7 +26,7 @@ import (
 )
 
 // errWitness is returned on a witness, which has no queue to recover.
-var errWitness = errors.New("this node is a witness and holds no queue; run the recovery on a full node, then run quorumta queue import on this node's data directory")
+var errWitness = errors.New("this node is a witness and holds no queue; run the recovery on a full node, then run quorumta cluster rejoin on this one")
 
 // Recovered describes the data of a surviving node and what may be missing.
 type Recovered struct {
@@ -41,7 +42,8 @@ type Recovered struct {
 	// LostMembers lists the other members of the old cluster.
 	LostMembers []string `json:"lost"`
 	// Keys lists the encryption keys that the data needs.
-	Keys []encryption.KeyID `json:"encryption_keys,omitempty"`
+	Keys        []encryption.KeyID `json:"encryption_keys,omitempty"`
+	Credentials Credentials        `json:"credentials,omitempty"`
 }
 
 // Shard describes a surviving replica.
@@ -81,18 +83,21 @@ type Options struct {
 }
 
 // unreadableAdvice ends the error for data that cannot be recovered.
-const unreadableAdvice = "if the data is damaged and no other node has survived, add --skip-unreadable, and afterward run quorumta queue import on the old data"
+const unreadableAdvice = "if the data is damaged and no other node has survived, add --skip-unreadable, and the node imports the readable messages when it starts"
 
 // Recover turns a stopped node into a new single-node cluster with its replicas of the old one. Queued mail is
-// suspended unless o.Deliver is set. The old data is read from a copy and preserved.
-func Recover(f *config.File, o Options) (*Recovered, error) {
+// suspended unless o.Deliver is set. The old data is read from a copy and preserved. It changes nothing while the old
+// cluster has a quorum.
+func Recover(ctx context.Context, f *config.File, o Options) (*Recovered, error) {
 	if f.Cluster.Witness {
 		return nil, errWitness
 	}
 	if interrupted, ok, err := pendingReport(f.DataDir); err != nil || ok {
 		return resumeRecovery(f, interrupted, err, o.Progress)
 	}
-	out := &Recovered{Node: f.Node, Cluster: newClusterID(), OldDataDir: filepath.Join(f.DataDir, oldDataDir), AbsentShards: []uint16{}, LostMembers: []string{}}
+	out := &Recovered{
+		Node: f.Node, Cluster: newClusterID(), OldDataDir: filepath.Join(f.DataDir, oldDataDir), AbsentShards: []uint16{}, LostMembers: []string{},
+	}
 	if _, err := os.Lstat(out.OldDataDir); err == nil {
 		return nil, fmt.Errorf("%s was left by an earlier recovery; move it elsewhere and try again", out.OldDataDir)
 	}
@@ -101,6 +106,10 @@ func Recover(f *config.File, o Options) (*Recovered, error) {
 		return nil, err
 	}
 	out.OldCluster = old.Cluster()
+	earlier, err := ReadFormerCluster(f.DataDir)
+	if err != nil {
+		o.Progress(fmt.Sprintf("the nodes of the cluster before the previous recovery will not stand down (%v)", err))
+	}
 	oldMap, err := out.readOldMap(old)
 	if err == nil {
 		_, err = loadKeys(f, out.Keys, "the node's data", o.IgnoreMissingKeys)
@@ -113,7 +122,7 @@ func Recover(f *config.File, o Options) (*Recovered, error) {
 	}
 	shards := localShards(old)
 	if len(shards) == 0 {
-		return nil, fmt.Errorf("%s contains no shard replicas; run the recovery on another surviving node, then run quorumta queue import on this directory", f.DataDir)
+		return nil, fmt.Errorf("%s contains no shard replicas; run the recovery on another surviving node, then run quorumta cluster rejoin on this one", f.DataDir)
 	}
 	m := initialClusterMap([]control.Member{self}, oldMap.Replication, shards)
 	m.NextShardID = max(m.NextShardID, oldMap.NextShardID)
@@ -123,13 +132,21 @@ func Recover(f *config.File, o Options) (*Recovered, error) {
 		return nil, err
 	}
 	defer func() { _ = from.removeAndUnlock() }()
+	if err := requireLostCluster(ctx, f, old, oldMap); err != nil {
+		return nil, err
+	}
 	r, err := newDataBuilder(f, out.Cluster, self.Incarnation)
 	if err != nil {
 		return nil, err
 	}
 	defer r.abandon()
 	r.owner.Recovered = true
+	r.owner.AwaitsSecondZone = f.Cluster.AcknowledgesAcrossZones()
 	out.Shards, err = r.recoverShards(from, old, m, &oldMap, o)
+	if err != nil {
+		return nil, err
+	}
+	out.Credentials, err = r.readCredentials()
 	if err != nil {
 		return nil, err
 	}
@@ -137,10 +154,12 @@ func Recover(f *config.File, o Options) (*Recovered, error) {
 	if err != nil {
 		o.Progress(fmt.Sprintf("the cluster's stored configurations and certificates could not be recovered; run quorumta apply (%v)", err))
 	}
-	if err := errors.Join(from.remove(), r.copyUnconfirmed(), r.recordLostTotals(out), r.saveAuditRecords(out.auditRecords(o)...)); err != nil {
+	if err := errors.Join(from.remove(), r.copyUnconfirmed(), r.scheduleImport(out),
+		r.recordLostTotals(out), r.saveAuditRecords(out.auditRecords(o)...)); err != nil {
 		return nil, err
 	}
-	if err := r.finish(m, items, report{Recovered: out}); err != nil {
+	result := report{Recovered: out, EarlierClusters: earlier.IDs(), OldMembers: oldMap.Members, RecoveredAt: time.Now()}
+	if err := r.finish(m, items, result); err != nil {
 		return nil, err
 	}
 	return out, installData(f)
@@ -226,7 +245,9 @@ func localShards(p *identity.Identity) []uint16 {
 // hasData reports whether a replica at the stage has been complete at some time. A damaged or diverged one may
 // still hold the only copy of a message.
 func hasData(stage identity.Stage) bool {
-	return !slices.Contains([]identity.Stage{identity.StageNone, identity.StageBootstrapping, identity.StageBlank, identity.StageDropping, identity.StageDeleted}, stage)
+	return !slices.Contains([]identity.Stage{
+		identity.StageNone, identity.StageBootstrapping, identity.StageBlank, identity.StageDropping, identity.StageDeleted,
+	}, stage)
 }
 
 // conditionOf returns the Shard.Condition for a stage.

@@ -62,9 +62,32 @@ func EarlierRecovery(f *config.File) (*Recovered, error) {
 }
 
 // installedReport returns the report that describes the node's data, or the zero value if there is none.
-func installedReport(f *config.File) (r report, err error) {
-	text, err := os.ReadFile(filepath.Join(f.DataDir, reportFile))
-	if errors.Is(err, fs.ErrNotExist) || !nothingToInstall(f.DataDir) {
+func installedReport(f *config.File) (report, error) {
+	r, err := readReport(f.DataDir)
+	if err != nil || r.cluster() == "" {
+		return report{}, err
+	}
+	a, err := setup.ReadAdmission(f)
+	if err != nil || a == nil || a.Cluster != r.cluster() {
+		return report{}, err
+	}
+	return r, nil
+}
+
+// ReadFormerCluster returns the cluster from which the node was recovered. The result is the zero value if there is
+// none, or on error.
+func ReadFormerCluster(dataDir string) (setup.FormerCluster, error) {
+	r, err := readReport(dataDir)
+	if err != nil || r.Recovered == nil {
+		return setup.FormerCluster{}, err
+	}
+	return setup.FormerCluster{ID: r.Recovered.OldCluster, Earlier: r.EarlierClusters, Members: r.OldMembers, RecoveredAt: r.RecoveredAt}, nil
+}
+
+// readReport returns the report in a data directory, or the zero value if there is none or it is being replaced.
+func readReport(dataDir string) (r report, err error) {
+	text, err := os.ReadFile(filepath.Join(dataDir, reportFile))
+	if errors.Is(err, fs.ErrNotExist) || !nothingToInstall(dataDir) {
 		return r, nil
 	}
 	if err == nil {
@@ -72,10 +95,6 @@ func installedReport(f *config.File) (r report, err error) {
 	}
 	if err != nil {
 		return report{}, fmt.Errorf("cannot read the report of the earlier recovery or restore: %w", err)
-	}
-	a, err := setup.ReadAdmission(f)
-	if err != nil || a == nil || a.Cluster != r.cluster() {
-		return report{}, err
 	}
 	return r, nil
 }

@@ -7,18 +7,25 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
+	"quorumta/cluster/control"
 	"quorumta/internal/fileutil"
 )
 
 // reportFile records how a data directory was built. It is written before the swap and kept, so that a resumed
-// command can report the result.
+// command can report the result, and a recovered node knows the cluster that it has replaced.
 const reportFile = "salvage.json"
 
 // report holds the result of either a recovery or a restore.
 type report struct {
 	Recovered *Recovered `json:"recovered,omitempty"`
 	Restored  *Restored  `json:"restored,omitempty"`
+
+	// The remaining fields complete the setup.FormerCluster of a recovery. Commands do not print them.
+	EarlierClusters []string         `json:"earlier,omitempty"`
+	OldMembers      []control.Member `json:"old_members,omitempty"`
+	RecoveredAt     time.Time        `json:"recovered_at,omitzero"`
 }
 
 // command returns the command that wrote the report.

@@ -35,6 +35,8 @@ type Restored struct {
 	LocalShards []uint16 `json:"here"`
 	// Messages counts the queued messages in the local shards. They are suspended.
 	Messages uint64 `json:"messages"`
+	// Credentials lists those in the local shards.
+	Credentials Credentials `json:"credentials,omitempty"`
 }
 
 // RestoreOptions configures Restore. Its functions are required.
@@ -89,7 +91,10 @@ func Restore(f *config.File, file string, o RestoreOptions) (*Restored, error) {
 	if err := prepareRestore(f, in, header, o); err != nil {
 		return nil, err
 	}
-	out := &Restored{Node: f.Node, Cluster: restoredClusterID(setup.FirstStartClusterID(first, f), header, sections), SourceCluster: header.Cluster, BackupTime: header.CreatedAt, LocalShards: []uint16{}}
+	out := &Restored{
+		Node: f.Node, Cluster: restoredClusterID(setup.FirstStartClusterID(first, f), header, sections),
+		SourceCluster: header.Cluster, BackupTime: header.CreatedAt, LocalShards: []uint16{},
+	}
 	for _, s := range sections {
 		out.Shards = append(out.Shards, s.Shard)
 	}
@@ -110,13 +115,16 @@ func Restore(f *config.File, file string, o RestoreOptions) (*Restored, error) {
 	}
 	out.LocalShards = slices.Sorted(slices.Values(r.shards))
 	out.Messages, err = r.countMessages()
+	if err == nil {
+		out.Credentials, err = r.readCredentials()
+	}
 	if err != nil {
 		return nil, err
 	}
 	if header.Metadata != "" {
 		progress("any configurations and certificates that the cluster had stored will be restored once a leader has been elected")
 	}
-	if err := r.saveAuditRecords(out.auditRecords()...); err != nil {
+	if err := errors.Join(r.markUnused(), r.saveAuditRecords(out.auditRecords()...)); err != nil {
 		return nil, err
 	}
 	if err := r.finish(m, header.Metadata, report{Restored: out}); err != nil {

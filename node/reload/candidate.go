@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"quorumta/admin/api"
 	"quorumta/config"
 )
 
@@ -26,14 +27,15 @@ func (g *Validator) LoadRunning() *config.File {
 }
 
 // compareVersion implements Validator.Hazards. It leaves this node's unapplied edits out of the comparison.
-func (r *review) compareVersion(previous *config.File) (found []string) {
+func (r *review) compareVersion(previous *config.File) []api.Question {
 	if previous != nil {
 		r.replaced = r.validator.pathsFromCopies
 	}
 	o := r.build(r.settings.text, nil)
 	if o.err != nil {
-		return []string{o.err.Error()}
+		return api.NewQuestions("", o.err.Error())
 	}
+	var found []string
 	stored := map[string]*watchedPath{}
 	before := *cmp.Or(r.previous.Profile, o.profile())
 	if previous != nil {
@@ -49,7 +51,13 @@ func (r *review) compareVersion(previous *config.File) (found []string) {
 	}
 	o.NoMailReason = "" // a push reports these two for the whole cluster
 	o.RevokedUsers = nil
-	return slices.Concat(found, o.openedRelays(&before, true), o.losses(&before), r.unusableSocket(o.file))
+	lostKeys := o.keys.LostSince(before.Keys)
+	return slices.Concat(
+		api.NewQuestions(api.QuestionDamageTable, found...),
+		api.NewQuestions(api.QuestionOpenRelay, o.openedRelays(&before)...),
+		api.NewQuestions(api.QuestionListeners, append(without(o.losses(&before), lostKeys), r.unusableSocket(o.file)...)...),
+		api.NewQuestions(api.QuestionRemoveKey, lostKeys...),
+	)
 }
 
 // compareStoredFiles describes the damage to the files of an input. previous is the same input in the current version,

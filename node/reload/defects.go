@@ -2,7 +2,6 @@ package reload
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -10,7 +9,7 @@ import (
 
 	"quorumta/config"
 	"quorumta/config/strict"
-	"quorumta/node/relaycheck"
+	"quorumta/toolchain/relaycheck"
 )
 
 // knownDefects holds the keys of an accepted configuration's defects. The value is false for a line of a table that the
@@ -100,7 +99,9 @@ func (r *review) compareSettings(next *config.File) []strict.Finding {
 	if previous == nil {
 		replaced, _ := r.acceptedCopies()
 		var err error
-		previous, err = r.validator.o.Load(r.previousText, r.path, config.Options{Node: r.node, NodeIsRunning: true, CopiesDir: r.validator.store.CopiesDir(), ReplacedPaths: replaced})
+		previous, err = r.validator.o.Load(r.previousText, r.path, config.Options{
+			Node: r.node, NodeIsRunning: true, CopiesDir: r.validator.store.CopiesDir(), ReplacedPaths: replaced,
+		})
 		if err != nil {
 			return nil
 		}
@@ -242,15 +243,14 @@ func filterFindings(findings []strict.Finding, keep func(strict.Finding) bool) (
 	return kept
 }
 
-// maxPerTable and maxInSettings limit the findings that DescribeFindings lists.
+// maxPerTable and maxInSettings limit the findings that AbbreviateFindings keeps.
 const (
 	maxPerTable   = 10
 	maxInSettings = 30
 )
 
-// DescribeFindings returns a line for each of the first findings about the settings and about each table, with the suffix.
-// Further lines count the others.
-func DescribeFindings(findings []strict.Finding, suffix string) (lines []string) {
+// AbbreviateFindings returns the first findings about the settings and about each table. Further ones count the others.
+func AbbreviateFindings(findings []strict.Finding) (kept []strict.Finding) {
 	type source struct {
 		file  string
 		limit int
@@ -267,13 +267,18 @@ func DescribeFindings(findings []strict.Finding, suffix string) (lines []string)
 		}
 		counts[s]++
 		if counts[s] <= s.limit {
-			lines = append(lines, x.String()+suffix)
+			kept = append(kept, x)
 		}
 	}
 	for _, s := range sources {
 		if more := counts[s] - s.limit; more > 0 {
-			lines = append(lines, fmt.Sprintf("%s: later entries have problems too: %d more%s", s.file, more, suffix))
+			kept = append(kept, strict.Warningf(s.file, "later entries have problems too: %d more", more))
 		}
 	}
-	return lines
+	return kept
+}
+
+// DescribeFindings formats the result of AbbreviateFindings.
+func DescribeFindings(findings []strict.Finding) []string {
+	return strict.Lines(AbbreviateFindings(findings))
 }

@@ -22,7 +22,7 @@ func buildWithDefects(text []byte, path string, o config.Options) (*config.File,
 	}
 	var defects []strict.Finding
 	add := func(file, key string, inTable bool) {
-		defects = append(defects, strict.Finding{ConfigError: strict.ConfigError{File: file, Message: key}, IsDefect: true, InTable: inTable, Key: key})
+		defects = append(defects, strict.Finding{File: file, Message: key, IsDefect: true, InTable: inTable, Key: key})
 	}
 	for label := range strings.SplitSeq(f.Hostname, ".") {
 		if strings.HasPrefix(label, "bad") {
@@ -152,7 +152,7 @@ func TestChangeCanBeADefectByItself(t *testing.T) {
 		if previous.Hostname == next.Hostname {
 			return nil
 		}
-		return []strict.Finding{{ConfigError: strict.ConfigError{Message: "moved"}, IsDefect: true, Key: "moved"}}
+		return []strict.Finding{{Message: "moved", IsDefect: true, Key: "moved"}}
 	}
 	g, _ := n.start("here")
 	g.o.Compare = compare
@@ -256,7 +256,7 @@ func TestNewDefectIsNamedBehindManyOldOnes(t *testing.T) {
 	}
 	n.write("access", lines.String())
 	g, _ := n.start("good")
-	if got := DescribeFindings(g.Defects(), ""); len(got) != maxPerTable+1 || !strings.HasSuffix(got[maxPerTable], "20 more") {
+	if got := DescribeFindings(g.Defects()); len(got) != maxPerTable+1 || !strings.HasSuffix(got[maxPerTable], "20 more") {
 		t.Errorf("Describe() = %q, want the first lines and a count", got)
 	}
 	n.write("access", lines.String()+"bad-last REJECT\n")

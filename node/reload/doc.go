@@ -10,6 +10,9 @@
 // table and reported. A start prefers the last accepted settings to edited ones with a new defect, but never fails
 // because of one.
 //
+// A file that a program is still writing is not read. A valid edit waits for an apply if it changes a password, which
+// belongs to the settings, or if the node is managed by pushes and its cluster has no version yet.
+//
 // The Validator copies everything that it accepts to a store.LastGood, and makes the node read the copy of whatever
 // it rejects. A copy that cannot be updated is deleted, because an outdated one could restore revoked access.
 // Without a copy, the node keeps the accepted version only in memory, and the Validator reports that it would not

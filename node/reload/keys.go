@@ -13,7 +13,8 @@ import (
 
 	"quorumta/config"
 	"quorumta/config/schema"
-	"quorumta/node/compile"
+	"quorumta/config/strict"
+	"quorumta/toolchain/compile"
 )
 
 // signingKeySet describes all DKIM and ARC keys that the rules of a configuration can select.
@@ -90,16 +91,16 @@ func signingKeyFiles(f *config.File, n config.FileRef) ([]string, error) {
 }
 
 // Warnings names the keys that exist but are unusable or weak.
-func (k *signingKeySet) Warnings() (lines []string) {
+func (k *signingKeySet) Warnings() (found []strict.Finding) {
 	for _, name := range slices.Sorted(maps.Keys(k.byName)) {
 		switch key := k.byName[name]; {
 		case key.weak:
-			lines = append(lines, name+": this RSA key has fewer than 2048 bits; 1024 bits work but are weak (RFC 8301), so replace it with quorumta dkim create")
+			found = append(found, strict.Warningf(name, "this RSA key has fewer than 2048 bits; 1024 bits work but are weak (RFC 8301), so replace it with quorumta dkim create"))
 		case key.err != nil && !errors.Is(key.err, fs.ErrNotExist):
-			lines = append(lines, fmt.Sprintf("%v; mail that needs this signing key is deferred", key.err))
+			found = append(found, strict.Warningf("", "%v; mail that needs this signing key is deferred", key.err))
 		}
 	}
-	return lines
+	return found
 }
 
 // Usable says for each key whether it can sign.

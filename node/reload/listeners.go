@@ -87,7 +87,8 @@ func probeAddress(address string, own []string) error {
 
 // listenAddresses returns the listen addresses of f. Some may be "".
 func listenAddresses(f *config.File) []string {
-	return append(sectionAddresses(f, "listeners"), f.Web.Listen, f.API.Listen, f.Admin.Listen, f.Admin.Metrics, f.Cluster.Listen, f.Admin.Socket, f.Admin.QueueSocket)
+	return append(sectionAddresses(f, "listeners"), f.Web.Listen, f.API.Listen, f.Admin.Listen,
+		f.Admin.Metrics, f.Cluster.Listen, f.Admin.Socket, f.Admin.QueueSocket)
 }
 
 // sectionAddresses returns the listen addresses in a top-level section.

@@ -9,7 +9,7 @@ import (
 	"quorumta/config"
 	"quorumta/config/strict"
 	"quorumta/config/value"
-	"quorumta/node/relaycheck"
+	"quorumta/toolchain/relaycheck"
 )
 
 // safetyProfile holds the properties of a configuration that the guards compare. It has no secrets.
@@ -66,16 +66,17 @@ func (o *buildResult) defects() []strict.Finding {
 
 // profile returns the profile of a configuration that has been loaded.
 func (o *buildResult) profile() *safetyProfile {
-	p := &safetyProfile{RelayCheck: relaycheck.VersionCurrent, Addresses: listenAddresses(o.file), NoMail: o.NoMailReason != "", Keys: o.keys.Usable(), Revoked: o.RevokedUsers}
+	p := &safetyProfile{
+		RelayCheck: relaycheck.VersionCurrent, Addresses: listenAddresses(o.file), NoMail: o.NoMailReason != "", Keys: o.keys.Usable(), Revoked: o.RevokedUsers,
+	}
 	for _, l := range o.file.Listeners {
 		p.Listeners = append(p.Listeners, listenerProfile{l.Name, l.Address, l.Proxy, o.OpenRelays[l.Name] != ""})
 	}
 	return p
 }
 
-// openedRelays describes the listeners that were closed or absent, and are now open relays. Unless strict is set, it
-// omits the openings that the previous profile's check would not find, because they need not be new.
-func (o *buildResult) openedRelays(previous *safetyProfile, strict bool) (found []string) {
+// openedRelays describes the listeners that were closed or absent, and are now open relays.
+func (o *buildResult) openedRelays(previous *safetyProfile) (found []string) {
 	if o.file == nil || previous == nil {
 		return nil
 	}
@@ -84,12 +85,8 @@ func (o *buildResult) openedRelays(previous *safetyProfile, strict bool) (found 
 			renamed := slices.ContainsFunc(o.file.Listeners, func(l value.Listener) bool { return l.Name == name && l.Address == old.Address })
 			return old.Open && (old.Name == name || renamed)
 		}
-		warning, hasOlderResult := o.OlderOpenings[name][previous.RelayCheck]
-		if !hasOlderResult || (strict && warning == "") {
-			warning = o.OpenRelays[name]
-		}
-		if warning != "" && !slices.ContainsFunc(previous.Listeners, wasOpen) {
-			found = append(found, strings.TrimPrefix(warning, o.file.Path()+": "))
+		if !slices.ContainsFunc(previous.Listeners, wasOpen) {
+			found = append(found, strings.TrimPrefix(o.OpenRelays[name], o.file.Path()+": "))
 		}
 	}
 	return found

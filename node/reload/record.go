@@ -11,7 +11,6 @@ import (
 
 	"quorumta/config/store"
 	"quorumta/internal/fileutil"
-	"quorumta/node/relaycheck"
 )
 
 // recordFile, in the data directory, holds the record. A node that has lost its data therefore ignores the copies.
@@ -43,12 +42,6 @@ func readRecord(dataDir string) (r acceptedRecord) {
 	text, err := os.ReadFile(filepath.Join(dataDir, recordFile))
 	if err != nil || json.Unmarshal(text, &r) != nil {
 		return acceptedRecord{}
-	}
-	if r.Profile != nil && r.Profile.RelayCheck == 0 { // older versions omit it
-		r.Profile.RelayCheck = relaycheck.VersionWholeTables
-		if r.Path == "" {
-			r.Profile.RelayCheck = relaycheck.VersionFirstEntries
-		}
 	}
 	return r
 }
@@ -87,7 +80,10 @@ func (g *Validator) loadRecord() bool {
 // acceptLocked makes the result of a review the accepted configuration. It logs newly rejected files, and stores the
 // record and copies of the settings and files. A failure to store them is only logged.
 func (g *Validator) acceptLocked(r *review) {
-	next := acceptedRecord{Path: g.path, Node: g.o.Node, Settings: r.settings.digest, Profile: r.previous.Profile, Defects: r.previous.Defects, Files: r.files, Rejected: map[string]rejectedVersion{}}
+	next := acceptedRecord{
+		Path: g.path, Node: g.o.Node, Settings: r.settings.digest, Profile: r.previous.Profile,
+		Defects: r.previous.Defects, Files: r.files, Rejected: map[string]rejectedVersion{},
+	}
 	if r.outcome.file != nil && len(r.rejectedWithoutCopy()) == 0 && !r.incomplete { // otherwise the node runs something else
 		next.Profile = r.outcome.profile()
 		next.Profile.Addresses = append(next.Profile.Addresses, without(g.openAddresses(), next.Profile.Addresses)...)

@@ -9,7 +9,9 @@ import (
 	"quorumta/config"
 	"quorumta/config/schema"
 	"quorumta/config/strict"
+	"quorumta/internal/fileutil"
 	"quorumta/internal/lazyregexp"
+	"quorumta/toolchain/relaycheck"
 )
 
 // review is one validation of some settings and their files. It changes nothing.
@@ -26,6 +28,10 @@ type review struct {
 	isBeingWritten func(path, stamp string) bool
 	// allowNewDefects lets a start accept settings with a new defect.
 	allowNewDefects bool
+	// replacesFile is set if a start falls back to these settings, because those in the file are unusable.
+	replacesFile bool
+	// awaitsWriters is set if someone has asked for the files to be loaded, and so waits for those that are being written.
+	awaitsWriters bool
 
 	// The other fields are results.
 	inputs []*watchedPath
@@ -61,6 +67,9 @@ func (g *Validator) newReview(trigger Trigger, s settings) *review {
 // run validates the files and then the settings. It returns an error if the settings must not be loaded.
 func (r *review) run() error {
 	declared, err := config.DecodeLeniently(r.settings.text, r.path, r.node)
+	if err == nil && r.validator.readsEdits && r.settings.managedByPush {
+		declared, err = config.Decode(r.settings.text, r.path, config.Options{Node: r.node})
+	}
 	if err != nil {
 		return err
 	}
@@ -100,6 +109,13 @@ func (r *review) compareFiles(in *watchedPath) {
 			r.postpone(in, path)
 			continue
 		}
+		if stamp != old.Stamp && !in.isStored() {
+			if _, err := fileutil.AwaitComplete(path, r.writerTimeout(in)); err != nil { // r.stamps lacks it, so a poll loads it later
+				r.reject(in, Rejection{Path: path, Reason: err.Error(), stamp: stamp, unloadable: true})
+				continue
+			}
+			stamp = stampOf(path)
+		}
 		r.stamps[path] = stamp
 		if known && stamp == old.Stamp && !old.Unusable {
 			continue
@@ -109,6 +125,11 @@ func (r *review) compareFiles(in *watchedPath) {
 		exempt := in.isStored() || (stamp == missingStamp && (in.Key == "api.keys" || in.Key == "web.passwords"))
 		if reason := r.rejectionReason(in, path, v, err); reason != "" && !exempt {
 			r.reject(in, Rejection{Path: path, Reason: reason, stamp: stamp, unloadable: err != nil})
+			continue
+		}
+		if !exempt && r.awaitsApply(in) && r.differsFromCopy(in, path) {
+			reason := r.validator.RelativeName(path) + " has an edit that takes effect only through quorumta apply"
+			r.reject(in, Rejection{Path: path, Reason: reason, AwaitsApply: true, stamp: stamp, unfinished: true})
 			continue
 		}
 		if reason := r.postponeReason(in, path, v); reason != "" && !exempt {
@@ -167,7 +188,9 @@ func (r *review) postponeReason(in *watchedPath, path string, v fileVersion) str
 
 // reject keeps the accepted version of a file.
 func (r *review) reject(in *watchedPath, x Rejection) {
-	x.Tables = slices.Sorted(maps.Keys(in.tables))
+	if !x.AwaitsApply {
+		x.Tables = slices.Sorted(maps.Keys(in.tables))
+	}
 	if _, repeated := findRejection(r.rejected, x.Path); !repeated {
 		r.rejected = append(r.rejected, x)
 	}
@@ -209,7 +232,10 @@ func (r *review) hasCopy(in *watchedPath) bool {
 // copies.
 func (r *review) build(text []byte, extraCopies []string) *buildResult {
 	o := &buildResult{}
-	options := config.Options{Node: r.node, NodeIsRunning: r.trigger != triggerStart, CopiesDir: r.validator.store.CopiesDir(), ReplacedPaths: slices.Concat(r.replaced, extraCopies)}
+	options := config.Options{
+		Node: r.node, NodeIsRunning: r.trigger != triggerStart, IgnoreEdits: !r.validator.readsEdits,
+		CopiesDir: r.validator.store.CopiesDir(), ReplacedPaths: slices.Concat(r.replaced, extraCopies),
+	}
 	o.file, o.Findings, o.err = r.validator.o.Build(text, r.path, options)
 	if o.err != nil {
 		return &buildResult{err: o.err}
@@ -220,8 +246,7 @@ func (r *review) build(text []byte, extraCopies []string) *buildResult {
 
 // problems lists the errors and failed examples of an outcome, and the ways in which it is worse than the accepted configuration.
 func (r *review) problems(o *buildResult) []string {
-	// If the previous settings are known, building them shows which openings are new.
-	all := append(errorMessages(o.startError()), o.openedRelays(r.previous.Profile, r.previousText != nil)...)
+	all := append(errorMessages(o.startError()), o.openedRelays(r.previous.Profile)...)
 	// The other findings can be intended, and neither a deployment nor a start without a fallback can use force.
 	if o.file != nil && r.previous.Profile != nil && r.previousText != nil && !r.settings.externallyManaged {
 		all = slices.Concat(all, errorMessages(o.Deferred), o.losses(r.previous.Profile))
@@ -285,13 +310,13 @@ func (r *review) rejectFaultyFiles() {
 // rejectUncopiedTables rejects the changed tables that have no copy, if the same settings now open the relay. If one of
 // them has been rejected before, the others are not blamed.
 func (r *review) rejectUncopiedTables() {
-	opened := append(r.outcome.openedRelays(r.previous.Profile, false), r.exposures()...)
+	opened := append(r.outcome.openedRelays(r.previous.Profile), r.exposures()...)
 	if len(opened) == 0 {
 		return
 	}
 	var suspects, rejectedBefore []*watchedPath
 	for _, in := range r.inputs {
-		if len(r.changed[in]) == 0 || len(in.tables) == 0 || r.hasCopy(in) {
+		if len(r.changed[in]) == 0 || len(in.tables) == 0 || r.hasCopy(in) || r.isRelayBaseline(in) {
 			continue
 		}
 		suspects = append(suspects, in)
@@ -305,6 +330,16 @@ func (r *review) rejectUncopiedTables() {
 	for _, in := range suspects {
 		r.rejectChanges(in, opened)
 	}
+}
+
+// isRelayBaseline reports whether the openings that the current check finds in an input's tables count as accepted. That
+// holds at the first start after an upgrade of the check, for tables that were replaced by ones of the same size, as a
+// new container does with all of them. The record has no digest of their content.
+func (r *review) isRelayBaseline(in *watchedPath) bool {
+	if r.trigger != triggerStart || r.previous.Profile.RelayCheck == relaycheck.VersionCurrent {
+		return false
+	}
+	return !slices.ContainsFunc(r.changed[in], func(path string) bool { return r.files[path].Table != r.previous.Files[path].Table })
 }
 
 // rejectedWithoutCopy returns the rejected files that the configuration would read nevertheless.
@@ -350,7 +385,7 @@ func (r *review) checkLoadable() error {
 	}
 	var reasons guardError
 	for _, x := range obstacles {
-		if x.unloadable {
+		if x.unloadable || x.AwaitsApply {
 			return errors.New(x.Reason)
 		}
 		reasons = append(reasons, x.Reason)
@@ -358,7 +393,7 @@ func (r *review) checkLoadable() error {
 	reasons = append(reasons, newProblems...)
 	refused := r.blockingDefects(edited)
 	r.defective = len(refused) > 0
-	reasons = append(reasons, DescribeFindings(refused, "")...)
+	reasons = append(reasons, DescribeFindings(refused)...)
 	if edited && r.trigger != triggerStart {
 		reasons = append(reasons, r.unusableSocket(r.outcome.file)...)
 	}

@@ -1,6 +1,7 @@
 package reload
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -11,7 +12,7 @@ import (
 type StartSource int
 
 const (
-	// SourceFile is the configuration file.
+	// SourceFile is the configuration file, without the edits that await an apply.
 	SourceFile StartSource = iota
 	// SourceLastAccepted is the configuration that this node has loaded last. It replaces a rejected file.
 	SourceLastAccepted
@@ -35,7 +36,10 @@ type startChoice struct {
 // the last ones that it has approved are chosen.
 func (g *Validator) choose(try func(StartSource, settings) error) (c startChoice, err error) {
 	s, err := readSettings(g.o.Path)
-	if err == nil {
+	if applied, edited := g.withoutUnappliedEdits(s); edited && try(SourceFile, applied) == nil {
+		c.substitute = applied.text
+		s = applied
+	} else if err == nil {
 		err = try(SourceFile, s)
 	}
 	c.refusal = err
@@ -68,6 +72,26 @@ func (g *Validator) choose(try func(StartSource, settings) error) (c startChoice
 	return c, nil
 }
 
+// withoutUnappliedEdits reports whether s has edits of the cluster-wide settings that a node ignores, because it is managed by
+// pushes. It then returns the node-specific part of s with the version that the node has run last.
+func (g *Validator) withoutUnappliedEdits(s settings) (applied settings, edited bool) {
+	if !s.managedByPush || g.readsEdits || s.digest == readRecord(s.dataDir).Settings {
+		return s, false
+	}
+	accepted, ok := g.lastAccepted()
+	if !ok || !accepted.managedByPush || !accepted.hasPushedFiles || accepted.dataDir != s.dataDir {
+		return s, false
+	}
+	own, shared, err := config.SplitFile(g.o.Path, s.text)
+	_, version, secondErr := config.SplitFile(g.o.Path, accepted.text)
+	if err != nil || secondErr != nil || shared.Digest == version.Digest {
+		return s, false
+	}
+	text, _ := config.MergeParts(own, version, cmp.Or(config.Provenance(accepted.text), "the last accepted configuration"))
+	applied, err = parseSettings(g.o.Path, text)
+	return applied, err == nil
+}
+
 // Preselect is like Select, but judges settings with load instead of validating them, for a node that has yet to switch
 // to its user. It returns nil if none are usable.
 func (g *Validator) Preselect(load func(StartSource, []byte) (*config.File, error)) *config.File {
@@ -97,6 +121,7 @@ func (g *Validator) PredictStart() (p StartPrediction) {
 	if !g.loadRecord() {
 		return p
 	}
+	g.readsEdits = true
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	s, err := g.selectLocked(false)

@@ -6,17 +6,16 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 
 	"quorumta/config"
 	"quorumta/config/strict"
-	"quorumta/node/relaycheck"
+	"quorumta/toolchain/relaycheck"
 )
 
 // testNode is a directory whose host name describes its settings: "fatal" and "open" have these faults, and one that
-// starts with "trial" is unconfirmed. "open2" has an opening that the check finds since its version 2.
+// starts with "trial" is unconfirmed.
 type testNode struct {
 	*testing.T
 	dir, cluster string
@@ -59,12 +58,6 @@ func buildByHostname(text []byte, path string, o config.Options) (*config.File, 
 	}
 	if err == nil && strings.HasPrefix(f.Hostname, "open") {
 		found.OpenRelays = map[string]string{"mx": "an open relay"}
-		older := map[relaycheck.Version]string{relaycheck.VersionFirstEntries: "an obvious open relay", relaycheck.VersionWholeTables: "an obvious open relay"}
-		since, _ := strconv.Atoi(strings.TrimPrefix(f.Hostname, "open"))
-		for v := range relaycheck.Version(since) {
-			older[v] = ""
-		}
-		found.OlderOpenings = map[string]map[relaycheck.Version]string{"mx": older}
 	}
 	return f, found, err
 }
@@ -127,7 +120,8 @@ func TestChoiceAtTheStart(t *testing.T) {
 					got = s.File.Hostname
 				}
 				if got != want {
-					t.Errorf("%s with the file %q, after %q and %q: the node starts with %q, want %q", cluster, files[i], row.accepted, row.confirmed, got, want)
+					t.Errorf("%s with the file %q, after %q and %q: the node starts with %q, want %q",
+						cluster, files[i], row.accepted, row.confirmed, got, want)
 				}
 				if p := n.newGate().PredictStart(); row.accepted != "" && files[i] != "[" && (p.Outcome == "") != (got == files[i]) {
 					t.Errorf("%s with the file %q: the node starts with %q, but the prediction is %+v", cluster, files[i], got, p)
@@ -202,13 +196,11 @@ func TestStartWithAnotherIdentityIsPredictedToFail(t *testing.T) {
 	}
 }
 
-// downgradeRecord rewrites the record as the release with this version of the check writes it.
-func (n *testNode) downgradeRecord(v relaycheck.Version) {
+// setRelayCheck rewrites the record as a release with this version of the check writes it.
+func (n *testNode) setRelayCheck(version relaycheck.Version) {
 	r := readRecord(n.dir)
-	if v < relaycheck.VersionCurrent {
-		r.Profile.RelayCheck = 0
-	}
-	if v < relaycheck.VersionWholeTables {
+	r.Profile.RelayCheck = version
+	if version == 0 {
 		r.Path = ""
 	}
 	text, err := json.Marshal(r)
@@ -224,37 +216,35 @@ func TestFirstStartWithAStricterRelayCheck(t *testing.T) {
 		cluster string
 		version relaycheck.Version
 		// want is the host name with which the node starts, or "-".
-		before, after, want string
+		before, after, table, want string
 	}{
-		{deployed, relaycheck.VersionFirstEntries, "open2", "open2", "open2"},
-		{deployed, relaycheck.VersionFirstEntries, "open3", "open3", "open3"},
-		{deployed, relaycheck.VersionFirstEntries, "open2", "open1", "-"},
-		{deployed, relaycheck.VersionWholeTables, "open3", "open3", "open3"},
-		{deployed, relaycheck.VersionWholeTables, "old", "open2", "-"},
-		{deployed, relaycheck.VersionCurrent, "old", "open3", "-"},
-		{clustered, relaycheck.VersionFirstEntries, "open2", "open2", "open2"},
-		{clustered, relaycheck.VersionFirstEntries, "open2", "open1", "open2"},
-		{clustered, relaycheck.VersionWholeTables, "old", "open3", "old"},
+		{deployed, 0, "open", "open", firstTable, "open"},
+		{deployed, relaycheck.VersionCurrent - 1, "open", "open", firstTable, "open"},
+		{deployed, relaycheck.VersionCurrent - 1, "open", "open", firstTable + "c.example OK\n", "-"},
+		{deployed, relaycheck.VersionCurrent - 1, "old", "open", firstTable, "-"},
+		{deployed, relaycheck.VersionCurrent, "open", "open", firstTable, "-"},
+		{deployed, relaycheck.VersionCurrent, "old", "open", firstTable, "-"},
+		{clustered, 0, "open", "open", firstTable, "open"},
+		{clustered, 0, "open", "open-renamed", firstTable, "open-renamed"},
+		{clustered, relaycheck.VersionCurrent - 1, "old", "open", firstTable, "old"},
 	} {
-		for _, setting := range []string{"", "retry_limits: {per_message: true}\n"} {
-			n := newTestNode(t, c.cluster)
-			n.run(c.before)
-			n.downgradeRecord(c.version)
-			n.write("access", firstTable)
-			n.write("quorumta.yaml", n.settings(c.after)+setting)
-			got := "-"
-			if s, err := n.newGate().Select(); err == nil {
-				got = s.File.Hostname
-			}
-			if p := n.newGate().PredictStart(); got != c.want || (len(p.Errors) == 0) != (got == c.after) || (got == "-" && p.Forcible) {
-				t.Errorf("%+v with %q: the node starts with %q, and the prediction is %+v", c, setting, got, p)
-			}
-			n.write("staged.yaml", n.settings(c.after))
-			staged := n.newGate().o
-			staged.Path = filepath.Join(n.dir, "staged.yaml")
-			if p := NewValidator(staged).PredictStart(); p.Outcome != "" {
-				t.Errorf("%+v: the prediction for a staged copy is %+v", c, p)
-			}
+		n := newTestNode(t, c.cluster)
+		n.run(c.before)
+		n.setRelayCheck(c.version)
+		n.write("access", c.table)
+		n.write("quorumta.yaml", n.settings(c.after))
+		got := "-"
+		if s, err := n.newGate().Select(); err == nil {
+			got = s.File.Hostname
+		}
+		if p := n.newGate().PredictStart(); got != c.want || (len(p.Errors) == 0) != (got == c.after) || (c.before == "old" && got == "-" && p.Forcible) {
+			t.Errorf("%+v: the node starts with %q, and the prediction is %+v", c, got, p)
+		}
+		n.write("staged.yaml", n.settings(c.after))
+		staged := n.newGate().o
+		staged.Path = filepath.Join(n.dir, "staged.yaml")
+		if p := NewValidator(staged).PredictStart(); p.Outcome != "" {
+			t.Errorf("%+v: the prediction for a staged copy is %+v", c, p)
 		}
 	}
 }

@@ -17,6 +17,8 @@ type settings struct {
 	// dataDir is the data directory, and deployed is set if another tool owns the files.
 	dataDir           string
 	externallyManaged bool
+	// managedByPush is set for cluster.managed_by: push, and hasPushedFiles if the settings name the files of a version.
+	managedByPush, hasPushedFiles bool
 }
 
 // readSettings reads the configuration file at path.
@@ -38,7 +40,10 @@ func parseSettings(path string, text []byte) (settings, error) {
 	if err != nil {
 		return settings{}, err
 	}
-	s := settings{text: text, expandedText: text, digest: own.Digest + shared.Digest, dataDir: f.DataDir, externallyManaged: f.Cluster.ManagedBy == "files"}
+	s := settings{
+		text: text, expandedText: text, digest: own.Digest + shared.Digest, dataDir: f.DataDir,
+		externallyManaged: f.Cluster.ManagedBy == "files", managedByPush: f.Cluster.ManagedBy == "push", hasPushedFiles: f.PushedFiles != "",
+	}
 	if config.HasIncludes(text) {
 		s.expandedText, _ = config.MergeParts(own, shared, cmp.Or(config.Provenance(text), "the last accepted configuration"))
 	}

@@ -69,7 +69,7 @@ func (g *Validator) trySources(starting, allowNewDefects bool) (s *Selection, er
 		if source == SourceLastConfirmed {
 			return g.selectConfirmed(s, candidate.text)
 		}
-		r, err := g.reviewStart(candidate, starting, allowNewDefects)
+		r, err := g.reviewStart(source, candidate, starting, allowNewDefects)
 		if err == nil || source == SourceFile {
 			s.review = r
 		}
@@ -97,12 +97,14 @@ func (g *Validator) selectConfirmed(s *Selection, text []byte) error {
 }
 
 // reviewStart reviews settings against the record in their data directory.
-func (g *Validator) reviewStart(s settings, starting, allowNewDefects bool) (*review, error) {
+func (g *Validator) reviewStart(source StartSource, s settings, starting, allowNewDefects bool) (*review, error) {
 	accepted, _ := g.lastAccepted()
 	r := g.newReview(triggerStart, s)
 	r.previous = readRecord(s.dataDir)
 	r.previousText = accepted.text
 	r.allowNewDefects = allowNewDefects
+	r.replacesFile = source != SourceFile
+	r.awaitsWriters = starting
 	if err := r.run(); err != nil || r.previous.Profile == nil {
 		return r, err
 	}

@@ -8,11 +8,11 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"quorumta/admin/api"
 	"quorumta/config"
 	"quorumta/config/store"
 	"quorumta/config/strict"
 	"quorumta/internal/memo"
-	"quorumta/node/relaycheck"
 )
 
 // Options configures a Validator.
@@ -42,8 +42,6 @@ type Findings struct {
 	Fatal, Deferred strict.ConfigErrors
 	// OpenRelays describes the unintended open relays, by the name of the listener.
 	OpenRelays map[string]string
-	// OlderOpenings has the descriptions of the same listeners by earlier versions of the check, or "" if one finds nothing.
-	OlderOpenings map[string]map[relaycheck.Version]string
 	// NoMailReason says why no mail would be accepted, or is "".
 	NoMailReason string
 	// RevokedUsers names the users whose revoked credentials would work.
@@ -76,6 +74,8 @@ type Rejection struct {
 	Path, Reason string
 	// Tables names the lookups, nets and lists that read the file, such as "nets.trusted".
 	Tables []string
+	// AwaitsApply is set, and Tables is empty, if the edit is valid but must not take effect by itself.
+	AwaitsApply bool
 
 	// stamp identifies the rejected version, and broken is set if not even force could load it.
 	stamp      string
@@ -89,6 +89,10 @@ type Validator struct {
 	o     Options
 	path  string // absolute
 	store store.LastGood
+	// lacksVersion is set by SetVersionTest, or nil.
+	lacksVersion func() bool
+	// readsEdits is set in a process that validates the files for an apply, even if a node would ignore them.
+	readsEdits bool
 	// wake asks Watch to run the start check.
 	wake chan struct{}
 	// rejected and check are replaced with mu held, and can be read during a validation.
@@ -112,6 +116,8 @@ type Validator struct {
 	ineffectiveLines []strict.Finding
 	// polledStamps holds the stamps of the files at the previous poll, by path.
 	polledStamps map[string]string
+	// foundWriter is set if that poll has found a program writing one of them.
+	foundWriter bool
 	// saveError is the latest error in storing the accepted configuration, or "".
 	saveError string
 }
@@ -140,6 +146,7 @@ func (g *Validator) Reload(trigger Trigger, text []byte, install func(*config.Fi
 		return err
 	}
 	r := g.newReview(trigger, s)
+	r.awaitsWriters = trigger != TriggerPoll && trigger != TriggerPush
 	if err := r.run(); err != nil {
 		return err
 	}
@@ -186,14 +193,14 @@ func (g *Validator) RejectsTable(name string) bool {
 	return slices.ContainsFunc(*g.rejected.Load(), func(x Rejection) bool { return slices.Contains(x.Tables, name) })
 }
 
-// Hazards returns the reasons why the valid version at path needs force. previous is the node's current version with
+// Hazards returns the reasons why the valid version at path needs consent. previous is the node's current version with
 // its stored files, or nil if it has none.
-func (g *Validator) Hazards(previous *config.File, path string) []string {
+func (g *Validator) Hazards(previous *config.File, path string) []api.Question {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	s, err := readSettings(path)
 	if err != nil {
-		return []string{err.Error()}
+		return api.NewQuestions("", err.Error())
 	}
 	r := g.newReview(TriggerReload, s)
 	r.path = path
@@ -209,7 +216,11 @@ func (g *Validator) Discard(restore func(path string, content []byte) (bool, err
 		return false, nil
 	}
 	g.runStartCheckLocked()
-	for _, x := range g.Status().Rejected {
+	edits := g.Status().Rejected
+	if g.awaitsFirstVersion(g.current.settings) && g.hasEditedSettings() {
+		edits = append(edits, Rejection{Path: g.path})
+	}
+	for _, x := range edits {
 		content := g.current.settings.expandedText
 		if x.Path != g.path {
 			content, err = g.store.ReadFile(x.Path)

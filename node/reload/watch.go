@@ -10,6 +10,7 @@ import (
 
 	"quorumta/config"
 	"quorumta/config/schema"
+	"quorumta/internal/fileutil"
 	"quorumta/internal/timeutil"
 )
 
@@ -172,13 +173,21 @@ func (g *Validator) pollLocked(settledPath string) map[string]string {
 	for _, in := range g.current.inputs {
 		maps.Copy(stamps, in.stamps())
 	}
+	open := map[string]bool{}
 	isBeingWritten := func(path, stamp string) bool {
-		return path != settledPath && (g.polledStamps == nil || stamp != g.polledStamps[path])
+		return open[path] || (path != settledPath && (g.polledStamps == nil || stamp != g.polledStamps[path]))
 	}
 	due := g.current.incomplete
 	for path, stamp := range stamps {
-		due = due || (stamp != g.current.stamps[path] && !isBeingWritten(path, stamp))
+		if stamp == g.current.stamps[path] {
+			continue
+		}
+		if fileutil.IsBeingWritten(path) {
+			open[path] = true
+		}
+		due = due || !isBeingWritten(path, stamp)
 	}
+	g.foundWriter = len(open) > 0
 	if due {
 		g.reviewRunningLocked(isBeingWritten)
 	}
@@ -212,7 +221,7 @@ func (g *Validator) expireCheck() {
 func (g *Validator) runStartCheckIf(due func(*startCheck) bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !due(g.check.Load()) {
+	if g.foundWriter || !due(g.check.Load()) { // the result would describe an incomplete file
 		return
 	}
 	if g.saveError != "" {

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"quorumta/cluster/control"
-	"quorumta/internal/formatversion"
 	"quorumta/internal/rpc"
 	"quorumta/internal/timeutil"
 )
@@ -63,9 +62,8 @@ type Options struct {
 type Manager struct {
 	o          Options
 	configured atomic.Pointer[Limits]
-	// synced is set once the cluster map is not older than this process, and settled once the node has also run
-	// the cluster's configuration.
-	synced, settled atomic.Bool
+	// synced is set once the cluster map is not older than this process.
+	synced atomic.Bool
 
 	mu         sync.Mutex // guards the cache of the decoded item
 	itemNumber uint64
@@ -96,9 +94,6 @@ func (k *Manager) Period(key Key) time.Duration { return time.Duration(k.Limit(k
 func (k *Manager) IsKnown() bool {
 	if !k.synced.Load() {
 		return false
-	}
-	if k.o.Node.Map().FormatVersion < formatversion.ClusterRetention {
-		return k.settled.Load()
 	}
 	stored, _ := k.read()
 	return len(stored.Limits) > 0
@@ -142,13 +137,10 @@ func (k *Manager) Run(ctx context.Context) error {
 func (k *Manager) update(ctx context.Context) error {
 	configured := *k.configured.Load() // before the sync state, so that settings on trial never count as confirmed
 	syncState := k.o.SyncState()
-	if syncState != OutOfSync {
-		k.settled.Store(true)
-	}
 	m := k.o.Node.Map()
 	self, _ := m.Member(k.o.Name)
 	before, itemNumber := k.read()
-	if m.FormatVersion < formatversion.ClusterRetention || self.Witness || (itemNumber == 0 && syncState == OutOfSync) {
+	if self.Witness || (itemNumber == 0 && syncState == OutOfSync) {
 		return nil
 	}
 	now, clockTrusted := k.o.Now()

@@ -54,7 +54,7 @@ func (f *fixture) Call(ctx context.Context, node, method string, request []byte)
 }
 
 func newFixture(t *testing.T) *fixture {
-	f := &fixture{t: t, id: "first", m: control.Map{FormatVersion: formatversion.ClusterRetention}, now: time.Unix(1e9, 0), standing: ManagedByFile}
+	f := &fixture{t: t, id: "first", m: control.Map{FormatVersion: formatversion.Newest}, now: time.Unix(1e9, 0), standing: ManagedByFile}
 	for _, name := range []string{"a", "b", "c"} {
 		m := &member{Handlers: rpc.Handlers{}, fixture: f, name: name}
 		m.keeper = New(Options{

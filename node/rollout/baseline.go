@@ -12,7 +12,6 @@ import (
 	"quorumta/cluster/control"
 	"quorumta/config"
 	"quorumta/config/store"
-	"quorumta/internal/formatversion"
 	"quorumta/internal/rpc"
 )
 
@@ -90,7 +89,7 @@ func (r *Manager) snapshot(q snapshotRequest) (out snapshotResponse, err error) 
 // findBaseline returns the configuration that the nodes run before a push of next, for a rollback. It has files if next
 // does and a node can supply them.
 func (r *Manager) findBaseline(ctx context.Context, next config.Part) (baseline, error) {
-	if next.FileSetID != "" && !r.o.Witness && r.o.Node.Map().FormatVersion >= formatversion.WorkingCopy {
+	if next.FileSetID != "" && !r.o.Witness {
 		m, err := r.files.Manifest(next.FileSetID)
 		if err != nil {
 			return baseline{}, err

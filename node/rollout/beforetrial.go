@@ -79,7 +79,8 @@ func (r *Manager) saveFallback(ctx context.Context, t *trial) error {
 	if own, err := os.ReadFile(r.o.File + FallbackSuffix); err == nil && !fallbackDigest.Match(own) {
 		return fmt.Errorf("cannot save the last confirmed configuration because %s exists; rename that file", r.o.File+FallbackSuffix)
 	}
-	if err := store.WriteWithPermissionsOf(r.o.File, r.o.File+FallbackSuffix, append(fmt.Appendf(nil, fallbackHeader, t.Digest), confirmed.Text...)); err != nil {
+	if err := store.WriteWithPermissionsOf(r.o.File, r.o.File+FallbackSuffix,
+		append(fmt.Appendf(nil, fallbackHeader, t.Digest), confirmed.Text...)); err != nil {
 		return fmt.Errorf("cannot save the last confirmed configuration: %w", err)
 	}
 	r.trialNumber = t.pushed.Number

@@ -67,7 +67,13 @@ func (r *Manager) checkLocally(ctx context.Context, c checkRequest) (out checkRe
 	if r.o.Inventory != nil {
 		out.Files = r.o.Inventory(path)
 	}
-	err = r.findHazards(&out, node, current, shared, c.Strict)
+	err = r.addHazards(&out, node, current, shared, c.Strict)
+	for _, question := range out.Questions {
+		out.Hazards = append(out.Hazards, question.Text)
+	}
+	if c.ProtectsEdits {
+		out.Questions = append(out.Questions, overwrittenEdits(ctx, r, shared)...)
+	}
 	return out, err
 }
 

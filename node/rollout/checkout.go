@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 
@@ -43,6 +44,7 @@ func (r *Manager) CompleteCheckout(ctx context.Context, q api.CheckoutRequest) (
 		return nil, fmt.Errorf("cannot read the cluster's secrets: %w; to continue with only those in the directory, use --force", err)
 	}
 	o.Current.SetID = current.FileSetID
+	o.Earlier = storedVersions(ctx, r, h)
 	o.KeepOverrides = isStored // otherwise each node has its own
 	o.SameSettings = current.SettingsDigest == shared.SettingsDigest
 	completion, err := r.files.Complete(o)
@@ -56,6 +58,21 @@ func (r *Manager) CompleteCheckout(ctx context.Context, q api.CheckoutRequest) (
 		out.BaseDigest = h.newest.Label
 	}
 	return out, nil
+}
+
+// storedVersions yields the versions in h whose files this node can obtain, newest first.
+func storedVersions(ctx context.Context, r *Manager, h *history) iter.Seq[store.Version] {
+	return func(yield func(store.Version) bool) {
+		for _, x := range slices.Backward(h.configs) {
+			shared, err := r.loadItem(ctx, x)
+			if err != nil || shared.FileSetID == "" || r.fetchFiles(ctx, shared.FileSetID) != nil {
+				continue
+			}
+			if f, err := r.inspect(shared); err == nil && !yield(store.Version{Config: f, SetID: shared.FileSetID}) {
+				return
+			}
+		}
+	}
 }
 
 // currentWithFiles returns the configuration that a push of next replaces, and stores its files. isStored is false if

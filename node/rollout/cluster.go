@@ -29,7 +29,7 @@ type Cluster interface {
 	Term(shard cluster.ShardID) (term uint64, ok bool)
 }
 
-// RPC methods. Their names and JSON must stay compatible with older versions, which may lack the last one.
+// RPC methods. Their names and JSON must stay compatible with the latest release.
 const (
 	methodCheck    rpc.Method[checkRequest, checkResponse]       = "configuration.check"
 	methodState    rpc.Method[struct{}, stateResponse]           = "configuration.state"
@@ -111,11 +111,25 @@ func (r *Manager) leaderVersion(ctx context.Context) uint64 {
 
 // storeConfig stores text as the configuration x, which follows the one with the number before.
 func (r *Manager) storeConfig(ctx context.Context, x control.Item, text []byte, previousNumber uint64) error {
+	shared, err := config.ParseCached(r.o.Memo, text)
+	if err != nil {
+		return err
+	}
 	content, err := compress(text)
 	if err != nil {
 		return err
 	}
-	return r.o.Node.StoreItem(ctx, x, content, previousNumber, r.retainCount(content))
+	evictDropped(&r.versions, r.history())
+	var versions []version
+	for _, y := range r.o.Node.Map().Items {
+		if y.Name == configItem {
+			v, _ := r.describeVersion(ctx, y) // one that cannot be read counts as a change of the settings
+			versions = append(versions, v)
+		}
+	}
+	versions = append(versions, version{settingsDigest: shared.SettingsDigest, fileSetID: shared.FileSetID})
+	x.Drops = versionsToDrop(versions, func(all []version) int { return retainCount(r.files, all, content) })
+	return r.o.Node.StoreItem(ctx, x, content, previousNumber, len(versions)-len(x.Drops))
 }
 
 // loadItem returns the configuration that is the content of x.

@@ -11,7 +11,7 @@ import (
 	"quorumta/admin/api"
 	"quorumta/config"
 	"quorumta/config/store"
-	"quorumta/node/compile"
+	"quorumta/toolchain/compile"
 )
 
 // splitPushed splits the text of a push into its node-specific and its shared part, and rejects a text that
@@ -85,7 +85,7 @@ func (r *Manager) Show(ctx context.Context, number uint64) (*api.ShownConfigurat
 // show is like Show, and also returns the text with its secrets.
 func (r *Manager) show(ctx context.Context, number uint64) (*api.ShownConfiguration, []byte, error) {
 	h := r.history()
-	x, err := h.find(number)
+	x, err := r.findConfig(h, number)
 	if number == 0 {
 		x = r.prescribedConfig(h)
 	} else if err != nil {
@@ -99,6 +99,7 @@ func (r *Manager) show(ctx context.Context, number uint64) (*api.ShownConfigurat
 	result := &api.ShownConfiguration{Text: string(redacted)}
 	if x.Number != 0 {
 		result.Pushed = toAPIPushed(x)
+		result.Unconfirmed = h.isUnconfirmed(x) || r.failedEarlierTrial(h, x)
 	}
 	return result, text, err
 }
@@ -238,7 +239,7 @@ func (r *Manager) load(text []byte) (*config.File, []byte, error) {
 // LoadEarlier loads a stored configuration with this node's own settings. Number 0 means the copy of the file
 // that a push replaced.
 func (r *Manager) LoadEarlier(ctx context.Context, number uint64) (*config.File, error) {
-	x, err := r.history().find(number)
+	x, err := r.findConfig(r.history(), number)
 	var shared config.Part
 	switch {
 	case number == 0:

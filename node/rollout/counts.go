@@ -50,7 +50,7 @@ type outcomeCounts struct {
 	Undelivered int `json:"undelivered"`
 	// FailedLogins is how many of Rejected are failed logins.
 	FailedLogins int `json:"logins,omitempty"`
-	// Attributed means that only failures caused by the configuration are counted. Older versions count all.
+	// Attributed is set in every response, because release 28b0bacb ignores the others.
 	Attributed bool `json:"attributed,omitempty"`
 }
 
@@ -74,7 +74,8 @@ func (o outcomeCounts) exceededLimit(limits api.FailureRatios) string {
 	case exceeds(o.Rejected, o.Accepted, limits.Rejected):
 		return o.describeRejections() + fmt.Sprintf(", above the limit of %.0f%%", 100*limits.Rejected)
 	case exceeds(o.Undelivered, o.Delivered, limits.Undelivered):
-		return fmt.Sprintf("%d of %d first delivery attempts were deferred or failed, above the limit of %.0f%%", o.Undelivered, o.Undelivered+o.Delivered, 100*limits.Undelivered)
+		return fmt.Sprintf("%d of %d first delivery attempts were deferred or failed, above the limit of %.0f%%",
+			o.Undelivered, o.Undelivered+o.Delivered, 100*limits.Undelivered)
 	}
 	return ""
 }
@@ -262,7 +263,9 @@ func (r *Manager) RecordRejection(x rejectlog.Rejection) {
 		rejection.At = r.o.Now()
 		rejection.Node = r.o.Node.Name()
 		rejection.Count = 1
-		enqueueSuspect(m.rejections, suspectFailure{outcomeCounts{Rejected: 1}, func(ctx context.Context, a Attribution) bool { return a.CausedRejection(ctx, &rejection) }})
+		enqueueSuspect(m.rejections, suspectFailure{
+			outcomeCounts{Rejected: 1}, func(ctx context.Context, a Attribution) bool { return a.CausedRejection(ctx, &rejection) },
+		})
 	}
 }
 
@@ -316,8 +319,7 @@ func (r *Manager) RecordAppliedEntry(records []state.Record) {
 	m.add(counts)
 }
 
-// clusterOutcomes sums the recent outcomes of all nodes that respond in time. It ignores older versions, which
-// decide on a rollback by their own counts.
+// clusterOutcomes sums the recent outcomes of all nodes that respond in time.
 func (r *Manager) clusterOutcomes(ctx context.Context, number uint64) (sum outcomeCounts) {
 	var nodes []string
 	for _, n := range r.o.Node.Nodes() {
@@ -326,9 +328,7 @@ func (r *Manager) clusterOutcomes(ctx context.Context, number uint64) (sum outco
 		}
 	}
 	for _, remote := range methodCounts.CallAll(ctx, r.o.Node.Call, nodes, watchInterval, number) {
-		if remote.Response.Attributed {
-			sum.add(remote.Response)
-		}
+		sum.add(remote.Response)
 	}
 	return sum
 }

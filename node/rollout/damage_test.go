@@ -60,7 +60,9 @@ func (n *fakeNode) ownText() string {
 }
 
 func (n *fakeNode) newGate() *reload.Validator {
-	return reload.NewValidator(reload.Options{Path: n.file, Build: buildMinimal, BeforeTrial: func(text []byte) ([]byte, error) { return LastConfirmedIfOnTrial(n.file, text) }})
+	return reload.NewValidator(reload.Options{
+		Path: n.file, Build: buildMinimal, BeforeTrial: func(text []byte) ([]byte, error) { return LastConfirmedIfOnTrial(n.file, text) },
+	})
 }
 
 // install records that the node runs f.

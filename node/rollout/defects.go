@@ -68,14 +68,14 @@ func reportNewDefects(q *api.PushRequest, byNode []Defects, out *api.PushRespons
 			}
 			switch {
 			case known[x.Key]:
-			case x.InTable && q.Partial && !q.Force: // one line must not hold back the rest of a generated table
+			case x.InTable && q.Partial && !q.Accepts(api.QuestionDefect): // one line must not hold back the rest of a generated table
 				useless = append(useless, texts[x.Key])
 			default:
 				refused = append(refused, texts[x.Key])
 			}
 		}
 		for _, text := range abbreviateDefects(refused) {
-			addForceReasons(&out.Nodes[i], []string{text}, q.Force)
+			addObjections(&out.Nodes[i], api.NewQuestions(api.QuestionDefect, text), q)
 		}
 		for _, text := range abbreviateDefects(useless) {
 			if !slices.Contains(out.UselessLines, text) {

@@ -11,7 +11,7 @@ import (
 func TestPushIsRefusedForDefectsThatNoMemberHas(t *testing.T) {
 	rule := func(node string) Defects { return Defects{Added: []Defect{{Key: "rule", Text: "rule on " + node}}} }
 	line := Defects{Added: []Defect{{Key: "line", Text: "line", InTable: true}}}
-	const advice = "; to proceed anyway, use --force"
+	const advice = "; to proceed anyway, use --accept defect or --force"
 	for name, c := range map[string]struct {
 		q      api.PushRequest
 		byNode []Defects

@@ -9,19 +9,13 @@ import (
 	"quorumta/cluster/control"
 	"quorumta/config"
 	"quorumta/config/store"
-	"quorumta/internal/formatversion"
 )
-
-// usesWorkingCopy reports whether the node's directory is a working copy, or is to become one.
-func (r *Manager) usesWorkingCopy() bool {
-	return !r.o.Witness && (r.o.Node.Map().FormatVersion >= formatversion.WorkingCopy || r.directory.State() != nil)
-}
 
 // installLocked switches the node to a version whose files it has stored. The caller holds r.writing.
 func (r *Manager) installLocked(ctx context.Context, v store.InstallOptions) error {
 	r.switching.Store(true)
 	defer r.switching.Store(false)
-	v.SettingsOnly = !r.usesWorkingCopy()
+	v.SettingsOnly = r.o.Witness
 	v.RunningDigest = r.runningDigest()
 	r.keptEdits.Store(v.KeepEdits)
 	if v.KeepEdits {
@@ -36,7 +30,7 @@ func (r *Manager) installLocked(ctx context.Context, v store.InstallOptions) err
 
 // needsUnpack reports whether the running configuration still has to be unpacked.
 func (r *Manager) needsUnpack() bool {
-	return r.mode() != ModeFiles && r.usesWorkingCopy() && r.directory.NeedsUnpack(r.runningFileSetID())
+	return r.mode() != ModeFiles && !r.o.Witness && r.directory.NeedsUnpack(r.runningFileSetID())
 }
 
 // resumeSwitch unpacks the running configuration if a crash, a join or an earlier release has left that undone.
@@ -80,7 +74,9 @@ func (r *Manager) discardEdits(ctx context.Context) (*api.PushResponse, error) {
 		return nil, errConcurrentPush
 	}
 	unchanged := !restored && len(r.Edits().EditedNames()) == 0 && r.runningDigest() == shared.Digest && !r.fileDiffersFromRunning()
-	if err := r.installLocked(ctx, store.InstallOptions{Shared: shared, Provenance: provenance(version), AppliedDigest: last.Digest, DiscardEdits: true, NodePart: nodePart}); err != nil {
+	if err := r.installLocked(ctx, store.InstallOptions{
+		Shared: shared, Provenance: provenance(version), AppliedDigest: last.Digest, DiscardEdits: true, NodePart: nodePart,
+	}); err != nil {
 		return nil, err
 	}
 	return &api.PushResponse{Pushed: toAPIPushed(version), Unchanged: unchanged, Nodes: []api.NodePushResult{node}}, nil
@@ -105,6 +101,7 @@ func (r *Manager) inspect(shared config.Part) (*config.File, error) {
 func (r *Manager) Edits() store.EditReport { return r.directory.ReportEdits() }
 
 // FilesDiffer reports whether the node's keys and tables differ from those of the version that it should run.
-func (r *Manager) FilesDiffer() bool {
-	return r.IsManagedByPush() && (r.needsUnpack() || len(r.Edits().Edited) > 0)
+// edits is the result of Edits.
+func (r *Manager) FilesDiffer(edits store.EditReport) bool {
+	return r.IsManagedByPush() && (r.needsUnpack() || len(edits.Edited) > 0)
 }

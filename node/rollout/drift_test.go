@@ -136,9 +136,11 @@ func TestComparisonNamesTheWrongNodes(t *testing.T) {
 		"partners is missing on n3 and differs between n1, n2":      {{2, "partners", ""}, {1, "partners", "other"}},
 		"dkim/b.example.pem is missing on n1, n3":                   {{1, "dkim/b.example.pem", "key"}},
 		"dkim/a.example.pem is missing on n2":                       {{1, "dkim/a.example.pem", ""}},
-		"dkim/*.pem is missing on n1, n2, n3":                       {{0, "dkim/a.example.pem", ""}, {1, "dkim/a.example.pem", ""}, {2, "dkim/a.example.pem", ""}},
-		"extra is missing on n2, n3":                                {{0, "extra", "a b"}},
-		"client.key is missing on n2":                               {{1, "client.key", ""}},
+		"dkim/*.pem is missing on n1, n2, n3": {
+			{0, "dkim/a.example.pem", ""}, {1, "dkim/a.example.pem", ""}, {2, "dkim/a.example.pem", ""},
+		},
+		"extra is missing on n2, n3":  {{0, "extra", "a b"}},
+		"client.key is missing on n2": {{1, "client.key", ""}},
 	} {
 		all := newMembers(t)
 		all[0].findings(t) // fills the caches
@@ -233,7 +235,8 @@ func TestAbsentFiles(t *testing.T) {
 	for _, name := range []string{"partners", "mx.key", "dkim/a.example.pem"} {
 		m.write(t, name, "")
 	}
-	if err := setup.MissingFilesError("it", missingRequiredFiles(m.file, m.file.FileRefs())); err == nil || !strings.Contains(strings.ReplaceAll(err.Error(), m.dir+"/", ""), ": dkim/*.pem, mx.key, partners;") {
+	if err := setup.MissingFilesError("it", missingRequiredFiles(m.file, m.file.FileRefs())); err == nil ||
+		!strings.Contains(strings.ReplaceAll(err.Error(), m.dir+"/", ""), ": dkim/*.pem, mx.key, partners;") {
 		t.Errorf("missing.Error() = %v, want the three files", err)
 	}
 }

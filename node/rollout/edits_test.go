@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 
 	"quorumta/admin/api"
+	"quorumta/config"
 	"quorumta/config/store"
-	"quorumta/internal/formatversion"
 )
 
 // editMark starts the text that an edit appends to a file.
@@ -98,28 +98,21 @@ func (s *scenario) checkEdits(n *fakeNode) {
 	}
 }
 
-// Until the upgrade is finished, a node ignores and names its stale files. It then saves and replaces them.
+// Before format version 12, a node left its directory alone. It saves and replaces the stale files.
 func TestUpgradeReplacesStaleFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1)
-		setLevel := func(level int) {
-			c.mu.Lock()
-			c.m.FormatVersion = level
-			c.publishLocked()
-			c.mu.Unlock()
-			c.settle()
-		}
-		setLevel(formatversion.PushedFiles)
 		n := c.nodes[0]
 		dir := filepath.Dir(n.file)
 		_, err := n.Push(t.Context(), api.PushRequest{Text: n.prepare(1), By: "ann"})
-		if err := errors.Join(err, os.WriteFile(filepath.Join(dir, "aliases"), []byte("stale"), 0o600)); err != nil {
+		if err := errors.Join(err, os.Remove(config.DirectoryStatePath(n.file)),
+			os.WriteFile(filepath.Join(dir, "aliases"), []byte("stale"), 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		if got := n.LocalStatus().Ignored; len(got) != 1 || !strings.HasPrefix(got[0], "aliases is ignored") {
-			t.Errorf("before the upgrade, the node reports %q", got)
-		}
-		setLevel(formatversion.WorkingCopy)
+		c.mu.Lock()
+		c.publishLocked()
+		c.mu.Unlock()
+		c.settle()
 		files := readTree(dir)
 		if got := n.LocalStatus(); files["aliases"] != filesOf(1)["aliases"] || len(got.SavedEdits) != 1 || files[got.SavedEdits[0]] != "stale" {
 			t.Errorf("after the upgrade, the node reports %+v and has %q", got, files)

@@ -16,9 +16,7 @@ import (
 	"quorumta/config"
 	"quorumta/config/store"
 	"quorumta/internal/errutil"
-	"quorumta/internal/formatversion"
 	"quorumta/internal/rpc"
-	"quorumta/node/compile"
 )
 
 // The files of a directory are uploaded to one full node, and the configuration's text names them by their ID.
@@ -75,21 +73,10 @@ func (r *Manager) VerifyFiles(f *config.File) error {
 	return r.files.Verify(f.StoredSetID())
 }
 
-// requireFilesFormatVersion returns an error while some members may not understand pushed files.
-func (r *Manager) requireFilesFormatVersion() error {
-	if r.o.Node.Map().FormatVersion < formatversion.PushedFiles {
-		return fmt.Errorf("pushing a directory requires format version %d; upgrade all nodes and run quorumta cluster upgrade finish, or name a single file", formatversion.PushedFiles)
-	}
-	return nil
-}
-
 // Stage begins an upload of files.
 func (r *Manager) Stage(q api.StageRequest) (*api.StageResponse, error) {
 	if r.o.Witness {
 		return nil, fmt.Errorf("%s is a witness, which never receives keys or tables; run the command on a full node", r.o.Node.Name())
-	}
-	if err := r.requireFilesFormatVersion(); err != nil {
-		return nil, err
 	}
 	if q.Manifest == nil {
 		return &api.StageResponse{Key: r.files.ChecksumKey(r.runningFileSetID()), AcceptsCheckouts: true}, nil
@@ -123,27 +110,14 @@ func (r *Manager) runningFileSetID() string {
 
 // checkFilesPushable returns an error if shared must not be sent to the members.
 func (r *Manager) checkFilesPushable(shared config.Part) error {
-	f, err := config.DecodeLeniently(shared.Text, r.pushedPath(), "")
-	if err == nil && len(f.SharedSections) > 0 && r.o.Node.Map().FormatVersion < formatversion.WorkingCopy {
-		return fmt.Errorf("the key \"shared\" requires format version %d; upgrade all nodes and run quorumta cluster upgrade finish", formatversion.WorkingCopy)
-	}
-	if err == nil {
-		if err := compile.CheckFormatVersion(f, r.o.Node.Map().FormatVersion); err != nil {
-			return err
-		}
-		for _, n := range r.o.Node.Nodes() { // a member that is down cannot validate the configuration itself
-			if err := compile.CheckMemberVersion(f, n.Name, n.MaxFormatVersion); err != nil {
-				return err
-			}
-		}
-	}
 	if shared.FileSetID == "" {
 		return nil
 	}
+	f, err := config.DecodeLeniently(shared.Text, r.pushedPath(), "")
 	if err != nil {
 		return err
 	}
-	return errors.Join(r.requireFilesFormatVersion(), store.RejectInlineSecrets(f))
+	return store.RejectInlineSecrets(f)
 }
 
 // requireStored returns an error unless a majority of the full nodes has stored the files of shared. A node does
@@ -171,27 +145,17 @@ func (r *Manager) referencedFiles(ctx context.Context, h *history) (ids []string
 	}
 	current := len(items)
 	items = append(items, h.configs...)
-	for number := range r.filesOfItems.Range {
-		retained := slices.ContainsFunc(items, func(x control.Item) bool { return x.Number == number })
-		if !retained && number.(uint64) < h.newest.Number { // h may predate the latest push
-			r.filesOfItems.Delete(number)
-		}
-	}
+	evictDropped(&r.versions, h)
 	for i, x := range items {
 		if x.Number == 0 {
 			continue
 		}
-		id, known := r.filesOfItems.Load(x.Number)
-		if !known {
-			shared, err := r.loadItem(ctx, x)
-			if err != nil {
-				return nil, 0, err
-			}
-			id = shared.FileSetID
-			r.filesOfItems.Store(x.Number, id)
+		v, err := r.describeVersion(ctx, x)
+		if err != nil {
+			return nil, 0, err
 		}
-		if id != "" && !slices.Contains(ids, id.(string)) {
-			ids = append(ids, id.(string))
+		if v.fileSetID != "" && !slices.Contains(ids, v.fileSetID) {
+			ids = append(ids, v.fileSetID)
 		}
 		if i < current {
 			essential = len(ids)

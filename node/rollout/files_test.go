@@ -19,7 +19,6 @@ import (
 	"quorumta/cluster/control"
 	"quorumta/config"
 	"quorumta/config/store"
-	"quorumta/internal/formatversion"
 )
 
 // filesOf returns the files of the configuration with the number c. Two of three configurations have files, and
@@ -221,20 +220,6 @@ func TestUpkeepRepairsAndPrunes(t *testing.T) {
 		}
 		if err := store.NewFileSets(restored).Unpack(&stream); err != nil || !maps.Equal(readTree(restored), want) {
 			t.Errorf("Unpack() = %v with %d files, want those of the nodes", err, len(readTree(restored)))
-		}
-	})
-}
-
-func TestFilesAreRefusedBeforeTheUpgradeIsFinished(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newFakeCluster(t, 1)
-		n := c.nodes[0]
-		text := n.prepare(1)
-		c.mu.Lock()
-		n.m.FormatVersion = formatversion.PushedFiles - 1
-		c.mu.Unlock()
-		if _, err := n.Push(t.Context(), api.PushRequest{Text: text}); err == nil || !strings.Contains(err.Error(), "upgrade finish") {
-			t.Errorf("Push() = %v, want advice to finish the upgrade", err)
 		}
 	})
 }

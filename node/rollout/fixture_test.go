@@ -84,7 +84,7 @@ func nodeText(name string) string {
 func newFakeCluster(t *testing.T, size int) *fakeCluster { return startFakeCluster(t, size, false) }
 
 func startFakeCluster(t *testing.T, size int, gated bool) *fakeCluster {
-	c := &fakeCluster{t: t, gated: gated, m: control.Map{Version: 1, FormatVersion: formatversion.WorkingCopy}, contents: map[uint64][]byte{}}
+	c := &fakeCluster{t: t, gated: gated, m: control.Map{Version: 1, FormatVersion: formatversion.Newest}, contents: map[uint64][]byte{}}
 	for i := range size {
 		n := &fakeNode{c: c, name: fmt.Sprint("n", i+1), file: filepath.Join(t.TempDir(), "quorumta.yaml"), m: c.m, changed: make(chan struct{})}
 		n.writeFile(n.ownText() + sharedText(0))
@@ -214,7 +214,8 @@ func (n *fakeNode) start() {
 			Preview: func(context.Context, []byte) (*api.Preview, float64, error) {
 				return &api.Preview{}, 0, nil
 			},
-			OnRollback: func(context.Context, uint64, string) {},
+			CountCredentials: func() map[string]int { return nil },
+			OnRollback:       func(context.Context, uint64, string) {},
 		}, digest)
 	}
 	if err != nil {

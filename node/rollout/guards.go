@@ -9,37 +9,24 @@ import (
 
 	"quorumta/admin/api"
 	"quorumta/config"
-	"quorumta/node/compile"
+	"quorumta/toolchain/compile"
 )
 
-// addForceReasons adds the reasons for which a configuration needs force to a node's result. They replace the warnings
-// that say the same.
-func addForceReasons(n *api.NodePushResult, reasons []string, force bool) {
-	for _, reason := range reasons[:min(len(reasons), maxMissingLines)] {
-		n.Output = slices.DeleteFunc(n.Output, func(warning string) bool { return strings.HasSuffix(warning, ": "+reason) })
-		if !force {
-			n.Invalid = true
-			reason += "; to proceed anyway, use --force"
-		}
-		n.Output = append(n.Output, reason)
-	}
-}
-
 // runClusterChecks adds the notes and objections of the checks that concern the whole cluster to out, the result of validation.
-func (r *Manager) runClusterChecks(ctx context.Context, h *history, q *api.PushRequest, shared config.Part, out *api.PushResponse) {
-	reasons := r.staleBaseReasons(ctx, h, q, shared)
-	if _, err := r.inspect(shared); err == nil { // validation reports the error
-		notes, more := r.checkUserChanges(ctx, h, q, shared)
+func (v *review) runClusterChecks(ctx context.Context, out *api.PushResponse) {
+	h := v.h
+	q := v.q
+	questions := api.NewQuestions(api.QuestionStaleDirectory, v.r.staleBaseReasons(ctx, h, q, v.shared)...)
+	if _, err := v.r.inspect(v.shared); err == nil { // validation reports the error
+		notes, reasons := v.r.checkUserChanges(ctx, h, q, v.shared)
 		out.Notes = append(out.Notes, notes...)
-		reasons = append(reasons, more...)
+		questions = append(questions, api.NewQuestions(api.QuestionRestoreCredentials, reasons...)...)
 	}
-	if q.FromNodeDirectory && !q.Partial && q.ConfirmSeconds == 0 && h.isOnTrial() && shared.Digest != h.newest.Label {
-		out.Notes = append(out.Notes, fmt.Sprintf("This change ends the trial of configuration %d. The settings of that trial that are still in the files become permanent.", h.newest.Number))
+	if q.FromNodeDirectory && !q.Partial && q.ConfirmSeconds == 0 && h.isOnTrial() && v.shared.Digest != h.newest.Label {
+		out.Notes = append(out.Notes,
+			fmt.Sprintf("This change ends the trial of configuration %d. The settings of that trial that are still in the files become permanent.", h.newest.Number))
 	}
-	if len(out.Nodes) > 0 {
-		self := slices.IndexFunc(out.Nodes, func(n api.NodePushResult) bool { return n.Name == r.o.Node.Name() })
-		addForceReasons(&out.Nodes[max(self, 0)], reasons, q.Force)
-	}
+	v.addObjections(out, questions)
 }
 
 // staleBaseReasons returns a reason to refuse a push from a directory that lacks the cluster's latest changes, or nil.
@@ -102,21 +89,21 @@ func (r *Manager) unknownNodeNotes(f *config.File) (notes []string) {
 	return notes
 }
 
-// findHazards adds to out what makes a valid version dangerous for this node. The version has been merged with nodePart
+// addHazards adds to out what makes a valid version dangerous for this node. The version has been merged with nodePart
 // into the file at r.pushedPath. current is the shared part of the node's file. With strict, files that cannot be
 // unpacked make the version invalid.
-func (r *Manager) findHazards(out *checkResponse, nodePart, current, shared config.Part, strict bool) error {
+func (r *Manager) addHazards(out *checkResponse, nodePart, current, shared config.Part, strict bool) error {
 	next, err := r.inspect(shared)
 	if err != nil || r.o.Witness {
 		return err
 	}
-	if r.usesWorkingCopy() {
+	if !r.o.Witness {
 		if err := r.directory.CheckUnpack(next); err != nil {
 			out.Output = append(out.Output, err.Error())
 			out.Invalid = strict // otherwise the node reads the stored files and raises an alert
 		}
 	}
-	out.Hazards = r.replacedSectionReasons(nodePart, current, shared, next)
+	out.Questions = api.NewQuestions(api.QuestionReplaceShared, r.replacedSectionReasons(nodePart, current, shared, next)...)
 	text, _ := r.RunningText() // without it, previous stays nil
 	if state := r.directory.State(); state != nil && state.Text != "" {
 		text = []byte(state.Text) // a reload may already have activated the change
@@ -129,7 +116,7 @@ func (r *Manager) findHazards(out *checkResponse, nodePart, current, shared conf
 		}
 	}
 	if r.o.Hazards != nil {
-		out.Hazards = append(out.Hazards, r.o.Hazards(previous, r.pushedPath())...)
+		out.Questions = append(out.Questions, r.o.Hazards(previous, r.pushedPath())...)
 	}
 	return nil
 }

@@ -9,7 +9,6 @@ import (
 	"quorumta/admin/api"
 	"quorumta/config"
 	"quorumta/config/store"
-	"quorumta/internal/formatversion"
 )
 
 // LoadedText returns the whole configuration that the node has loaded, if its shared part has this digest.
@@ -39,7 +38,7 @@ func (r *Manager) TextForJoin(ctx context.Context) ([]byte, error) {
 func (r *Manager) StoreForJoin(ctx context.Context) error {
 	m := r.o.Node.Map()
 	h := r.history()
-	if len(m.Members) != 1 || m.FormatVersion < formatversion.WorkingCopy || r.mode() == ModeFiles || h.isOnTrial() || (r.mode() == ModePush && r.IsManagedByPush()) {
+	if len(m.Members) != 1 || r.mode() == ModeFiles || h.isOnTrial() || (r.mode() == ModePush && r.IsManagedByPush()) {
 		return nil
 	}
 	if r.fileDiffersFromRunning() {
@@ -64,7 +63,10 @@ func (r *Manager) StoreForJoin(ctx context.Context) error {
 	if id == r.runningFileSetID() && r.IsManagedByPush() && !r.DiffersFromLatest() {
 		return nil
 	}
-	done, err := r.Push(ctx, api.PushRequest{Text: store.WithFileSetID(string(text), id), By: r.o.Node.Name(), ExpectedNumber: &h.newest.Number})
+	done, err := r.Push(ctx, api.PushRequest{
+		Text: store.WithFileSetID(string(text), id), By: r.o.Node.Name(), ExpectedNumber: &h.newest.Number, OnNode: true,
+		Accept: []api.QuestionName{api.QuestionOverwrite, api.QuestionLiftRestrictions}, // the node already runs this configuration
+	})
 	if err != nil {
 		return err
 	}

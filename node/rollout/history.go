@@ -143,6 +143,14 @@ func (h *history) find(number uint64) (control.Item, error) {
 	return control.Item{}, fmt.Errorf("configuration %d does not exist; run quorumta cluster config list to see the retained configurations", number)
 }
 
+// findConfig is history.find, but does not deny a number that this node may have missed.
+func (r *Manager) findConfig(h *history, number uint64) (control.Item, error) {
+	if number > h.newest.Number && r.o.Node.Leader(controlGroup) == "" {
+		return control.Item{}, fmt.Errorf("configuration %d is unknown to this node, and %w", number, noQuorumError{})
+	}
+	return h.find(number)
+}
+
 // isUnconfirmed reports whether x was pushed on trial and has not been confirmed.
 func (h *history) isUnconfirmed(x control.Item) bool {
 	return x.Number != 0 && x.Number == h.trial.pushed.Number && h.trial.State != stateConfirmed

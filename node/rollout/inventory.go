@@ -96,7 +96,10 @@ var perNodeSuffixes = []string{".tls.cert", ".tls.key", "token_file", ".sql.dsn"
 // inventoryFilesOf returns the files for a need, or one entry that says why there are none. A directory's files omit the
 // paths in own.
 func inventoryFilesOf(f *config.File, n config.FileRef, own []string) (all []InventoryFile) {
-	x := InventoryFile{Name: filepath.Join(n.ConfiguredPath, n.Pattern), Required: isRequired(f, n), Local: n.NodeSpecific, path: n.Path, secret: n.Secret, versioned: n.Pushed}
+	x := InventoryFile{
+		Name: filepath.Join(n.ConfiguredPath, n.Pattern), Required: isRequired(f, n),
+		Local: n.NodeSpecific, path: n.Path, secret: n.Secret, versioned: n.Pushed,
+	}
 	x.NotPushed = !n.IsPushable() || !filepath.IsLocal(n.ConfiguredPath)
 	x.perNode = slices.ContainsFunc(perNodeSuffixes, func(s string) bool { return strings.HasSuffix(n.Key, s) })
 	x.Source = x.Name

@@ -57,7 +57,8 @@ func stampFiles(f *config.File) map[string]loadedFile {
 	}
 	for _, ref := range f.FileRefs() {
 		isLive := strings.HasSuffix(ref.Key, ".dsn") || strings.HasSuffix(ref.Key, "].folder")
-		if ref.Key == "include" || isLive || (ref.NodeSpecific && !ref.IsPushable()) || (ref.Kind == schema.Directory && (ref.ConfiguredPath == "." || !ref.IsPushable())) {
+		if ref.Key == "include" || isLive || (ref.NodeSpecific && !ref.IsPushable()) ||
+			(ref.Kind == schema.Directory && (ref.ConfiguredPath == "." || !ref.IsPushable())) {
 			continue
 		}
 		if !filepath.IsAbs(ref.ConfiguredPath) {

@@ -9,8 +9,8 @@ import (
 	"quorumta/cluster/health"
 	"quorumta/config"
 	"quorumta/config/store"
-	"quorumta/node/compile"
 	"quorumta/node/setup"
+	"quorumta/toolchain/compile"
 )
 
 // maxMissingLines limits the missing files that the result of a push names for each node.
@@ -18,8 +18,8 @@ const maxMissingLines = 20
 
 // reportMissingFiles adds the files that a full node lacks for a pushed configuration to its result. The slices
 // have the same indexes. Comparing the inventories also reveals the files of computed paths that only some nodes
-// have. Unless force is set, a required file makes the configuration invalid on a node that lacks it.
-func reportMissingFiles(nodes []api.NodePushResult, members []health.NodeStatus, inventories []Inventory, force bool) {
+// have. Unless accepted is set, a required file makes the configuration invalid on a node that lacks it.
+func reportMissingFiles(nodes []api.NodePushResult, members []health.NodeStatus, inventories []Inventory, accepted bool) {
 	byNode := map[string]Inventory{}
 	for i, n := range members {
 		if !n.Witness {
@@ -35,9 +35,9 @@ func reportMissingFiles(nodes []api.NodePushResult, members []health.NodeStatus,
 				continue
 			}
 			advice := ""
-			if f.Required && !force {
+			if f.Required && !accepted {
 				n.Invalid = true
-				advice = "; install it, run quorumta apply on a node whose directory has it, or use --force"
+				advice = "; install it, run quorumta apply on a node whose directory has it, or " + api.ConsentAdvice(api.QuestionMissingFile)
 			}
 			lines++
 			if lines <= maxMissingLines {
@@ -91,7 +91,8 @@ func loadRestored(f *config.File, shared config.Part) (*config.File, error) {
 	merged, first := config.MergeParts(node, shared, restoredSource)
 	restored, err := config.LoadText(merged, f.Path(), config.Options{Node: f.Node, ReadFromStore: true, Memo: f.Memo()})
 	if err != nil {
-		return nil, fmt.Errorf("the pushed configuration in the backup cannot be loaded on this machine: %s", remapPositions(err.Error(), f.Path(), f.Path(), first, node.CombinedWith(shared)))
+		return nil, fmt.Errorf("the pushed configuration in the backup cannot be loaded on this machine: %s",
+			remapPositions(err.Error(), f.Path(), f.Path(), first, node.CombinedWith(shared)))
 	}
 	return restored, nil
 }
@@ -123,7 +124,8 @@ func CheckRestore(f *config.File, items []control.Item, contents [][]byte, progr
 		if err := setup.MissingFilesError("the pushed configuration in the backup", append(AbsentFiles(restored), AbsentFiles(f)...)); err != nil {
 			return err
 		}
-		progress("the pushed configuration in the backup will replace the cluster-wide settings in " + f.Path() + "; the previous file is saved as " + f.Path() + store.PreviousSuffix)
+		progress("the pushed configuration in the backup will replace the cluster-wide settings in " +
+			f.Path() + "; the previous file is saved as " + f.Path() + store.PreviousSuffix)
 		return nil
 	case plan.Outdated:
 		progress("the pushed configuration in the backup is outdated, because the nodes' files had replaced it; the node will run " + f.Path() + " as it is")

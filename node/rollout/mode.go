@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"quorumta/admin/api"
 	"quorumta/cluster/control"
 	"quorumta/config"
 	"quorumta/config/store"
@@ -75,13 +76,20 @@ func (r *Manager) IsManagedByPush() bool { return r.prescribedConfig(r.history()
 // IsOutdated reports whether the nodes' files have replaced the latest push.
 func (r *Manager) IsOutdated() bool { return r.history().outdated }
 
+// LacksVersion reports whether the cluster has several members, and has not stored a configuration yet.
+func LacksVersion(m control.Map) bool { return len(m.Members) > 1 && historyOf(m).newest.Number == 0 }
+
 // CheckReload returns an error if an administrator may not reload a file with this mode and digest.
 func (r *Manager) CheckReload(mode Mode, digest string) error {
 	h := r.history()
-	if mode != ModePush || r.isRestrictedWitness() || h.newest.Number == 0 || h.outdated || digest == h.newest.Label || digest == r.runningDigest() {
+	if mode != ModePush || r.isRestrictedWitness() || h.outdated || digest == h.newest.Label || digest == r.runningDigest() {
 		return nil
 	}
-	return fmt.Errorf("the cluster-wide settings differ from configuration %d, and this node is managed by pushes (cluster.managed_by: push); run quorumta apply, or set cluster.managed_by: files on every node", h.newest.Number)
+	if h.newest.Number == 0 && !LacksVersion(r.o.Node.Map()) {
+		return nil
+	}
+	return errors.New("the cluster-wide settings have been edited, and this node is managed by pushes (cluster.managed_by: push); " +
+		"run quorumta apply or quorumta apply --discard. " + api.RepairAdvice)
 }
 
 // followFiles is reconcile for a node that is managed by its files. It never writes the configuration file.
@@ -157,32 +165,18 @@ func editedAfterPush(path, digest string, h *history) bool {
 // replacedOnMembers reports whether most full nodes have replaced x, or one has replaced it with the configuration
 // that has this digest.
 func (r *Manager) replacedOnMembers(ctx context.Context, x control.Item, digest string) bool {
-	// An older version does not report what it has replaced. It has replaced x if it still runs this node's
-	// configuration after it has had the time to apply x.
-	for range 2 {
-		states, fullNodeCount := r.queryMemberStates(ctx)
-		if isMajority(states, fullNodeCount, func(s stateResponse) bool { return s.hasReplaced(x) }) ||
-			slices.ContainsFunc(states, func(s stateResponse) bool { return s.hasReplaced(x) && s.Digest == digest }) {
-			return true
-		}
-		if !slices.ContainsFunc(states, func(s stateResponse) bool { return s.Replaced == nil && s.Digest == digest && s.Error == "" }) {
-			return false
-		}
-		select {
-		case <-time.After(surveyTimeout):
-		case <-ctx.Done():
-			return false
-		}
-	}
-	return true
+	states, fullNodeCount := r.queryMemberStates(ctx)
+	return isMajority(states, fullNodeCount, func(s stateResponse) bool { return s.hasReplaced(x) }) ||
+		slices.ContainsFunc(states, func(s stateResponse) bool { return s.hasReplaced(x) && s.Digest == digest })
 }
 
 // hasReplaced reports whether the member has replaced x by its file.
 func (s stateResponse) hasReplaced(x control.Item) bool {
-	return s.Replaced != nil && *s.Replaced == x.Number
+	return s.Replaced == x.Number
 }
 
-// serveState implements methodState.
+// serveState serves methodState. It reports this node's configuration, and whether the node is switching to another or
+// is stuck. The reads take no common lock, so their order matters.
 func (r *Manager) serveState(context.Context, struct{}) (stateResponse, error) {
 	last := r.lastApplied()
 	h := r.history() // before the digest, which a push changes first
@@ -195,9 +189,8 @@ func (r *Manager) serveState(context.Context, struct{}) (stateResponse, error) {
 		s.Stuck = s.Error != ""
 		s.Switching = !s.Stuck
 	}
-	s.Replaced = new(uint64(0))
 	if last.matches(h.newest) && s.Digest != h.newest.Label && (h.outdated || r.keepsFile(h, last)) {
-		s.Replaced = &last.Number
+		s.Replaced = last.Number
 	}
 	return s, nil
 }

@@ -1,7 +1,6 @@
 package rollout
 
 import (
-	"context"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,7 +10,6 @@ import (
 
 	"quorumta/admin/api"
 	"quorumta/config/store"
-	"quorumta/internal/rpc"
 )
 
 // edit replaces the node's file with one for the configuration c, and reloads it.
@@ -87,18 +85,6 @@ func TestRebuiltNodeAppliesOnlyACurrentPush(t *testing.T) {
 	}
 }
 
-func TestJoiningNodeKeepsTheFileOfAnOlderMember(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newFakeCluster(t, 3)
-		old := c.nodes[0]
-		old.mustPush(sharedText(1), 0)
-		old.handlers[string(methodState)] = rpc.NewHandler(func(context.Context, struct{}) (stateResponse, error) { return old.state(), nil })
-		old.edit(2)
-		c.nodes[2].rebuild(2, true)
-		expectRuns(t, 2, c.nodes[2])
-	})
-}
-
 // An outdated push is not applied by a node that missed it, and is not the fallback of a trial. Pushing it again
 // makes it current.
 func TestOutdatedPushStaysUnused(t *testing.T) {
@@ -125,7 +111,10 @@ func TestOutdatedPushStaysUnused(t *testing.T) {
 		for _, n := range c.nodes {
 			n.edit(4)
 		}
-		first.mustPush(sharedText(2), 0)
+		if _, err := first.Push(t.Context(), api.PushRequest{Text: sharedText(2), By: "ann", Accept: acceptOverwrite}); err != nil {
+			t.Fatal(err)
+		}
+		c.settle()
 		down.rebuild(0, true)
 		expectRuns(t, 2, c.nodes...)
 	})
@@ -154,7 +143,8 @@ func TestSwitchingModes(t *testing.T) {
 		expectRuns(t, 3, c.nodes...)
 
 		first.mustPush(sharedText(4), 0)
-		if last.CheckReload(ModePush, "edited") == nil || last.CheckReload(ModeFiles, "edited") != nil || last.CheckReload(ModePush, last.runningDigest()) != nil {
+		if last.CheckReload(ModePush, "edited") == nil || last.CheckReload(ModeFiles, "edited") != nil ||
+			last.CheckReload(ModePush, last.runningDigest()) != nil {
 			t.Error("CheckReload() must refuse exactly the edits of a node that stays managed by pushes")
 		}
 		last.crash()

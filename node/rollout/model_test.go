@@ -125,7 +125,10 @@ func TestHistoryMatchesModel(t *testing.T) {
 				testenv.SkipIfShort(t, "each seed takes about a second, or five with damaged files")
 			}
 			synctest.Test(t, func(t *testing.T) {
-				s := &scenario{fakeCluster: startFakeCluster(t, 3, damaged), lastGood: map[*fakeNode]string{}, random: rand.New(rand.NewPCG(seed, 0)), model: model{trial: none, previous: none}, confirmed: map[int]bool{0: true}}
+				s := &scenario{
+					fakeCluster: startFakeCluster(t, 3, damaged), lastGood: map[*fakeNode]string{}, random: rand.New(rand.NewPCG(seed, 0)),
+					model: model{trial: none, previous: none}, confirmed: map[int]bool{0: true},
+				}
 				s.mode = []Mode{ModeUnset, ModePush}[seed%2]
 				s.setMode(s.mode)
 				defer func() {
@@ -220,6 +223,9 @@ func (s *scenario) step() {
 	s.settle()
 }
 
+// acceptOverwrite lets a push replace what a rollback or an edit on a node has changed.
+var acceptOverwrite = []api.QuestionName{api.QuestionOverwrite}
+
 // push pushes a new or an earlier configuration. Sometimes the node crashes before it has stored the one on trial.
 func (s *scenario) push(n *fakeNode) {
 	c, confirm := s.model.current(), s.random.IntN(2) == 0
@@ -235,7 +241,7 @@ func (s *scenario) push(n *fakeNode) {
 		s.pushes++
 		c = s.pushes
 	}
-	q := api.PushRequest{Text: n.prepare(c), By: "ann"}
+	q := api.PushRequest{Text: n.prepare(c), By: "ann", Accept: acceptOverwrite}
 	if confirm {
 		q.ConfirmSeconds = trialSeconds
 	}
@@ -262,7 +268,7 @@ func (s *scenario) other(n *fakeNode) *fakeNode {
 func (s *scenario) pushNew(n *fakeNode, confirm bool) {
 	s.pushes++
 	s.steps = append(s.steps, fmt.Sprint("push ", s.pushes, " ", confirm))
-	q := api.PushRequest{Text: n.prepare(s.pushes), By: "ann"}
+	q := api.PushRequest{Text: n.prepare(s.pushes), By: "ann", Accept: acceptOverwrite}
 	if confirm {
 		q.ConfirmSeconds = trialSeconds
 	}
@@ -303,7 +309,8 @@ func (s *scenario) replace(n *fakeNode) {
 	err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700))
 	if err == nil {
 		n.writeFile(n.ownText() + string(shared.Text))
-		err = store.NewFileSets(config.PushedFilesDir(n.file)).Fetch(s.t.Context(), shared.FileSetID, store.Peers{Names: []string{member.name}, Call: member.Call})
+		err = store.NewFileSets(config.PushedFilesDir(n.file)).Fetch(s.t.Context(),
+			shared.FileSetID, store.Peers{Names: []string{member.name}, Call: member.Call})
 	}
 	if err != nil {
 		s.t.Fatal(err)

@@ -7,7 +7,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"quorumta/config"
-	"quorumta/node/compile"
+	"quorumta/toolchain/compile"
 )
 
 // identityKeys are the keys that are expected to differ between the files of two nodes.

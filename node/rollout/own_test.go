@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 
 	"quorumta/config"
-	"quorumta/node/compile"
+	"quorumta/toolchain/compile"
 )
 
 func TestIgnoredSettingsAreThoseThatDifferFromRunning(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"quorumta/config"
-	"quorumta/node/compile"
+	"quorumta/toolchain/compile"
 )
 
 // Proposal is a configuration that is about to be applied, with the one that it replaces.
@@ -14,7 +14,7 @@ type Proposal struct {
 	// Current is the cluster's current version, because a reload may already have activated the proposal on this node.
 	// Without such a version, it is the baseline.
 	Current config.Part
-	// Version is the number of the configuration to which a rollback would return, or 0 if there is none.
+	// Version is the number of Current, or 0 if it is not stored.
 	Version uint64
 	// SameSettings means that the cluster-wide parts differ at most in their files.
 	SameSettings bool
@@ -46,12 +46,6 @@ func (r *Manager) Propose(ctx context.Context, text []byte) (*Proposal, error) {
 		}
 		p.Current = b.Part
 		p.runningDigest = b.runningDigest
-	}
-	if h.isOnTrial() {
-		p.Version = 0
-		if n := len(h.configs); n > 1 {
-			p.Version = h.configs[n-2].Number
-		}
 	}
 	p.SameSettings = p.Current.SettingsDigest == shared.SettingsDigest
 	if loaded, _ := r.loadedParts(); len(node.Text) > 0 {

@@ -13,7 +13,6 @@ import (
 	"quorumta/cluster/health"
 	"quorumta/cluster/wire"
 	"quorumta/config"
-	"quorumta/internal/formatversion"
 )
 
 const (
@@ -33,30 +32,30 @@ type (
 		Strict bool `json:"strict,omitempty"`
 		// Author names the node from whose directory Text comes, if any. The others leave out their rejected edits.
 		Author string `json:"author,omitempty"`
-		// Proposed is set unless Text is a stored version, whose defects are not judged again. Older versions omit it.
+		// Proposed is set unless Text is a stored version, whose defects are not judged again.
 		Proposed bool `json:"proposed,omitempty"`
+		// ProtectsEdits asks whether Text would overwrite settings that the node has reloaded.
+		ProtectsEdits bool `json:"protects_edits,omitempty"`
 	}
 	checkResponse struct {
-		Output       []string `json:"said"`
-		Invalid      bool     `json:"wrong"`
-		NoMailReason string   `json:"stops,omitempty"`
-		// Files is omitted by older versions.
-		Files Inventory `json:"files,omitempty"`
-		// Hazards lists the reasons why the configuration needs force.
-		Hazards []string `json:"hazards,omitempty"`
-		// Defects is omitted by older versions.
-		Defects Defects `json:"defects,omitzero"`
+		Output       []string  `json:"said"`
+		Invalid      bool      `json:"wrong"`
+		NoMailReason string    `json:"stops,omitempty"`
+		Files        Inventory `json:"files,omitempty"`
+		// Questions lists the reasons why the configuration needs consent. The latest release knows only Hazards, their texts.
+		Questions []api.Question `json:"questions,omitempty"`
+		Hazards   []string       `json:"hazards,omitempty"`
+		Defects   Defects        `json:"defects,omitzero"`
 	}
 	stateResponse struct {
 		Digest string `json:"digest"`
 		Error  string `json:"error"`
 		// Replaced is the number of the newest configuration if the node's file has replaced it, and otherwise 0.
-		// Older versions omit it.
-		Replaced *uint64 `json:"replaced,omitempty"`
+		Replaced uint64 `json:"replaced"`
 		// Switching means that the node is still updating its directory, and Stuck that Error prevents this.
 		Switching bool `json:"switching,omitempty"`
 		Stuck     bool `json:"stuck,omitempty"`
-		// Applying means that the node is downloading or loading a configuration. Older versions omit it.
+		// Applying means that the node is downloading or loading a configuration.
 		Applying bool `json:"applying,omitempty"`
 		// Applied is the digest of the last version installed, and KeptEdits is set if that has left edited settings.
 		Applied   string `json:"applied,omitempty"`
@@ -94,8 +93,8 @@ func (r *Manager) LocalStatus() *api.Configuration {
 	return c
 }
 
-// Push validates a configuration on all reachable members and, if none finds an error, stores it and waits for
-// them to apply it. A configuration that equals the newest one is not stored again.
+// Push validates a configuration on all reachable members and, if none finds an error and no question is open, stores
+// it and waits for them to apply it. A configuration that equals the newest one is not stored again.
 func (r *Manager) Push(ctx context.Context, q api.PushRequest) (*api.PushResponse, error) {
 	if err := r.refuseInFileMode(); err != nil {
 		return nil, err
@@ -103,17 +102,12 @@ func (r *Manager) Push(ctx context.Context, q api.PushRequest) (*api.PushRespons
 	if q.Discard && !q.CheckOnly {
 		return r.discardEdits(ctx)
 	}
-	if !q.CheckOnly {
-		if err := r.syncMap(ctx); err != nil {
-			return nil, err
-		}
+	if err := r.syncMap(ctx); err != nil {
+		return nil, err
 	}
 	h := r.history()
 	if q.ExpectedNumber != nil && *q.ExpectedNumber != h.newest.Number {
 		return nil, errConcurrentPush
-	}
-	if q.Reason != "" && r.o.Node.Map().FormatVersion < formatversion.ConfigurationReasons {
-		return nil, api.ErrReasonUnsupported
 	}
 	node, shared, err := r.requestedConfig(ctx, h, &q)
 	if err == nil && q.KeepUsers {
@@ -125,20 +119,25 @@ func (r *Manager) Push(ctx context.Context, q api.PushRequest) (*api.PushRespons
 	if err != nil {
 		return nil, err
 	}
+	if h.undoesLatestChange(&q) { // it only takes away what that change has added
+		q.Accept = append(slices.Clone(q.Accept), api.QuestionDamageTable, api.QuestionRemoveKey, api.QuestionReplaceShared)
+	}
 	// q.Number names the stored version to roll back to, and is 0 for a new configuration.
 	isApply := q.FromNodeDirectory && q.Interactive
-	request := checkRequest{Text: shared.Text, Strict: isApply, Proposed: q.Number == 0}
+	request := checkRequest{Text: shared.Text, Strict: isApply, Proposed: q.Number == 0, ProtectsEdits: isPushFromOutside(&q) && q.PreviewMS > 0}
 	if q.FromNodeDirectory && (!q.Partial || h.newest.Number == 0) { // a standalone node reloads all its files
 		request.Author = r.o.Node.Name()
 	}
-	nodes, defects := r.checkOnMembers(ctx, request, q.Force)
+	nodes, defects := r.checkOnMembers(ctx, request, &q)
 	out := &api.PushResponse{Nodes: nodes}
 	reportNewDefects(&q, defects, out)
 	out.Notes, err = r.unappliedChangeNotes(node, shared, pushKind{reloads: isApply, trial: q.ConfirmSeconds > 0})
 	if err != nil {
 		return nil, err
 	}
-	r.runClusterChecks(ctx, h, &q, shared, out)
+	v := &review{r: r, h: h, q: &q, node: node, shared: shared}
+	v.runClusterChecks(ctx, out)
+	v.addQuestions(ctx, out)
 	var edited edits
 	if isApply && (!q.Partial || h.newest.Number == 0) {
 		edited = r.findEdits()
@@ -147,16 +146,22 @@ func (r *Manager) Push(ctx context.Context, q api.PushRequest) (*api.PushRespons
 	if isApply && slices.ContainsFunc(out.Nodes, func(n api.NodePushResult) bool { return n.Invalid }) {
 		out.LoadedEdits = r.loadedEdits(r.findEdits())
 	}
-	if slices.ContainsFunc(out.Nodes, func(n api.NodePushResult) bool { return n.Invalid || q.CheckOnly || (n.StopsMail != "" && !q.Force) }) {
+	if out.HasObjections(&q) || len(out.Questions) > 0 {
 		return out, nil
 	}
 	if err := r.requireStored(shared, out.Nodes); err != nil && q.Number == 0 { // a majority already has an earlier version
 		return nil, err
 	}
+	if q.CheckOnly {
+		return out, h.checkTrialAllows(&q, shared.Digest, r.o.Now())
+	}
 	if err := r.commit(ctx, h.newest.Number, &q, shared, edited, out); errors.Is(err, control.ErrVersionConflict) {
 		return nil, errConcurrentPush
 	} else if err != nil {
 		return nil, err
+	}
+	if err := v.recordPush(ctx, out.Pushed.Number); err != nil {
+		out.Notes = append(out.Notes, "The next push may take this one for a change on a node, because it could not be recorded: "+err.Error()+".")
 	}
 	r.awaitApplied(ctx, out, q.Partial)
 	if u := r.Unconfirmed(); u != nil && u.Number == out.Pushed.Number {
@@ -174,8 +179,9 @@ func (r *Manager) requestedConfig(ctx context.Context, h *history, q *api.PushRe
 	if err != nil {
 		return node, shared, err
 	}
-	if (h.isUnconfirmed(x) || r.failedEarlierTrial(h, x)) && !q.Force {
-		return node, shared, fmt.Errorf("configuration %d was never confirmed; choose another number from quorumta cluster config list, or use --force", x.Number)
+	if (h.isUnconfirmed(x) || r.failedEarlierTrial(h, x)) && !q.Accepts(api.QuestionUnconfirmed) {
+		return node, shared, fmt.Errorf("configuration %d was never confirmed; choose another number from quorumta cluster config list, or %s",
+			x.Number, api.ConsentAdvice(api.QuestionUnconfirmed))
 	}
 	shared, err = r.loadItem(ctx, x)
 	return node, shared, err
@@ -185,7 +191,24 @@ func (r *Manager) requestedConfig(ctx context.Context, h *history, q *api.PushRe
 // trial, but the rollback of a trial is stored under a name that ends with that of a node, and any other under that of a user.
 func (r *Manager) failedEarlierTrial(h *history, x control.Item) bool {
 	actor := api.RolledBackBy(h.successor(x.Number).By)
-	return actor != "" && slices.ContainsFunc(r.o.Node.Nodes(), func(n health.NodeStatus) bool { return n.Name == actor || strings.HasSuffix(actor, viaNode+n.Name) })
+	return actor != "" && slices.ContainsFunc(r.o.Node.Nodes(), func(n health.NodeStatus) bool {
+		return n.Name == actor || strings.HasSuffix(actor, viaNode+n.Name)
+	})
+}
+
+// wouldEndTrial reports whether a push of the configuration with this digest replaces one on trial.
+func (h *history) wouldEndTrial(digest string, now time.Time) bool {
+	return h.isOnTrial() && (!h.awaitsConfirmation(now) || digest != h.newest.Label)
+}
+
+// checkTrialAllows returns an error if the push q, of the configuration with this digest, must wait for the end of a trial.
+// A partial change is built on the configuration on trial.
+func (h *history) checkTrialAllows(q *api.PushRequest, digest string, now time.Time) error {
+	if h.wouldEndTrial(digest, now) && (q.Partial || (q.ConfirmSeconds > 0 && h.awaitsConfirmation(now))) {
+		return fmt.Errorf("configuration %d is still awaiting confirmation; first run quorumta cluster config confirm or quorumta cluster config rollback",
+			h.newest.Number)
+	}
+	return nil
 }
 
 // commit makes shared the newest configuration, and describes it in out. previousNumber is the number of the newest one
@@ -200,13 +223,14 @@ func (r *Manager) commit(ctx context.Context, previousNumber uint64, q *api.Push
 	if q.Number != 0 {
 		item.By = api.RollbackAuthor(q.By, previousNumber)
 	}
-	switch awaitsConfirmation := h.awaitsConfirmation(r.o.Now()); {
-	case h.newest.Number != previousNumber:
+	if h.newest.Number != previousNumber {
 		return control.ErrVersionConflict
-	case !h.isOnTrial(), awaitsConfirmation && item.Label == h.newest.Label: // there is no trial, or this push repeats the configuration on trial
-	case awaitsConfirmation && q.ConfirmSeconds > 0, q.Partial: // a partial change is built on the configuration on trial
-		return fmt.Errorf("configuration %d is still awaiting confirmation; first run quorumta cluster config confirm or quorumta cluster config rollback", previousNumber)
-	default:
+	}
+	now := r.o.Now()
+	if err := h.checkTrialAllows(q, shared.Digest, now); err != nil {
+		return err
+	}
+	if h.wouldEndTrial(shared.Digest, now) {
 		h, err = r.endTrial(ctx, h, q.By+" replaced it")
 		if err != nil {
 			return err
@@ -271,9 +295,9 @@ func (r *Manager) reapplyOnMembers(ctx context.Context, nodes []api.NodePushResu
 	}
 }
 
-// checkOnMembers validates a configuration on all live members concurrently. force accepts missing files and hazards.
+// checkOnMembers validates a configuration on all live members concurrently. push has the answers to their questions.
 // The results have the same indexes.
-func (r *Manager) checkOnMembers(ctx context.Context, q checkRequest, force bool) ([]api.NodePushResult, []Defects) {
+func (r *Manager) checkOnMembers(ctx context.Context, q checkRequest, push *api.PushRequest) ([]api.NodePushResult, []Defects) {
 	var live []string
 	nodes := []api.NodePushResult{}
 	members := r.pushTargets()
@@ -300,10 +324,13 @@ func (r *Manager) checkOnMembers(ctx context.Context, q checkRequest, force bool
 			n.Invalid = c.Invalid
 			n.StopsMail = c.NoMailReason
 			inventories[i] = c.Files
-			addForceReasons(n, c.Hazards, force)
+			if c.Questions == nil {
+				c.Questions = api.NewQuestions("", c.Hazards...)
+			}
+			addObjections(n, c.Questions, push)
 			defects[i] = c.Defects
 		}
 	}
-	reportMissingFiles(nodes, members, inventories, force)
+	reportMissingFiles(nodes, members, inventories, push.Accepts(api.QuestionMissingFile))
 	return nodes, defects
 }

@@ -84,7 +84,8 @@ func TestRestoredDirectory(t *testing.T) {
 					return
 				}
 				n := restored[0]
-				if warnings := strings.Join(n.LocalStatus().Warnings(), "\n"); strings.Contains(warnings, "out of date") != (x.edit != nil) || strings.Contains(warnings, "apply on") {
+				if warnings := strings.Join(n.LocalStatus().Warnings(), "\n"); strings.Contains(warnings, "out of date") != (x.edit != nil) ||
+					strings.Contains(warnings, "apply on") {
 					t.Errorf("the status says %q, want advice to discard the directory only after an edit", warnings)
 				}
 				q := api.PushRequest{Text: n.prepare(4), FromNodeDirectory: true, By: "ann"}
@@ -95,7 +96,8 @@ func TestRestoredDirectory(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if refused := strings.Contains(strings.Join(done.Nodes[0].Output, " "), "out of date"); refused != (x.edit != nil) || refused != (done.Pushed.Number == 0) {
+				if refused := strings.Contains(strings.Join(done.Nodes[0].Output, " "), "out of date"); refused != (x.edit != nil) ||
+					refused != (done.Pushed.Number == 0) {
 					t.Errorf("Push() = %+v, want a refusal only after an edit", done)
 				}
 			})
@@ -127,7 +129,8 @@ func TestRestoredDirectoryWithEditedFilesIsKept(t *testing.T) {
 				dir := filepath.Dir(n.file)
 				n.crash()
 				n.writeFile(n.ownText() + sharedText(0) + lookups)
-				if err := errors.Join(os.Mkdir(filepath.Join(dir, "sites"), 0o700), write("sites/a.example", "x")(dir), write("aliases", "a b\n")(dir)); err != nil {
+				if err := errors.Join(os.Mkdir(filepath.Join(dir, "sites"), 0o700),
+					write("sites/a.example", "x")(dir), write("aliases", "a b\n")(dir)); err != nil {
 					t.Fatal(err)
 				}
 				n.start()

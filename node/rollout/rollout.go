@@ -51,9 +51,9 @@ type Options struct {
 	Check func(ctx context.Context, q Candidate) Findings
 	// Inventory lists the local files of the valid configuration at path.
 	Inventory func(path string) Inventory
-	// Hazards returns the reasons why switching to the valid configuration at path needs force. previous is the
+	// Hazards returns the reasons why switching to the valid configuration at path needs consent. previous is the
 	// current version with its stored files, or nil if it has none.
-	Hazards func(previous *config.File, path string) []string
+	Hazards func(previous *config.File, path string) []api.Question
 	// Reload reloads the file. After an error the node keeps the old configuration.
 	Reload func(ctx context.Context) error
 	// Validator is the node's validation of its own files.
@@ -71,6 +71,10 @@ type Options struct {
 	// Preview replays recent mail through a shared configuration. newlyRejected is the share of the accepted
 	// recipients that it would reject.
 	Preview func(ctx context.Context, text []byte) (f *api.Preview, newlyRejected float64, err error)
+	// Impact summarizes the effect of a configuration on the latest mail.
+	Impact func(context.Context, api.ImpactRequest) (*api.ImpactResponse, error)
+	// CountCredentials returns the number of usable credentials of each application.
+	CountCredentials func() map[string]int
 	// Attribute compiles the running and the last confirmed configuration, to find the cause of failures.
 	Attribute func(confirmed []byte) (Attribution, error)
 	// CountBlocked returns how many deliveries on this node wait for those of the hosts that are reachable, but began
@@ -103,9 +107,9 @@ type Manager struct {
 	o            Options
 	writeMu      sync.Mutex // held while the file or a temporary copy is written
 	trialCounter trialCounter
-	// files holds the pushed files. filesOfItems caches their ID, a string, by the number of the stored configuration.
-	files        *store.FileSets
-	filesOfItems sync.Map
+	// files holds the pushed files. versions caches the results of describeVersion by the number of the stored configuration.
+	files    *store.FileSets
+	versions sync.Map
 	// summaries caches the results of summarize in the same way.
 	summaries sync.Map
 	// directory is changed only with writing held. switching is set meanwhile.
@@ -116,8 +120,11 @@ type Manager struct {
 	// keptEdits is set if the latest switch has left edited settings in the file.
 	keptEdits atomic.Bool
 	// reapply asks Run to apply the newest configuration even if it has done so before.
-	reapply  chan struct{}
-	caughtUp atomic.Bool
+	reapply chan struct{}
+	// syncRound is 1 at the start and is raised by Resync, which also signals resync. caughtUpRound is the last round
+	// whose configuration Run has applied or failed to apply.
+	syncRound, caughtUpRound atomic.Uint64
+	resync                   chan struct{}
 	// reloaded wakes Run after a reload.
 	reloaded chan struct{}
 	// newestAtStart is the number of the newest configuration when the node first reached the cluster. Run owns it.
@@ -140,7 +147,8 @@ type Manager struct {
 
 // Open returns a Manager and registers its RPCs. digest identifies the loaded configuration.
 func Open(o Options, digest string) (*Manager, error) {
-	r := &Manager{o: o, reapply: make(chan struct{}, 1), reloaded: make(chan struct{}, 1)}
+	r := &Manager{o: o, reapply: make(chan struct{}, 1), reloaded: make(chan struct{}, 1), resync: make(chan struct{}, 1)}
+	r.syncRound.Store(1)
 	if err := r.readStarted(digest); err != nil {
 		return nil, err
 	}
@@ -206,10 +214,6 @@ func (r *Manager) serveReapply(context.Context, struct{}) (struct{}, error) {
 	return struct{}{}, nil
 }
 
-// CaughtUp reports whether the node has applied, or failed to apply, the pushes and rollbacks that it missed
-// while it was down.
-func (r *Manager) CaughtUp() bool { return r.caughtUp.Load() || r.mode() == ModeFiles }
-
 // RunsUnconfirmed reports whether the node runs a configuration on trial, as far as it knows. Before CaughtUp,
 // that happens only if an older version applied it, which leaves no fallback file.
 func (r *Manager) RunsUnconfirmed() bool {
@@ -224,21 +228,18 @@ func (r *Manager) Run(ctx context.Context) error {
 	defer r.trialCounter.stop()
 	workers.Go(func() { r.watchTrials(ctx) })
 	workers.Go(func() { r.runFileMaintenance(ctx) })
-	syncing := make(chan struct{})
+	synced := make(chan uint64)
+	workers.Go(func() { r.followMembers(ctx) })
 	reconciled := make(chan struct{}, 1)
 	workers.Go(func() { r.watchOutdated(ctx, reconciled) })
-	workers.Go(func() {
-		for ctx.Err() == nil && r.syncMap(ctx) != nil {
-		}
-		close(syncing)
-	})
+	workers.Go(func() { r.runMapSync(ctx, synced) })
 	var syncedAt time.Time
-	// unsynced becomes nil once the cluster map is known to be current.
-	for backoff, force, unsynced := minBackoff, false, syncing; ctx.Err() == nil; {
+	var round uint64 // 0 until the cluster map is known to be no older than this process
+	for backoff, force := minBackoff, false; ctx.Err() == nil; {
 		changed := r.o.Node.MapChanged()
 		h := r.history()
 		awaitsConfirmation := h.awaitsConfirmation(r.o.Now())
-		err := r.reconcile(ctx, h, unsynced == nil, awaitsConfirmation, force)
+		err := r.reconcile(ctx, h, round != 0, awaitsConfirmation, force)
 		if err == nil {
 			err = r.resumeSwitch(ctx)
 		}
@@ -247,13 +248,13 @@ func (r *Manager) Run(ctx context.Context) error {
 		}
 		goroutine.Signal(reconciled)
 		contentMissing := errors.Is(err, cluster.ErrNoContent)
-		starting := contentMissing && (unsynced != nil || time.Since(syncedAt) < startupGrace)
+		starting := contentMissing && (round == 0 || time.Since(syncedAt) < startupGrace)
 		if !starting {
 			r.recordFailure(h.newest.Number, err)
 		}
 		r.updateTrialMonitor(ctx, h, awaitsConfirmation && r.trialNumber == h.newest.Number && r.runningDigest() == h.trial.Digest)
-		if unsynced == nil && !starting && (awaitsConfirmation || !r.RunsUnconfirmed()) {
-			r.caughtUp.Store(true)
+		if !starting && (awaitsConfirmation || !r.RunsUnconfirmed()) {
+			r.caughtUpRound.Store(round)
 		}
 		var retry, deadline <-chan time.Time
 		switch {
@@ -274,10 +275,12 @@ func (r *Manager) Run(ctx context.Context) error {
 		case <-changed:
 		case <-retry:
 		case <-deadline:
-		case <-unsynced:
-			unsynced = nil
+		case next := <-synced:
+			if round == 0 {
+				r.newestAtStart = r.history().newest.Number
+			}
+			round = next
 			syncedAt = time.Now()
-			r.newestAtStart = r.history().newest.Number
 		case <-r.reloaded:
 		case <-r.reapply:
 			force = true
@@ -409,7 +412,8 @@ func (r *Manager) recordApplied(a appliedRecord) error {
 
 // provenance returns the comment that says where a file's shared part came from.
 func provenance(x control.Item) string {
-	return config.StoredProvenancePrefix + fmt.Sprintf("configuration %d, pushed on %s by %s", x.Number, time.Unix(x.At, 0).UTC().Format(time.DateTime), authorName(x))
+	return config.StoredProvenancePrefix +
+		fmt.Sprintf("configuration %d, pushed on %s by %s", x.Number, time.Unix(x.At, 0).UTC().Format(time.DateTime), authorName(x))
 }
 
 // authorName returns who stored the configuration x, as one word and without the note that marks a rollback.

@@ -10,7 +10,7 @@ import (
 	"quorumta/cluster/control"
 	"quorumta/config"
 	"quorumta/config/store"
-	"quorumta/node/compile"
+	"quorumta/toolchain/compile"
 )
 
 // summarize names the settings and files in which the configuration x differs from its predecessor, and caches that
@@ -29,7 +29,7 @@ func (r *Manager) summarize(ctx context.Context, h *history, x control.Item) str
 	}
 	text := cmp.Or(abbreviate(names), "nothing")
 	r.summaries.Store(x.Number, text)
-	r.summaries.Delete(h.configs[0].Number) // the next to be dropped
+	evictDropped(&r.summaries, h)
 	return text
 }
 
@@ -76,36 +76,4 @@ func abbreviate(names []string) string {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNames], ", "), len(names)-maxNames)
 	}
 	return strings.Join(names, ", ")
-}
-
-// A history is limited to retainedLargeConfigs if its files exceed maxHistoryBytes, or if the compressed text of a
-// configuration exceeds maxSmallTextBytes. Snapshots and backups contain all texts.
-const (
-	retainedLargeConfigs = 10
-	maxHistoryBytes      = 1_000_000_000
-	maxSmallTextBytes    = 100_000
-)
-
-// retainCount returns how many configurations to retain when one with this content is added.
-func (r *Manager) retainCount(content []byte) int {
-	var total int64
-	seen := map[string]bool{}
-	for _, x := range r.history().configs {
-		cached, _ := r.filesOfItems.Load(x.Number)
-		id, _ := cached.(string)
-		m, err := r.files.Manifest(id)
-		if err != nil {
-			continue // the set takes no space here
-		}
-		for _, f := range m.Files {
-			if !seen[f.Sum] {
-				seen[f.Sum] = true
-				total += f.Size
-			}
-		}
-	}
-	if total > maxHistoryBytes || len(content) > maxSmallTextBytes {
-		return retainedLargeConfigs
-	}
-	return retainedConfigs
 }

@@ -99,7 +99,7 @@ func (r *Manager) checkUserChanges(ctx context.Context, h *history, q *api.PushR
 	if len(revived) > 0 {
 		reasons = append(reasons, "this configuration restores the revoked credentials of "+listUsers(revived)+"; --keep-users keeps the current ones")
 	}
-	if q.FromNodeDirectory && !r.usesWorkingCopy() && r.runningFileSetID() != "" && len(c.before.WithoutSecrets().Without(c.after.WithoutSecrets())) > 0 {
+	if q.FromNodeDirectory && r.o.Witness && r.runningFileSetID() != "" && len(c.before.WithoutSecrets().Without(c.after.WithoutSecrets())) > 0 {
 		reasons = append(reasons, "the node's directory lacks users that the cluster has, and may be out of date; --keep-users keeps them")
 	}
 	return describeCredentialChanges(c.before, c.after), reasons

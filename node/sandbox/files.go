@@ -123,7 +123,8 @@ func (a testedUser) copyRemedy(path string, info fs.FileInfo) string {
 	text, _ := os.ReadFile(a.configPath) // without it, there are no commands
 	pattern := regexp.MustCompile(regexp.QuoteMeta(path) + `([\s"',}\]]|$)`)
 	mentions := len(pattern.FindAll(text, -1))
-	if _, err := os.Lstat(target); err == nil || info.IsDir() || !sedSafe.MatchString(path+target) || mentions == 0 || mentions != strings.Count(string(text), path) {
+	if _, err := os.Lstat(target); err == nil || info.IsDir() || !sedSafe.MatchString(path+target) ||
+		mentions == 0 || mentions != strings.Count(string(text), path) {
 		return "; another account needs it as it is, so configure a copy that belongs to root and that the group " + a.group() + " can read"
 	}
 	return fmt.Sprintf(" (another account needs it, so use a copy, and renew that when the file changes): install -m 640 -o root -g %s %s %s && sed -i --follow-symlinks 's|%s|%[3]s%[5]s",

@@ -83,7 +83,8 @@ func deniedToNodeUser(ctx context.Context, f *config.File, refs []config.FileRef
 		return unusablePaths(f, refs, testedUser{User: runAs, name: name}, dir, f.DataDir)
 	}
 	messages, _ = unusablePaths(f, refs, testedUser{User: runAs, name: name})
-	_, fatal = unusablePaths(f, slices.DeleteFunc(slices.Clone(refs), func(n config.FileRef) bool { return n.Kind != schema.Socket }), testedUser{User: runAs, name: name})
+	_, fatal = unusablePaths(f, slices.DeleteFunc(slices.Clone(refs), func(n config.FileRef) bool { return n.Kind != schema.Socket }),
+		testedUser{User: runAs, name: name})
 	// Run the check as that user, and add the permission errors whose paths have not been reported yet.
 	output, err := runCheckAs(ctx, f, runAs)
 	if err != nil {
@@ -91,7 +92,8 @@ func deniedToNodeUser(ctx context.Context, f *config.File, refs []config.FileRef
 	}
 	reported := strings.Join(messages, "\n")
 	for line := range strings.Lines(output) {
-		if before, _, denied := strings.Cut(line, ": permission denied"); denied && !strings.Contains(reported, before[strings.LastIndexByte(before, ' ')+1:]+" cannot be read") {
+		if before, _, denied := strings.Cut(line, ": permission denied"); denied &&
+			!strings.Contains(reported, before[strings.LastIndexByte(before, ' ')+1:]+" cannot be read") {
 			messages = append(messages, strings.TrimSpace(line)+": the node runs as user "+name)
 		}
 	}

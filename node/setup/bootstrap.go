@@ -77,7 +77,7 @@ func bootstrapFile(f *config.File, dir string, absent []string) (FirstStart, err
 		return first, err
 	case first.Joining || (first.Cluster == "" && len(f.Cluster.Members) > 1):
 		return first, fmt.Errorf("%s is a member of an existing cluster and cannot bootstrap a new one: "+
-			"if it has lost its data, run quorumta cluster join", f.Node)
+			"if it has lost its data, run quorumta cluster rejoin", f.Node)
 	case first.Cluster == "" && existingData(f) != "":
 		return first, fmt.Errorf("%s is not empty: start the node with quorumta serve, or move the data away", f.DataDir)
 	case first.Cluster == "":

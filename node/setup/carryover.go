@@ -37,7 +37,7 @@ type savedItem struct {
 func EncodeItems(m control.Map, content func(control.Item) ([]byte, error)) (string, error) {
 	var all []savedItem
 	for _, x := range m.Items {
-		if x.Name == carryoverDoneItem {
+		if x.Name == carryoverDoneItem || x.Name == control.ReservationItem { // these concern only this cluster
 			continue
 		}
 		itemContent, err := content(x)

@@ -31,7 +31,7 @@ func restoreAll(t *testing.T, m control.Map, all []savedItem) (stored []string) 
 }
 
 func TestItemsAreRestoredInOrder(t *testing.T) {
-	first := control.Map{Version: 1, FormatVersion: formatversion.Certificates, Members: []control.Member{{Name: "n1"}}}
+	first := control.Map{Version: 1, FormatVersion: formatversion.Released, Members: []control.Member{{Name: "n1"}}}
 	held := map[uint64][]byte{}
 	for i, text := range []string{"configuration 1", "acme/account a", "configuration 2", "configuration 3"} {
 		name, label, _ := strings.Cut(text, " ")
@@ -49,7 +49,7 @@ func TestItemsAreRestoredInOrder(t *testing.T) {
 		all = append(all, savedItem{x, held[x.Number]})
 	}
 	want := []string{"configuration1", "acme/accounta", "configuration2", "configuration3", carryoverDoneItem}
-	fresh := control.Map{Version: 1, FormatVersion: formatversion.Certificates, Members: []control.Member{{Name: "n1"}}}
+	fresh := control.Map{Version: 1, FormatVersion: formatversion.Released, Members: []control.Member{{Name: "n1"}}}
 	if got := restoreAll(t, fresh, all); !slices.Equal(got, want) {
 		t.Errorf("restored items = %v, want %v", got, want)
 	}
@@ -62,5 +62,16 @@ func TestItemsAreRestoredInOrder(t *testing.T) {
 	half.Items = []control.Item{{Name: "configuration", Label: "new", Number: 7, Hash: []byte("x")}}
 	if got := restoreAll(t, half, all); !slices.Equal(got, []string{"configurationnew", "acme/accounta", carryoverDoneItem}) {
 		t.Errorf("items = %v, want the newer configuration kept", got)
+	}
+}
+
+func TestReservationIsNotCarriedOver(t *testing.T) {
+	m := control.Map{Items: []control.Item{{Name: "configuration"}, {Name: control.ReservationItem, Label: control.Reservation{Node: "n1"}.Label()}}}
+	text, err := EncodeItems(m, func(control.Item) ([]byte, error) { return nil, nil })
+	if err != nil {
+		t.Fatal(err)
+	}
+	if names, err := CountItems(text); err != nil || len(names) != 1 || names["configuration"] != 1 {
+		t.Errorf("the saved items are %v (%v), want only the configuration", names, err)
 	}
 }

@@ -73,20 +73,12 @@ func (k SigningKey) Record() (string, error) {
 	return dns.TXTLine(dkim.RecordName(k.Selector, k.Domain), key.Record()), nil
 }
 
-// Rule returns an entry of the dkim section that signs the domain's mail if it is a bounce, is authenticated, or
-// comes from one of the named networks or, with forApplications, from a declared application. Any other mail may be forged.
-func (k SigningKey) Rule(nets []string, forApplications, staged bool) string {
-	ours := `message.report || client.login != ""`
+// Rule returns an entry of the dkim section for the domain. It does not test the client, so it signs the mail of
+// whichever clients are our own at the time, and no forged mail.
+func (k SigningKey) Rule(staged bool) string {
 	more := ""
-	for _, name := range nets {
-		ours += " || client.ip in nets." + name
-	}
-	if forApplications {
-		ours += " || message.application in applications"
-	}
 	if staged {
 		more = ", staged: true"
 	}
-	return fmt.Sprintf(`{name: %s, if: 'from.domain == %[2]q && (%s)', domain: '%[2]q', selector: '%[4]q', key: '%q'%s}`,
-		k.Name(), k.Domain, ours, k.Selector, k.File(), more)
+	return fmt.Sprintf(`{name: %s, if: 'from.domain == %[2]q', domain: '%[2]q', selector: '%q', key: '%q'%s}`, k.Name(), k.Domain, k.Selector, k.File(), more)
 }

@@ -79,7 +79,9 @@ func newFakeCluster(t *testing.T) *fakeCluster {
 	c := &fakeCluster{t: t, dir: t.TempDir(), members: map[string]string{"n1": "127.0.0.1:7901"}}
 	c.ca, c.token = c.authority("ca")
 	c.registrar = &JoinServer{
-		Membership: c, Signer: func() (*pki.Authority, error) { return c.ca, nil }, Roots: func() *x509.CertPool { return wire.NewCertPool([][]byte{c.ca.DER()}) },
+		Membership: c, Signer: func() (*pki.Authority, error) { return c.ca, nil }, Roots: func() *x509.CertPool {
+			return wire.NewCertPool([][]byte{c.ca.DER()})
+		},
 		IsCurrentMember: func(cert control.Certificate) bool { return c.earlier == "" || cert.Incarnation != c.earlier },
 		Template:        func() (*ConfigTemplate, error) { return &ConfigTemplate{Domain: "example.com"}, nil },
 		Log:             slog.New(slog.DiscardHandler), Now: time.Now,
@@ -111,7 +113,10 @@ func (c *fakeCluster) applicant(name string) *joinClient {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	return &joinClient{Member: JoiningMember{Name: name, Incarnation: "i-" + name, Address: ":7904", FormatVersion: 1}, Key: key, CA: c.token.CA, Secret: slices.Clone(c.token.Secret[:])}
+	return &joinClient{
+		Member: JoiningMember{Name: name, Incarnation: "i-" + name, Address: ":7904", FormatVersion: 1},
+		Key:    key, CA: c.token.CA, Secret: slices.Clone(c.token.Secret[:]),
+	}
 }
 
 // open serves the cluster port of n1 until the test ends.
@@ -197,7 +202,8 @@ func TestTokenAdmitsExactlyOneNode(t *testing.T) {
 	}
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(a.CA))
-	if _, err := cert.Verify(x509.VerifyOptions{Roots: roots, DNSName: "n2"}); err != nil || !first.Key.Public().(interface{ Equal(crypto.PublicKey) bool }).Equal(cert.PublicKey) {
+	if _, err := cert.Verify(x509.VerifyOptions{Roots: roots, DNSName: "n2"}); err != nil ||
+		!first.Key.Public().(interface{ Equal(crypto.PublicKey) bool }).Equal(cert.PublicKey) {
 		t.Errorf("Verify() = %v, want a valid certificate for n2 with the applicant's key", err)
 	}
 	_, err = c.apply(c.applicant(""))
@@ -249,8 +255,8 @@ func TestRejoinWithOutdatedCANamesTheRemedy(t *testing.T) {
 	a.Certificate = []byte("never sent")
 	a.CA[0]++
 	_, err := c.apply(a)
-	if err == nil || !strings.Contains(err.Error(), "cluster.tls.ca") || !strings.Contains(err.Error(), "--token TOKEN --name n3") {
-		t.Errorf("apply() = %v, want an error that names cluster.tls.ca and how to join as n3", err)
+	if err == nil || !strings.Contains(err.Error(), "cluster.tls.ca") || !strings.Contains(err.Error(), "cluster rejoin --token TOKEN") {
+		t.Errorf("apply() = %v, want an error that names cluster.tls.ca and how to rejoin", err)
 	}
 }
 
@@ -271,7 +277,7 @@ func TestWipedNodeRejoinsWithCertificate(t *testing.T) {
 	}
 	a.Key = pair.PrivateKey.(crypto.Signer)
 	c.registrar.Signer = noKey // rejoining needs no new certificate
-	if _, err := c.apply(a); err == nil || !strings.Contains(err.Error(), "with a token") {
+	if _, err := c.apply(a); err == nil || !strings.Contains(err.Error(), "--token") {
 		t.Errorf("joining as a removed node = %v, want an error that asks for a token", err)
 	}
 	c.members["n3"] = "127.0.0.1:7903"
@@ -341,3 +347,12 @@ func TestOnlyFullNodeWithTokenGetsCAKey(t *testing.T) {
 		}
 	}
 }
+
+// CheckJoin implements Membership.
+func (c *fakeCluster) CheckJoin(context.Context, JoiningMember) error { return nil }
+
+// FormerCluster implements Membership.
+func (c *fakeCluster) FormerCluster() FormerCluster { return FormerCluster{} }
+
+// RestrictsWitnesses implements Membership.
+func (c *fakeCluster) RestrictsWitnesses() bool { return false }

@@ -91,7 +91,11 @@ func (p Plan) verifyNode(path string, n Node, hostname string) (ca []byte, err e
 	var d differences
 	d.compare("node", f.Node, n.Name)
 	d.compare("hostname", f.Hostname, hostname)
-	d.compare("cluster.members", fmt.Sprint(f.Cluster.Members), fmt.Sprint(members))
+	existing := maps.Clone(f.Cluster.Members)
+	if HasData(f) { // the node adds the members that join later
+		maps.DeleteFunc(existing, func(name, _ string) bool { return members[name] == "" })
+	}
+	d.compare("cluster.members", fmt.Sprint(existing), fmt.Sprint(members))
 	d.compare("cluster.zone", f.Cluster.Zone, n.Zone)
 	d.compare("the use of ACME", strconv.FormatBool(f.ACME != nil), strconv.FormatBool(p.Signed))
 	if postmaster, err := mail.ParseAddress(p.Postmaster); err == nil && p.Postmaster != "" {
@@ -238,7 +242,7 @@ func (n JoinOptions) Verify(path string) (*Admission, error) {
 		return nil, err
 	}
 	if a == nil {
-		return nil, fmt.Errorf("%s exists, but the node has no data and no record of joining a cluster; if it has lost its data, run quorumta cluster join", path)
+		return nil, fmt.Errorf("%s exists, but the node has no data and no record of joining a cluster; if it has lost its data, run quorumta cluster rejoin", path)
 	}
 	if !slices.ContainsFunc(append(m.Authorities, ca), func(der []byte) bool { return sha256.Sum256(der) == n.Token.CA }) {
 		return nil, fmt.Errorf("%s belongs to another cluster than the token, or the token predates a CA rotation", path)
@@ -288,7 +292,7 @@ func readMembership(f *config.File) (*Admission, control.Map, error) {
 	}
 	self, listed := m.Member(f.Node)
 	if id.Obsolete().Cause != "" || self.Leaving || (id.Admitted() && (!listed || self.Incarnation != id.Incarnation())) {
-		return nil, m, fmt.Errorf("%s shows that %s has been removed from its cluster or replaced; move the node's files aside and join with a new token", f.DataDir, f.Node)
+		return nil, m, fmt.Errorf("%s shows that %s has been removed from its cluster or replaced; to add it again, run quorumta cluster rejoin", f.DataDir, f.Node)
 	}
 	a := &Admission{Node: f.Node, Incarnation: id.Incarnation(), Cluster: id.Cluster(), Config: f.Path(), Members: maps.Clone(f.Cluster.Members)}
 	if listed {

@@ -93,7 +93,8 @@ func (n JoinOptions) Join(ctx context.Context) (*Admission, error) {
 		return nil, err
 	}
 	path, err := admittedNode{
-		InstallDirs: n.InstallDirs, Dir: n.Dir, Hostname: n.Hostname, Address: a.Member.Address, Zone: n.Zone, Witness: n.Witness, Incarnation: a.Member.Incarnation, Key: key, Response: resp, Now: n.Now,
+		InstallDirs: n.InstallDirs, Dir: n.Dir, Hostname: n.Hostname, Address: a.Member.Address, Zone: n.Zone,
+		Witness: n.Witness, Incarnation: a.Member.Incarnation, Key: key, Response: resp, Now: n.Now,
 		Certificate: n.Certificate,
 	}.write()
 	if err != nil {
@@ -104,7 +105,7 @@ func (n JoinOptions) Join(ctx context.Context) (*Admission, error) {
 	}
 	return &Admission{
 		Node: resp.Name, Incarnation: a.Member.Incarnation, Cluster: resp.Cluster, Config: path, Members: resp.Members, SingleCopy: resp.SingleCopy,
-		FloatingAddresses: resp.FloatingAddresses,
+		FloatingAddresses: resp.FloatingAddresses, NeedsMemberList: resp.Template.ManagedBy == managedByFiles,
 	}, nil
 }
 
@@ -120,7 +121,15 @@ type Admission struct {
 	SingleCopy bool `json:"single_copy,omitempty"`
 	// FloatingAddresses maps the cluster's floating addresses to their VRRP router IDs. A witness gets none.
 	FloatingAddresses map[string]int `json:"floating_addresses,omitempty"`
+	// NeedsMemberList means that the administrator has to put Members in cluster.members, because the nodes never write their files.
+	NeedsMemberList bool `json:"needs_member_list,omitempty"`
 }
+
+// With these values of cluster.managed_by, a node never writes its configuration, or runs only stored versions.
+const (
+	managedByFiles = "files"
+	managedByPush  = "push"
+)
 
 // admittedNode is a node that a running cluster has admitted.
 type admittedNode struct {
@@ -245,7 +254,8 @@ func (j admittedNode) planNode() (Node, error) {
 func (j admittedNode) writeConfig(n Node, hostname, path string) error {
 	p := j.Response.Template
 	settings := nodeSettings{
-		Name: n.Name, Hostname: hostname, Listen: net.JoinHostPort(n.bindHost(), strconv.Itoa(n.Cluster)), Zone: j.Zone, Acknowledge: p.Acknowledge, ManagedBy: p.ManagedBy, Heartbeat: p.Heartbeat, LogKeep: p.LogKeep,
+		Name: n.Name, Hostname: hostname, Listen: net.JoinHostPort(n.bindHost(), strconv.Itoa(n.Cluster)), Zone: j.Zone,
+		Acknowledge: p.Acknowledge, ManagedBy: p.ManagedBy, Heartbeat: p.Heartbeat, LogKeep: p.LogKeep,
 		Admin: net.JoinHostPort(n.bindHost(), strconv.Itoa(n.Admin)), Metrics: n.Metrics, Guest: j.Response.CAKey == "", Witness: j.Witness,
 	}
 	var err error
@@ -278,7 +288,10 @@ func (j admittedNode) writeConfig(n Node, hostname, path string) error {
 			s.Listen = n.listenerAddress(s.Listen, len(listeners)+i)
 		}
 	}
-	return render(path, "joined.yaml.tmpl", map[string]any{"Head": settings, "Listeners": listeners, "SharesListeners": shared.SharesSection("listeners"), "Services": services, "Encryption": p.Encryption, "Shared": p.Shared})
+	return render(path, "joined.yaml.tmpl", map[string]any{
+		"Head": settings, "Listeners": listeners, "SharesListeners": shared.SharesSection("listeners"),
+		"Services": services, "Encryption": p.Encryption, "Shared": p.Shared,
+	})
 }
 
 // listenerAddress adapts the address of another member's listener i for this node.

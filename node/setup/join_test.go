@@ -2,6 +2,7 @@ package setup
 
 import (
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -39,20 +40,22 @@ func admitted(t *testing.T, p Plan, address string) admittedNode {
 		t.Fatal(err)
 	}
 	members := map[string]string{"n4": address}
-	for name, a := range f.Cluster.Members {
-		members[name] = a
-	}
+	maps.Copy(members, f.Cluster.Members)
 	return admittedNode{
 		Dir: p.Dir, Address: address, Zone: "ber", Incarnation: NewIncarnation(), Key: key, Now: time.Now(),
 		Response: &joinResponse{
 			Cluster: "c1", Name: "n4", CA: string(ca.PEM()), Certificate: string(cert), Members: members,
 			Template: &ConfigTemplate{
 				Domain: "example.com", Heartbeat: "2s", LogKeep: "2GB", Shared: string(shared),
-				Listeners: []ListenerTemplate{{Name: "mx", Address: f.Listeners[0].Address, TLS: "offer", Extensions: f.Listeners[0].Extensions}, {Name: "sub", Address: ":587", TLS: "require", More: ListenerSettings(&value.Listener{
-					Banner: "${hostname} \"here\"", Limits: value.ListenerLimits{MessageSize: 5_000_000}, TLS: &value.ListenerTLS{Mode: "require", MinVersion: "1.3"},
-					Priority: "loopback", FutureRelease: &value.FutureRelease{From: "loopback", Max: value.Duration(30 * 24 * time.Hour)},
-					Submission: &value.Submission{Domain: "apps.example", HideClient: true, HeadersRemove: []string{"X-*"}},
-				})}, {Name: "local", Address: "/run/quorumta/smtp"}},
+				Listeners: []ListenerTemplate{
+					{Name: "mx", Address: f.Listeners[0].Address, TLS: "offer", Extensions: f.Listeners[0].Extensions},
+					{Name: "sub", Address: ":587", TLS: "require", More: ListenerSettings(&value.Listener{
+						Banner: "${hostname} \"here\"",
+						Limits: value.ListenerLimits{MessageSize: 5_000_000}, TLS: &value.ListenerTLS{Mode: "require", MinVersion: "1.3"},
+						Priority: "loopback", FutureRelease: &value.FutureRelease{From: "loopback", Max: value.Duration(30 * 24 * time.Hour)},
+						Submission: &value.Submission{Domain: "apps.example", HideClient: true, HeadersRemove: []string{"X-*"}},
+					})}, {Name: "local", Address: "/run/quorumta/smtp"},
+				},
 			},
 		},
 	}
@@ -82,13 +85,15 @@ func TestJoinedNodeInheritsClusterSettings(t *testing.T) {
 		}
 		if l := f.Listeners[1]; l.TLSMode() != "require" || l.TLS.MinVersion != "1.3" || l.Banner != `${hostname} "here"` || l.Limits.MessageSize != 5_000_000 {
 			t.Errorf("listener 1 = %+v, want the member's TLS, banner and size settings", l)
-		} else if s := l.Submission; s == nil || s.Domain != "apps.example" || !s.HideClient || l.Priority != "loopback" || time.Duration(l.FutureRelease.Max) != 720*time.Hour {
+		} else if s := l.Submission; s == nil || s.Domain != "apps.example" || !s.HideClient ||
+			l.Priority != "loopback" || time.Duration(l.FutureRelease.Max) != 720*time.Hour {
 			t.Errorf("submission, priority, release = %+v, %q, %+v; want the member's settings", s, l.Priority, l.FutureRelease)
 		}
 		if l := f.Listeners[2]; !l.IsUnixSocket() {
 			t.Errorf("listener 2 = %+v, want a local listener", l)
 		}
-		if f.Node != "n4" || f.Hostname != "n4.example.com" || time.Duration(f.Cluster.Heartbeat) != 2*time.Second || f.Cluster.LogKeep != 2e9 || f.Cluster.Zone != "ber" || len(f.Cluster.Members) != 4 {
+		if f.Node != "n4" || f.Hostname != "n4.example.com" || time.Duration(f.Cluster.Heartbeat) != 2*time.Second ||
+			f.Cluster.LogKeep != 2e9 || f.Cluster.Zone != "ber" || len(f.Cluster.Members) != 4 {
 			t.Errorf("configuration = %+v, want n4 with the cluster's settings and 4 members", f)
 		}
 		if f.Listeners[0].Address != want[0] || f.Admin.Listen != want[1] || f.Cluster.Listen != address || f.Routers[0].Name != "smarthost" {

@@ -10,7 +10,7 @@ import (
 	"net"
 
 	"quorumta/cluster/wire"
-	"quorumta/internal/keepalived"
+	"quorumta/internal/errutil"
 )
 
 // joinClient is the joining node's side of the protocol.
@@ -33,7 +33,7 @@ type joinClient struct {
 	// CheckFiles, if not nil, is called before the node is admitted, with its name and joinResponse.Files. An error
 	// cancels the application.
 	CheckFiles func(name string, files []string) error
-	// CheckMembers is like CheckFiles for joinResponse.Members, which a member of an older version leaves empty.
+	// CheckMembers is like CheckFiles for joinResponse.Members.
 	CheckMembers func(ctx context.Context, members map[string]string) error
 }
 
@@ -96,7 +96,7 @@ func (a *joinClient) send(ctx context.Context, address string, request joinReque
 func (a *joinClient) sendOnce(ctx context.Context, address string, request joinRequest) (*joinResponse, error) {
 	request = joinRequest{
 		Version: joinRequestVersion, Member: a.Member, Secret: a.Secret, Certificate: a.Certificate, Renew: a.Renew, Polls: true, WantsCAKey: a.WantsCAKey,
-		Preflight: request.Preflight, ClientCAOffset: request.ClientCAOffset,
+		Preflight: request.Preflight, Check: request.Check, ClientCAOffset: request.ClientCAOffset,
 	}
 	var err error
 	request.Proof, err = signProof(a.Key, a.Member.Incarnation)
@@ -109,10 +109,8 @@ func (a *joinClient) sendOnce(ctx context.Context, address string, request joinR
 	}
 	body, err = wire.Join(ctx, joinNetwork{}, address, a.CA, body)
 	if errors.Is(err, wire.ErrCAMismatch) && len(a.Certificate) > 0 {
-		return nil, fmt.Errorf("the CA of %s does not match cluster.tls.ca: check that this address is a member of the node's cluster. "+
-			"If the CA has been rotated, run quorumta cluster token on a member, move this node's configuration directory aside, "+
-			"and run quorumta init --join %s --token TOKEN --name %s%s. Then restore the node's own settings and SMTP certificate",
-			address, address, a.Member.Name, keepalived.InstalledJoinSuffix())
+		return nil, errutil.Mark(fmt.Errorf("the CA of %s does not match cluster.tls.ca: check that this address is a member of the node's cluster. "+
+			"If the cluster has been restored or its CA has been rotated, %s", address, tokenAdvice), err)
 	}
 	if err != nil {
 		return nil, err

@@ -32,6 +32,14 @@ type Membership interface {
 	RedeemToken(ctx context.Context, secret []byte, m JoiningMember) error
 	// Join admits an authenticated member. It fails if the name's current incarnation is alive.
 	Join(ctx context.Context, m JoiningMember) error
+	// CheckJoin returns an error if Join would fail even after the name's current incarnation has stopped, or if the
+	// other members have no quorum without it.
+	CheckJoin(ctx context.Context, m JoiningMember) error
+	// FormerCluster returns the cluster from which this member was recovered, without the members that have been removed
+	// since.
+	FormerCluster() FormerCluster
+	// RestrictsWitnesses reports whether witnesses have no access to mail.
+	RestrictsWitnesses() bool
 }
 
 // JoinServer handles join requests on one member.
@@ -62,6 +70,8 @@ type JoinServer struct {
 	FloatingAddresses func() map[string]int
 	// ClientCAs, if set, returns joinResponse.ClientCAs. It requires HasToken.
 	ClientCAs func() []byte
+	// Relay is this member's name if it serves mailimport.NewRelayClient, and otherwise "".
+	Relay string
 	// OnJoined, if set, is told of each node that is admitted, and of the credential that it has presented.
 	OnJoined func(m JoiningMember, credential string)
 	Log      *slog.Logger
@@ -82,6 +92,9 @@ func newJoinError(format string, args ...any) error { return joinError{fmt.Sprin
 // noCAKeyMessage starts the refusal of a member that cannot sign. Other versions match this text, so it must not
 // change.
 const noCAKeyMessage = "this member has no cluster.tls.ca_key to sign with"
+
+// tokenAdvice ends the refusal of a node's certificate.
+const tokenAdvice = "get a token with quorumta cluster token on a member, and run quorumta cluster rejoin --token TOKEN on this node"
 
 // maxSharedConfigBytes is the size limit of the shared configuration in a joinResponse, in bytes. The cluster port carries
 // at most 64 KiB.
@@ -118,6 +131,9 @@ func (reg *JoinServer) processRequest(ctx context.Context, body []byte) (*joinRe
 	if err := reg.validateRequest(&r, key); err != nil {
 		return nil, err
 	}
+	if r.Check && reg.Files != nil {
+		return reg.check(ctx, r)
+	}
 	if reg.asksForClientCAs(ctx, r) {
 		return reg.clientCAPart(*r.ClientCAOffset), nil
 	}
@@ -125,14 +141,10 @@ func (reg *JoinServer) processRequest(ctx context.Context, body []byte) (*joinRe
 		prepareCtx, cancel := context.WithTimeout(ctx, prepareWait)
 		defer cancel()
 		if err := reg.Prepare(prepareCtx); err != nil {
-			switch {
-			case prepareCtx.Err() != nil && r.Polls:
+			if prepareCtx.Err() != nil {
 				return &joinResponse{Pending: true}, nil
-			case prepareCtx.Err() != nil:
-				return nil, newJoinError("this member is still storing its configuration; try again; the token is still valid")
-			default:
-				return nil, newJoinError("%v; the token is still valid", err)
 			}
+			return nil, newJoinError("%v; the token is still valid", err)
 		}
 	}
 	if isNew := len(r.Certificate) == 0; r.Preflight && reg.Files != nil && (!isNew || reg.HasToken(ctx, r.Secret)) {
@@ -221,7 +233,7 @@ func (reg *JoinServer) conflictingName(host, self string) string {
 }
 
 // verifyCertificate checks that the request's certificate is trusted, matches key and belongs to the named
-// member.
+// member, or to a member of the cluster from which this one was recovered.
 func (reg *JoinServer) verifyCertificate(r *joinRequest, key crypto.PublicKey) error {
 	cert, err := x509.ParseCertificate(r.Certificate)
 	if err != nil {
@@ -231,7 +243,7 @@ func (reg *JoinServer) verifyCertificate(r *joinRequest, key crypto.PublicKey) e
 		Roots: reg.Roots(), CurrentTime: reg.Now(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	})
 	if err != nil {
-		return newJoinError("the certificate was not issued by this cluster's CA, or has expired: join with a token (quorumta cluster token)")
+		return newJoinError("the certificate was not issued by this cluster's CA, or has expired: %s", tokenAdvice)
 	}
 	if own, ok := cert.PublicKey.(interface{ Equal(crypto.PublicKey) bool }); !ok || !own.Equal(key) {
 		return newJoinError("the join request is not signed with the certificate's key")
@@ -239,12 +251,13 @@ func (reg *JoinServer) verifyCertificate(r *joinRequest, key crypto.PublicKey) e
 	if cert.Subject.CommonName != r.Member.Name || r.Member.Name == control.FirstAdministrator {
 		return newJoinError("the certificate belongs to %q, not to %q: use the node's own certificate", cert.Subject.CommonName, r.Member.Name)
 	}
-	if _, has := reg.Membership.Members()[r.Member.Name]; !has {
-		return newJoinError("%q is not a member: a new or removed node must join with a token (quorumta cluster token)", r.Member.Name)
-	}
 	subject := control.ReadCertificate(cert)
-	if !reg.IsCurrentMember(subject) {
-		return newJoinError("the certificate belongs to an earlier member named %q: join with a token (quorumta cluster token)", r.Member.Name)
+	_, isMember := reg.Membership.Members()[r.Member.Name]
+	if !isMember && !reg.Membership.FormerCluster().admits(subject, r.Member.Witness, reg.Now()) {
+		return newJoinError("%q is not a member: %s", r.Member.Name, tokenAdvice)
+	}
+	if isMember && !reg.IsCurrentMember(subject) {
+		return newJoinError("the certificate belongs to an earlier member named %q: %s", r.Member.Name, tokenAdvice)
 	}
 	r.Member.CertIncarnation = subject.Incarnation
 	r.Member.CertIssuedUnix = subject.Issued

@@ -69,7 +69,8 @@ func (j admittedNode) installClientCAs(dir string) (string, error) {
 	}
 	// The name comes from another node, and must not overwrite this node's own files.
 	top, _, _ := strings.Cut(name, "/")
-	if !filepath.IsLocal(name) || store.IsReservedPath(configFile, name) || top == "ca.key" || top == "admin" || slices.Contains(joinedFiles(j.Response.Name), top) {
+	if !filepath.IsLocal(name) || store.IsReservedPath(configFile, name) || top == "ca.key" ||
+		top == "admin" || slices.Contains(joinedFiles(j.Response.Name), top) {
 		name = clientCAFile
 	}
 	path := filepath.Join(dir, name)

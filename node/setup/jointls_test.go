@@ -42,7 +42,10 @@ func TestJoinedNodeAnswersChallengesOnItsOwnAddress(t *testing.T) {
 	}{
 		{"10.0.0.4:7900", value.ChallengeListeners{}, value.ChallengeListeners{HTTP: ":80"}},
 		{"10.0.0.4:7900", value.ChallengeListeners{TLS: ":443"}, value.ChallengeListeners{TLS: ":443"}},
-		{"10.0.0.4:7900", value.ChallengeListeners{HTTP: "10.0.0.1:8080", TLS: "10.0.0.1:443"}, value.ChallengeListeners{HTTP: "10.0.0.4:8080", TLS: "10.0.0.4:443"}},
+		{
+			"10.0.0.4:7900", value.ChallengeListeners{HTTP: "10.0.0.1:8080", TLS: "10.0.0.1:443"},
+			value.ChallengeListeners{HTTP: "10.0.0.4:8080", TLS: "10.0.0.4:443"},
+		},
 		{"127.0.0.4:7900", value.ChallengeListeners{HTTP: "127.0.0.1:5002"}, value.ChallengeListeners{HTTP: "127.0.0.4:5002"}},
 		{"127.0.0.1:7904", value.ChallengeListeners{HTTP: "127.0.0.1:5002", TLS: ":443"}, value.ChallengeListeners{}},
 	} {

@@ -24,7 +24,7 @@ func ListenerSettings(l *value.Listener) map[string]string {
 	set("fallback_queue", l.FallbackQueue, l.FallbackQueue != "")
 	set("no_wait", l.NoWait, l.NoWait != "")
 	set("reverse_dns", l.ReverseDNS, l.ReverseDNS != nil)
-	set("once", l.Deduplicate, l.Deduplicate != "") // the legacy name of deduplicate: the joining node may run an older version
+	set("deduplicate", l.Deduplicate, l.Deduplicate != "")
 	set("mode", l.Mode, l.Mode != "")
 	if t := l.TLS; t != nil && (t.MinVersion != "" || len(t.Ciphers) > 0) {
 		section := map[string]any{"mode": l.TLSMode()}

@@ -115,7 +115,7 @@ func (m Machine) Write() (config string, err error) {
 	m.setPaths(&settings)
 	return config, render(config, "machine.yaml.tmpl", map[string]any{
 		"Head": settings, "Machine": m, "Open": len(m.Trust) > 0 || !isLoopback(n.Host),
-		"Plan": m.Plan, "Submission": fmt.Sprint(":", submissionPort), "Relaying": []string{"loopback", "trusted"}, "Lookups": m.lookups(true),
+		"Plan": m.Plan, "Submission": fmt.Sprint(":", submissionPort), "Lookups": m.lookups(true),
 		"Trusted": withLoopback(m.Trust), "Repairs": true, "Channels": m.alertChannels(),
 	})
 }

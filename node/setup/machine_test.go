@@ -30,8 +30,8 @@ func TestMachineConfigurationLoads(t *testing.T) {
 				t.Fatal(err)
 			}
 			m := Machine{
-				Plan:     Plan{Dir: filepath.Join(dir, "etc"), Nodes: PlanMachineNode("127.0.0.1", 7900), Domain: "localdomain", Now: time.Now()},
-				Hostname: "web1.corp.example", User: "nobody", InstallDirs: InstallDirs{State: filepath.Join(dir, "state"), Run: filepath.Join(dir, "run")},
+				Dir: filepath.Join(dir, "etc"), Nodes: PlanMachineNode("127.0.0.1", 7900), Domain: "localdomain", Now: time.Now(),
+				Hostname: "web1.corp.example", User: "nobody", State: filepath.Join(dir, "state"), Run: filepath.Join(dir, "run"),
 			}
 			m.Aliases = aliases
 			change(&m)

@@ -26,15 +26,17 @@ func usualSetups(t *testing.T) map[string]string {
 	local, hosts := plan(t), Plan{Dir: t.TempDir(), Domain: "corp.example", Now: time.Now()}
 	hosts.Nodes = PlanNodesOnHosts(map[string]string{"n1": "10.0.0.1"}, []string{"n1"}, 7900)
 	err := errors.Join(key.GenerateEd25519(), Write(local), Write(hosts))
-	full := Machine{Hostname: "mx1.corp.example", InstallDirs: InstallDirs{State: StateDir, Run: RunDir}, Plan: Plan{
+	full := Machine{Hostname: "mx1.corp.example", State: StateDir, Run: RunDir,
 		Dir: t.TempDir(), Nodes: PlanMachineNode("10.0.0.1", 7900), Now: time.Now(), Trust: []netip.Prefix{netip.MustParsePrefix("10.20.0.0/16")},
-		Smarthost: "smtp.isp.example:587", Login: &SmarthostLogin{"relay", []byte("sesame\n")}, Submission: true, Web: true, Signed: true, DKIM: []SigningKey{key},
-	}}
+		Smarthost: "smtp.isp.example:587",
+		Login:     &SmarthostLogin{"relay", []byte("sesame\n")}, Submission: true, Web: true, Signed: true, DKIM: []SigningKey{key}}
 	path, also := full.Write()
 	if err = errors.Join(err, also); err != nil {
 		t.Fatal(err)
 	}
-	return map[string]string{"one host": filepath.Join(local.Dir, "n1", configFile), "own hosts": filepath.Join(hosts.Dir, "n1", configFile), "everything": path}
+	return map[string]string{
+		"one host": filepath.Join(local.Dir, "n1", configFile), "own hosts": filepath.Join(hosts.Dir, "n1", configFile), "everything": path,
+	}
 }
 
 // manualFragments maps each example of a node's configuration to its page.

@@ -29,7 +29,7 @@ func CheckDataCA(dataDir string, ca [32]byte) error {
 	if strings.TrimSpace(string(text)) == hex.EncodeToString(ca[:]) {
 		return nil
 	}
-	return fmt.Errorf("%s belongs to another cluster: its CA does not match cluster.tls.ca. Mount this node's own disk, or move the data aside and run quorumta cluster join. "+
+	return fmt.Errorf("%s belongs to another cluster: its CA does not match cluster.tls.ca. Mount this node's own disk, or run quorumta cluster rejoin. "+
 		"If you replaced the CA on purpose, remove %s", dataDir, path)
 }
 

@@ -62,15 +62,11 @@ func FetchPushedFiles(ctx context.Context, f *config.File) error {
 	if err != nil {
 		return err
 	}
-	port, err := wire.New(o)
+	port, closePort, err := openClientPort(ctx, o)
 	if err != nil {
 		return err
 	}
-	var running sync.WaitGroup
-	defer running.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	running.Go(func() { _ = port.Run(ctx) }) // only closes the connections
+	defer closePort()
 	peers := store.Peers{Call: port.Call, Names: slices.DeleteFunc(slices.Sorted(maps.Keys(o.Members)), func(name string) bool { return name == f.Node })}
 	fileSets := store.NewFileSets(config.PushedFilesDir(f.Path()))
 	for attempt := 1; ; attempt++ {
@@ -93,6 +89,21 @@ func ChownPushedFiles(f *config.File) error {
 		return nil // there are none
 	}
 	return chownToNode(f, dir)
+}
+
+// openClientPort returns a cluster port for the result of clientOptions, and the function that closes it.
+func openClientPort(ctx context.Context, o wire.Options) (port *wire.Port, closePort func(), err error) {
+	port, err = wire.New(o)
+	if err != nil {
+		return nil, nil, err
+	}
+	var running sync.WaitGroup
+	ctx, cancel := context.WithCancel(ctx)
+	running.Go(func() { _ = port.Run(ctx) }) // only closes the connections
+	return port, func() {
+		cancel()
+		running.Wait()
+	}, nil
 }
 
 // clientOptions returns the options for a cluster port that only calls the other members.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto"
 	"crypto/sha256"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"maps"
@@ -48,47 +49,72 @@ func rejoin(ctx context.Context, f *config.File, version string, formatVersion i
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the node's certificate: %w", err)
 	}
-	key, ok := pair.PrivateKey.(crypto.Signer)
-	if !ok {
-		return nil, fmt.Errorf("%s does not contain a private key that can be used for signing", f.Cluster.TLS.Key)
-	}
-	ca, err := pki.ReadCertificate(f.Cluster.TLS.CA)
+	client, err := newRejoinClient(f, &pair, version, formatVersion)
 	if err != nil {
 		return nil, err
-	}
-	client := joinClient{
-		Member: JoiningMember{
-			Name: f.Node, Incarnation: NewIncarnation(), Address: f.Cluster.Members[f.Node], Version: version, FormatVersion: formatVersion, Zone: f.Cluster.Zone, Witness: f.Cluster.Witness,
-		},
-		Key: key, CA: sha256.Sum256(ca), Certificate: pair.Certificate[0],
 	}
 	if requireFiles {
 		if err := MissingFilesError(f.Path(), absent); err != nil {
 			return nil, err
 		}
-		client.CheckFiles = func(_ string, files []string) error {
-			return MissingFilesError(clusterConfig, missingFiles(dir, slices.DeleteFunc(files, f.Cluster.IsDistinct)))
-		}
+		client.CheckFiles = func(_ string, files []string) error { return checkClusterFiles(f, files) }
 	}
-	resp, err := joinWithRenewal(ctx, client, f)
+	resp, err := joinWithRenewal(ctx, client, f, f.Cluster.Members)
 	if err != nil {
 		return nil, err
 	}
-	first := FirstStart{
-		Cluster: resp.Cluster, Node: f.Node, Joining: true, Members: resp.Members,
-		Incarnations: map[string]string{f.Node: client.Member.Incarnation},
+	a := newAdmission(f, client, resp)
+	if err := writeFirstStart(f, a); err != nil {
+		return nil, err
 	}
-	if err := errors.Join(first.Write(dir), chownToNode(f, filepath.Join(dir, FirstStartFile))); err != nil {
-		return nil, fmt.Errorf("the cluster has readmitted %s, but first-start.json could not be set up; try again: %w", f.Node, err)
+	return a, nil
+}
+
+// newRejoinClient returns the client with which a configured node applies as a new incarnation.
+func newRejoinClient(f *config.File, pair *tls.Certificate, version string, formatVersion int) (joinClient, error) {
+	key, ok := pair.PrivateKey.(crypto.Signer)
+	if !ok {
+		return joinClient{}, fmt.Errorf("%s does not contain a private key that can be used for signing", f.Cluster.TLS.Key)
 	}
+	ca, err := pki.ReadCertificate(f.Cluster.TLS.CA)
+	if err != nil {
+		return joinClient{}, err
+	}
+	return joinClient{
+		Member: JoiningMember{
+			Name: f.Node, Incarnation: NewIncarnation(), Address: f.Cluster.Members[f.Node], Version: version,
+			FormatVersion: formatVersion, Zone: f.Cluster.Zone, Witness: f.Cluster.Witness,
+		},
+		Key: key, CA: sha256.Sum256(ca), Certificate: pair.Certificate[0],
+	}, nil
+}
+
+// checkClusterFiles returns an error if this machine lacks any of the files that a member's configuration uses.
+func checkClusterFiles(f *config.File, files []string) error {
+	return MissingFilesError(clusterConfig, missingFiles(filepath.Dir(f.Path()), slices.DeleteFunc(files, f.Cluster.IsDistinct)))
+}
+
+// newAdmission returns the admission of a configured node.
+func newAdmission(f *config.File, client joinClient, resp *joinResponse) *Admission {
 	return &Admission{
 		Node: f.Node, Incarnation: client.Member.Incarnation, Cluster: resp.Cluster, Config: f.Path(), Members: resp.Members, SingleCopy: resp.SingleCopy,
-	}, nil
+		NeedsMemberList: f.Cluster.ManagedBy == managedByFiles && !maps.Equal(f.Cluster.Members, resp.Members),
+	}
+}
+
+// writeFirstStart permits a readmitted node to start without data.
+func writeFirstStart(f *config.File, a *Admission) error {
+	dir := filepath.Dir(f.Path())
+	first := FirstStart{Cluster: a.Cluster, Node: f.Node, Joining: true, Members: a.Members, Incarnations: map[string]string{f.Node: a.Incarnation}}
+	if err := errors.Join(first.Write(dir), chownToNode(f, filepath.Join(dir, FirstStartFile))); err != nil {
+		return fmt.Errorf("the cluster has readmitted %s, but first-start.json could not be set up; try again: %w", f.Node, err)
+	}
+	return nil
 }
 
 // joinWithRenewal applies to rejoin and requests a certificate for the new incarnation, which invalidates the
 // old one. The node keeps the old certificate if the file cannot be replaced or no member can sign.
-func joinWithRenewal(ctx context.Context, a joinClient, f *config.File) (*joinResponse, error) {
+func joinWithRenewal(ctx context.Context, a joinClient, f *config.File, members map[string]string) (*joinResponse, error) {
 	path, err := filepath.EvalSymlinks(f.Cluster.TLS.Cert)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the node's certificate: %w", err)
@@ -96,10 +122,10 @@ func joinWithRenewal(ctx context.Context, a joinClient, f *config.File) (*joinRe
 	staged, err := fileutil.Stage(path, nil, 0o644, nil) // tests whether the file can be replaced
 	defer staged.Discard()
 	a.Renew = err == nil
-	resp, err := joinThroughAnyMember(ctx, a, f.Cluster.Members)
+	resp, err := joinThroughAnyMember(ctx, a, members)
 	if err != nil && a.Renew && strings.Contains(err.Error(), noCAKeyMessage) {
 		a.Renew = false
-		resp, err = joinThroughAnyMember(ctx, a, f.Cluster.Members)
+		resp, err = joinThroughAnyMember(ctx, a, members)
 	}
 	if err != nil || resp.Certificate == "" {
 		return resp, err
@@ -120,11 +146,11 @@ func joinWithRenewal(ctx context.Context, a joinClient, f *config.File) (*joinRe
 // requireEmptyNode fails if the node has data or a pending first-start file.
 func requireEmptyNode(f *config.File, dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, FirstStartFile)); err == nil {
-		return fmt.Errorf("%s exists, so the node will join its cluster automatically when you run quorumta serve. If the cluster was restored or recovered after quorumta init wrote this file, remove the file and run this command again", filepath.Join(dir, FirstStartFile))
+		return fmt.Errorf("%s exists, so the node will join its cluster automatically when you run quorumta serve. If the cluster was restored or recovered after quorumta init wrote this file, run quorumta cluster rejoin", filepath.Join(dir, FirstStartFile))
 	}
 	if existingData(f) != "" {
 		return fmt.Errorf("%s contains a node's data, so the node does not need to rejoin: run quorumta serve. "+
-			"If the data is damaged or belongs to another node, move it aside and run this command again; once the node runs, quorumta queue import adds the mail in it", f.DataDir)
+			"If the data is damaged or obsolete, run quorumta cluster rejoin", f.DataDir)
 	}
 	return nil
 }

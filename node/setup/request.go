@@ -45,10 +45,11 @@ type joinRequest struct {
 	Renew bool `json:"renew,omitempty"`
 	// Preflight asks only for joinResponse.Files. A member that does not know the token yet tries to redeem it instead.
 	Preflight bool `json:"preflight,omitempty"`
-	// ClientCAOffset makes a preflight request ask for the part of joinResponse.ClientCAs at that offset instead. Older versions
-	// ignore it.
+	// Check makes a preflight request ask for joinResponse.Verdict too.
+	Check bool `json:"check,omitempty"`
+	// ClientCAOffset makes a preflight request ask for the part of joinResponse.ClientCAs at that offset instead.
 	ClientCAOffset *int `json:"client_ca_offset,omitempty"`
-	// Polls means that the node understands joinResponse.Pending.
+	// Polls is always set. Members of release 28b0bacb send joinResponse.Pending only then.
 	Polls bool `json:"polls,omitempty"`
 	// WantsCAKey requests joinResponse.CAKey.
 	WantsCAKey bool `json:"wants_ca_key,omitempty"`
@@ -63,7 +64,7 @@ type joinResponse struct {
 	Cluster string `json:"cluster,omitempty"`
 	// Name is the new node's name.
 	Name string `json:"name,omitempty"`
-	// Witness confirms admission as a witness. Older versions ignore that request and admit a full node.
+	// Witness confirms admission as a witness.
 	Witness bool `json:"witness,omitempty"`
 	// CA and Certificate are PEM. They are empty if the node had a certificate and did not request renewal.
 	CA          string `json:"ca,omitempty"`
@@ -81,6 +82,8 @@ type joinResponse struct {
 	// Preflight means that the node has not been admitted. Only Name, Files and, for a token, the other Members are set
 	// then.
 	Preflight bool `json:"preflight,omitempty"`
+	// Verdict is the answer to joinRequest.Check, which also sets Cluster.
+	Verdict *joinVerdict `json:"verdict,omitempty"`
 	// Pending means that the member is still preparing for the node, which must repeat its request.
 	Pending bool `json:"pending,omitempty"`
 	// Files names the local files that the member's configuration uses, as that has them.
@@ -105,8 +108,7 @@ type ConfigTemplate struct {
 	Listeners   []ListenerTemplate `json:"listeners"`
 	// Services are the member's web UI and HTTP API.
 	Services []ServiceTemplate `json:"services,omitempty"`
-	// TLS is zero if the member runs an older version.
-	TLS TLSTemplate `json:"tls,omitzero"`
+	TLS      TLSTemplate       `json:"tls,omitzero"`
 	// Encryption is the member's encryption section in JSON, or "". It names the source of the keys, and never
 	// contains one.
 	Encryption string `json:"encryption,omitempty"`
@@ -114,8 +116,7 @@ type ConfigTemplate struct {
 	Shared string `json:"shared"`
 	// SharedGzip replaces a large Shared in transit.
 	SharedGzip []byte `json:"shared_gzip,omitempty"`
-	// Mode holds the permissions for the new file, from the member's. Older versions send 0, which means owner
-	// only.
+	// Mode holds the permissions for the new file, from the member's.
 	Mode uint32 `json:"mode,omitempty"`
 }
 

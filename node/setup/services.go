@@ -68,20 +68,20 @@ func (s *ServiceTemplate) copySettings(f *config.File, section *yaml.Node) {
 
 // toJSON returns a YAML value as JSON in which all scalars are strings, as the configuration's decoder reads them.
 func toJSON(n *yaml.Node) string {
-	text := ""
+	var text strings.Builder
 	for i, child := range n.Content {
 		if n.Kind == yaml.MappingNode && i%2 == 1 {
-			text += ": "
+			text.WriteString(": ")
 		} else if i > 0 {
-			text += ", "
+			text.WriteString(", ")
 		}
-		text += toJSON(child)
+		text.WriteString(toJSON(child))
 	}
 	switch {
 	case n.Kind == yaml.MappingNode:
-		return "{" + text + "}"
+		return "{" + text.String() + "}"
 	case n.Kind == yaml.SequenceNode:
-		return "[" + text + "]"
+		return "[" + text.String() + "]"
 	case n.Tag == "!!null":
 		return "null"
 	}

@@ -149,7 +149,8 @@ func (p Plan) writeNode(n Node, ca *pki.Authority, first FirstStart) error {
 	if err := ca.Save(dir); err != nil {
 		return err
 	}
-	if err := ca.Issue(dir, control.Certificate{Name: n.Name, Incarnation: first.Incarnations[n.Name]}, []string{n.Name, n.Host, p.hostname(n)}, p.Now); err != nil {
+	if err := ca.Issue(dir, control.Certificate{Name: n.Name, Incarnation: first.Incarnations[n.Name]},
+		[]string{n.Name, n.Host, p.hostname(n)}, p.Now); err != nil {
 		return err
 	}
 	if err := p.Certificate.write(dir, []string{p.hostname(n), n.Host}, p.Now); err != nil {
@@ -186,21 +187,14 @@ func (p Plan) writeConfig(n Node, path string) error {
 	if !n.OwnHost {
 		submission = n.SMTP + 1000 // as for the second listener of a node that joins
 	}
-	var relaying []string
-	if loopback {
-		relaying = append(relaying, "loopback")
-	}
 	usesTrusted := !loopback || len(p.Trust) > 0
-	if usesTrusted {
-		relaying = append(relaying, "trusted")
-	}
 	trusted := p.Trust
 	if loopback && usesTrusted {
 		trusted = withLoopback(trusted)
 	}
 	return render(path, "quorumta.yaml.tmpl", map[string]any{
 		"Head": settings, "Plan": p, "Loopback": loopback, "SMTP": n.listenAddress(n.SMTP), "Submission": n.listenAddress(submission),
-		"Relaying": relaying, "Lookups": p.lookups(p.Mailboxes), "Trusted": trusted, "Repairs": usesTrusted, "Channels": p.alertChannels(),
+		"Lookups": p.lookups(p.Mailboxes), "Trusted": trusted, "Repairs": usesTrusted, "Channels": p.alertChannels(),
 	})
 }
 
@@ -241,6 +235,9 @@ func (p Plan) nodeSettings(n Node) nodeSettings {
 	}
 	if p.Signed {
 		settings.TLS = []string{defaultChallenges}
+	}
+	if len(p.Nodes) > 1 || !isLoopback(n.Host) { // otherwise no other machine can join, and the node stores no versions
+		settings.ManagedBy = managedByPush
 	}
 	settings.SharesSections = n.OwnHost && !isLoopback(n.Host)
 	if p.Web {

@@ -291,7 +291,7 @@ func TestQueueIsNotInEtc(t *testing.T) {
 func TestSmarthostCredentialsNameTheirHost(t *testing.T) {
 	p := plan(t)
 	p.Smarthost, p.Login = "smtp.isp.example:587", &SmarthostLogin{User: `CORP\relay`, Password: []byte("sesame\n")}
-	m := Machine{Plan: p, Hostname: "mx1.corp.example", InstallDirs: InstallDirs{State: "/var/lib/q", Run: "/run/q"}, User: "root"}
+	m := Machine{Plan: p, Hostname: "mx1.corp.example", State: "/var/lib/q", Run: "/run/q", User: "root"}
 	m.Dir, m.Nodes = t.TempDir(), PlanMachineNode("127.0.0.1", 7900)
 	machine, err := m.Write()
 	if err = errors.Join(err, Write(p)); err != nil {
@@ -303,7 +303,8 @@ func TestSmarthostCredentialsNameTheirHost(t *testing.T) {
 			t.Fatal(err)
 		}
 		own, last := f.Transports[len(f.Transports)-1], f.Routers[len(f.Routers)-1]
-		if l := own.SMTP.Auth[0]; len(l.Hosts) != 1 || l.Hosts[0] != p.Smarthost || l.User != p.Login.User || last.Transport != own.Name || last.TLS != "verify" {
+		if l := own.SMTP.Auth[0]; len(l.Hosts) != 1 || l.Hosts[0] != p.Smarthost ||
+			l.User != p.Login.User || last.Transport != own.Name || last.TLS != "verify" {
 			t.Errorf("%s has the credentials %+v and the router %+v", path, l, last)
 		}
 	}

@@ -15,8 +15,14 @@ type Entry struct {
 	NamedNetworks []string
 	// Users lists its logins and system accounts.
 	Users []string
+	// OnlyFrom is nil if its logins work from anywhere.
+	OnlyFrom *Networks
 	// Senders is nil if any sender is allowed.
 	Senders *Senders
+	// RecipientDomains is nil if any recipient is allowed.
+	RecipientDomains mail.Destinations
+	// Contacts receive the alerts about the application.
+	Contacts []mail.Address
 	// Messages and Recipients are its rate limits, or nil.
 	Messages, Recipients *Limit
 	// MaxMessageBytes is 0 if only the listener's limit applies.
@@ -42,6 +48,6 @@ type Sandbox struct {
 	Application string
 	// To is the null address if the mail is dropped.
 	To mail.Address
-	// Except lists the domains that receive their mail as usual, normalized with mail.Fold.
+	// Except lists the recipients that receive their mail as usual, as mail.Destinations.
 	Except []string
 }

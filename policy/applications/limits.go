@@ -8,5 +8,8 @@ func (e *Entry) IsTooLarge(size int64) bool {
 // RestrictsSenders reports whether e, which may be nil, allows only certain senders.
 func (e *Entry) RestrictsSenders() bool { return e != nil && e.Senders != nil }
 
+// RestrictsRecipients reports whether e, which may be nil, allows only certain recipients.
+func (e *Entry) RestrictsRecipients() bool { return e != nil && e.RecipientDomains != nil }
+
 // HasRateLimit reports whether e, which may be nil, limits messages or recipients.
 func (e *Entry) HasRateLimit() bool { return e != nil && (e.Messages != nil || e.Recipients != nil) }

@@ -15,6 +15,8 @@ type Set struct {
 	byName   map[string]*Entry
 	byUser   map[string]*Entry
 	networks networkIndex
+	// hasNetworkSandbox is set if an entry has both clients and a sandbox.
+	hasNetworkSandbox bool
 }
 
 // NewSet indexes entries, which must not be modified afterward. env resolves their named networks. If a name, a user or a
@@ -27,6 +29,7 @@ func NewSet(entries []*Entry, env *policy.Env) *Set {
 			addOnce(s.byUser, mail.FoldLogin(user), e)
 		}
 		s.networks.add(e)
+		s.hasNetworkSandbox = s.hasNetworkSandbox || (e.Sandbox != nil && len(e.Networks)+len(e.NamedNetworks) > 0)
 	}
 	return s
 }
@@ -78,7 +81,7 @@ func (s *Set) Identify(c Client) *Entry {
 }
 
 // SandboxOf returns the sandbox for mail that belongs to entry and comes from addr, or nil. It is that of the entry, which
-// may be nil, or else that of the entry for addr. If both have one, only the domains that both exempt receive the mail.
+// may be nil, or else that of the entry for addr. If both have one, only the recipients that both exempt receive the mail.
 // Credentials therefore never lead out of a sandbox.
 func (s *Set) SandboxOf(entry *Entry, addr netip.Addr) *Sandbox {
 	own := entry.sandbox()
@@ -87,8 +90,13 @@ func (s *Set) SandboxOf(entry *Entry, addr netip.Addr) *Sandbox {
 		return cmp.Or(own, network)
 	}
 	both := *own
-	both.Except = slices.DeleteFunc(slices.Clone(own.Except), func(domain string) bool { return !slices.Contains(network.Except, domain) })
+	both.Except = mail.Destinations(own.Except).Intersect(network.Except)
 	return &both
+}
+
+// HidesSandbox reports whether a client could leave the sandbox of its network if it were taken for its proxy.
+func (s *Set) HidesSandbox(proxy netip.Addr) bool {
+	return s != nil && s.hasNetworkSandbox && s.ByAddress(proxy).sandbox() == nil
 }
 
 // sandbox returns the sandbox of e. Both may be nil.
@@ -106,6 +114,9 @@ func (s *Set) byCredentials(c Client) *Entry {
 	}
 	if c.Login == "" {
 		return nil
+	}
+	if application, ok := CredentialOwner(c.Login); ok {
+		return s.byName[application]
 	}
 	if e := s.byUser[mail.FoldLogin(c.Login)]; e != nil {
 		return e

@@ -64,7 +64,9 @@ func (c Chain) UnknownCommand(ctx context.Context, m *Mail, input *policy.Input,
 }
 
 // callRcptFilters calls each applicable RcptFilter in order, until one rejects, defers or fails without FailOpen.
-func (c Chain) callRcptFilters(ctx context.Context, m *Mail, input *policy.Input, call func(RcptFilter, *Mail) (policy.Decision, error)) (none policy.Decision, err error) {
+func (c Chain) callRcptFilters(
+	ctx context.Context, m *Mail, input *policy.Input, call func(RcptFilter, *Mail) (policy.Decision, error),
+) (none policy.Decision, err error) {
 	for i := range c {
 		configured := &c[i]
 		f, ok := configured.Filter.(RcptFilter)
@@ -147,7 +149,9 @@ func (m *Mail) withoutRecipients(skipped []mail.Address) *Mail {
 		return m
 	}
 	subset := *m
-	subset.Envelope.Recipients = slices.DeleteFunc(slices.Clone(m.Envelope.Recipients), func(r mail.Recipient) bool { return slices.Contains(skipped, r.Address) })
+	subset.Envelope.Recipients = slices.DeleteFunc(slices.Clone(m.Envelope.Recipients), func(r mail.Recipient) bool {
+		return slices.Contains(skipped, r.Address)
+	})
 	return &subset
 }
 

@@ -52,7 +52,9 @@ func (l *fakeScan) Close() error { return nil }
 // show runs content through a chain.
 func show(t *testing.T, c Chain, content string) (*Findings, error) {
 	t.Helper()
-	l, err := c.Begin(t.Context(), &Mail{Envelope: mail.Envelope{Recipients: []mail.Recipient{{Address: address("a@a.example")}, {Address: address("b@a.example")}}}}, &policy.Input{})
+	l, err := c.Begin(t.Context(), &Mail{
+		Envelope: mail.Envelope{Recipients: []mail.Recipient{{Address: address("a@a.example")}, {Address: address("b@a.example")}}},
+	}, &policy.Input{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +84,8 @@ func TestFilterAffectsOnlyItsRecipients(t *testing.T) {
 		calls int
 	}{{[]mail.Recipient{one}, 0}, {[]mail.Recipient{other}, 1}, {[]mail.Recipient{one, other}, 1}} {
 		f := &fakeFilter{finding: Finding{Decision: policy.Decision{Verdict: policy.Discard}}}
-		l, err := Chain{{Name: "b", Modifies: true, If: theirs, PerRecipient: true, Filter: f}}.Begin(t.Context(), &Mail{Envelope: mail.Envelope{Recipients: c.to}}, &policy.Input{})
+		l, err := Chain{{Name: "b", Modifies: true, If: theirs, PerRecipient: true, Filter: f}}.Begin(t.Context(),
+			&Mail{Envelope: mail.Envelope{Recipients: c.to}}, &policy.Input{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -90,7 +93,8 @@ func TestFilterAffectsOnlyItsRecipients(t *testing.T) {
 		if err != nil || len(f.seen) != c.calls || c.calls > 0 && (len(f.mail.Envelope.Recipients) != 1 || f.mail.Envelope.Recipients[0] != other) {
 			t.Errorf("recipients %v: the filter saw %q, error %v; want %d scans, for its own recipient only", c.to, f.seen, err, c.calls)
 		}
-		if gone := found.Combined.RemoveRcpt; (found.Combined.Decision.Verdict == policy.Discard) != (len(c.to) == 1 && c.calls == 1) || (len(gone) == 1) != (len(c.to) == 2) {
+		if gone := found.Combined.RemoveRcpt; (found.Combined.Decision.Verdict == policy.Discard) != (len(c.to) == 1 && c.calls == 1) ||
+			(len(gone) == 1) != (len(c.to) == 2) {
 			t.Errorf("recipients %v: All = %+v, want the discard to affect only the filter's recipient", c.to, found.Combined)
 		}
 	}
@@ -106,9 +110,16 @@ func TestMiltersSeeEarlierModifications(t *testing.T) {
 				Sender: &other, AddRcpt: []mail.Address{other}, RemoveRcpt: []mail.Address{address("a@a.example")},
 				Body: func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader("other\r\n")), nil },
 			}}
-			second := &fakeFilter{finding: Finding{Edits: []Edit{{Kind: EditReplace, Index: 1, Name: "x-new", Value: "3"}}, RemoveRcpt: []mail.Address{other}, AddRcpt: []mail.Address{address("a@a.example")}}}
+			second := &fakeFilter{
+				finding: Finding{
+					Edits:      []Edit{{Kind: EditReplace, Index: 1, Name: "x-new", Value: "3"}},
+					RemoveRcpt: []mail.Address{other}, AddRcpt: []mail.Address{address("a@a.example")},
+				},
+			}
 			scanner := &fakeFilter{finding: Finding{Score: 4.5, Found: "X"}}
-			found, err := show(t, Chain{{Name: "one", Modifies: true, Filter: first}, {Name: "scan", Filter: scanner}, {Name: "two", Modifies: true, Filter: second}}, content)
+			found, err := show(t, Chain{
+				{Name: "one", Modifies: true, Filter: first}, {Name: "scan", Filter: scanner}, {Name: "two", Modifies: true, Filter: second},
+			}, content)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -121,7 +132,8 @@ func TestMiltersSeeEarlierModifications(t *testing.T) {
 			if e := second.mail.Envelope; e.From != other || len(e.Recipients) != 2 || e.Recipients[1].Address != other {
 				t.Errorf("the second milter got the envelope %v, want the first one's changes", e)
 			}
-			if found.ByFilter["scan"].Score != 4.5 || len(found.Combined.Edits) != 3 || len(found.Combined.AddRcpt) != 0 || len(found.Combined.RemoveRcpt) != 1 {
+			if found.ByFilter["scan"].Score != 4.5 || len(found.Combined.Edits) != 3 ||
+				len(found.Combined.AddRcpt) != 0 || len(found.Combined.RemoveRcpt) != 1 {
 				t.Errorf("Finish() = %+v, want score 4.5, 3 edits, no added and 1 removed recipient", found)
 			}
 		})

@@ -38,7 +38,8 @@ func NewMeters(m metric.Meter) (*Meters, error) {
 		metric.WithExplicitBucketBoundaries(.001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2, 5, 10, 30, 60, 300),
 		metric.WithDescription("Histogram: time that a client waits for a filter after sending its message; by filter"))
 	_, errs[2] = m.Int64ObservableGauge("quorumta_filter_away",
-		metric.WithDescription("1 while a filter server is unavailable and is being skipped; by filter, server"), metric.WithInt64Callback(x.observeAvailability))
+		metric.WithDescription("1 while a filter server is unavailable and is being skipped; by filter, server"),
+		metric.WithInt64Callback(x.observeAvailability))
 	return x, errors.Join(errs[:]...)
 }
 

@@ -73,7 +73,9 @@ func TestMeters(t *testing.T) {
 	}
 	chain[1].Filter.(served).servers.servers[1].isDown = true
 	v := read()
-	for name, want := range map[string]string{"spam error": "1", "spam none": "1", "spam too_large": "1", "spam": "2", "look hold": "3", "look": "3", "a:1": "0", "b:1": "1"} {
+	for name, want := range map[string]string{
+		"spam error": "1", "spam none": "1", "spam too_large": "1", "spam": "2", "look hold": "3", "look": "3", "a:1": "0", "b:1": "1",
+	} {
 		if v[name] != want {
 			t.Errorf("%s is %s, want %s, in %v", name, v[name], want, v)
 		}

@@ -148,7 +148,8 @@ func TestFailuresNameTheServerAndFailOver(t *testing.T) {
 	c := NewPolicyClient()
 	defer c.Close()
 	for sender, want := range map[string]string{"closes": "without a response", "junk": `invalid response "hello"`, "long": "too long"} {
-		if _, err := c.Query(t.Context(), s.Addr().String(), from(sender)); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), s.Addr().String()) {
+		if _, err := c.Query(t.Context(), s.Addr().String(), from(sender)); err == nil ||
+			!strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), s.Addr().String()) {
 			t.Errorf("%s: Query() error = %v, want %q and the server's address", sender, err, want)
 		}
 	}
@@ -204,17 +205,18 @@ func TestAttributesMatchPostfixInEachStage(t *testing.T) {
 	}
 	f := &policy.Input{
 		ClientIP: netip.MustParseAddr("::ffff:192.0.2.1"), Helo: "client.example", Login: "ann", Size: 500, Recipients: 2,
-		Fields: policy.Fields{
-			Queries: policy.NewQueryCache(t.Context(), time.Second, nil), LookupClientName: func() (string, error) { return "mx.example", nil },
-			Connection: func() policy.Connection {
-				return policy.Connection{Port: 4711, Server: netip.MustParseAddrPort("192.0.2.9:25"), TLS: "TLSv1.3", Cipher: "TLS_AES_128_GCM_SHA256", Mechanism: "PLAIN"}
-			},
+		Queries: policy.NewQueryCache(t.Context(), time.Second, nil), LookupClientName: func() (string, error) { return "mx.example", nil },
+		Connection: func() policy.Connection {
+			return policy.Connection{
+				Port: 4711, Server: netip.MustParseAddrPort("192.0.2.9:25"), TLS: "TLSv1.3", Cipher: "TLS_AES_128_GCM_SHA256", Mechanism: "PLAIN",
+			}
 		},
 	}
 	got := reported(f)
 	for name, want := range map[string]string{
 		"request": "smtpd_access_policy", "protocol_state": "CONNECT", "protocol_name": "ESMTP", "client_address": "192.0.2.1", "client_name": "mx.example",
-		"client_port": "4711", "server_address": "192.0.2.9", "server_port": "25", "helo_name": "client.example", "sasl_username": "ann", "sasl_method": "PLAIN",
+		"client_port": "4711", "server_address": "192.0.2.9", "server_port": "25",
+		"helo_name": "client.example", "sasl_username": "ann", "sasl_method": "PLAIN",
 		"encryption_protocol": "TLSv1.3", "encryption_keysize": "128", "size": "500", "recipient_count": "0", "sender": "", "instance": f.Queries.ID(),
 	} {
 		if got[name] != want {
@@ -229,7 +231,8 @@ func TestAttributesMatchPostfixInEachStage(t *testing.T) {
 	if got := reported(f); got["protocol_state"] != "END-OF-MESSAGE" || got["recipient_count"] != "2" {
 		t.Errorf("Attributes() with content = %v, want END-OF-MESSAGE and 2 recipients", got)
 	}
-	if got := reported(&policy.Input{}); got["client_name"] != "unknown" || got["client_address"] != "" || got["client_port"] != "" || got["encryption_keysize"] != "0" {
+	if got := reported(&policy.Input{}); got["client_name"] != "unknown" ||
+		got["client_address"] != "" || got["client_port"] != "" || got["encryption_keysize"] != "0" {
 		t.Errorf("Attributes() for a local program = %v, want an unknown client without address, port or TLS", got)
 	}
 }

@@ -174,7 +174,9 @@ func source(t *testing.T, o LDAPOptions) *LDAPSource {
 
 func TestSlapd(t *testing.T) {
 	d := open(t)
-	modes := map[string]LDAPOptions{"clear": d.options(), "starttls": d.options(), "ldaps": d.options(), "socket": d.options(), "second": d.options(), "parts": d.options()}
+	modes := map[string]LDAPOptions{
+		"clear": d.options(), "starttls": d.options(), "ldaps": d.options(), "socket": d.options(), "second": d.options(), "parts": d.options(),
+	}
 	for name, change := range map[string]func(*LDAPOptions){
 		"starttls": func(o *LDAPOptions) { o.StartTLS = true },
 		"ldaps":    func(o *LDAPOptions) { o.Servers = []string{d.secure} },
@@ -205,7 +207,8 @@ func TestSlapd(t *testing.T) {
 	}
 	unreachable := d.options()
 	unreachable.Base = "ou=none," + suffix
-	if got, err := lookUp(t, source(t, unreachable), "ann@corp.example"); got != nil || err == nil || !strings.Contains(err.Error(), "search base does not exist") {
+	if got, err := lookUp(t, source(t, unreachable), "ann@corp.example"); got != nil ||
+		err == nil || !strings.Contains(err.Error(), "search base does not exist") {
 		t.Errorf("Lookup() with a missing base = %q, %v; want an error about the base", got, err)
 	}
 }

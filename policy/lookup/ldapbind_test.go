@@ -34,7 +34,9 @@ func TestOnlyTheCorrectPasswordBinds(t *testing.T) {
 		return source(t, o).CheckPassword(ctx, dn, password)
 	}
 	silence := d.options()
-	silence.Servers = []string{"ldap://" + accept(t, func(c net.Conn) { _, _ = c.Read(make([]byte, 1)); time.Sleep(time.Millisecond) }), "ldap://" + silent(t), d.secure}
+	silence.Servers = []string{
+		"ldap://" + accept(t, func(c net.Conn) { _, _ = c.Read(make([]byte, 1)); time.Sleep(time.Millisecond) }), "ldap://" + silent(t), d.secure,
+	}
 	for name, o := range map[string]LDAPOptions{"one server": d.options(), "behind two that are broken": silence} {
 		for _, x := range []struct {
 			dn, password string
@@ -90,7 +92,8 @@ func TestBlockedAccountsCannotLogIn(t *testing.T) {
 		{ldap.LDAPResultUnwillingToPerform, "Account inactivated. Contact system administrator.", false},
 		{ldap.LDAPResultConstraintViolation, "Exceed password retry limit. Please try later.", false},
 		{ldap.LDAPResultUnwillingToPerform, "unauthenticated bind is not allowed", true},
-		{ldap.LDAPResultBusy, "", true}, {ldap.LDAPResultUnavailable, "", true}, {ldap.LDAPResultReferral, "", true}, {ldap.LDAPResultOther, "internal error", true},
+		{ldap.LDAPResultBusy, "", true}, {ldap.LDAPResultUnavailable, "", true},
+		{ldap.LDAPResultReferral, "", true}, {ldap.LDAPResultOther, "internal error", true},
 	} {
 		err := classifyBindError(t.Context(), "ldap://x", ldap.NewError(x.code, errors.New(x.text)))
 		if (err != nil) != x.fails {

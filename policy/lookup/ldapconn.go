@@ -191,8 +191,8 @@ func (c *ldapConn) find(ctx context.Context, o *LDAPOptions, filter string) ([]s
 // found", because an empty search succeeds. A missing base (the server is still loading, or holds other
 // subtrees), a busy server and a referral count as failures, so that the next server is tried.
 func classifyLDAPError(ctx context.Context, err error) error {
-	var ldapErr *ldap.Error
-	if !errors.As(err, &ldapErr) || ldapErr.ResultCode >= ldap.ErrorNetwork {
+	ldapErr, ok := errors.AsType[*ldap.Error](err)
+	if !ok || ldapErr.ResultCode >= ldap.ErrorNetwork {
 		return explainTimeout(ctx, err)
 	}
 	switch ldapErr.ResultCode {

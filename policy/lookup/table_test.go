@@ -143,7 +143,8 @@ func TestFailingSourceBacksOff(t *testing.T) {
 			}
 		}
 		start := time.Now()
-		if err := query(); err == nil || !strings.Contains(err.Error(), "backing off after 5 consecutive failures; last error: connection refused") || time.Since(start) > 0 {
+		if err := query(); err == nil ||
+			!strings.Contains(err.Error(), "backing off after 5 consecutive failures; last error: connection refused") || time.Since(start) > 0 {
 			t.Errorf("Find() error = %v after %v, want an immediate backoff error", err, time.Since(start))
 		}
 		for time.Since(start) < 10*time.Minute {
@@ -209,7 +210,8 @@ func TestCacheLimitsValues(t *testing.T) {
 			}
 		}
 		if len(table.cache) != 2 || table.cachedValues != maxCachedValues*4/5 || b.queryCount() != 4 {
-			t.Errorf("the cache has %d keys with %d values after %d queries, want 2 with %d after 4", len(table.cache), table.cachedValues, b.queryCount(), maxCachedValues*4/5)
+			t.Errorf("the cache has %d keys with %d values after %d queries, want 2 with %d after 4",
+				len(table.cache), table.cachedValues, b.queryCount(), maxCachedValues*4/5)
 		}
 	})
 }

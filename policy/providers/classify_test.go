@@ -129,17 +129,26 @@ func TestProviderRepliesKeepTheirScope(t *testing.T) {
 		do    Action
 		reply string
 	}{
-		{Source{Provider: "apple", Stage: AtSession}, ScopeRecipient, Retry, "421 4.7.1 Messages to a@b.example deferred due to excessive volume. Try again later"},
+		{
+			Source{Provider: "apple", Stage: AtSession}, ScopeRecipient, Retry,
+			"421 4.7.1 Messages to a@b.example deferred due to excessive volume. Try again later",
+		},
 		{Source{Stage: AtSession}, ScopeRecipient, Retry, "421 4.7.0 Too many messages to <a@b.example>, try again later"},
 		{Source{Provider: "apple", Stage: AtSession}, ScopeIP, Slow, "421 4.7.1 Messages from 192.0.2.1 deferred due to excessive volume"},
 		{Source{Provider: "gmail", Relay: true, Stage: AtRcpt}, ScopeAccount, Slow, "450 4.2.1 Peak SMTP relay limit exceeded for this customer"},
 		{Source{Relay: true, Stage: AtRcpt}, ScopeAccount, Slow, "450 4.2.1 Peak SMTP relay limit exceeded for customer"},
 		{Source{Provider: "microsoft", Stage: AtRcpt}, ScopeIP, Slow, "451 4.7.850 Access denied, please try again later"},
-		{Source{Provider: "microsoft", Stage: AtRcpt}, ScopeRecipient, GiveUp, "550 5.7.703 Messages to a@b.example are blocked by your organization using Tenant Allow Block List"},
+		{
+			Source{Provider: "microsoft", Stage: AtRcpt}, ScopeRecipient, GiveUp,
+			"550 5.7.703 Messages to a@b.example are blocked by your organization using Tenant Allow Block List",
+		},
 		{Source{Provider: "microsoft", Stage: AtRcpt}, ScopeRecipient, Suppress, "550 5.7.504 a@b.example: Recipient address rejected: Access denied"},
 		{Source{Provider: "yahoo", Stage: AtSession}, ScopeIP, Pause, "421 [TSS04] Messages from 192.0.2.1 temporarily deferred"},
 		{Source{Provider: "yahoo", Stage: AtMail}, ScopeIP, OtherAddress, "553 [TSS09] All messages from 192.0.2.1 will be permanently deferred"},
-		{Source{Provider: "gmx", Stage: AtRcpt}, ScopeRecipient, Suppress, "550 Requested action not taken: mailbox unavailable For explanation visit https://postmaster.gmx.net/case?c=r1601&i=ip&v=192.0.2.1"},
+		{
+			Source{Provider: "gmx", Stage: AtRcpt}, ScopeRecipient, Suppress,
+			"550 Requested action not taken: mailbox unavailable For explanation visit https://postmaster.gmx.net/case?c=r1601&i=ip&v=192.0.2.1",
+		},
 	} {
 		reply, _ := ParseReply(c.reply)
 		if got := all.Classify(c.from, reply); got.Scope != c.scope || got.Action != c.do {

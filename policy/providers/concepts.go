@@ -1,5 +1,7 @@
 package providers
 
+import "slices"
+
 import "strings"
 
 // concepts lists the synonyms from which the built-in rules are composed, so that a rule states which
@@ -28,8 +30,8 @@ const notMailbox = `\b(ip|rate|spam|virus|sender|helo|ehlo|ptr|rdns|spf|dkim|dma
 
 // expandConcepts replaces the name of each concept in text with its synonyms.
 func expandConcepts(text string) string {
-	for i := len(concepts) - 1; i >= 0; i-- {
-		text = strings.ReplaceAll(text, concepts[i][0], concepts[i][1])
+	for _, concept := range slices.Backward(concepts) {
+		text = strings.ReplaceAll(text, concept[0], concept[1])
 	}
 	return text
 }

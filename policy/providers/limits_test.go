@@ -26,7 +26,8 @@ var (
 // The replies are modeled on those of providers. The expected scopes are model-labelled.
 func TestLimitsOfOurAccount(t *testing.T) {
 	all := table(t, Settings{})
-	checkScope(t, all, loggedIn, inTransaction, ScopeAccount, true, `550 User me@site.example has exceeded its 24-hour sending limit. Messages to 25 recipients out of 25
+	checkScope(t, all, loggedIn, inTransaction, ScopeAccount, true,
+		`550 User me@site.example has exceeded its 24-hour sending limit. Messages to 25 recipients out of 25
 		550 5.4.5 Daily SMTP relay limit exceeded for user.
 		554 5.7.1 <ME@site.example>: Sender address rejected: daily quota exceeded
 		450 4.7.1 <me@site.example>: Sender address rejected: rate limit exceeded

@@ -103,7 +103,8 @@ func (b *builder) addProviders(base, changes []Provider) {
 		path := fmt.Sprintf("providers[%d]", i)
 		b.checkName(path, p.Name, seen)
 		if (p.Name != "" && !providerName.MatchString(p.Name)) || p.Name == Others {
-			b.addError(path+".name", fmt.Sprintf("invalid provider name %q", p.Name), "use lowercase letters, digits and hyphens; the name "+Others+" is reserved")
+			b.addError(path+".name", fmt.Sprintf("invalid provider name %q", p.Name),
+				"use lowercase letters, digits and hyphens; the name "+Others+" is reserved")
 		}
 		p.Hosts = b.normalizeDomains(path+".hosts", p.Hosts)
 		at := slices.IndexFunc(base, func(x Provider) bool { return x.Name == p.Name })
@@ -111,7 +112,8 @@ func (b *builder) addProviders(base, changes []Provider) {
 		case at >= 0:
 			base[at] = base[at].withOverrides(p)
 		case len(p.Hosts) == 0:
-			b.addError(path, "unknown provider "+p.Name+"; a new provider requires \"hosts\"", "add hosts: [mx.big.example], or use a name listed by \"quorumta site known\"")
+			b.addError(path, "unknown provider "+p.Name+"; a new provider requires \"hosts\"",
+				"add hosts: [mx.big.example], or use a name listed by \"quorumta site known\"")
 		default:
 			b.table.providers = append(b.table.providers, p)
 		}
@@ -124,7 +126,8 @@ func (b *builder) normalizeDomains(path string, names []string) (domains []strin
 	for i, name := range names {
 		domain := strings.ToLower(strings.Trim(strings.TrimPrefix(name, "*."), "."))
 		if _, err := mail.ParseAddress("a@" + domain); err != nil {
-			b.addError(fmt.Sprintf("%s[%d]", path, i), fmt.Sprintf("%q is not a domain", name), "use a name such as big.example, which also matches its subdomains")
+			b.addError(fmt.Sprintf("%s[%d]", path, i), fmt.Sprintf("%q is not a domain", name),
+				"use a name such as big.example, which also matches its subdomains")
 		}
 		domains = append(domains, domain)
 	}
@@ -161,7 +164,8 @@ func (b *builder) addRules(base, changes []Rule) {
 			base[at] = base[at].withOverrides(r)
 			paths[r.Name] = path
 		case r.Match == "" || r.Meaning == "":
-			b.addError(path, "unknown reply rule "+r.Name+"; a new rule requires \"match\" and \"means\"", "run \"quorumta site known\" to list the built-in names")
+			b.addError(path, "unknown reply rule "+r.Name+"; a new rule requires \"match\" and \"means\"",
+				"run \"quorumta site known\" to list the built-in names")
 		default:
 			b.addRule(path, r, true)
 		}

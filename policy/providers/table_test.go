@@ -85,12 +85,20 @@ func TestActionsForGenericReplies(t *testing.T) {
 		{mail.Reply{Code: 421, Text: "too many messages in this connection"}, NewConnection},
 		{mail.Reply{Code: 421, Text: "Max message per connection reached, closing transmission channel"}, NewConnection},
 		{mail.Reply{Code: 432, Enhanced: "4.3.2", Text: "Concurrent connections limit exceeded"}, FewerConnections},
-		{mail.Reply{Code: 421, Enhanced: "4.3.2", Text: "The maximum number of concurrent connections has exceeded a limit, closing transmission channel"}, FewerConnections},
+		{
+			mail.Reply{
+				Code: 421, Enhanced: "4.3.2", Text: "The maximum number of concurrent connections has exceeded a limit, closing transmission channel",
+			}, FewerConnections,
+		},
 		{mail.Reply{Code: 421, Enhanced: "4.7.0", Text: "mx Error: too many connections from 192.0.2.1"}, FewerConnections},
 		{mail.Reply{Code: 421, Text: "too many concurrent SMTP connections; please try again later"}, FewerConnections},
 		{mail.Reply{Code: 421, Enhanced: "4.3.2", Text: "busy"}, FewerOrNextHost},
 		{mail.Reply{Code: 421, Enhanced: "4.7.28", Text: "Gmail has detected an unusual rate of unsolicited mail originating\nfrom your IP address."}, Slow},
-		{mail.Reply{Code: 421, Enhanced: "4.7.0", Text: "[TSS04] Messages from 192.0.2.1 temporarily deferred due to unexpected volume or user complaints"}, Slow},
+		{
+			mail.Reply{
+				Code: 421, Enhanced: "4.7.0", Text: "[TSS04] Messages from 192.0.2.1 temporarily deferred due to unexpected volume or user complaints",
+			}, Slow,
+		},
 		{mail.Reply{Code: 421, Enhanced: "4.7.0", Text: "Try again later, closing connection."}, Slow},
 		{mail.Reply{Code: 450, Enhanced: "4.7.1", Text: "Error: too much mail from 192.0.2.1"}, Slow},
 		{mail.Reply{Code: 450, Enhanced: "4.7.1", Text: "Error: too many recipients from 192.0.2.1"}, Slow},
@@ -102,7 +110,11 @@ func TestActionsForGenericReplies(t *testing.T) {
 		{mail.Reply{Code: 451, Enhanced: "4.7.1", Text: "Greylisting in action, please come back later"}, Retry},
 		{mail.Reply{Code: 450, Enhanced: "4.2.0", Text: "Recipient address rejected: Greylisted"}, Retry},
 		{mail.Reply{Code: 452, Enhanced: "4.2.2", Text: "The recipient's inbox is out of storage space."}, Retry},
-		{mail.Reply{Code: 450, Enhanced: "4.2.1", Text: "The user you are trying to contact is receiving mail at a rate that prevents additional messages"}, Retry},
+		{
+			mail.Reply{
+				Code: 450, Enhanced: "4.2.1", Text: "The user you are trying to contact is receiving mail at a rate that prevents additional messages",
+			}, Retry,
+		},
 		{mail.Reply{Code: 452, Enhanced: "4.5.3", Text: "Too many recipients"}, Retry},
 		{mail.Reply{Code: 452, Enhanced: "4.3.1", Text: "Insufficient system storage"}, Retry},
 		{mail.Reply{Code: 451, Enhanced: "4.3.0", Text: "Temporary lookup failure"}, Retry},
@@ -125,7 +137,8 @@ func TestOnlyReplyCodeDecidesFailure(t *testing.T) {
 		if do := match(t, all, "mx.example", "450 no").Action; do == GiveUp || do == Suppress {
 			t.Errorf("action %s becomes %s after a temporary reply, want one that does not fail the recipient", a.Name, do)
 		}
-		if do := match(t, all, "mx.example", "550 no").Action; do == Retry || do == Wait || do == NewConnection || do == FewerConnections || do == FewerOrNextHost {
+		if do := match(t, all, "mx.example", "550 no").Action; do == Retry || do == Wait ||
+			do == NewConnection || do == FewerConnections || do == FewerOrNextHost {
 			t.Errorf("action %s becomes %s after a permanent reply, want one that does not retry", a.Name, do)
 		}
 	}

@@ -173,7 +173,8 @@ func TestHeader(t *testing.T) {
 	}
 	broken := append(testRules(t), rule(t, "broken", `address.domain == "new.example"`, `address.local`))
 	h := header.Header{"From: b@corp.example\r\n", "To: a@old.example\r\n"}
-	if after, _, err := broken.RewriteHeader(&facts, h, false); err == nil || !strings.Contains(err.Error(), "rewrite rule broken, a@new.example") || after[1] != h[1] {
+	if after, _, err := broken.RewriteHeader(&facts, h, false); err == nil ||
+		!strings.Contains(err.Error(), "rewrite rule broken, a@new.example") || after[1] != h[1] {
 		t.Errorf("Header() = %v, %v; want the original header and an error that names the rule", after, err)
 	}
 }
@@ -258,7 +259,8 @@ func FuzzHeader(f *testing.F) {
 func TestRareHeadersAreRewrittenOnlyIfListed(t *testing.T) {
 	for _, name := range []string{"Errors-To", "Disposition-Notification-To", "Return-Receipt-To", "Mail-Followup-To", "Return-Path", "Apparently-To"} {
 		for in, want := range map[string]string{"headers": "<ann@old.example>", strings.ReplaceAll(strings.ToLower(name), "-", "_"): "<ann@new.example>"} {
-			got, _, err := Rules{rule(t, "all", "true", `"@new.example"`, in)}.RewriteHeader(&policy.Input{}, header.Header{header.NewField(name, "<ann@old.example>")}, false)
+			got, _, err := Rules{rule(t, "all", "true", `"@new.example"`, in)}.RewriteHeader(&policy.Input{},
+				header.Header{header.NewField(name, "<ann@old.example>")}, false)
 			if err != nil || got.Get(name).Text() != want {
 				t.Errorf("in %s: %q, %v; want %s", in, got, err, want)
 			}

@@ -132,9 +132,11 @@ func TestFolder(t *testing.T) {
 	}
 	defer f.Close()
 	for key, want := range map[string]string{
-		"corp.example": "mail.corp.example", "Corp.Example.": "mail.corp.example", "far.example/ann": "inside", "far.example": "far.example", "Far.Example.": "far.example", "far.example/..": "-", "far.example/": "-", "none": "-",
-		"../secret": "-", "/etc/passwd": "-", "far.example/../../secret": "-", "..data/x": "-", "": "-", ".": "-", "a\x00b": "-", strings.Repeat("a", 5000): "-",
-		"corp.example/x": "-",
+		"corp.example": "mail.corp.example", "Corp.Example.": "mail.corp.example", "far.example/ann": "inside",
+		"far.example": "far.example", "Far.Example.": "far.example", "far.example/..": "-", "far.example/": "-", "none": "-",
+		"../secret": "-", "/etc/passwd": "-", "far.example/../../secret": "-", "..data/x": "-", "": "-", ".": "-", "a\x00b": "-",
+		strings.Repeat("a", 5000): "-",
+		"corp.example/x":          "-",
 	} {
 		if got := lookupText(t, f, key, true); got != want {
 			t.Errorf("%.20q: got %q, want %q", key, got, want)

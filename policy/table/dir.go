@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 
+	"quorumta/internal/fileutil"
+	"quorumta/internal/memo"
 	"quorumta/internal/textfile"
 )
 
@@ -94,6 +96,9 @@ func (d *Dir) firstLine(name string) (string, error) {
 	text, err := bufio.NewReaderSize(io.LimitReader(file, maxLineBytes), 512).ReadBytes('\n')
 	if err != nil && !errors.Is(err, io.EOF) {
 		return "", err
+	}
+	if err != nil && fileutil.IsBeingWritten(filepath.Join(d.path, name)) { // the line may be incomplete
+		return "", memo.ErrChanging
 	}
 	return strings.TrimSpace(string(textfile.Decode(text))), nil
 }

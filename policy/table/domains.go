@@ -15,6 +15,7 @@ import (
 
 	"quorumta/internal/fileutil"
 	"quorumta/internal/lazyregexp"
+	"quorumta/internal/memo"
 )
 
 // DomainPlaceholder is the placeholder in a file path for the domain of the key.
@@ -78,7 +79,7 @@ func (d *Domains) loadAndCache(path string) (*File, error) {
 	defer d.mu.Unlock()
 	delete(d.broken, path)
 	if err != nil {
-		if s, statErr := (&File{path: path}).stat(); statErr == nil && len(d.broken) < maxBrokenFiles {
+		if s, statErr := (&File{path: path}).stat(); statErr == nil && len(d.broken) < maxBrokenFiles && !errors.Is(err, memo.ErrChanging) {
 			d.broken[path] = brokenFile{s, ErrorsOf(err)}
 		}
 		return nil, err

@@ -120,7 +120,8 @@ func parseEntries(text []byte, o Options, errs, warnings *errorCollector, indexe
 			indexed(key, begin)
 		}
 		if duplicate && !o.SingleLine {
-			reason := fmt.Sprintf("duplicate key %s is ignored: the entry on line %d takes precedence; keep only one", abbreviateKey(rawKey), lineOf(firstOffset))
+			reason := fmt.Sprintf("duplicate key %s is ignored: the entry on line %d takes precedence; keep only one",
+				abbreviateKey(rawKey), lineOf(firstOffset))
 			warnings.addIneffective(lineOf(begin), entry, ineffective{reason, e.differsFrom(firstOffset, string(value))})
 		}
 	}

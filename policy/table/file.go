@@ -87,7 +87,7 @@ func (f *File) IsCurrent() bool {
 	return err == nil && s == f.current.Load().stamp
 }
 
-// Poll implements Table. A file that is modified in place is reloaded once it has been stable for two more
+// Poll implements Table. A file that is modified in place is reloaded once it has been closed and stable for two more
 // polls, and a file replaced by a rename after one.
 func (f *File) Poll() error {
 	loaded := f.current.Load()
@@ -104,7 +104,7 @@ func (f *File) Poll() error {
 	// This version has already been rejected, and Options.Admit has not changed its decision.
 	case stamp == f.rejectedStamp && (!f.admitRejected || f.o.Admit(f.path) != nil):
 		return nil
-	case stamp != f.pendingStamp:
+	case stamp != f.pendingStamp, fileutil.IsBeingWritten(f.path):
 		f.pendingStamp = stamp
 		f.rounds = 1
 		if stamp.Inode == loaded.stamp.Inode {

@@ -11,7 +11,8 @@ func TestIgnoredPartOfALineIsReported(t *testing.T) {
 		{
 			Options{Form: Nets, SingleLine: true}, "10.9.0.1",
 			[]string{
-				"192.0.2.0 255.255.255.0", "192.0.2.0 /24", "192.0.2.0\t24", "192.0.2.1 - 192.0.2.20", "192.0.2.1 192.0.2.9", "192.0.2.1:25", "192.0.2.1 REJECT",
+				"192.0.2.0 255.255.255.0", "192.0.2.0 /24", "192.0.2.0\t24", "192.0.2.1 - 192.0.2.20",
+				"192.0.2.1 192.0.2.9", "192.0.2.1:25", "192.0.2.1 REJECT",
 				"2001:db8:: /32", "fe80::1%eth0", "192.0.2.0,24", "192.0.2.1,office,192.0.2.2",
 			},
 			[]string{"192.0.2.0/24 # office", "192.0.2.0/24 ; SBL1", "192.0.2.0/24 OK", "192.0.2.0/24,US,US-CA,Los Angeles,90001", "192.0.2.1,,,,"},
@@ -19,10 +20,16 @@ func TestIgnoredPartOfALineIsReported(t *testing.T) {
 		{Options{Form: Nets, SingleLine: true}, "!10.9.0.1", []string{"192.0.2.0 255.255.255.0", "!192.0.2.1 192.0.2.2"}, []string{"192.0.2.0/24 # office"}},
 		{
 			Options{SingleLine: true}, "a.example",
-			[]string{"Ann Miller <ann@b.example>", "Ann\tann@b.example", "b.example c.example", "mailto:ann@b.example", "ann@b.example Ann", "b.example#old", "http://b.example/"},
+			[]string{
+				"Ann Miller <ann@b.example>", "Ann\tann@b.example", "b.example c.example",
+				"mailto:ann@b.example", "ann@b.example Ann", "b.example#old", "http://b.example/",
+			},
 			[]string{"b.example # ours", "b.example RELAY", "b.example:", `"Ann Miller"`, "a.b#c@b.example", "<ann@b.example>"},
 		},
-		{Options{Form: Nets}, "10.9.0.1 OK", []string{"192.0.2.0 255.255.255.0 REJECT", "192.0.2.1 - 192.0.2.9 REJECT"}, []string{"192.0.2.1 192.0.2.9", "192.0.2.1 REJECT go away"}},
+		{
+			Options{Form: Nets}, "10.9.0.1 OK",
+			[]string{"192.0.2.0 255.255.255.0 REJECT", "192.0.2.1 - 192.0.2.9 REJECT"}, []string{"192.0.2.1 192.0.2.9", "192.0.2.1 REJECT go away"},
+		},
 		{Options{}, "a OK", []string{"192.0.2.0 /24 REJECT"}, []string{"a.example /24", "192.0.2.1 500", "192.0.2.1 /var/mail/x"}},
 	} {
 		for want, lines := range [][]string{c.quiet, c.reported} {

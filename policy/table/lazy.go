@@ -3,6 +3,8 @@ package table
 import (
 	"os"
 	"sync/atomic"
+
+	"quorumta/internal/fileutil"
 )
 
 // Lazy is a table whose file may not exist yet. Until it does, lookups fail temporarily.
@@ -33,6 +35,9 @@ func (l *Lazy) Lookup(q Query) (Result, bool, error) {
 func (l *Lazy) Poll() error {
 	if f := l.file.Load(); f != nil {
 		return f.Poll()
+	}
+	if fileutil.IsBeingWritten(l.path) {
+		return nil
 	}
 	return l.open(l.o.Admit)
 }

@@ -88,7 +88,9 @@ func (rs rules) reportShadowed(isSet bool, warnings *errorCollector) {
 		}
 		if earliest != r && (!isSet || earliest.negated != r.negated) {
 			differs := isSet || stripComment(earliest.literal) != stripComment(r.literal)
-			warnings.addIneffective(r.line, []byte(r.source+" "+r.literal), ineffective{fmt.Sprintf(shadowedFormat, r.source, earliest.source, earliest.line), differs})
+			warnings.addIneffective(r.line, []byte(r.source+" "+r.literal), ineffective{
+				fmt.Sprintf(shadowedFormat, r.source, earliest.source, earliest.line), differs,
+			})
 		}
 		// A rule inside an if block does not always apply, so it shadows no later one.
 		if earliest == r && i >= blockEnd {
@@ -161,7 +163,7 @@ func (n *nets) longestMatch(a netip.Addr) (bits int, found bool) {
 	return 0, false
 }
 
-// lookUp implements content.
+// lookUp implements content. It returns the value of the entry that matches the IP address q.Key. Other keys match nothing.
 func (n *nets) lookUp(q Query) (Result, bool) {
 	a, err := netip.ParseAddr(q.Key)
 	if err != nil {

@@ -52,24 +52,24 @@ func compilePattern(source, flags string) (matcher, error) {
 			return nil, fmt.Errorf("unsupported pattern flag %q: the supported flags are i, m, s, U, A and E", f)
 		}
 	}
-	set := ""
+	var set strings.Builder
 	for _, f := range []struct {
 		on   bool
 		name string
 	}{{fold, "i"}, {dot, "s"}, {lines, "m"}, {lazy, "U"}} {
 		if f.on {
-			set += f.name
+			set.WriteString(f.name)
 		}
 	}
 	if begin {
 		source = `\A(?:` + source + `)`
 	}
-	if set != "" {
-		source = "(?" + set + ")" + source
+	if set.String() != "" {
+		source = "(?" + set.String() + ")" + source
 	}
 	re, err := regexp.Compile(source)
-	var errs *syntax.Error
-	if !errors.As(err, &errs) {
+	errs, ok := errors.AsType[*syntax.Error](err)
+	if !ok {
 		return pattern{re}, err
 	}
 	message := fmt.Sprintf("invalid regular expression: %s: %s", errs.Code, errs.Expr)

@@ -97,7 +97,8 @@ func TestPatternsMatchPostfix(t *testing.T) {
 			testenv.RequireProgram(t, "postfix-pcre", "sh", "-c", "postconf -m | grep -qx pcre")
 		}
 		compareLookups(t, table, postmap(t, kind, patternsOfPostfix, "support-12@lab.example", "SUPPORT-12@corp.example", "list-owner@x.example", "none",
-			"postmaster@far.example", "ann@far.example", "bob@far.example", "case@x.example", "Case@x.example", "a/b@x.example", "abcdefghij@x.example", "x@a b", "x@y.example"))
+			"postmaster@far.example", "ann@far.example", "bob@far.example", "case@x.example",
+			"Case@x.example", "a/b@x.example", "abcdefghij@x.example", "x@a b", "x@y.example"))
 	}
 }
 
@@ -118,7 +119,8 @@ endif
 func TestNetsMatchPostfix(t *testing.T) {
 	plain, _, _ := strings.Cut(netsOfPostfix, "!")
 	for _, text := range []string{netsOfPostfix, plain} {
-		compareLookups(t, open(t, text, Options{Form: Nets}), postmap(t, "cidr", text, "127.0.3.20", "127.0.3.21", "127.0.4.1", "2001:db8:1::1", "192.0.2.1", "10.1.2.3", "10.1.2.4", "10.2.0.1"))
+		compareLookups(t, open(t, text, Options{Form: Nets}),
+			postmap(t, "cidr", text, "127.0.3.20", "127.0.3.21", "127.0.4.1", "2001:db8:1::1", "192.0.2.1", "10.1.2.3", "10.1.2.4", "10.2.0.1"))
 	}
 }
 

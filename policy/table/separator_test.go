@@ -10,12 +10,17 @@ func TestSpreadsheetLinesAreReported(t *testing.T) {
 	}{
 		{
 			Options{},
-			[]string{"a.example,smtp:[b]", "a.example;OK", "a.example, REJECT no", "a.example ; OK", `"a.example","OK"`, `"a b"@c,OK`, `"a.example,OK"`, ",,", ";"},
+			[]string{
+				"a.example,smtp:[b]", "a.example;OK", "a.example, REJECT no", "a.example ; OK", `"a.example","OK"`, `"a b"@c,OK`, `"a.example,OK"`, ",,", ";",
+			},
 			[]string{"a.example b, c; d", "a.example:b,c", `"a,b" OK`, `"a,b"@c OK`, "CertIssuer:/O=A,+20Inc RELAY"},
 		},
 		{Options{SingleLine: true}, []string{"a.example,b.example", "a.example;", "a.example, b.example"}, []string{"a.example ; note", `"a,b"`}},
 		{Options{Form: Nets}, []string{"10.0.0.0/8,OK", "10.0.0.0/8;OK", `"10.0.0.0/8","OK"`, "!10.0.0.0/8,OK"}, []string{"10.0.0.0/8 ; note"}},
-		{Options{Form: Nets, SingleLine: true}, []string{"10.0.0.1,10.0.0.9", "10.0.0.1, ::1"}, []string{"10.0.0.0/8,DE,,", "10.0.0.0/8,7", "10.0.0.1 # a, 10.0.0.2"}},
+		{
+			Options{Form: Nets, SingleLine: true}, []string{"10.0.0.1,10.0.0.9", "10.0.0.1, ::1"},
+			[]string{"10.0.0.0/8,DE,,", "10.0.0.0/8,7", "10.0.0.1 # a, 10.0.0.2"},
+		},
 	} {
 		for want, lines := range [][]string{c.valid, c.invalid} {
 			for _, line := range lines {

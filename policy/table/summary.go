@@ -45,7 +45,8 @@ func (s Summary) DamageReason(previous Summary) string {
 	case s.Blank && previous.Entries > 0:
 		return describeEmptied(previous) + "; if that is intended, leave a comment in it"
 	case s.isMostlyInvalid(previous) && !previous.isMostlyInvalid(previous):
-		return fmt.Sprintf("is mostly invalid: %d valid entries and %d invalid lines (the loaded version has %d entries)", s.Entries, s.InvalidLines, previous.Entries)
+		return fmt.Sprintf("is mostly invalid: %d valid entries and %d invalid lines (the loaded version has %d entries)",
+			s.Entries, s.InvalidLines, previous.Entries)
 	case s.Unterminated && s.Bytes < previous.Bytes && (s.CutOff || s.InvalidLines > previous.InvalidLines):
 		return "has shrunk and ends in the middle of a line, so it may be only partly written; if it is complete, end it with a newline"
 	}

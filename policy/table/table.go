@@ -53,17 +53,17 @@ type Table interface {
 
 // LineError is an error in a table file.
 type LineError struct {
-	File string
+	File string `json:"File"`
 	// Line counts from 1. It is 0 for an error about the whole file.
-	Line    int
-	Message string
+	Line    int    `json:"Line"`
+	Message string `json:"Message"`
 	// Rejects reports that the invalid line appears to reject or exclude mail, which may be accepted without
 	// it.
-	Rejects bool
+	Rejects bool `json:"Rejects"`
 	// Harmful reports that the table lacks an entry that the line was meant to make.
-	Harmful bool
+	Harmful bool `json:"Harmful"`
 	// Entry is the text that identifies the line wherever it moves. It may be secret.
-	Entry string
+	Entry string `json:"Entry"`
 }
 
 // Error formats the fault as "file:line: message".

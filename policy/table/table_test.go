@@ -59,13 +59,27 @@ func TestMostSpecificEntryWins(t *testing.T) {
 				"root+log@far.example": "local", "bob@far.example": "rest", "": "rest", "192.0.2.1": "rest",
 			},
 		},
-		"the null sender":  {text: "<> null\n", want: map[string]string{"": "null", "<>": "null", "ann@corp.example": "-"}},
-		"an IPv4 address":  {text: "192.0.2.7 a\n192.0.2 b\n192.0. c\n10 d\n", want: map[string]string{"192.0.2.7": "a", "192.0.2.70": "b", "192.0.3.7": "c", "10.1.1.1": "d", "193.0.2.7": "-"}},
-		"an IPv6 address":  {text: "2001:DB8:0:0::1 a\n2001:db8:1 b\n2001:db9 c\n", want: map[string]string{"2001:db8::1": "a", "2001:db8:1:2::3": "b", "2001:db9::1": "c", "2001:db8::2": "-"}},
+		"the null sender": {text: "<> null\n", want: map[string]string{"": "null", "<>": "null", "ann@corp.example": "-"}},
+		"an IPv4 address": {
+			text: "192.0.2.7 a\n192.0.2 b\n192.0. c\n10 d\n",
+			want: map[string]string{"192.0.2.7": "a", "192.0.2.70": "b", "192.0.3.7": "c", "10.1.1.1": "d", "193.0.2.7": "-"},
+		},
+		"an IPv6 address": {
+			text: "2001:DB8:0:0::1 a\n2001:db8:1 b\n2001:db9 c\n",
+			want: map[string]string{"2001:db8::1": "a", "2001:db8:1:2::3": "b", "2001:db9::1": "c", "2001:db8::2": "-"},
+		},
 		"domains in ASCII": {text: "xn--bcher-kva.example a\n@Käse.example b\n", want: map[string]string{"Bücher.example": "a", "x@xn--kse-qla.example": "b"}},
-		"names below":      {text: "corp.example a\nlab.corp.example b\n", o: Options{Subdomains: true}, want: map[string]string{"x.corp.example": "a", "x@y.lab.corp.example": "b", "corp.example": "a", "example": "-"}},
-		"Exim's stars":     {text: "*.corp.example: a\n*@far.example: b\n", want: map[string]string{"x.corp.example": "a", "corp.example": "-", "x@far.example": "b"}},
-		"local-parts":      {text: "ann a\n", o: Options{BareLocalParts: true}, want: map[string]string{"ann@corp.example": "a", "ann+x@corp.example": "a", "bob@corp.example": "-"}},
+		"names below": {
+			text: "corp.example a\nlab.corp.example b\n",
+			o:    Options{Subdomains: true}, want: map[string]string{"x.corp.example": "a", "x@y.lab.corp.example": "b", "corp.example": "a", "example": "-"},
+		},
+		"Exim's stars": {
+			text: "*.corp.example: a\n*@far.example: b\n", want: map[string]string{"x.corp.example": "a", "corp.example": "-", "x@far.example": "b"},
+		},
+		"local-parts": {
+			text: "ann a\n", o: Options{BareLocalParts: true},
+			want: map[string]string{"ann@corp.example": "a", "ann+x@corp.example": "a", "bob@corp.example": "-"},
+		},
 		"Sendmail's access": {
 			text: "Connect:127.0.3 REJECT\nFrom:pills.test ERROR:5.7.1:550 No pills\nTo:partner.test RELAY\nspam.test REJECT\nfriend.test RELAY\nFrom:known.test RELAY\nGreetPause:127.0.3 1000\n",
 			o:    Options{Tag: "from:"},
@@ -74,7 +88,9 @@ func TestMostSpecificEntryWins(t *testing.T) {
 				"x@friend.test": "OK", "x@known.test": "OK", "127.0.3.1": "-",
 			},
 		},
-		"a tag of its own": {text: "GreetPause:127.0.3 1000\n127.0.4 REJECT\n", o: Options{Tag: "GreetPause:"}, want: map[string]string{"127.0.3.1": "1000", "127.0.4.1": "-"}},
+		"a tag of its own": {
+			text: "GreetPause:127.0.3 1000\n127.0.4 REJECT\n", o: Options{Tag: "GreetPause:"}, want: map[string]string{"127.0.3.1": "1000", "127.0.4.1": "-"},
+		},
 	} {
 		table := open(t, x.text, x.o)
 		for key, want := range x.want {
@@ -136,7 +152,8 @@ func TestNets(t *testing.T) {
 			t.Errorf("%q: got %q, want %q", key, got, want)
 		}
 	}
-	if warnings := table.Warnings().Error(); !strings.HasSuffix(warnings, "table:8: 10.1.2.0/24 never matches because it is contained in 10.1 on line 4: move it above that line") {
+	if warnings := table.Warnings().Error(); !strings.HasSuffix(warnings,
+		"table:8: 10.1.2.0/24 never matches because it is contained in 10.1 on line 4: move it above that line") {
 		t.Errorf("Warnings() = %s, want the shadowed network on line 8", warnings)
 	}
 	table = open(t, "if 10.0.0.0/8\n!10.1.0.0/16 other\n10.1.2.0/24 inner\nendif\n", Options{Form: Nets})
@@ -146,7 +163,9 @@ func TestNets(t *testing.T) {
 		}
 	}
 	set := NetSet{open(t, "10.1.0.0/16  office\n  10.2.0.0/16\n2001:db8::/32\n192.0.2.1\n", Options{Form: Nets, SingleLine: true})}
-	for key, want := range map[string]bool{"10.1.1.1": true, "10.2.1.1": true, "10.3.1.1": false, "192.0.2.1": true, "::ffff:10.1.1.1": true, "2001:db8::7": true} {
+	for key, want := range map[string]bool{
+		"10.1.1.1": true, "10.2.1.1": true, "10.3.1.1": false, "192.0.2.1": true, "::ffff:10.1.1.1": true, "2001:db8::7": true,
+	} {
 		if got := set.Contains(netip.MustParseAddr(key)); got != want {
 			t.Errorf("Contains(%s) = %t, want %t", key, got, want)
 		}
@@ -154,8 +173,12 @@ func TestNets(t *testing.T) {
 }
 
 func TestSetExcludesNegatedNetworks(t *testing.T) {
-	set := NetSet{open(t, "!10.1.2.3\n10.1.0.0/16\n!192.0.2.0/24\nif 2001:db8::/32\n!2001:db8:1::/48\n2001:db8::/32\nendif\n", Options{Form: Nets, SingleLine: true})}
-	for key, want := range map[string]bool{"10.1.2.3": false, "10.1.2.4": true, "192.0.2.1": false, "198.51.100.1": false, "2001:db8:1::1": false, "2001:db8:2::1": true, "2001:db9::1": false} {
+	set := NetSet{
+		open(t, "!10.1.2.3\n10.1.0.0/16\n!192.0.2.0/24\nif 2001:db8::/32\n!2001:db8:1::/48\n2001:db8::/32\nendif\n", Options{Form: Nets, SingleLine: true}),
+	}
+	for key, want := range map[string]bool{
+		"10.1.2.3": false, "10.1.2.4": true, "192.0.2.1": false, "198.51.100.1": false, "2001:db8:1::1": false, "2001:db8:2::1": true, "2001:db9::1": false,
+	} {
 		if got := set.Contains(netip.MustParseAddr(key)); got != want {
 			t.Errorf("Contains(%s) = %t, want %t", key, got, want)
 		}
@@ -179,17 +202,19 @@ func TestErrorsHaveLineAndFix(t *testing.T) {
 		text, want string
 		o          Options
 	}{
-		"white space first":     {"  ann x\n", "table:1: the line starts with whitespace", Options{}},
-		"an open quote":         {"a b\n\"ann x\n", "table:2: the closing quote is missing", Options{}},
-		"no key":                {"a b\n: x\n", "table:2: the line has no key", Options{}},
-		"a database":            {"a b\n\x00\x00c d\n", "table:2: the line contains NUL bytes", Options{}},
-		"an old code page":      {"m\xfcller x\n", "table:1: the key is not valid UTF-8: save", Options{}},
-		"an interval":           {"10.0.0.1-10.0.0.9 x\n", `table:1: "10.0.0.1-10.0.0.9" is not a valid network`, Options{Form: Nets}},
-		"a mapped network":      {"::ffff:10.0.0.0/8 x\n", "write 10.0.0.0/8", Options{Form: Nets}},
-		"bits beyond":           {"10.0.0.1/8 x\n", "table:1: 10.0.0.1/8 has host bits set: use 10.0.0.0/8", Options{Form: Nets}},
-		"no network":            {"corp.example x\n", `table:1: "corp.example" is not a valid network`, Options{Form: Nets}},
-		"an open pattern":       {"/^ann REJECT\n", "table:1: the pattern has no closing delimiter '/'", Options{Form: Patterns}},
-		"looks ahead":           {"/^(?!ann)/ REJECT\n", "table:1: invalid regular expression: invalid or unsupported Perl syntax: (?!; lookahead", Options{Form: Patterns}},
+		"white space first": {"  ann x\n", "table:1: the line starts with whitespace", Options{}},
+		"an open quote":     {"a b\n\"ann x\n", "table:2: the closing quote is missing", Options{}},
+		"no key":            {"a b\n: x\n", "table:2: the line has no key", Options{}},
+		"a database":        {"a b\n\x00\x00c d\n", "table:2: the line contains NUL bytes", Options{}},
+		"an old code page":  {"m\xfcller x\n", "table:1: the key is not valid UTF-8: save", Options{}},
+		"an interval":       {"10.0.0.1-10.0.0.9 x\n", `table:1: "10.0.0.1-10.0.0.9" is not a valid network`, Options{Form: Nets}},
+		"a mapped network":  {"::ffff:10.0.0.0/8 x\n", "write 10.0.0.0/8", Options{Form: Nets}},
+		"bits beyond":       {"10.0.0.1/8 x\n", "table:1: 10.0.0.1/8 has host bits set: use 10.0.0.0/8", Options{Form: Nets}},
+		"no network":        {"corp.example x\n", `table:1: "corp.example" is not a valid network`, Options{Form: Nets}},
+		"an open pattern":   {"/^ann REJECT\n", "table:1: the pattern has no closing delimiter '/'", Options{Form: Patterns}},
+		"looks ahead": {
+			"/^(?!ann)/ REJECT\n", "table:1: invalid regular expression: invalid or unsupported Perl syntax: (?!; lookahead", Options{Form: Patterns},
+		},
 		"refers back":           {`/^(a)\1/ REJECT` + "\n", `lookahead, lookbehind and backreferences are not supported`, Options{Form: Patterns}},
 		"a group too many":      {"/^(a)/ $2\n", "table:1: $2 refers to a group that does not exist: the pattern has 1 groups", Options{Form: Patterns}},
 		"a name for a group":    {"/^(a)/ $name\n", "write $$ for a literal dollar sign", Options{Form: Patterns}},
@@ -230,7 +255,8 @@ func TestInvalidLinesAreSkipped(t *testing.T) {
 				"198.51.100.7\u00a0reject\n203.0.113.* # all\n198.18.0.0/255.254.0.0 mask\n::ffff:203.0.114.0/120 mapped\n",
 			"3- 4- 5! 6! 7-", Options{Form: Nets},
 			map[string]string{
-				"192.0.2.1": "OK", "194.7.41.152": "-", "198.51.100.1": "-", "198.51.100.7": "reject", "203.0.113.9": "", "198.19.0.1": "mask", "203.0.114.1": "mapped", "10.0.0.5": "-",
+				"192.0.2.1": "OK", "194.7.41.152": "-", "198.51.100.1": "-", "198.51.100.7": "reject",
+				"203.0.113.9": "", "198.19.0.1": "mask", "203.0.114.1": "mapped", "10.0.0.5": "-",
 			},
 		},
 		"a set of networks": {
@@ -241,9 +267,12 @@ func TestInvalidLinesAreSkipped(t *testing.T) {
 			"# ip_prefix,alpha2code,region,city,postal_code\n10.1.0.0/16,US,US-CA,Los Angeles,\n2001:db8::/32,CH,,,\n10.2.0.7,,,,\n", "", Options{Form: Nets, SingleLine: true},
 			map[string]string{"10.1.1.1": "Angeles,", "2001:db8::1": "", "10.2.0.7": "", "10.3.0.1": "-"},
 		},
-		"networks with texts behind commas": {"10.1.0.0/16,REJECT\n10.2.0.0/16 REJECT\n", "1!", Options{Form: Nets}, map[string]string{"10.1.1.1": "-", "10.2.0.1": "REJECT"}},
+		"networks with texts behind commas": {
+			"10.1.0.0/16,REJECT\n10.2.0.0/16 REJECT\n", "1!", Options{Form: Nets}, map[string]string{"10.1.1.1": "-", "10.2.0.1": "REJECT"},
+		},
 		"a set with exclusions": {
-			"10.1.0.0/16\n!10.2.0.1/16\n  10.3.0.0/16\n", "2!", Options{Form: Nets, SingleLine: true}, map[string]string{"10.1.1.1": "", "10.3.1.1": "", "10.2.0.1": "-"},
+			"10.1.0.0/16\n!10.2.0.1/16\n  10.3.0.0/16\n", "2!", Options{Form: Nets, SingleLine: true},
+			map[string]string{"10.1.1.1": "", "10.3.1.1": "", "10.2.0.1": "-"},
 		},
 		"a list of names": {
 			"a.example\n!b.example\n", "2!", Options{SingleLine: true}, map[string]string{"a.example": "", "b.example": "-"},

@@ -45,7 +45,8 @@ func DeclareReplaceMatches() []cel.EnvOption {
 	return []cel.EnvOption{
 		cel.Function(replaceMatchesFunction, cel.MemberOverload("replace_matches", three, cel.StringType, cel.FunctionBinding(replace))),
 		cel.Function("@"+replaceMatchesFunction, cel.Overload("replace_matches_marked", three, cel.StringType, cel.FunctionBinding(replace))),
-		cel.CostModel(cost.MemberOverload("replace_matches", callCost(cost.Target(), cost.Arg(0))...), cost.Overload("replace_matches_marked", callCost(cost.Arg(0), cost.Arg(1))...)),
+		cel.CostModel(cost.MemberOverload("replace_matches", callCost(cost.Target(), cost.Arg(0))...),
+			cost.Overload("replace_matches_marked", callCost(cost.Arg(0), cost.Arg(1))...)),
 	}
 }
 
@@ -54,7 +55,9 @@ func callCost(text, pattern cost.QuantityExpr) []cost.OverloadModelOption {
 	search := cost.Mul(
 		cost.Scale(cost.Sum(cost.Length(text), cost.Const(1)), cost.StringTraversalCostFactor),
 		cost.Scale(cost.Sum(cost.Length(pattern), cost.Const(1)), cost.RegexStringLengthCostFactor))
-	return []cost.OverloadModelOption{cost.EvalCost(cost.Sum(cost.Const(cost.CallCost), search, cost.Length(cost.Result()))), cost.ResultSize(cost.AtMost(cost.Const(maxResultBytes)))}
+	return []cost.OverloadModelOption{
+		cost.EvalCost(cost.Sum(cost.Const(cost.CallCost), search, cost.Length(cost.Result()))), cost.ResultSize(cost.AtMost(cost.Const(maxResultBytes))),
+	}
 }
 
 // patternCache caches compiled regular expressions. It is safe for concurrent use.

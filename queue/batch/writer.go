@@ -316,7 +316,7 @@ func isNewMail(g event.Group) bool {
 func estimateSize(g event.Group) int {
 	n := 256
 	for _, ev := range g.Events {
-		n += 1024
+		n += 1024 + 4*len(event.ActionRecipients(ev))
 		switch ev := ev.(type) {
 		case *event.BodyPart:
 			n += len(ev.Content)
@@ -325,6 +325,15 @@ func estimateSize(g event.Group) int {
 			for _, r := range ev.Envelope.Recipients {
 				n += 32 + len(r.Address.Local) + len(r.Address.Domain) + len(r.Original)
 			}
+		case *event.Expanded:
+			for i := range ev.Children {
+				c := &ev.Children[i]
+				n += 32 + len(c.Address.Local) + len(c.Address.Domain) + len(c.Original) + len(c.Item)
+			}
+		case *event.Edited:
+			n += 4*len(ev.Drop) + 512*len(ev.Add)
+		case *event.Resent:
+			n += 4 * len(ev.Recipients)
 		case *event.EntrySet:
 			n += len(ev.Value)
 		case *event.TotalsCopied:

@@ -121,7 +121,8 @@ func TestFullOrClosedWriterRejectsGroups(t *testing.T) {
 func TestLateAndUnknownVerdictsAreIndefinite(t *testing.T) {
 	late := Verdict{Result: state.WrongTerm}
 	if late.IsDefinite() || late.NotProposed() || late.Error() == nil {
-		t.Errorf("Late verdict: Definite() = %v, NotProposed() = %v, Error() = %v, want false, false and an error", late.IsDefinite(), late.NotProposed(), late.Error())
+		t.Errorf("Late verdict: Definite() = %v, NotProposed() = %v, Error() = %v, want false, false and an error",
+			late.IsDefinite(), late.NotProposed(), late.Error())
 	}
 	if v := (Verdict{Err: errors.New("x")}); v.IsDefinite() || v.Error().Error() != "x" {
 		t.Errorf("verdict with an error: Definite() = %v, Error() = %v, want false and x", v.IsDefinite(), v.Error())

@@ -39,7 +39,8 @@ func TestAWatchDistrustsAClockThatTheOthersContradict(t *testing.T) {
 			time.Sleep(compareInterval + time.Millisecond) // virtual time
 			synctest.Wait()
 			if w.IsTrusted() != c.trusted || time.Duration(observed.Load()) != c.off {
-				t.Errorf("others ahead by %v: trusted %v, observed %v, want trusted %v and that offset", c.off, w.IsTrusted(), time.Duration(observed.Load()), c.trusted)
+				t.Errorf("others ahead by %v: trusted %v, observed %v, want trusted %v and that offset",
+					c.off, w.IsTrusted(), time.Duration(observed.Load()), c.trusted)
 			}
 		}
 		cancel()

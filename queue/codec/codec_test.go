@@ -180,7 +180,8 @@ func TestLongValuesAreWrittenAsShortOnes(t *testing.T) {
 func TestErrorsNameTheField(t *testing.T) {
 	var v everything
 	err := Decode([]byte{0x82, 0x01, 2, 0x18, 1}, &v, describe)
-	if want := "malformed queue data: field 3 is unknown, repeated or out of order (inside field 16)"; err == nil || err.Error() != want || !errors.Is(err, ErrMalformed) {
+	if want := "malformed queue data: field 3 is unknown, repeated or out of order (inside field 16)"; err == nil ||
+		err.Error() != want || !errors.Is(err, ErrMalformed) {
 		t.Errorf("Decode() = %v, want %q", err, want)
 	}
 	if err := Decode(nil, &v, describe); err == nil || err.Error() != "field 18 is missing" {

@@ -33,7 +33,8 @@ func testID(n byte) mail.MessageID {
 func privateMessage() *event.Accepted {
 	text := bytes.Repeat([]byte("a secret line\r\n"), 100)
 	return &event.Accepted{
-		ID: testID(1), Content: text, Size: int64(len(text)), Digest: event.Digest{Sum: [32]byte([]byte(strings.Repeat("secret..", 4))), Algorithm: event.BLAKE3},
+		ID: testID(1), Content: text, Size: int64(len(text)),
+		Digest: event.Digest{Sum: [32]byte([]byte(strings.Repeat("secret..", 4))), Algorithm: event.BLAKE3},
 		Header: []mail.HeaderEdit{{Insert: "Subject: secret\r\n"}}, Inputs: "h:Subject=secret",
 		Application:   event.Application{Name: "shop", RequestHash: event.DedupKey([]byte("secret..secret.."))},
 		PolicyActions: []event.PolicyAction{{Hold: true}, {Handling: mail.Handling{Add: []string{"X-Was: secret"}}}},
@@ -93,7 +94,8 @@ func TestMovedOrShortenedContentIsDetected(t *testing.T) {
 		expect("truncated", decrypt(id, 1, chunk[:i]), encryption.ErrCorrupt)
 	}
 	for what, change := range map[string]func(*event.Accepted){
-		"fewer parts": func(a *event.Accepted) { a.Parts-- }, "smaller": func(a *event.Accepted) { a.Size-- }, "another ID": func(a *event.Accepted) { a.ID = testID(2) },
+		"fewer parts": func(a *event.Accepted) { a.Parts-- }, "smaller": func(a *event.Accepted) { a.Size-- },
+		"another ID": func(a *event.Accepted) { a.ID = testID(2) },
 	} {
 		a := *g.Events[1].(*event.Accepted)
 		change(&a)

@@ -23,11 +23,6 @@ func (a *Accepted) CopyRules() (names []string) {
 	return names
 }
 
-// HasCopies reports whether the envelope has a blind copy.
-func (a *Accepted) HasCopies() bool {
-	return slices.ContainsFunc(a.Envelope.Recipients, func(r mail.Recipient) bool { return r.Copy })
-}
-
 // IsOnlyCopies reports whether all recipients of the envelope are blind copies, as when one has been resent.
 func (a *Accepted) IsOnlyCopies() bool {
 	to := a.Envelope.Recipients

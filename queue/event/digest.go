@@ -1,7 +1,5 @@
 package event
 
-import "quorumta/internal/formatversion"
-
 // Digest is the hash of a message's content.
 type Digest struct {
 	Sum       [32]byte `json:"Sum"`
@@ -17,11 +15,3 @@ const (
 	SHA256 Hash = 0
 	BLAKE3 Hash = 1 // format version 6
 )
-
-// HashForVersion returns the hash function for new content at a format version.
-func HashForVersion(formatVersion int) Hash {
-	if formatVersion >= formatversion.BLAKE3Digests {
-		return BLAKE3
-	}
-	return SHA256
-}

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -52,6 +53,15 @@ func fill(v reflect.Value, n *uint64) {
 			if name := v.Type().Field(i).Name; name == "Budgeted" || name == "HasAssignedName" || name == "Copy" {
 				v.Field(i).SetBool(true)
 				continue
+			}
+			if f := v.Type().Field(i); f.Name == "Remark" || f.Name == "Firm" || f.Type == reflect.TypeFor[DoubtCause]() {
+				continue // TestAttemptDetailsAreEncodedOrDowngraded has their encoding
+			}
+			if slices.Contains([]string{"Effect", "Dropped", "Sandboxed"}, v.Type().Field(i).Name) {
+				continue // TestDropsAreEncodedOrDowngraded has their encoding
+			}
+			if v.Type().Field(i).Name == "Credential" {
+				continue // TestCredentialIsEncodedOrDowngraded has its encoding
 			}
 			fill(v.Field(i), n)
 		}
@@ -156,36 +166,9 @@ func TestOlderEncodings(t *testing.T) {
 		if err != nil || !bytes.Equal(Encode(e), old) {
 			t.Errorf("%s: Decode() = %+v, %v, want an entry that encodes to the same bytes", file, e, err)
 		}
-		limit := 6
-		if strings.HasSuffix(file, "_7.hex") {
-			limit = 7
-		} else if strings.HasSuffix(file, "_8.hex") {
-			limit = 8
-		} else if strings.HasSuffix(file, "_10.hex") {
-			limit = 10
-		} else if strings.HasSuffix(file, "_11.hex") {
-			limit = 11
-		} else if strings.HasSuffix(file, "_12.hex") {
-			limit = 12
-		} else if strings.HasSuffix(file, "_13.hex") {
-			limit = 13
+		if err == nil && !reflect.DeepEqual(Downgrade(formatversion.Released, e.Groups[0]), e.Groups[0]) {
+			t.Errorf("%s: Downgrade() changes an entry of a released version", file)
 		}
-		if (limit == 10 || limit == 13) && !reflect.DeepEqual(Downgrade(limit, e.Groups[0]), e.Groups[0]) {
-			t.Errorf("%s: Downgrade(%d) changes an entry of that version", file, limit)
-		}
-		if level := RequiredVersion(e.Groups[0].Events[0]); level > limit {
-			t.Errorf("%s: RequiredVersion() = %d, want at most %d", file, level, limit)
-		}
-	}
-	accepted := full(KindAccepted).Groups[0].Events[0].(*Accepted)
-	accepted.Sandbox = Sandbox{}
-	for _, encrypted := range []Event{accepted, full(KindBodyPart).Groups[0].Events[0]} {
-		if level := RequiredVersion(encrypted); level != 11 {
-			t.Errorf("RequiredVersion(encrypted %v) = %d, want 11", encrypted.Kind(), level)
-		}
-	}
-	if accepted.Encryption = (Encryption{}); RequiredVersion(accepted) != 9 {
-		t.Errorf("RequiredVersion(Accepted with all other fields) = %d, want 9", RequiredVersion(accepted))
 	}
 }
 
@@ -276,8 +259,8 @@ func randomize(t *rapid.T, v reflect.Value) {
 			fill(v, &n)
 			return
 		}
-		for i := range v.NumField() {
-			randomize(t, v.Field(i))
+		for _, field := range v.Fields() {
+			randomize(t, field)
 		}
 	case reflect.Int, reflect.Int64:
 		v.SetInt(rapid.Int64().Draw(t, "int"))
@@ -381,30 +364,6 @@ func TestKindNames(t *testing.T) {
 	}
 }
 
-// Each event kind requires the format version that introduced it.
-func TestKindsRequireTheirFormatVersion(t *testing.T) {
-	for _, k := range allKinds() {
-		want := 1
-		switch k {
-		case KindSuspended, KindResumed:
-			want = 2
-		case KindExpanded, KindEntrySet, KindEntryDeleted, KindEdited:
-			want = 3
-		case KindBounceReceived, KindComplaintReceived:
-			want = 8
-		case KindDiscarded:
-			want = 9
-		case KindAudited:
-			want = 11
-		case KindResent, KindBounceCompleted, KindDismissed, KindTotalsCopied, KindTotalsArchived:
-			want = 12
-		}
-		if k.FormatVersion() != want || want > formatversion.Newest {
-			t.Errorf("%s.FormatVersion() = %d, want %d", k, k.FormatVersion(), want)
-		}
-	}
-}
-
 func FuzzDecode(f *testing.F) {
 	for _, k := range allKinds() {
 		f.Add(Encode(full(k)))
@@ -441,41 +400,21 @@ func TestPriorities(t *testing.T) {
 	for p := mail.LowestPriority; p <= mail.HighestPriority; p++ {
 		e := full(KindAccepted)
 		a := e.Groups[0].Events[0].(*Accepted)
-		a.Header, a.PolicyActions, a.DedupKey, a.Application, a.Digest.Algorithm, a.Envelope.Priority = nil, nil, DedupKey{}, Application{}, SHA256, p
-		a.JournalReport, a.Journal, a.RetainContent, a.Resent, a.Inputs, a.Encryption = "", false, false, ResendOrigin{}, "", Encryption{}
-		a.Sandbox = Sandbox{}
-		a.Envelope.RequireTLS, a.Envelope.TLSOptional, a.Envelope.DeliverBy = false, false, mail.DeliverBy{}
+		a.Envelope.Priority = p
 		got, err := Decode(Encode(e))
 		if err != nil || got.Groups[0].Events[0].(*Accepted).Envelope.Priority != p {
 			t.Errorf("round trip of priority %d = %+v, %v", p, got, err)
 		}
-		if level := RequiredVersion(a); (level == 3) != (p != 0) {
-			t.Errorf("priority %d: RequiredVersion() = %d, want 3 exactly if the priority is nonzero", p, level)
-		}
 	}
 }
 
-// Per-recipient policy actions require the same format version as header edits.
-func TestTreatmentsRequireFormatVersion7(t *testing.T) {
-	for want, a := range map[int]*Accepted{
-		1: {}, 6: {Digest: Digest{Algorithm: BLAKE3}}, 7: {Digest: Digest{Algorithm: BLAKE3}, PolicyActions: []PolicyAction{{Hold: true}}},
-	} {
-		if got := RequiredVersion(a); got != want {
-			t.Errorf("RequiredVersion(%+v) = %d, want %d", a, got, want)
-		}
-	}
-}
-
-// A delivery deadline round-trips, and requires format version 3.
+// A delivery deadline round-trips.
 func TestDeliverBy(t *testing.T) {
 	want := mail.DeliverBy{At: time.UnixMilli(1_790_000_000_123).UTC(), Return: true, Trace: true}
 	a := &Accepted{ID: "00000000000000000001", Envelope: mail.Envelope{DeliverBy: want}}
 	got, err := Decode(Encode(Entry{Groups: []Group{{ID: a.ID, Events: []Event{a}}}}))
 	if err != nil || got.Groups[0].Events[0].(*Accepted).Envelope.DeliverBy != want {
 		t.Errorf("round trip = %+v, %v, want DeliverBy %+v", got, err, want)
-	}
-	if level := RequiredVersion(a); level != 3 {
-		t.Errorf("RequiredVersion() = %d, want 3", level)
 	}
 }
 

@@ -15,3 +15,6 @@ func (k ErrorKind) String() string {
 	}
 	return strconv.Itoa(int(k))
 }
+
+// NewestError is the highest ErrorKind.
+const NewestError = ErrorQuota

@@ -109,6 +109,8 @@ type Client struct {
 	Listener string `json:"Listener"` // name of the listener
 	Protocol string `json:"Protocol"` // as in Received: SMTP, ESMTP, ESMTPS, … (RFC 3848)
 	TLS      string `json:"TLS"`      // version and cipher suite, "" without TLS
+	// Credential is the ID of the application's credential with which the client authenticated, or "". (Level 15.)
+	Credential string `json:"Credential,omitzero"`
 }
 
 // Trace is the span context of the transaction that accepted the message
@@ -200,6 +202,9 @@ type OmittedRecipient struct {
 	Reply   string `json:"Reply"`
 }
 
+// SuppressionRule stands in for the name of a rule if a recipient is on its application's suppression list.
+const SuppressionRule = "(suppressed)"
+
 // ResendOrigin records the original of a resent message, the operator and the reason.
 type ResendOrigin struct {
 	OriginalID mail.MessageID `json:"Of"`
@@ -260,7 +265,7 @@ type Claimed struct {
 	Number     uint32
 	Recipients []uint32
 	By         Process
-	// Delegation is set if another node makes the attempt for that process. It needs format version 12.
+	// Delegation is set if another node makes the attempt for that process.
 	Delegation Delegation
 }
 
@@ -279,17 +284,19 @@ type Returned struct {
 // InDoubt ends an attempt whose outcome cannot be determined: the final dot may have been sent. The recipients
 // are pending again.
 type InDoubt struct {
-	Number     uint32
-	Recipients []uint32
-	By         Process
+	Number     uint32   `json:"Number"`
+	Recipients []uint32 `json:"Recipients"`
+	By         Process  `json:"By"`
 	// Term is the term of the claim.
-	Term uint64
-	Due  time.Time
+	Term uint64    `json:"Term"`
+	Due  time.Time `json:"Due"`
 	// Hold holds the message until an operator releases it.
-	Hold bool
+	Hold bool `json:"Hold"`
 	// Withdrawn means that the message went out although its client received a temporary failure. There is no
 	// attempt number, and applying the event fills in Recipients. (Level 7.)
-	Withdrawn bool
+	Withdrawn bool `json:"Withdrawn"`
+	// Cause is why the outcome is unknown. CauseBefore also works for older events. (Level 15.)
+	Cause DoubtCause `json:"Cause,omitzero"`
 }
 
 // Attempt describes a delivery attempt.
@@ -305,6 +312,8 @@ type Attempt struct {
 	Reply     mail.Reply `json:"Reply"`
 	// Duration is the time from the claim to the outcome.
 	Duration time.Duration `json:"Took"`
+	// Remark is our own comment on a negative Reply. Quote also works for older events. (Level 15.)
+	Remark string `json:"Remark,omitzero"`
 }
 
 // ErrorKind classifies a failed attempt, for retry rules and host status tracking.
@@ -342,6 +351,8 @@ type Delivered struct {
 	// OverridesRemoval also completes as delivered the recipients that an operator has removed or bounced since their claim,
 	// even if the message has left the queue. (Level 14.)
 	OverridesRemoval bool `json:"Prevails,omitzero"`
+	// Dropped counts the recipients as dropped, because Attempt.IsDiscard. (Level 15.)
+	Dropped bool `json:"Dropped,omitzero"`
 }
 
 // Unsigned is the value of Delivered.DKIM for a message that got no signature.
@@ -350,10 +361,12 @@ const Unsigned = "-"
 // Deferred schedules a retry after an attempt or, if the attempt's Number is 0, postpones unclaimed
 // recipients. With ErrorNone the retry schedule does not advance.
 type Deferred struct {
-	Recipients []uint32
-	Attempt    Attempt
-	Error      ErrorKind
-	Due        time.Time
+	Recipients []uint32  `json:"Recipients"`
+	Attempt    Attempt   `json:"Attempt"`
+	Error      ErrorKind `json:"Error"`
+	Due        time.Time `json:"Due"`
+	// Firm makes Due the earliest time of the next transmission, which only Retried brings forward. (Level 15.)
+	Firm bool `json:"Firm,omitzero"`
 }
 
 // Failed fails recipients permanently. The Accepted of its DSN, if any, is in the same group. Like Deferred
@@ -397,6 +410,8 @@ type Expanded struct {
 	IntentionallyEmpty bool
 	// Handling applies to every child that is not SkipHandling.
 	Handling mail.Handling
+	// Effect is set in the last part, if that is empty or the work of a sandbox. (Level 15.)
+	Effect ExpansionEffect
 }
 
 // Child is a recipient that results from an expansion.
@@ -406,6 +421,14 @@ type Child struct {
 	Item string
 	// SkipHandling exempts this child from Expanded.Handling.
 	SkipHandling bool
+}
+
+// Name returns the child's address, or the command or file that its alias names.
+func (c *Child) Name() string {
+	if c.Item != "" {
+		return c.Item
+	}
+	return c.Address.String()
 }
 
 // Held prevents a message from being claimed.

@@ -20,17 +20,3 @@ func WithKeepFailed(g Group, keep bool) Group {
 	}
 	return g
 }
-
-// withoutFailedMailFields returns g without the fields of formatversion.FailedMail. It does not modify the events of g.
-func withoutFailedMailFields(g Group) Group {
-	for i, ev := range g.Events {
-		if a, ok := ev.(*Accepted); ok && (a.OwnClient || a.Resent.HasAssignedName) {
-			downgraded := *a
-			downgraded.OwnClient = false
-			downgraded.Resent.HasAssignedName = false
-			g.Events = slices.Clone(g.Events)
-			g.Events[i] = &downgraded
-		}
-	}
-	return WithKeepFailed(g, false)
-}

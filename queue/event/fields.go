@@ -107,6 +107,7 @@ func (e *InDoubt) fields(f *codec.Fields) {
 	f.Time(5, &e.Due)
 	f.Bool(6, &e.Hold)
 	f.Bool(7, &e.Withdrawn)
+	codec.Enum(f, 8, &e.Cause, DoubtInterrupted)
 }
 
 // fields encodes or decodes the event.
@@ -115,6 +116,7 @@ func (e *Delivered) fields(f *codec.Fields) {
 	codec.Message(f, 2, &e.Attempt, describeAttempt)
 	codec.String(f, 3, &e.DKIM)
 	f.Bool(4, &e.OverridesRemoval)
+	f.Bool(5, &e.Dropped)
 }
 
 // fields encodes or decodes the event.
@@ -123,6 +125,7 @@ func (e *Deferred) fields(f *codec.Fields) {
 	codec.Message(f, 2, &e.Attempt, describeAttempt)
 	codec.Enum(f, 3, &e.Error, NewestError)
 	f.Time(4, &e.Due)
+	f.Bool(5, &e.Firm)
 }
 
 // fields encodes or decodes the event.
@@ -156,6 +159,7 @@ func (e *Expanded) fields(f *codec.Fields) {
 	f.Bool(5, &e.More)
 	f.Bool(6, &e.IntentionallyEmpty)
 	codec.Message(f, 7, &e.Handling, DescribeHandling)
+	codec.Enum(f, 8, &e.Effect, EffectSandboxed)
 }
 
 // fields encodes or decodes the event.
@@ -306,6 +310,7 @@ func describeClient(f *codec.Fields, c *Client) {
 	codec.String(f, 5, &c.Listener)
 	codec.String(f, 6, &c.Protocol)
 	codec.String(f, 7, &c.TLS)
+	codec.String(f, 8, &c.Credential)
 }
 
 // describeHeaderEdit encodes or decodes a header edit.
@@ -342,6 +347,7 @@ func describeAttempt(f *codec.Fields, a *Attempt) {
 	codec.String(f, 7, &a.TLS)
 	codec.Message(f, 8, &a.Reply, DescribeReply)
 	f.Duration(9, &a.Duration)
+	codec.String(f, 10, &a.Remark)
 }
 
 // DescribeReply encodes or decodes an SMTP reply.

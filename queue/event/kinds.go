@@ -1,10 +1,5 @@
 package event
 
-import (
-	"quorumta/internal/formatversion"
-	"quorumta/mail"
-)
-
 // kinds holds the name and constructor of every kind, by number.
 var kinds = [...]struct {
 	name string
@@ -54,74 +49,6 @@ func (k Kind) String() string {
 		return kinds[k].name
 	}
 	return "unknown"
-}
-
-// FormatVersion returns the format version that introduced the kind.
-func (k Kind) FormatVersion() int {
-	switch {
-	case k >= KindResent:
-		return formatversion.DeadLetters
-	case k >= KindAudited:
-		return formatversion.Audit
-	case k >= KindDiscarded:
-		return formatversion.RetainedContent
-	case k >= KindBounceReceived:
-		return formatversion.Journal
-	case k == KindExpanded:
-		return 3 // in its current form; earlier versions never proposed it
-	case k >= KindEntrySet:
-		return 3
-	case k >= KindSuspended:
-		return 2
-	}
-	return 1
-}
-
-// RequiredVersion returns the format version that an event requires, based on its kind and the fields that it uses.
-func RequiredVersion(e Event) int {
-	if needsRecipientsVersion(e) {
-		return formatversion.RecipientActions
-	}
-	if a, ok := e.(*Accepted); ok {
-		switch {
-		case !a.Sandbox.IsZero():
-			return formatversion.Sandbox
-		case a.IsEncrypted():
-			return formatversion.Encryption
-		case a.RetainContent, a.Resent != (ResendOrigin{}), a.Inputs != "":
-			return formatversion.RetainedContent
-		case a.JournalReport != "", a.Journal:
-			return formatversion.Journal
-		case len(a.Header)+len(a.PolicyActions) > 0, a.DedupKey != (DedupKey{}), a.Application.Name != "":
-			return formatversion.PolicyActions
-		case a.Digest.Algorithm != SHA256:
-			return formatversion.BLAKE3Digests
-		case hasExtendedParameters(&a.Envelope):
-			return 3
-		}
-	}
-	if p, ok := e.(*BodyPart); ok && p.KeyID != 0 {
-		return formatversion.Encryption
-	}
-	if n, ok := e.(*EntrySet); ok && n.Replaces != "" {
-		return formatversion.EntryReplacement
-	}
-	if d, ok := e.(*Discarded); ok && d.Failed {
-		return formatversion.FailedMail
-	}
-	if r, ok := e.(*Rerouted); ok && r.Reason != "" {
-		return 3
-	}
-	if r, ok := e.(*Released); ok && len(r.Recipients) > 0 {
-		return formatversion.PolicyActions
-	}
-	return e.Kind().FormatVersion()
-}
-
-// hasExtendedParameters reports whether an envelope uses TLS requirements, a priority or DELIVERBY, which need
-// format version 3.
-func hasExtendedParameters(e *mail.Envelope) bool {
-	return e.RequireTLS || e.TLSOptional || e.Priority != 0 || !e.DeliverBy.IsZero()
 }
 
 // Kind implements Event.

@@ -1,7 +1,6 @@
 package event
 
 import (
-	"slices"
 	"strings"
 
 	"quorumta/mail"
@@ -18,7 +17,7 @@ type Sandbox struct {
 	Application string `json:"Application"`
 	// To receives the mail of all other recipients. If it is null, that mail is dropped.
 	To mail.Address `json:"To"`
-	// Except lists the domains that receive mail as usual, in the form of mail.Fold.
+	// Except lists the recipients that receive mail as usual, as mail.Destinations.
 	Except []string `json:"Except"`
 }
 
@@ -30,19 +29,15 @@ func (s *Sandbox) IsMailbox(a mail.Address) bool {
 	return !s.To.IsNull() && strings.EqualFold(a.Local, s.To.Local) && mail.Fold(a.Domain) == mail.Fold(s.To.Domain)
 }
 
-// Allows reports whether a may receive mail: it is To, or in one of the domains in Except.
+// Allows reports whether a may receive mail: it is To, or in Except.
 func (s *Sandbox) Allows(a mail.Address) bool {
-	return s.IsMailbox(a) || (!hasSourceRoute(a) && slices.Contains(s.Except, mail.Fold(a.Domain)))
+	return s.IsMailbox(a) || mail.Destinations(s.Except).Contains(a)
 }
 
 // SharesMailboxDomain reports whether a is in the domain of To.
 func (s *Sandbox) SharesMailboxDomain(a mail.Address) bool {
-	return !s.To.IsNull() && !hasSourceRoute(a) && mail.Fold(a.Domain) == mail.Fold(s.To.Domain)
+	return !s.To.IsNull() && !a.HasEmbeddedDestination() && mail.Fold(a.Domain) == mail.Fold(s.To.Domain)
 }
-
-// hasSourceRoute reports whether the next hop might read another address in the local-part of a, as in
-// "ann%customer.example@corp.example".
-func hasSourceRoute(a mail.Address) bool { return strings.ContainsAny(a.Local, "%!@") }
 
 // describeSandbox encodes or decodes a Sandbox.
 func describeSandbox(f *codec.Fields, s *Sandbox) {

@@ -7,14 +7,14 @@ import (
 	"quorumta/internal/formatversion"
 )
 
-// A message never loses its sandbox: derived messages inherit it, and an older format version refuses them all.
+// A message never loses its sandbox: derived messages inherit it.
 func TestSandboxIsNeverRemoved(t *testing.T) {
 	origin := &Accepted{ID: "origin", Sandbox: Sandbox{Application: "staging", Except: []string{"corp.example"}}}
 	for _, derivation := range []Derivation{AsDSN, AsJournal, AsResend} {
 		derived := origin.Derive(derivation, Accepted{OwnClient: true, MoreOmitted: 1})
-		a := Downgrade(1, Group{Events: []Event{derived}}).Events[0].(*Accepted)
-		if !reflect.DeepEqual(a.Sandbox, origin.Sandbox) || RequiredVersion(a) != formatversion.Sandbox {
-			t.Errorf("derivation %d has the sandbox %+v and requires version %d", derivation, a.Sandbox, RequiredVersion(a))
+		a := Downgrade(formatversion.Released, Group{Events: []Event{derived}}).Events[0].(*Accepted)
+		if !reflect.DeepEqual(a.Sandbox, origin.Sandbox) {
+			t.Errorf("derivation %d has the sandbox %+v", derivation, a.Sandbox)
 		}
 	}
 }

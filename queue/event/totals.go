@@ -50,6 +50,8 @@ func DescribeTotalsRow(f *codec.Fields, r *totals.Row) {
 	f.Int64(10, &r.Within1h)
 	f.Int64(11, &r.Bytes) // format version 14
 	codec.String(f, 12, &r.Minutes)
+	f.Int64(13, &r.Dropped) // format version 15
+	f.Int64(14, &r.Sandboxed)
 }
 
 // DescribeTotalsGap encodes or decodes a gap in the daily totals.

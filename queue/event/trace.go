@@ -16,9 +16,9 @@ func (a *Accepted) SetTraceState(state string) {
 
 // TraceState returns the W3C tracestate that belongs to Trace, or "".
 func (a *Accepted) TraceState() string {
-	i := strings.LastIndex(a.Inputs, traceStateInput)
-	if i < 0 {
+	_, escaped, ok := strings.CutLast(a.Inputs, traceStateInput)
+	if !ok {
 		return ""
 	}
-	return strings.NewReplacer("%25", "%", "%26", "&", "%3D", "=").Replace(a.Inputs[i+len(traceStateInput):])
+	return strings.NewReplacer("%25", "%", "%26", "&", "%3D", "=").Replace(escaped)
 }

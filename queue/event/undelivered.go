@@ -92,17 +92,12 @@ func LinkReports(g Group, retain bool) Group {
 	if link.Bounces == "" {
 		return g
 	}
-	return withLinks(g, link, link.Bounces.IDs()[0])
-}
-
-// withLinks returns the group with every BounceLink and Removed.MergedInto replaced.
-func withLinks(g Group, link BounceLink, mergedInto mail.MessageID) Group {
 	g.Events = slices.Clone(g.Events)
 	for i, ev := range g.Events {
 		g.Events[i] = withBounceLink(ev, link)
 		if e, ok := ev.(*Removed); ok {
 			linked := *e
-			linked.MergedInto = mergedInto
+			linked.MergedInto = link.Bounces.IDs()[0]
 			g.Events[i] = &linked
 		}
 	}

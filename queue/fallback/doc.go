@@ -9,4 +9,7 @@
 //   - A message has one owner. Its attempts end, its file is durably marked, the cluster commits its acceptance and
 //     outcomes in one group, and only then is the file deleted. A marked file is never delivered from.
 //   - Nothing is sent unless the suspensions are known, and nothing is accepted or sent after 72 hours without a quorum.
+//
+// In survival mode, an operator has opened the queue to all of our own clients and lifted the last of these rules
+// (PROTOCOL 75).
 package fallback

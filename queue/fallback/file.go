@@ -95,7 +95,7 @@ func ListFiles(disk vfs.FS, dataDir string) (paths []string, err error) {
 
 // newFile returns the index of an empty file.
 func newFile(disk vfs.FS, path string) *File {
-	return &File{fs: disk, path: path, offsets: map[partKey]int64{}, history: history{claimed: map[uint32]bool{}}}
+	return &File{fs: disk, path: path, offsets: map[partKey]int64{}, claimed: map[uint32]bool{}}
 }
 
 // ReadFile verifies and indexes a message's file.

@@ -2,6 +2,8 @@ package fallback
 
 import (
 	"context"
+	"errors"
+	"io/fs"
 
 	"quorumta/mail"
 	"quorumta/queue/event"
@@ -15,9 +17,16 @@ func (q *Queue) tryHandOver(ctx context.Context, p *conditionPeriod, m *message)
 		return false
 	}
 	defer m.shard.handovers.Release(1)
-	err := q.handOver(ctx, m.File)
+	err := q.reload(m)
+	if errors.Is(err, fs.ErrNotExist) {
+		q.o.Log.Warn("a message has been moved out of the fallback queue", "id", m.id)
+		return true
+	}
+	if err == nil {
+		err = q.handOver(ctx, m.File)
+	}
 	if err != nil && ctx.Err() == nil {
-		q.o.Log.Warn("cannot hand over a message from the fallback queue; retrying", "id", m.accepted.ID, "error", err)
+		q.o.Log.Warn("cannot hand over a message from the fallback queue; retrying", "id", m.id, "error", err)
 	}
 	return err == nil
 }

@@ -22,6 +22,8 @@ type history struct {
 	attempts     uint32
 	// claimed holds the recipients that may have been sent the final dot, and whose outcome is not known.
 	claimed map[uint32]bool
+	// unanswered holds the deferrals of those among them whose host has not answered the dot.
+	unanswered []*event.Deferred
 	// incomplete is set if events may be missing, which puts all pending recipients in doubt.
 	incomplete bool
 }
@@ -33,6 +35,11 @@ func (h *history) Groups() []event.Group {
 	if inDoubt := h.inDoubt(); len(inDoubt) > 0 { // last, because the doubt may hold the message
 		claim := h.nextClaim(inDoubt)
 		events = append(events, claim, &event.InDoubt{Number: claim.Number, Recipients: inDoubt, By: claim.By})
+	}
+	for _, e := range h.unanswered {
+		firm := *e
+		firm.Firm = true // the file lacks the field, so that the previous release can read it
+		events = append(events, &firm)
 	}
 	if h.journal != nil {
 		events = append(events, new(*h.journal))
@@ -55,6 +62,8 @@ func (h *history) apply(e event.Event, at time.Time) {
 		for _, n := range e.Recipients {
 			h.claimed[n] = true
 		}
+	case *event.Deferred:
+		h.unanswered = append(h.unanswered, e)
 	case *event.Returned:
 		h.releaseClaims(e.Recipients)
 	case *event.Delivered:

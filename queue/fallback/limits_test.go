@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.opentelemetry.io/otel/metric/noop"
@@ -46,6 +47,21 @@ func TestQueueHoldsTenThousandMessages(t *testing.T) {
 	}
 	q.remove(<-q.arrivals)
 	must(t, q.reserve(1))
+	expectFull(t, q, 1)
+}
+
+func TestOnlyTheDiskLimitsSurvivalMode(t *testing.T) {
+	q, _ := openWithMessages(t, 0)
+	q.o.Cluster = newCluster(t)
+	q.o.Enabled = func() bool { return false }
+	disk := &sizedDisk{q.o.FS, 10e9}
+	q.o.FS = disk
+	q.o.MinFreeBytes = 2e9
+	must(t, q.Survive("ann", "", time.Hour))
+	for range 2 * maxMessages {
+		must(t, q.reserve(1))
+	}
+	disk.freeBytes = 100e6
 	expectFull(t, q, 1)
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -22,10 +23,12 @@ import (
 	"quorumta/internal/timeutil"
 	"quorumta/queue"
 	"quorumta/queue/content"
+	"quorumta/queue/event"
 	"quorumta/queue/intake"
 )
 
 const (
+	// maxMessages does not apply in survival mode.
 	maxMessages = 10_000
 	// guaranteedBytes is how much the queue may hold even if that leaves the cluster too little disk space.
 	guaranteedBytes = 1e9
@@ -49,18 +52,18 @@ type Options struct {
 	Keys         encryption.Keys
 	// FormatVersion returns the cluster's format version.
 	FormatVersion func() int
-	// Enabled reports whether any listener uses the fallback queue. If not, its mail is only handed over.
+	// Enabled reports whether any listener uses the fallback queue. If not, it serves only survival mode.
 	Enabled func() bool
 	// CheckEligible returns an error if the node must not handle mail on its own.
 	CheckEligible func() error
 	// HasQuorum reports whether the node reaches a quorum and has the cluster's configuration.
 	HasQuorum func() bool
-	// EntryPrefixes selects the shared entries that delivery must obey after a restart without a quorum.
-	EntryPrefixes []string
 	// Deliver tries the recipients of a Run once. It reports whether it has expanded aliases instead.
 	Deliver func(context.Context, *DeliveryRun) (expanded bool)
-	Log     *slog.Logger
-	Meter   metric.Meter
+	// OnSurvivalEnd is told why survival mode has ended by itself.
+	OnSurvivalEnd func(reason string)
+	Log           *slog.Logger
+	Meter         metric.Meter
 }
 
 // Queue is a node's fallback queue. It is safe for concurrent use.
@@ -69,7 +72,7 @@ type Queue struct {
 	dir     string
 	spool   *content.SpoolPool
 	crypter *content.Crypter
-	// arrivals passes each message to Run. It has room for all of them.
+	// arrivals passes each message to Run. It has room for those that Open finds.
 	arrivals chan *message
 	// shards has an entry for each shard that has had a message. Run owns the map.
 	shards map[uint16]*shard
@@ -79,8 +82,17 @@ type Queue struct {
 	savedSnapshot *snapshot
 	saveAfter     time.Time
 
+	// survival is the content of the survival file, or nil. quorumSince is when the node regained a quorum in survival
+	// mode, or zero. Only the goroutine that has filled survivalTurn changes them.
+	survival     atomic.Pointer[Survival]
+	quorumSince  time.Time
+	survivalTurn chan struct{}
+
 	mu       sync.Mutex // guards the fields below
 	messages map[*message]bool
+	// byIdempotencyKey indexes the messages that have such a key, and encryptedWith counts the encrypted ones.
+	byIdempotencyKey map[event.DedupKey]*message
+	encryptedWith    map[encryption.KeyID]int
 	// unreadable lists the files that could not be loaded. They stay until an operator removes them.
 	unreadable []string
 	// reservedMessages and reservedBytes cover the messages, including those that are being written.
@@ -95,15 +107,22 @@ type Queue struct {
 type shard struct {
 	period    atomic.Pointer[conditionPeriod]
 	handovers *semaphore.Weighted
+	// parked holds the messages that no goroutine owns. Queue.mu guards it.
+	parked []*message
 }
 
-// message is a stored message. One goroutine owns it, but the acceptance is immutable.
+// message is a stored message. One goroutine owns it, unless it is parked.
 type message struct {
+	summary
+	// File is nil while the index is unloaded. unloadedPath then names the file.
 	*File
+	unloadedPath  string
 	shard         *shard
 	reservedBytes int64
 	// rejected holds the recipients that have failed permanently in this process. The cluster tries them again.
 	rejected map[uint32]bool
+	// pausedUntil is when the message may be transmitted again, after a next hop has deferred its content.
+	pausedUntil time.Time
 	// tried is set once this process has finished a delivery run, and unwritable once a write has failed.
 	tried, unwritable bool
 }
@@ -127,6 +146,7 @@ func Open(o Options) (*Queue, error) {
 	q := &Queue{
 		o: o, dir: o.FS.PathJoin(o.DataDir, Dir), spool: content.NewSpoolPool(o.SpoolDir), crypter: content.NewCrypter(), storableAt: time.Now(),
 		shards: map[uint16]*shard{}, arrivals: make(chan *message, maxMessages+len(paths)), messages: map[*message]bool{},
+		byIdempotencyKey: map[event.DedupKey]*message{}, encryptedWith: map[encryption.KeyID]int{}, survivalTurn: make(chan struct{}, 1),
 	}
 	for _, path := range paths {
 		f, err := ReadFile(o.FS, path)
@@ -140,6 +160,7 @@ func Open(o Options) (*Queue, error) {
 		q.add(f, f.size)
 	}
 	q.removeUnfinished()
+	q.loadSurvival()
 	q.loadSnapshot()
 	return q, q.registerMetrics()
 }
@@ -155,13 +176,16 @@ func (q *Queue) Run(ctx context.Context) error {
 	for {
 		select {
 		case m := <-q.arrivals:
-			m.shard = q.updateShard(ctx, m.accepted.ID.Shard())
+			m.shard = q.updateShard(ctx, m.id.Shard())
 			workers.Go(func() { q.serve(ctx, m) })
 		case <-tick.C:
 			q.updateSnapshot()
+			q.updateSurvival()
 			if q.Len() > 0 {
 				for id := range q.shards {
-					q.updateShard(ctx, id)
+					for _, m := range q.takeParked(q.updateShard(ctx, id)) {
+						workers.Go(func() { q.serve(ctx, m) })
+					}
 				}
 				q.pruneUnreadable()
 			}
@@ -203,30 +227,44 @@ func (q *Queue) AwaitEmpty(ctx context.Context) bool {
 }
 
 // KeysInUse returns the encryption keys that the files need.
-func (q *Queue) KeysInUse() (ids []encryption.KeyID) {
+func (q *Queue) KeysInUse() []encryption.KeyID {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for m := range q.messages {
-		if id := m.accepted.Encryption.Key; id != 0 && !slices.Contains(ids, id) {
-			ids = append(ids, id)
-		}
-	}
-	return ids
+	return slices.Sorted(maps.Keys(q.encryptedWith))
 }
 
-// checkUsable returns an error if the node may neither accept nor send mail on its own.
+// checkEligible returns an error if the node cannot handle mail on its own, whatever the mode.
+func (q *Queue) checkEligible() error {
+	if err := q.o.CheckEligible(); err != nil {
+		return err
+	}
+	_, err := q.o.Keys.Active()
+	return err
+}
+
+// maySend reports whether the node may deliver stored mail itself.
+func (q *Queue) maySend() bool {
+	if q.survival.Load() != nil {
+		return q.checkEligible() == nil
+	}
+	return q.KnowsSuspensions() && q.checkUsable() == nil
+}
+
+// checkUsable returns an error if the node may not accept mail on its own.
 func (q *Queue) checkUsable() error {
+	if q.IsSurviving() {
+		return q.checkEligible()
+	}
 	if !q.o.Enabled() {
 		return errors.New("no listener sets fallback_queue")
 	}
-	if err := q.o.CheckEligible(); err != nil {
+	if err := q.checkEligible(); err != nil {
 		return err
 	}
 	if last := q.lastContact.Load(); last != nil && q.o.Cluster.Now().Sub(*last) > maxStaleness {
 		return fmt.Errorf("this node has not reached a quorum since %s", last.UTC().Format(time.RFC3339))
 	}
-	_, err := q.o.Keys.Active()
-	return err
+	return nil
 }
 
 // reserve counts a new message against the limits. The errors are those of Ready.
@@ -243,7 +281,7 @@ func (q *Queue) reserve(size int64) error {
 	total := q.reservedBytes + size
 	// The handover writes the mail to the Raft log and to the shard's state.
 	fitsHandover := err == nil && usage.AvailBytes >= q.o.MinFreeBytes+uint64(size+2*total)
-	if q.reservedMessages >= maxMessages || (total >= guaranteedBytes && !fitsHandover) {
+	if (q.reservedMessages >= maxMessages && !q.IsSurviving()) || (total >= guaranteedBytes && !fitsHandover) {
 		return errutil.Mark(errors.New("the fallback queue is full"), intake.ErrDiskFull)
 	}
 	q.reservedMessages++
@@ -261,9 +299,16 @@ func (q *Queue) unreserve(size int64) {
 
 // add passes a stored message to Run. Its reservation changes from the given size to that of the file.
 func (q *Queue) add(f *File, reservedBytes int64) {
-	m := &message{File: f, reservedBytes: f.size, rejected: map[uint32]bool{}}
+	m := &message{summary: q.summarize(f), File: f, reservedBytes: f.size, rejected: map[uint32]bool{}}
+	m.unloadIfSettled()
 	q.mu.Lock()
 	q.messages[m] = true
+	if m.idempotencyKey != (event.DedupKey{}) {
+		q.byIdempotencyKey[m.idempotencyKey] = m
+	}
+	if m.encryptionKey != 0 {
+		q.encryptedWith[m.encryptionKey]++
+	}
 	q.reservedBytes += f.size - reservedBytes
 	q.mu.Unlock()
 	q.arrivals <- m
@@ -275,6 +320,11 @@ func (q *Queue) remove(m *message) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	delete(q.messages, m)
+	delete(q.byIdempotencyKey, m.idempotencyKey)
+	q.encryptedWith[m.encryptionKey]--
+	if q.encryptedWith[m.encryptionKey] <= 0 {
+		delete(q.encryptedWith, m.encryptionKey)
+	}
 }
 
 // updateShard returns the state of a shard, after starting a new period if its conditions have changed.
@@ -284,7 +334,7 @@ func (q *Queue) updateShard(ctx context.Context, id uint16) *shard {
 		s = &shard{handovers: semaphore.NewWeighted(maxHandovers)}
 		q.shards[id] = s
 	}
-	latest := conditions{mayHandOver: q.o.Cluster.CanCommit(id), maySend: q.lastContact.Load() != nil && q.checkUsable() == nil}
+	latest := conditions{mayHandOver: q.o.Cluster.CanCommit(id), maySend: q.maySend()}
 	if current := s.period.Load(); current != nil && current.conditions == latest {
 		return s
 	}
@@ -296,7 +346,7 @@ func (q *Queue) updateShard(ctx context.Context, id uint16) *shard {
 	return s
 }
 
-// serve owns a message until it has been handed over or ctx ends.
+// serve owns a message until it has been handed over or parked, or ctx ends.
 func (q *Queue) serve(ctx context.Context, m *message) {
 	for ctx.Err() == nil {
 		p := m.shard.period.Load()
@@ -306,8 +356,12 @@ func (q *Queue) serve(ctx context.Context, m *message) {
 				q.remove(m)
 				return
 			}
-			if p.maySend {
+			if p.maySend && m.File != nil && !time.Now().Before(m.pausedUntil) {
 				q.deliver(p.ctx, m)
+			}
+			if !p.mayHandOver && m.unloadIfSettled() {
+				q.park(m)
+				return
 			}
 			timeutil.Sleep(p.ctx, delay)
 		}
@@ -349,7 +403,7 @@ func (q *Queue) oldestAge() (age time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for m := range q.messages {
-		age = max(age, now.Sub(m.acceptedAt))
+		age = max(age, now.Sub(m.storedAt))
 	}
 	return age
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"quorumta/internal/encryption"
 	"quorumta/mail"
@@ -82,8 +83,9 @@ func (r *DeliveryRun) Record(events []event.Event, dsn *event.Accepted) error {
 }
 
 // Finish ends the attempt for recipients. Those in unsent certainly do not have the message, and those in rejected
-// are not tried again. Any other claimed recipient is in doubt, unless its delivery has been recorded.
-func (r *DeliveryRun) Finish(recipients, unsent, rejected []uint32) {
+// are not tried again. Any other claimed recipient is in doubt, unless its delivery has been recorded. The message's next
+// run waits for at least pause.
+func (r *DeliveryRun) Finish(recipients, unsent, rejected []uint32, pause time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.stored == nil {
@@ -91,6 +93,9 @@ func (r *DeliveryRun) Finish(recipients, unsent, rejected []uint32) {
 	}
 	if slices.ContainsFunc(unsent, func(n uint32) bool { return r.sending[n] }) {
 		_ = r.appendLocked(&event.Returned{Recipients: unsent}) // otherwise they stay in doubt
+	}
+	if pause > 0 {
+		r.stored.pausedUntil = time.Now().Add(pause)
 	}
 	for _, n := range rejected {
 		r.stored.rejected[n] = true
@@ -166,6 +171,15 @@ func (m *message) isDeliverable() bool {
 	return strings.HasSuffix(m.path, localSuffix) && !m.incomplete && !m.unwritable && m.outcomeBytes < maxOutcomeBytes/2
 }
 
+// dueRecipients returns the results of replay, and the recipients that this node may still try.
+func (m *message) dueRecipients() (*state.Message, *state.MemoryRows, []uint32) {
+	if !m.isDeliverable() || m.accepted.Due.After(m.acceptedAt) {
+		return nil, nil, nil
+	}
+	replayed, rows := m.replay()
+	return replayed, rows, slices.DeleteFunc(pendingRecipients(replayed), func(n uint32) bool { return m.claimed[n] || m.rejected[n] })
+}
+
 // appendRecord durably appends to a message's file. A failure ends local delivery, since the file's content is unknown.
 func (q *Queue) appendRecord(m *message, r record) error {
 	err := m.appendDurably(r)
@@ -201,12 +215,8 @@ func (q *Queue) deliver(ctx context.Context, m *message) {
 
 // newDeliveryRun returns a run for the recipients that may be tried now, or nil if there are none.
 func (q *Queue) newDeliveryRun(ctx context.Context, stored *message) *DeliveryRun {
-	if ctx.Err() != nil || !stored.isDeliverable() || stored.accepted.Due.After(stored.acceptedAt) {
-		return nil
-	}
-	m, rows := stored.replay()
-	due := slices.DeleteFunc(pendingRecipients(m), func(n uint32) bool { return stored.claimed[n] || stored.rejected[n] })
-	if len(due) == 0 {
+	m, rows, due := stored.dueRecipients()
+	if ctx.Err() != nil || len(due) == 0 {
 		return nil
 	}
 	key, err := content.DecryptPrivateFields(q.o.Keys.Ring(), &m.Accepted)

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
-	"slices"
 	"time"
 
 	"quorumta/internal/fileutil"
@@ -19,12 +18,18 @@ const (
 	contactPrecision = 10 * time.Minute
 )
 
-// snapshot is what a node must know about the cluster after a restart without a quorum. Its replicas do not suffice,
-// because they lose their latest changes in a crash, and apply the log again only under a leader.
+// snapshot says when a node last reached a quorum. The file exists only while the node has saved the decisions that it
+// knew then (PROTOCOL 72).
 type snapshot struct {
-	LastContact time.Time     `json:"contact"`
-	Entries     []state.Entry `json:"notes"`
+	LastContact time.Time `json:"last_contact"`
+	// Earlier versions saved the decisions in this file. They must not mistake a file without them for one of theirs,
+	// so the time has another key.
+	LegacyContact time.Time     `json:"contact,omitzero"`
+	LegacyEntries []state.Entry `json:"notes,omitempty"`
 }
+
+// isLegacy reports whether s, which may be nil, was saved by an earlier version.
+func (s *snapshot) isLegacy() bool { return s != nil && !s.LegacyContact.IsZero() }
 
 // snapshotPath returns the path of the snapshot file.
 func (q *Queue) snapshotPath() string { return q.o.FS.PathJoin(q.dir, snapshotName) }
@@ -40,52 +45,46 @@ func (q *Queue) loadSnapshot() {
 		err = errors.Join(json.NewDecoder(in).Decode(&s), in.Close())
 	}
 	if err != nil {
-		q.o.Log.Warn("cannot read the saved suspensions; the fallback queue sends nothing until this node has reached a quorum", "error", err)
+		q.o.Log.Warn("cannot read the time of the last contact with a quorum; the fallback queue sends nothing until this node has reached a quorum", "error", err)
 		return
 	}
 	q.savedSnapshot = &s
-	q.lastContact.Store(&s.LastContact)
-	q.o.Cluster.RestoreEntries(s.Entries)
+	switch {
+	case s.isLegacy():
+		q.lastContact.Store(&s.LegacyContact)
+		q.o.Cluster.RestoreEntries(s.LegacyEntries)
+	case q.o.Cluster.EntriesSaved():
+		q.lastContact.Store(&s.LastContact)
+	}
 }
 
 // updateSnapshot records any contact with a quorum, and keeps the snapshot file current or absent.
 func (q *Queue) updateSnapshot() {
-	if !q.o.Enabled() {
-		q.removeSnapshot()
-		return
-	}
 	if q.o.HasQuorum() && q.o.Cluster.EntriesLoaded() {
 		q.lastContact.Store(new(q.o.Cluster.Now()))
 	}
 	contact := q.lastContact.Load()
-	if contact == nil {
-		return
-	}
-	s := &snapshot{LastContact: *contact}
-	for _, prefix := range q.o.EntryPrefixes {
-		s.Entries = append(s.Entries, q.o.Cluster.ListEntries(prefix)...)
-	}
-	sameEntries := q.savedSnapshot != nil && slices.Equal(s.Entries, q.savedSnapshot.Entries)
-	if sameEntries && s.LastContact.Sub(q.savedSnapshot.LastContact).Abs() < contactPrecision {
-		return
-	}
-	if !q.trySaveSnapshot(s) && !sameEntries {
+	saved := q.savedSnapshot
+	switch {
+	case contact == nil, saved.isLegacy() && !q.o.Cluster.EntriesLoaded():
+	case !q.o.Cluster.EntriesSaved():
 		q.removeSnapshot()
+	case saved == nil, contact.Sub(saved.LastContact).Abs() >= contactPrecision:
+		q.trySaveSnapshot(&snapshot{LastContact: *contact})
 	}
 }
 
-// trySaveSnapshot saves s, unless that has failed recently, and reports whether it did.
-func (q *Queue) trySaveSnapshot(s *snapshot) bool {
+// trySaveSnapshot saves s, unless that has failed recently.
+func (q *Queue) trySaveSnapshot(s *snapshot) {
 	if time.Now().Before(q.saveAfter) {
-		return false
+		return
 	}
 	if err := q.writeSnapshot(s); err != nil {
-		q.o.Log.Warn("cannot save the suspensions; after a restart without a quorum, the fallback queue may not send mail", "error", err)
+		q.o.Log.Warn("cannot save the time of the last contact with a quorum; after a restart without one, the fallback queue may not send mail", "error", err)
 		q.saveAfter = time.Now().Add(maxRetryDelay)
-		return false
+		return
 	}
 	q.savedSnapshot = s
-	return true
 }
 
 // writeSnapshot durably replaces the snapshot file.

@@ -30,7 +30,7 @@ func (q *Queue) CheckStorage() error {
 // updateStorage tests whether mail can be stored, for CheckStorage.
 func (q *Queue) updateStorage() {
 	var err error
-	if q.o.Enabled() && !q.o.Cluster.CanCommit(0) {
+	if (q.o.Enabled() || q.IsSurviving()) && !q.o.Cluster.CanCommit(0) {
 		err = q.testWrite()
 	}
 	q.mu.Lock()

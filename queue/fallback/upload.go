@@ -13,7 +13,6 @@ import (
 
 	"quorumta/internal/encryption"
 	"quorumta/internal/errutil"
-	"quorumta/internal/formatversion"
 	"quorumta/mail"
 	"quorumta/queue/content"
 	"quorumta/queue/event"
@@ -30,6 +29,8 @@ type Upload struct {
 	q      *Queue
 	ctx    context.Context
 	prefix func(mail.MessageID) []byte
+	// fingerprint may be nil.
+	fingerprint *intake.Fingerprint
 	// cluster is the upload to the cluster, which cancel interrupts. It has ended if clusterErr is set.
 	cluster    *intake.Upload
 	cancel     context.CancelFunc
@@ -43,7 +44,7 @@ type Upload struct {
 // Begin starts a message, with the arguments of queue.Queue.Begin. It must end with Commit or Abort.
 func (q *Queue) Begin(ctx context.Context, f *intake.Fingerprint, w intake.OutageWaiter, prefix func(mail.MessageID) []byte) *Upload {
 	clusterCtx, cancel := context.WithCancel(ctx)
-	u := &Upload{q: q, ctx: ctx, prefix: prefix, cancel: cancel, spool: q.spool.Create()}
+	u := &Upload{q: q, ctx: ctx, prefix: prefix, fingerprint: f, cancel: cancel, spool: q.spool.Create()}
 	u.cluster, u.clusterErr = q.o.Cluster.Begin(clusterCtx, f, w, prefix)
 	return u
 }
@@ -159,7 +160,8 @@ func (u *Upload) writeFile(f *File, s intake.Submission) error {
 		return err
 	}
 	s.Rules = append(slices.Clip(s.Rules), event.FallbackQueueMarker)
-	err = u.q.o.Cluster.SubmitTo(u.ctx, func(g event.Group) error { return f.write(out, u.q.newRecord(key, g)) }, u.prefix, u.spool.Reader(), s)
+	store := func(g event.Group) error { return f.write(out, u.q.newRecord(key, g)) }
+	err = u.q.o.Cluster.SubmitTo(u.ctx, store, u.fingerprint, u.prefix, u.spool.Reader(), s)
 	if err := errors.Join(err, out.Sync(), out.Close()); err != nil {
 		return err
 	}
@@ -169,7 +171,7 @@ func (u *Upload) writeFile(f *File, s intake.Submission) error {
 // newRecord returns the record for a group, whose content is encrypted unless key is nil. Until an upgrade is finished,
 // the node may return to an older binary, which cannot read a file that has newer fields.
 func (q *Queue) newRecord(key *encryption.Key, g event.Group) record {
-	g = event.Downgrade(max(q.o.FormatVersion(), formatversion.FallbackQueue), g)
+	g = event.Downgrade(q.o.FormatVersion(), g)
 	g.At = q.o.Cluster.Now().UTC().Truncate(time.Millisecond)
 	if key != nil {
 		g = q.crypter.Encrypt(key, g, false)

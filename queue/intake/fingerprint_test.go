@@ -44,7 +44,8 @@ func TestFingerprints(t *testing.T) {
 	}
 	named := IdempotencyKeyFingerprint("ann", "x")
 	_, _ = named.Write([]byte("text"))
-	if named.Key() != IdempotencyKeyFingerprint("ann", "x").Key() || named.Key() == IdempotencyKeyFingerprint("bob", "x").Key() || named.Key() == (event.DedupKey{}) {
+	if named.Key() != IdempotencyKeyFingerprint("ann", "x").Key() ||
+		named.Key() == IdempotencyKeyFingerprint("bob", "x").Key() || named.Key() == (event.DedupKey{}) {
 		t.Error("a named fingerprint must be nonzero and depend only on the client and key")
 	}
 }

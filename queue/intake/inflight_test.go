@@ -54,7 +54,8 @@ func TestMessagesWaitForCapacity(t *testing.T) {
 		}
 		sessions.Wait()
 		if proposed.Load() != accepted.Load() || accepted.Load() < 60 || refused.Load() < 100 || peak.Load() > maxInFlightBytes {
-			t.Errorf("%d proposed, peak %d bytes, %d accepted, %d rejected; want all proposed ones accepted (at least 60), at least 100 rejected, and a peak within maxInFlightBytes", proposed.Load(), peak.Load(), accepted.Load(), refused.Load())
+			t.Errorf("%d proposed, peak %d bytes, %d accepted, %d rejected; want all proposed ones accepted (at least 60), at least 100 rejected, and a peak within maxInFlightBytes",
+				proposed.Load(), peak.Load(), accepted.Load(), refused.Load())
 		}
 	})
 }

@@ -52,9 +52,8 @@ type Options struct {
 	Spawn       func(func(context.Context)) bool
 	Replies     ReplyTracker
 	OwnerShards OwnerShards
-	// Digests caches checksums of received content. FormatVersion returns the permitted format version.
-	Digests       *content.Digests
-	FormatVersion func() int
+	// Digests caches checksums of received content.
+	Digests *content.Digests
 	// ActiveKey returns the encryption key for new content, or nil. A nil function means that there is none.
 	ActiveKey func() (*encryption.Key, error)
 

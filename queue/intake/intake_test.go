@@ -17,7 +17,6 @@ import (
 	metricnoop "go.opentelemetry.io/otel/metric/noop"
 	tracenoop "go.opentelemetry.io/otel/trace/noop"
 
-	"quorumta/internal/formatversion"
 	"quorumta/mail"
 	"quorumta/queue/batch"
 	"quorumta/queue/content"
@@ -58,7 +57,6 @@ func (s *shards) options(t *testing.T) Options {
 		Spawn:         func(f func(context.Context)) bool { s.running.Go(func() { f(context.Background()) }); return true },
 		Replies:       unconfirmed.New(unconfirmed.Options{Spawn: func(func(context.Context)) bool { return false }}),
 		Digests:       new(content.Digests),
-		FormatVersion: func() int { return formatversion.Newest },
 		SubmitTimeout: 30 * time.Second,
 		UploadTimeout: time.Hour,
 		SpoolDir:      t.TempDir(),

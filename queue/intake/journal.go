@@ -28,14 +28,6 @@ type Frame struct {
 	Before, After []byte
 }
 
-// mayJournal returns ErrJournal until the cluster's format version allows journal reports.
-func (in *Intake) mayJournal() error {
-	if event.RequiredVersion(&event.Accepted{Journal: true}) > in.o.FormatVersion() {
-		return fmt.Errorf("%w: the cluster's format version does not support journaling yet; upgrade every node, then finish the upgrade with 'quorumta cluster upgrade finish'", ErrJournal)
-	}
-	return nil
-}
-
 // propose commits the message, and its journal report if any, on the current shard. Its parts must be
 // committed. The errors are those of commitAccepted.
 func (u *Upload) propose(s Submission) error {

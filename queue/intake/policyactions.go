@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strconv"
 
-	"quorumta/internal/formatversion"
 	"quorumta/mail"
 	"quorumta/queue/event"
 )
@@ -110,7 +109,8 @@ func actionSize(t *event.PolicyAction) (int, error) {
 		text := len(mail.Untaint(v.Text)) // without taint markers
 		switch {
 		case len(v.Name) > maxVarNameBytes:
-			return 0, fmt.Errorf("%w: rule %s uses a variable name that is too long (%d bytes); the limit is %d", ErrPolicyActions, t.Rule, len(v.Name), maxVarNameBytes)
+			return 0, fmt.Errorf("%w: rule %s uses a variable name that is too long (%d bytes); the limit is %d",
+				ErrPolicyActions, t.Rule, len(v.Name), maxVarNameBytes)
 		case text > maxVarTextBytes:
 			return 0, fmt.Errorf("%w: rule %s sets %s to a string of %d bytes, but the limit is %d", ErrPolicyActions, t.Rule, v.Name, text, maxVarTextBytes)
 		}
@@ -125,17 +125,8 @@ func actionSize(t *event.PolicyAction) (int, error) {
 }
 
 // normalize removes duplicate recipients from a submission and compacts its policy actions. It returns
-// ErrPolicyActions or ErrJournal if they cannot be stored at the cluster's format version.
-func (in *Intake) normalize(s Submission) (Submission, error) {
-	if s.Journal != nil {
-		if err := in.mayJournal(); err != nil {
-			return s, err
-		}
-	}
-	if !s.Sandbox.IsZero() && in.o.FormatVersion() < formatversion.Sandbox {
-		return s, fmt.Errorf("%w: the sandbox of application %s requires format version %d; upgrade every node, then finish the upgrade with 'quorumta cluster upgrade finish'",
-			ErrPolicyActions, s.Sandbox.Application, formatversion.Sandbox)
-	}
+// ErrPolicyActions if they cannot be stored.
+func normalize(s Submission) (Submission, error) {
 	var removed []uint32
 	s.Envelope, removed = dedupRecipients(s.Envelope)
 	if len(s.PolicyActions) == 0 {
@@ -143,11 +134,5 @@ func (in *Intake) normalize(s Submission) (Submission, error) {
 	}
 	var err error
 	s.PolicyActions, err = compactActions(s.PolicyActions, removed, len(s.Envelope.Recipients))
-	if err != nil {
-		return s, err
-	}
-	if event.RequiredVersion(&event.Accepted{PolicyActions: s.PolicyActions}) > in.o.FormatVersion() {
-		return s, fmt.Errorf("%w: the cluster's format version does not support them yet; upgrade every node, then finish the upgrade with 'quorumta cluster upgrade finish'", ErrPolicyActions)
-	}
-	return s, nil
+	return s, err
 }

@@ -26,14 +26,24 @@ func TestTreatmentsAreCompacted(t *testing.T) {
 		removed []uint32
 		want    []event.PolicyAction
 	}{
-		"nothing":        {[]event.PolicyAction{one("r", mail.Handling{}, 0)}, nil, nil},
-		"each alone":     {[]event.PolicyAction{one("r", junk, 3), one("r", junk, 0), one("r", junk, 1)}, nil, []event.PolicyAction{one("r", junk, 0, 1, 3)}},
-		"all in the end": {[]event.PolicyAction{one("r", junk, 0), one("r", junk, 1), one("r", junk, 2), one("r", junk, 3)}, nil, []event.PolicyAction{one("r", junk)}},
-		"other rules":    {[]event.PolicyAction{one("r", junk, 0), one("s", junk, 1)}, nil, []event.PolicyAction{one("r", junk, 0), one("s", junk, 1)}},
-		"order counts":   {[]event.PolicyAction{one("r", junk, 0), one("r", in, 1), one("r", junk, 1)}, nil, []event.PolicyAction{one("r", junk, 0), one("r", in, 1), one("r", junk, 1)}},
-		"all between":    {[]event.PolicyAction{one("r", junk, 0), one("r", in), one("r", junk, 1)}, nil, []event.PolicyAction{one("r", junk, 0), one("r", in), one("r", junk, 1)}},
-		"twice":          {[]event.PolicyAction{one("r", add, 0), one("r", add, 0)}, nil, []event.PolicyAction{one("r", add, 0), one("r", add, 0)}},
-		"gone":           {[]event.PolicyAction{one("r", junk, 1), one("s", in, 5, 0, 3), one("t", add, 4)}, []uint32{1, 4}, []event.PolicyAction{one("s", in, 0, 2, 3)}},
+		"nothing":    {[]event.PolicyAction{one("r", mail.Handling{}, 0)}, nil, nil},
+		"each alone": {[]event.PolicyAction{one("r", junk, 3), one("r", junk, 0), one("r", junk, 1)}, nil, []event.PolicyAction{one("r", junk, 0, 1, 3)}},
+		"all in the end": {
+			[]event.PolicyAction{one("r", junk, 0), one("r", junk, 1), one("r", junk, 2), one("r", junk, 3)}, nil, []event.PolicyAction{one("r", junk)},
+		},
+		"other rules": {[]event.PolicyAction{one("r", junk, 0), one("s", junk, 1)}, nil, []event.PolicyAction{one("r", junk, 0), one("s", junk, 1)}},
+		"order counts": {
+			[]event.PolicyAction{one("r", junk, 0), one("r", in, 1), one("r", junk, 1)}, nil,
+			[]event.PolicyAction{one("r", junk, 0), one("r", in, 1), one("r", junk, 1)},
+		},
+		"all between": {
+			[]event.PolicyAction{one("r", junk, 0), one("r", in), one("r", junk, 1)}, nil,
+			[]event.PolicyAction{one("r", junk, 0), one("r", in), one("r", junk, 1)},
+		},
+		"twice": {[]event.PolicyAction{one("r", add, 0), one("r", add, 0)}, nil, []event.PolicyAction{one("r", add, 0), one("r", add, 0)}},
+		"gone": {
+			[]event.PolicyAction{one("r", junk, 1), one("s", in, 5, 0, 3), one("t", add, 4)}, []uint32{1, 4}, []event.PolicyAction{one("s", in, 0, 2, 3)},
+		},
 	} {
 		got, err := compactActions(test.actions, test.removed, 4)
 		if err != nil || !reflect.DeepEqual(got, test.want) {
@@ -42,7 +52,7 @@ func TestTreatmentsAreCompacted(t *testing.T) {
 	}
 }
 
-// Actions that are too large for the log, or not supported by all members, defer the message. Empty actions
+// Actions that are too large for the log defer the message. Empty actions
 // are always accepted.
 func TestUnstorableTreatmentsAreRejected(t *testing.T) {
 	long := strings.Repeat("x", maxVarTextBytes)
@@ -52,18 +62,15 @@ func TestUnstorableTreatmentsAreRejected(t *testing.T) {
 	}
 	for wantText, test := range map[string]struct {
 		actions []event.PolicyAction
-		level   int
 	}{
-		"":                   {[]event.PolicyAction{{Rule: "r"}}, 6},
-		"finish the upgrade": {[]event.PolicyAction{{Hold: true}}, 6},
-		"rule r uses a variable name that is too long (65 bytes)": {[]event.PolicyAction{{Rule: "r", Handling: sets(long[:65], "")}}, 7},
-		"rule r sets v to a string of 4097 bytes":                 {[]event.PolicyAction{{Rule: "r", Handling: sets("v", long+"x")}}, 7},
-		"the limit is 65536":                                      {many, 7},
-		"recipient 1, but":                                        {[]event.PolicyAction{{Hold: true, Recipients: []uint32{1}}}, 7},
+		"": {[]event.PolicyAction{{Rule: "r"}}},
+		"rule r uses a variable name that is too long (65 bytes)": {[]event.PolicyAction{{Rule: "r", Handling: sets(long[:65], "")}}},
+		"rule r sets v to a string of 4097 bytes":                 {[]event.PolicyAction{{Rule: "r", Handling: sets("v", long+"x")}}},
+		"the limit is 65536":                                      {many},
+		"recipient 1, but":                                        {[]event.PolicyAction{{Hold: true, Recipients: []uint32{1}}}},
 	} {
 		s := &shards{verdict: applied}
 		o := s.options(t)
-		o.FormatVersion = func() int { return test.level }
 		u := begin(t, o)
 		write(t, u, 1)
 		_, err := u.Commit(Submission{Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 1)}, PolicyActions: test.actions})

@@ -13,7 +13,9 @@ import (
 
 // SubmitTo builds the event groups of a message for a shard, and passes them to store, one at a time, instead of
 // proposing them.
-func (in *Intake) SubmitTo(ctx context.Context, store func(event.Group) error, shard uint16, prefix func(mail.MessageID) []byte, content io.Reader, s Submission) error {
+func (in *Intake) SubmitTo(
+	ctx context.Context, store func(event.Group) error, shard uint16, prefix func(mail.MessageID) []byte, content io.Reader, s Submission,
+) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	redirected := &Intake{o: in.o, meters: in.meters, spool: in.spool}

@@ -37,15 +37,10 @@ var errDuplicate = errors.New("the message is already queued")
 
 // ownerShard returns the fingerprint's owner shard, or 0 if the message may go to any shard.
 func (in *Intake) ownerShard(f *Fingerprint) (shard uint16, ready bool) {
-	if f == nil || !in.canDeduplicate() {
+	if f == nil {
 		return 0, false
 	}
 	return in.o.OwnerShards.OwnerShard(f)
-}
-
-// canDeduplicate reports whether the cluster's format version allows deduplication keys.
-func (in *Intake) canDeduplicate() bool {
-	return event.RequiredVersion(&event.Accepted{DedupKey: event.DedupKey{1}}) <= in.o.FormatVersion()
 }
 
 // nextShard chooses the shard on which to retry the message. It waits for the owner shard, if there is one.
@@ -86,10 +81,10 @@ func (u *Upload) shardSearchTimeout() time.Duration {
 	return moveTimeout
 }
 
-// findInFormerOwners reports whether a former owner shard has a message with the same idempotency key, and if
+// discardIfInFormerOwner reports whether a former owner shard has a message with the same idempotency key, and if
 // so discards the upload. It ignores a key that is older than retention, as the owner does: a shard deletes its
 // expired keys only when it stores new ones.
-func (u *Upload) findInFormerOwners(retention time.Duration) (bool, error) {
+func (u *Upload) discardIfInFormerOwner(retention time.Duration) (bool, error) {
 	if !u.fingerprint.IsIdempotencyKey() {
 		return false, nil
 	}

@@ -16,10 +16,9 @@ type shardSearch struct {
 	abandoned        bool          // one shard has recorded the message as abandoned
 }
 
-// shouldContinue reports whether to try another shard after a definite rejection. Time spent on unresponsive
-// shards is excluded, so that a hung leader leaves time for the others, but a client waits for at most two of
-// them.
-func (s *shardSearch) shouldContinue(cause error, elapsed time.Duration) bool {
+// continueAfter records a definite rejection, and reports whether to try another shard. Time spent on unresponsive
+// shards is excluded, so that a hung leader leaves time for the others, but a client waits for at most two of them.
+func (s *shardSearch) continueAfter(cause error, elapsed time.Duration) bool {
 	if errors.Is(cause, errAbandoned) {
 		retry := !s.abandoned
 		s.abandoned = true

@@ -8,7 +8,6 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
-	"quorumta/internal/formatversion"
 	"quorumta/internal/timeutil"
 	"quorumta/mail"
 	"quorumta/queue/batch"
@@ -31,29 +30,28 @@ type Submission struct {
 	Cause mail.MessageID
 	// ReleaseAt is the time of the first attempt; zero means immediately.
 	ReleaseAt time.Time
-	// Header lists edits at offsets in the written content. It must be nil if Queue.CheckHeaderEdits fails.
+	// Header lists edits at offsets in the written content.
 	Header []mail.HeaderEdit
-	// FieldsAboveReceived holds complete fields to insert before our Received header. It has the same restriction as Header.
+	// FieldsAboveReceived holds complete fields to insert before our Received header.
 	FieldsAboveReceived string
 	// PolicyActions are the per-recipient policy actions, by envelope index. Empty ones are not stored.
 	PolicyActions []event.PolicyAction
-	// Application identifies the API client. It has the same restriction as Header.
+	// Application identifies the API client.
 	Application event.Application
 	// Journal is the message's journal report, or nil.
 	Journal *Journal
-	// Resent identifies the original of a resent message, if the format version allows it.
+	// Resent identifies the original of a resent message.
 	Resent event.ResendOrigin
-	// Inputs are the policy variables, recorded if the format version allows it.
+	// Inputs are the policy variables.
 	Inputs string
-	// AssignedApplication is the application that a rule named or that a resent message inherits, recorded if the format
-	// version allows it.
+	// AssignedApplication is the application that a rule named or that a resent message inherits.
 	AssignedApplication mail.Application
-	// OwnClient is event.Accepted.OwnClient, recorded if the format version allows it.
+	// OwnClient is event.Accepted.OwnClient.
 	OwnClient bool
-	// Omitted and MoreOmitted are as in event.Accepted, and recorded if the format version allows it.
+	// Omitted and MoreOmitted are as in event.Accepted.
 	Omitted     []event.OmittedRecipient
 	MoreOmitted uint32
-	// Sandbox restricts who may receive the message. If the format version cannot record it, Commit fails.
+	// Sandbox restricts who may receive the message.
 	Sandbox event.Sandbox
 }
 
@@ -84,14 +82,12 @@ func (u *Upload) buildAccepted(s Submission) *event.Accepted {
 	a.Omitted = s.Omitted
 	a.MoreOmitted = s.MoreOmitted
 	a.Sandbox = s.Sandbox
-	if u.intake.o.FormatVersion() >= formatversion.RetainedContent {
-		a.Inputs = s.Inputs
-		if keeps := u.intake.o.RetainsContent; keeps != nil {
-			a.RetainContent = keeps()
-		}
-		a.SetTraceState(trace.SpanContextFromContext(u.ctx).TraceState().String())
+	a.Inputs = s.Inputs
+	if keeps := u.intake.o.RetainsContent; keeps != nil {
+		a.RetainContent = keeps()
 	}
-	if u.fingerprint != nil && u.intake.canDeduplicate() {
+	a.SetTraceState(trace.SpanContextFromContext(u.ctx).TraceState().String())
+	if u.fingerprint != nil {
 		a.DedupKey = u.fingerprint.Key()
 		a.Application.Budgeted = a.Application.Name != ""
 	}

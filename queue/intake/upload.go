@@ -110,7 +110,10 @@ func (in *Intake) Begin(ctx context.Context, f *Fingerprint, w OutageWaiter, pre
 	if owner, _ := in.ownerShard(f); owner != 0 {
 		shard = owner
 	}
-	u := &Upload{intake: in, prefix: prefix, avoid: map[uint16]bool{}, unresponsive: map[uint16]bool{}, startedAt: time.Now(), spool: in.spool.Create(), fingerprint: f, waiter: w}
+	u := &Upload{
+		intake: in, prefix: prefix, avoid: map[uint16]bool{}, unresponsive: map[uint16]bool{},
+		startedAt: time.Now(), spool: in.spool.Create(), fingerprint: f, waiter: w,
+	}
 	u.ctx, u.cancel = context.WithCancel(ctx)
 	if unplaced {
 		u.continueWithoutShard()
@@ -129,7 +132,7 @@ func (u *Upload) startOnShard(shard uint16) error {
 		shard:     shard,
 		id:        u.intake.o.NewID(shard),
 		submitter: u.intake.o.NewSubmitter(),
-		digest:    u.intake.o.Digests.NewHash(event.HashForVersion(u.intake.o.FormatVersion())),
+		digest:    u.intake.o.Digests.NewHash(event.BLAKE3),
 		renewedAt: time.Now(),
 		slots:     make(chan struct{}, maxPartsInFlight),
 	}
@@ -395,11 +398,11 @@ func (u *Upload) Commit(s Submission) (mail.MessageID, error) {
 
 // commit proposes the message, moving it between shards until one accepts it or time runs out.
 func (u *Upload) commit(s Submission) error {
-	s, err := u.intake.normalize(s)
+	s, err := normalize(s)
 	if err != nil {
 		return err
 	}
-	if known, err := u.findInFormerOwners(s.Application.KeyRetention); known || err != nil {
+	if known, err := u.discardIfInFormerOwner(s.Application.KeyRetention); known || err != nil {
 		return err
 	}
 	started := time.Now()
@@ -425,7 +428,7 @@ func (u *Upload) commit(s Submission) error {
 		u.unresponsive[u.placement.shard] = elapsed >= slowRejection
 		search.unresponsiveTime += u.waited
 		u.waited = 0
-		if !search.shouldContinue(err, elapsed) {
+		if !search.continueAfter(err, elapsed) {
 			if w := waiterFor(u.ctx, u.waiter, err); w == nil || !u.awaitShard(w) {
 				return u.finalError(err)
 			}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"quorumta/queue/state"
 )
@@ -110,48 +109,4 @@ func (b *Store) setLocalLocked(w *localWrite) {
 func (b *Store) dropLocalLocked(key string) {
 	b.pendingByAccount[state.AccountOf(key)]--
 	delete(b.localWrites, key)
-}
-
-// set stores an entry in the cache, replacing any other with the same key.
-func (s *shardCache) set(n state.Entry) {
-	s.remove(n.Key)
-	account := state.AccountOf(n.Key)
-	if s.keys[account] == nil {
-		s.keys[account] = map[string]struct{}{}
-	}
-	s.entries[n.Key] = n
-	s.keys[account][n.Key] = struct{}{}
-	s.checksum += hashEntry(n)
-	s.usage.Charge(account, 0, n.Cost())
-}
-
-// remove deletes the entry with the key from the cache, if there is one.
-func (s *shardCache) remove(key string) {
-	old, ok := s.entries[key]
-	if !ok {
-		return
-	}
-	account := state.AccountOf(key)
-	delete(s.entries, key)
-	delete(s.keys[account], key)
-	s.checksum -= hashEntry(old)
-	s.usage.Charge(account, old.Cost(), 0)
-}
-
-// each calls f for each cached entry with the key prefix. It reads only the accounts that the prefix allows, so
-// one application's entries do not slow down the readers of others.
-func (s *shardCache) each(prefix string, f func(state.Entry)) {
-	wanted := state.AccountOf(prefix)
-	segments := strings.Count(prefix, "/")
-	for account, keys := range s.keys {
-		// A key's first segment determines the class, and its second the application.
-		if (segments > 0 && account.Class != wanted.Class) || (segments > 1 && account != wanted) {
-			continue
-		}
-		for key := range keys {
-			if strings.HasPrefix(key, prefix) {
-				f(s.entries[key])
-			}
-		}
-	}
 }

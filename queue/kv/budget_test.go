@@ -10,18 +10,30 @@ import (
 	"time"
 
 	"quorumta/mail"
+	"quorumta/queue/batch"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
 
+// leaderless rejects every proposal.
+type leaderless struct{ batch.Shards }
+
+func (leaderless) Propose(context.Context, uint16, event.Group) batch.Verdict {
+	return batch.Verdict{Err: batch.ErrNoLeader}
+}
+
 // While nothing can be committed, one application's pending writes leave room for everyone else's.
 func TestPendingWritesAreLimitedPerAccount(t *testing.T) {
-	b := newBoard(&fakeCluster{onCall: func(string) {}})
-	pending := errors.New("not yet")
-	b.o.CheckFormatVersion = func(event.Group) error { return pending }
+	n := newLeader(t)
+	b := n.store
+	b.file = nil // nothing saves it
+	pending := ErrLocalOnly
+	b.o.Shards = leaderless{}
+	expired, cancel := context.WithCancel(t.Context())
+	cancel()
 	put := func(key string, want error) {
 		t.Helper()
-		if err := b.Set(t.Context(), state.Entry{Key: key}); !errors.Is(err, want) {
+		if err := b.Set(expired, state.Entry{Key: key}); !errors.Is(err, want) {
 			t.Fatalf("Put(%s) = %v, want %v", key, err, want)
 		}
 	}
@@ -32,7 +44,7 @@ func TestPendingWritesAreLimitedPerAccount(t *testing.T) {
 	put("suppressed/news/0", pending)
 	put("suppressed/shop/a", pending)
 	put("suspend/application/news", pending)
-	b.Apply(1, time.Now(), &event.EntrySet{Key: "suppressed/news/0"})
+	n.apply(1, "suppressed/news/0")
 	put("suppressed/news/more", pending)
 }
 
@@ -41,30 +53,9 @@ type storedShard struct{ rows *state.MemoryRows }
 
 func (storedShard) HasReplica(uint16) bool { return true }
 
-func (s storedShard) View(_ uint16, f func(state.Reader)) error {
-	f(s.rows)
+func (s storedShard) ViewApplied(_ uint16, f func(state.Reader, uint64)) error {
+	f(s.rows, 1)
 	return nil
-}
-
-// remoteBoard passes RPCs to a board, and records the size of the largest response.
-type remoteBoard struct {
-	*fakeCluster
-	board   *Store
-	largest int
-}
-
-func (r *remoteBoard) Call(ctx context.Context, _, _ string, request []byte) ([]byte, error) {
-	var q listRequest
-	if err := json.Unmarshal(request, &q); err != nil {
-		return nil, err
-	}
-	a, err := r.board.serveList(ctx, q)
-	if err != nil {
-		return nil, err
-	}
-	text, err := json.Marshal(a)
-	r.largest = max(r.largest, len(text))
-	return text, err
 }
 
 // A node without a replica fetches a large shard in pages, and then knows its usage.
@@ -76,14 +67,19 @@ func TestLargeShardIsFetchedInPages(t *testing.T) {
 		g := event.Group{ID: mail.NewMessageID(now, 1, [5]byte{byte(i)}), At: now, Events: []event.Event{e}}
 		state.Apply(rows, rows, uint64(i+1), 1, event.Entry{Term: 1, Groups: []event.Group{g}})
 	}
-	cluster := &fakeCluster{shards: []uint16{1}, onCall: func(string) {}}
-	remote := &remoteBoard{fakeCluster: cluster, board: newBoard(cluster)}
-	remote.board.o.Replicas = storedShard{rows}
-	b := newBoard(cluster)
-	b.o.Members = remote
+	leader, n := newFakeNode(), newFakeNode()
+	leader.leads = true
+	leader.store.o.Replicas = storedShard{rows}
+	n.follow(t, leader)
+	b := n.store
 	b.refresh(t.Context())
-	if got := len(b.List("suppressed/app1/")); got != each || len(b.List("supp")) != 2*each || remote.largest > 2*pageBytes {
-		t.Errorf("got %d entries of one application in responses of up to %d bytes, want %d in pages", got, remote.largest, each)
+	largest := 0
+	for _, response := range n.responses {
+		text, _ := json.Marshal(response)
+		largest = max(largest, len(text))
+	}
+	if got := len(b.List("suppressed/app1/")); got != each || len(b.List("supp")) != 2*each || largest > 2*pageBytes {
+		t.Errorf("got %d entries of one application in responses of up to %d bytes, want %d in pages", got, largest, each)
 	}
 	var entries []int
 	for _, u := range b.Usage() {

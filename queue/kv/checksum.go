@@ -2,46 +2,41 @@ package kv
 
 import (
 	"hash/fnv"
+	"time"
 
 	"quorumta/queue/state"
 )
 
-// checksum returns an order-independent checksum of the entries. Nodes of different versions compare it.
-func checksum(all map[string]state.Entry) uint64 {
-	total := uint64(1)
-	for _, n := range all {
-		total += hashEntry(n)
-	}
-	return total
-}
+// emptyChecksum is the checksum of a shard without entries. Each entry adds its hashEntry, so their order does not
+// matter. Nodes of different versions compare the sum.
+const emptyChecksum = 1
 
-// hashEntry returns an entry's term in checksum.
+// hashEntry returns an entry's term in the checksum.
 func hashEntry(n state.Entry) uint64 {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(n.Key + "\x00" + n.Value))
 	return mixBits(h.Sum64() ^ uint64(n.At.UnixMilli())<<20 ^ uint64(n.Until.UnixMilli()))
 }
 
-// Checksum returns the checksum of a shard's cached entries in constant time, or 0 if they are not loaded.
+// Checksum returns the checksum of a shard's cached entries in constant time, or 0 unless they are those of a
+// local replica that has caught up.
 func (b *Store) Checksum(shard uint16) uint64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if s := b.shards[shard]; s != nil && s.loaded && s.current {
+	if s := b.shards[shard]; s != nil && s.mirrorsReplica() && s.current {
 		return s.checksum
 	}
 	return 0
 }
 
-// matchesLeader reports whether the cache of a shard without a local replica needs no fetch.
+// matchesLeader reports whether the cache has the checksum that the shard's leader has reported, and needs no fetch.
 func (b *Store) matchesLeader(shard uint16) bool {
-	if b.o.LeaderChecksum == nil {
-		return false
-	}
 	reported := b.o.LeaderChecksum(shard)
 	shards := b.o.Leaders.Shards()
+	hasReplica := b.o.Replicas.HasReplica(shard)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if s := b.cacheLocked(shard); !s.current || s.checksum != reported {
+	if s := b.cacheLocked(shard); !s.current || s.checksum != reported || (hasReplica && !s.loaded) {
 		return false
 	}
 	// A report can be older than a local write, so only a fetch confirms one.
@@ -50,5 +45,6 @@ func (b *Store) matchesLeader(shard uint16) bool {
 			return false
 		}
 	}
+	b.cacheLocked(shard).recordMatch(time.Now())
 	return true
 }

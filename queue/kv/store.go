@@ -3,22 +3,23 @@ package kv
 import (
 	"cmp"
 	"hash/fnv"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
 	"sync"
-	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"quorumta/internal/rpc"
 	"quorumta/mail"
 	"quorumta/queue/batch"
 	"quorumta/queue/clock"
-	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
 
-// Options configures a Store. Every field but LeaderChecksum is required, and the functions must be safe for
-// concurrent use.
+// Options configures a Store. Every field but FS and File is required, and the functions must be safe for concurrent
+// use.
 type Options struct {
 	Members  rpc.Members
 	Leaders  rpc.Leaders
@@ -26,76 +27,70 @@ type Options struct {
 	// Shards commits entries, and NewID generates an ID for a shard.
 	Shards batch.Shards
 	NewID  func(shard uint16) mail.MessageID
-	// CheckFormatVersion fails if the format version does not allow a group's events.
-	CheckFormatVersion func(event.Group) error
+	// ReachesQuorum reports whether most replicas of a shard respond.
+	ReachesQuorum func(shard uint16) bool
 	// Clock supplies the time. Expired entries are deleted only while it is trusted.
 	Clock *clock.Monitor
-	// LeaderChecksum returns the latest Checksum of a shard's leader, or 0 if it is unknown. Without one, the leader
-	// is polled.
+	// LeaderChecksum returns the latest Checksum of a shard's leader, or 0 if it is unknown. The leader is then polled.
 	LeaderChecksum func(shard uint16) uint64
+	// File is the path of the saved decisions in FS. If it is "", none are saved.
+	FS   vfs.FS
+	File string
+	Log  *slog.Logger
 }
 
 // Replicas gives access to this node's replicas. It must be safe for concurrent use.
 type Replicas interface {
 	// HasReplica reports whether this node has a replica of the shard.
 	HasReplica(shard uint16) bool
-	// View calls f with a snapshot of the local replica, or fails if there is none.
-	View(shard uint16, f func(state.Reader)) error
+	// ViewApplied calls f with a snapshot of the local replica and its applied index, or fails if there is none.
+	ViewApplied(shard uint16, f func(r state.Reader, index uint64)) error
 }
 
-// Store is this node's view of all shared entries. It is safe for concurrent use, and only Set, Delete and Run
-// block.
+// Store is this node's view of all shared entries. It is safe for concurrent use, and only the methods that take a
+// context block.
 type Store struct {
-	o      Options
-	reload chan struct{} // signaled when a shard must be reloaded
+	o       Options
+	file    *decisionFile // owned by runSaver
+	reload  chan struct{} // signaled when a shard must be reloaded
+	saveNow chan struct{} // signaled when a caller waits for nextSave
 
 	mu sync.Mutex // not held while o's functions are called
-	// shards caches the committed entries. own holds local writes that have not been seen applied, and takes
+	// shards caches the committed entries. localWrites holds the writes that have not been seen applied, and takes
 	// precedence.
 	shards           map[uint16]*shardCache
 	localWrites      map[string]*localWrite
-	pendingByAccount map[state.EntryAccount]int // the number of writes in own
+	pendingByAccount map[state.EntryAccount]int // the number of localWrites
 	changed          chan struct{}              // closed by each change
-	// restored holds the entries from Restore that are still in effect.
-	restored map[string]state.Entry
-}
+	operatorChanged  chan struct{}              // see OperatorChanged
 
-// shardCache holds the entries of one shard.
-type shardCache struct {
-	// entries are as the shard stores them. timeline, which is one of them, converts their times.
-	entries  map[string]state.Entry
-	timeline state.Timeline
-	checksum uint64 // always checksum(entries)
-	// keys and usage index the entries by account.
-	keys  map[state.EntryAccount]map[string]struct{}
-	usage state.EntryUsage
-	// loaded is set once all entries have been loaded. loading counts the loads in progress, and touched lists
-	// the keys applied meanwhile, which may be newer than the load.
-	loaded            bool
-	activeLoads       int
-	appliedDuringLoad map[string]bool
-	// current is set once the cache has matched the leader's state.
-	current bool
+	// savedWrites holds the local writes that the file has. mustRewrite is set if changes cannot make the file current.
+	savedWrites map[string]Change
+	mustRewrite bool
+	// nextSave is closed after the next attempt to save. saveFailing is set if the last one has failed.
+	nextSave    chan struct{}
+	saveFailing bool
 }
 
 // localWrite is a write or deletion made on this node.
 type localWrite struct {
-	state.Entry
-	isDeletion bool
-	// isMove is set if the entry only changes its shard.
-	isMove bool
-	// proposing is set while it is being proposed, and committedAt is when it was committed. It stays until this node
-	// sees it applied.
-	proposing   bool
-	committedAt time.Time
+	Change
+	// proposing is set while it is being proposed. settled is set if it is committed, or was made by an earlier
+	// process. It then stays until this node has seen it applied or has reached the shard's leader.
+	proposing, settled bool
 }
 
-// New returns an empty Store.
+// New returns a Store with the decisions that an earlier process has saved.
 func New(o Options) *Store {
-	return &Store{
-		o: o, reload: make(chan struct{}, 1), shards: map[uint16]*shardCache{}, localWrites: map[string]*localWrite{},
-		pendingByAccount: map[state.EntryAccount]int{}, changed: make(chan struct{}),
+	b := &Store{
+		o: o, reload: make(chan struct{}, 1), saveNow: make(chan struct{}, 1), shards: map[uint16]*shardCache{}, localWrites: map[string]*localWrite{},
+		pendingByAccount: map[state.EntryAccount]int{}, changed: make(chan struct{}), operatorChanged: make(chan struct{}), nextSave: make(chan struct{}),
 	}
+	if o.File != "" {
+		b.file = &decisionFile{fs: o.FS, path: o.File}
+	}
+	b.loadSaved()
+	return b
 }
 
 // List returns the unexpired entries with the key prefix, sorted by key. Local writes take precedence over committed
@@ -105,11 +100,6 @@ func (b *Store) List(prefix string) []state.Entry {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	found := map[string]state.Entry{}
-	for key, n := range b.restored {
-		if strings.HasPrefix(key, prefix) {
-			found[key] = n
-		}
-	}
 	for _, s := range b.shards {
 		s.each(prefix, func(n state.Entry) {
 			n = s.timeline.ConvertEntry(n)
@@ -129,17 +119,12 @@ func (b *Store) List(prefix string) []state.Entry {
 	return slices.SortedFunc(maps.Values(found), func(a, b state.Entry) int { return cmp.Compare(a.Key, b.Key) })
 }
 
-// Get returns the entry with the key, unless it has expired. A local write takes precedence; otherwise it is the newer
-// of the committed and the restored entry.
+// Get returns the entry with the key, unless it has expired. A local write takes precedence.
 func (b *Store) Get(key string) (state.Entry, bool) {
 	now := b.o.Clock.Now()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	entry, ok := b.newestCommittedLocked(key)
-	if saved, exists := b.restored[key]; exists && (!ok || saved.At.After(entry.At)) {
-		entry = saved
-		ok = true
-	}
 	if write := b.localWrites[key]; write != nil {
 		entry = write.Entry
 		ok = !write.isDeletion
@@ -161,7 +146,7 @@ func (b *Store) newestCommittedLocked(key string) (newest state.Entry, ok bool) 
 	return newest, ok
 }
 
-// Changed returns a channel that is closed at the next change. Expiry does not count.
+// Changed returns a channel that is closed at the next change, also of IsLoaded. Expiry does not count.
 func (b *Store) Changed() <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -174,137 +159,57 @@ func (b *Store) signalChangeLocked() {
 	b.changed = make(chan struct{})
 }
 
+// OperatorChanged returns a channel that is closed when a suspension or routing override may have changed, which is rare.
+func (b *Store) OperatorChanged() <-chan struct{} {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.operatorChanged
+}
+
+// signalOperatorChangeLocked closes and replaces the channel that OperatorChanged returns.
+func (b *Store) signalOperatorChangeLocked() {
+	close(b.operatorChanged)
+	b.operatorChanged = make(chan struct{})
+}
+
 // IsLoaded reports whether this node has loaded all entries that were committed when it started.
 func (b *Store) IsLoaded() bool {
+	return b.allShards(func(s *shardCache) bool { return s.current })
+}
+
+// allShards reports whether the cluster's shards are known, and the cache of each meets a condition.
+func (b *Store) allShards(condition func(*shardCache) bool) bool {
 	shards := b.o.Leaders.Shards()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, id := range shards {
-		if s := b.shards[id]; s == nil || !s.current {
+		if s := b.shards[id]; s == nil || !condition(s) {
 			return false
 		}
 	}
 	return len(shards) > 0
 }
 
-// Apply updates the cache with an event applied to a local replica. It must be called in log order, and ignores
-// unrelated events.
-func (b *Store) Apply(shard uint16, at time.Time, e event.Event) {
-	var n state.Entry
-	isDeletion := false
-	switch e := e.(type) {
-	case *event.EntrySet:
-		n = state.Entry{Key: e.Key, Value: e.Value, At: e.WrittenAt(at), Until: e.Until, By: e.By, Reason: e.Reason}
-	case *event.EntryDeleted:
-		n = state.Entry{Key: e.Key}
-		isDeletion = true
-	default:
-		return
-	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	s := b.cacheLocked(shard)
-	if !s.loaded || s.activeLoads > 0 {
-		s.appliedDuringLoad[n.Key] = true
-	}
-	if isDeletion {
-		s.remove(n.Key)
-	} else {
-		s.set(n)
-	}
-	s.timeline = timelineIn(s.entries, shard)
-	if o := b.localWrites[n.Key]; o != nil && o.isConfirmedBy(&n, isDeletion) {
-		b.dropLocalLocked(n.Key)
-	}
-	b.signalChangeLocked()
-}
-
-// timelineIn returns the timeline among a shard's entries.
-func timelineIn(entries map[string]state.Entry, shard uint16) state.Timeline {
-	return state.ParseTimeline(entries[state.TimelineKey(shard)].Value)
-}
-
-// isConfirmedBy reports whether an applied write or deletion matches this local one.
-func (w *localWrite) isConfirmedBy(n *state.Entry, isDeletion bool) bool {
-	return w.isDeletion == isDeletion && w.Value == n.Value && (isDeletion || w.Until.Equal(n.Until))
+// isConfirmedBy reports whether an applied change matches this local one.
+func (w *localWrite) isConfirmedBy(c Change) bool {
+	return w.isDeletion == c.isDeletion && w.Value == c.Value && (c.isDeletion || w.Until.Equal(c.Until))
 }
 
 // cacheLocked returns the shard's cache, creating it if necessary.
 func (b *Store) cacheLocked(shard uint16) *shardCache {
 	s := b.shards[shard]
 	if s == nil {
-		s = &shardCache{
-			entries: map[string]state.Entry{}, checksum: checksum(nil), appliedDuringLoad: map[string]bool{},
-			keys: map[state.EntryAccount]map[string]struct{}{}, usage: state.EntryUsage{},
-		}
+		s = newShardCache(shard)
 		b.shards[shard] = s
 	}
 	return s
 }
 
-// Invalidate schedules a reload of a shard's entries, after a snapshot restore or a change of replicas.
-func (b *Store) Invalidate(shard uint16) {
-	b.mu.Lock()
-	if s := b.shards[shard]; s != nil {
-		s.loaded = false
-		s.appliedDuringLoad = map[string]bool{}
-	}
-	b.mu.Unlock()
+// wake signals a channel with a capacity of one, unless it is signaled already.
+func wake(signal chan<- struct{}) {
 	select {
-	case b.reload <- struct{}{}:
+	case signal <- struct{}{}:
 	default:
-	}
-}
-
-// beginLoad tracks the keys that are applied until end is called, because a concurrent load may return older
-// values.
-func (b *Store) beginLoad(shard uint16) (end func()) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	s := b.cacheLocked(shard)
-	s.activeLoads++
-	return func() {
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		s.activeLoads--
-		s.clearTouchedLocked()
-	}
-}
-
-// clearTouchedLocked clears the tracked keys if no load needs them.
-func (s *shardCache) clearTouchedLocked() {
-	if s.loaded && s.activeLoads == 0 {
-		clear(s.appliedDuringLoad)
-	}
-}
-
-// replaceEntries replaces a shard's cache with loaded entries, keeping those applied during the load.
-func (b *Store) replaceEntries(shard uint16, loaded map[string]state.Entry) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	s := b.cacheLocked(shard)
-	for key := range s.appliedDuringLoad {
-		delete(loaded, key)
-		if n, ok := s.entries[key]; ok {
-			loaded[key] = n
-		}
-	}
-	same := maps.Equal(s.entries, loaded)
-	for key := range s.entries {
-		if _, ok := loaded[key]; !ok {
-			s.remove(key)
-		}
-	}
-	for key, n := range loaded {
-		if s.entries[key] != n {
-			s.set(n)
-		}
-	}
-	s.timeline = timelineIn(loaded, shard)
-	s.loaded = true
-	s.clearTouchedLocked()
-	if !same {
-		b.signalChangeLocked()
 	}
 }
 

@@ -1,176 +1,417 @@
 package kv
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
+	"fmt"
+	"io"
 	"log/slog"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
-	"quorumta/internal/rpc"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"quorumta/mail"
+	"quorumta/queue/batch"
 	"quorumta/queue/clock"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
 
-// fakeCluster is a board's environment. Without a local replica, n2 leads the shards. Otherwise this node
-// does.
-type fakeCluster struct {
-	rpc.Members // nil: only the methods below are called
-	rpc.Leaders
-	shards []uint16
-	here   uint16            // the shard with a local replica, or 0
-	onCall func(desc string) // called for each method call
-	call   func() listResponse
+// fakeNode is a Store and its environment. Its replica is empty, and its only peer is n2.
+type fakeNode struct {
+	store      *Store
+	disk       vfs.FS
+	shards     []uint16
+	hasReplica bool
+	applied    uint64 // the replica's index
+	leads      bool
+	reported   uint64                                  // the checksum in the leader's report
+	serve      func(listRequest) (listResponse, error) // n2
+	responses  []listResponse
+	proposed   []string
+	onCall     func(method string)
 }
 
-func newBoard(a *fakeCluster) *Store {
-	now := func() time.Time { a.onCall("Clock"); return time.Now() }
-	none := func() []string { return nil }
-	watch := clock.NewMonitor(clock.Options{Now: now, OtherMembers: none, Log: slog.New(slog.DiscardHandler)})
-	return New(Options{Members: a, Leaders: a, Replicas: a, Clock: watch})
+func newFakeNode() *fakeNode {
+	n := &fakeNode{disk: vfs.NewMem(), shards: []uint16{1}, onCall: func(string) {}}
+	n.serve = func(listRequest) (listResponse, error) { return listResponse{}, errNotSource }
+	n.restart()
+	return n
 }
 
-func (a *fakeCluster) Shards() []uint16 { a.onCall("Shards"); return a.shards }
-
-func (a *fakeCluster) IsActiveLeader(uint16) bool { a.onCall("Led"); return a.here != 0 }
-
-func (a *fakeCluster) Leader(uint16) string { a.onCall("Leader"); return "n2" }
-
-func (a *fakeCluster) Others() []string { a.onCall("Others"); return []string{"n2"} }
-
-func (a *fakeCluster) Holders(uint16) []string { return a.Others() }
-
-func (a *fakeCluster) Call(context.Context, string, string, []byte) ([]byte, error) {
-	return json.Marshal(a.call())
+// newLeader returns a node that leads shard 1.
+func newLeader(t *testing.T) *fakeNode {
+	n := newFakeNode()
+	n.hasReplica = true
+	n.leads = true
+	n.store.refresh(t.Context())
+	return n
 }
 
-func (a *fakeCluster) HasReplica(shard uint16) bool { a.onCall("Here"); return shard == a.here }
+// restart replaces the Store with one that knows only the file.
+func (n *fakeNode) restart() {
+	log := slog.New(slog.DiscardHandler)
+	now := func() time.Time { n.onCall("Clock"); return time.Now() }
+	n.store = New(Options{
+		Members: n, Leaders: n, Replicas: n, Shards: fakeLog{node: n}, FS: n.disk, File: "decisions", Log: log,
+		Clock:          clock.NewMonitor(clock.Options{Now: now, OtherMembers: func() []string { return nil }, Log: log}),
+		LeaderChecksum: func(uint16) uint64 { n.onCall("LeaderChecksum"); return n.reported },
+		NewID:          func(shard uint16) mail.MessageID { return mail.NewMessageID(time.Now(), shard, [5]byte{}) },
+	})
+}
 
-func (a *fakeCluster) View(shard uint16, _ func(state.Reader)) error {
-	if a.onCall("View"); shard != a.here {
-		return context.Canceled
+// follow makes peer the node n2.
+func (n *fakeNode) follow(t *testing.T, peer *fakeNode) {
+	n.serve = func(q listRequest) (listResponse, error) { return peer.store.serveList(t.Context(), q) }
+}
+
+// apply applies a log entry to shard 1. A key that starts with "-" is deleted.
+func (n *fakeNode) apply(index uint64, keys ...string) {
+	var changes []Change
+	for _, key := range keys {
+		var e event.Event = &event.EntrySet{Key: key}
+		if deleted, ok := strings.CutPrefix(key, "-"); ok {
+			e = &event.EntryDeleted{Key: deleted}
+		}
+		changes = AppendChange(changes, time.UnixMilli(int64(index)).UTC(), e)
 	}
+	n.store.Apply(1, index, changes)
+}
+
+func (n *fakeNode) expect(t *testing.T, want ...string) {
+	t.Helper()
+	var keys []string
+	for _, entry := range n.store.List("") {
+		keys = append(keys, entry.Key)
+	}
+	if !slices.Equal(keys, want) {
+		t.Errorf("the keys are %q, want %q", keys, want)
+	}
+}
+
+// save writes the file and returns its content.
+func (n *fakeNode) save(t *testing.T) []byte {
+	t.Helper()
+	if err := n.store.save(); err != nil {
+		t.Fatal(err)
+	}
+	in, err := n.disk.Open("decisions")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = in.Close() }()
+	content, err := io.ReadAll(in)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return content
+}
+
+func (n *fakeNode) Shards() []uint16 { n.onCall("Shards"); return n.shards }
+
+func (n *fakeNode) IsActiveLeader(uint16) bool { n.onCall("IsActiveLeader"); return n.leads }
+
+func (n *fakeNode) Term(uint16) (uint64, bool) { n.onCall("Term"); return 1, n.leads }
+
+func (n *fakeNode) Leader(uint16) string { n.onCall("Leader"); return "n2" }
+
+func (n *fakeNode) Others() []string { return nil }
+
+func (n *fakeNode) Alive(string) bool { n.onCall("Alive"); return true }
+
+func (n *fakeNode) Holders(uint16) []string { n.onCall("Holders"); return []string{"n2"} }
+
+func (n *fakeNode) HasReplica(uint16) bool { n.onCall("HasReplica"); return n.hasReplica }
+
+func (n *fakeNode) Call(_ context.Context, _, _ string, request []byte) ([]byte, error) {
+	n.onCall("Call")
+	var q listRequest
+	if err := json.Unmarshal(request, &q); err != nil {
+		return nil, err
+	}
+	response, err := n.serve(q)
+	if err != nil {
+		return nil, err
+	}
+	n.responses = append(n.responses, response)
+	return json.Marshal(response)
+}
+
+func (n *fakeNode) ViewApplied(_ uint16, f func(state.Reader, uint64)) error {
+	n.onCall("ViewApplied")
+	f(emptyState{}, n.applied)
 	return nil
 }
 
+// fakeLog records a node's proposals, and reports them as applied.
+type fakeLog struct {
+	batch.Shards // nil: only Propose is called
+	node         *fakeNode
+}
+
+func (l fakeLog) Propose(_ context.Context, shard uint16, g event.Group) batch.Verdict {
+	l.node.proposed = append(l.node.proposed, fmt.Sprint(g.Events[0].Kind(), " ", shard))
+	return batch.Verdict{Result: state.Applied}
+}
+
+type emptyState struct{}
+
+func (emptyState) Get([]byte) ([]byte, bool) { return nil, false }
+
+func (emptyState) Scan(_, _ []byte, _ func(key, value []byte) bool) {}
+
 // Changes applied during a fetch from the leader take precedence over its response.
 func TestFetchDoesNotOverwriteNewerChanges(t *testing.T) {
-	called, responded := make(chan struct{}), make(chan struct{})
-	b := newBoard(&fakeCluster{shards: []uint16{1}, onCall: func(string) {}, call: func() listResponse {
-		close(called)
-		<-responded
-		// The leader's earlier state: it has the deleted entry and lacks the new one.
-		return listResponse{Entries: []wireEntry{{Key: []byte("old"), Value: []byte("x")}}}
-	}})
-	b.Apply(1, time.Now(), &event.EntrySet{Key: "old", Value: "x"})
-	b.replaceEntries(1, map[string]state.Entry{"old": {Key: "old", Value: "x"}})
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		b.fetch(t.Context(), 1)
-	}()
-	<-called
-	b.Apply(1, time.Now(), &event.EntrySet{Key: "new", Value: "y"})
-	b.Apply(1, time.Now(), &event.EntryDeleted{Key: "old"})
-	close(responded)
-	<-done
-	if n, ok := b.Get("new"); !ok || n.Value != "y" {
-		t.Errorf("the entry added during the fetch was lost: %+v", b.List(""))
+	leader, n := newLeader(t), newFakeNode()
+	leader.apply(1, "old")
+	n.hasReplica = true
+	n.serve = func(q listRequest) (listResponse, error) {
+		defer n.apply(2, "new", "-old")
+		return leader.store.serveList(t.Context(), q)
 	}
-	if _, ok := b.Get("old"); ok {
-		t.Errorf("the entry deleted during the fetch is back: %+v", b.List(""))
+	n.store.refresh(t.Context())
+	n.expect(t, "new")
+}
+
+// An event is applied before it is written, so a new leader's replica may lack an entry that its cache has.
+func TestNewLeaderKeepsAppliedEntries(t *testing.T) {
+	n := newFakeNode()
+	n.hasReplica = true
+	n.leads = true
+	n.apply(1, "new")
+	n.store.refresh(t.Context())
+	n.expect(t, "new")
+	if !n.store.IsLoaded() {
+		t.Error("the leader's entries are not loaded")
 	}
 }
 
-// An event is folded before it is written, so a new leader's replica may lack an entry that its cache has.
-func TestNewLeaderKeepsFoldedEntries(t *testing.T) {
-	b := newBoard(&fakeCluster{shards: []uint16{1}, here: 1, onCall: func(string) {}})
-	b.replaceEntries(1, map[string]state.Entry{})
-	b.Apply(1, time.Now(), &event.EntrySet{Key: "new", Value: "y"})
-	b.refresh(t.Context())
-	if _, ok := b.Get("new"); !ok || !b.IsLoaded() {
-		t.Errorf("the entry was found: %t, Loaded() = %t; want both", ok, b.IsLoaded())
-	}
-}
-
-// A board's dependencies call it while holding their own locks, so calling them under the board's lock could
-// deadlock.
+// A Store's dependencies call it while holding their own locks, so calling them under its lock could deadlock.
 func TestDependenciesAreNotCalledUnderLock(t *testing.T) {
-	var b *Store
+	n := newFakeNode()
+	n.hasReplica = true
 	called := map[string]bool{}
-	query := func(desc string) {
-		if b == nil {
-			return // still under construction
-		}
-		called[desc] = true
-		if !b.mu.TryLock() {
-			t.Errorf("%s was called with the lock held", desc)
+	n.onCall = func(method string) {
+		called[method] = true
+		if !n.store.mu.TryLock() {
+			t.Errorf("%s was called with the lock held", method)
 			return
 		}
-		b.mu.Unlock()
+		n.store.mu.Unlock()
 	}
-	b = newBoard(&fakeCluster{shards: []uint16{1, 2}, here: 1, onCall: query, call: func() listResponse { return listResponse{Unchanged: true} }})
-	b.Apply(1, time.Now(), &event.EntrySet{Key: "key", Value: "x"})
-	for _, do := range []func(){
-		func() { b.refresh(t.Context()) }, func() { b.retryLocalWrites(t.Context()) }, func() { b.cleanUp(t.Context()) },
-		func() { b.List("") }, func() { b.Get("key") }, func() { b.IsLoaded() },
-	} {
-		do()
-	}
-	for _, desc := range []string{"Shards", "Led", "Leader", "Others", "View", "Clock"} {
-		if !called[desc] {
-			t.Errorf("%s was never called", desc)
+	n.serve = func(listRequest) (listResponse, error) { return listResponse{Unchanged: true}, nil }
+	n.apply(1, "key")
+	b := n.store
+	b.retryLocalWrites(t.Context(), b.refresh(t.Context()))
+	n.leads = true
+	b.cleanUp(t.Context())
+	b.List("")
+	b.Get("key")
+	b.IsLoaded()
+	for _, method := range []string{"Shards", "IsActiveLeader", "Term", "LeaderChecksum", "Holders", "Alive", "Call", "ViewApplied", "Clock"} {
+		if !called[method] {
+			t.Errorf("%s was never called", method)
 		}
 	}
 }
 
-// An unchanged shard costs no RPC, unless its leader reports no checksum.
-func TestOnlyChangedShardsAreFetched(t *testing.T) {
-	entries, fetches := []wireEntry(nil), 0
-	b := newBoard(&fakeCluster{shards: []uint16{1}, onCall: func(string) {}, call: func() listResponse {
-		fetches++
-		return listResponse{Unchanged: entries == nil, Entries: entries}
-	}})
-	expect := func(want int, value string) {
+// An unchanged shard costs no RPC unless its leader reports no checksum, and a change costs only its own size.
+func TestOnlyChangesAreFetched(t *testing.T) {
+	leader, n := newLeader(t), newFakeNode()
+	n.follow(t, leader)
+	expect := func(calls, entries int) {
 		t.Helper()
-		fetches = 0
+		n.responses = nil
 		for range 3 {
-			b.refresh(t.Context())
+			n.store.refresh(t.Context())
 		}
-		if n, _ := b.Get("key"); fetches != want || n.Value != value {
-			t.Errorf("got %q after %d fetches, want %q after %d", n.Value, fetches, value, want)
+		fetched := 0
+		for _, r := range n.responses {
+			fetched += len(r.Entries)
+		}
+		if len(n.responses) != calls || fetched != entries {
+			t.Errorf("got %d entries in %d calls, want %d in %d", fetched, len(n.responses), entries, calls)
 		}
 	}
-	b.o.LeaderChecksum = func(uint16) uint64 { return checksum(decodeEntries(entries)) }
-	expect(1, "")
-	entries = []wireEntry{{Key: []byte("key"), Value: []byte("x")}}
-	expect(1, "x")
-	expect(0, "x")
-	entries[0].Value = []byte("y")
-	expect(1, "y")
-	b.o.LeaderChecksum = func(uint16) uint64 { return 0 }
-	expect(3, "y")
+	leader.apply(1, "a", "b", "c")
+	n.reported = leader.store.Checksum(1)
+	expect(1, 3)
+	expect(0, 0)
+	leader.apply(2, "-b")
+	n.reported = leader.store.Checksum(1)
+	expect(1, 1)
+	n.reported = 0
+	expect(3, 0)
+	n.expect(t, "a", "c")
 }
 
 func TestUnchangedShardIsNotScanned(t *testing.T) {
+	leader := newLeader(t)
+	leader.apply(1, "a", "b", "-b", "-c")
 	scans := 0
-	b := newBoard(&fakeCluster{shards: []uint16{1}, here: 1, onCall: func(desc string) {
-		if desc == "View" {
+	leader.onCall = func(method string) {
+		if method == "ViewApplied" {
 			scans++
 		}
-	}})
-	b.refresh(t.Context())
-	now := time.Now()
-	for _, e := range []event.Event{
-		&event.EntrySet{Key: "a", Value: "x"}, &event.EntrySet{Key: "b"}, &event.EntrySet{Key: "a", Value: "y"},
-		&event.EntryDeleted{Key: "b"}, &event.EntryDeleted{Key: "c"},
-	} {
-		b.Apply(1, now, e)
 	}
-	scans = 0
-	sum := checksum(map[string]state.Entry{"a": {Key: "a", Value: "y", At: now}})
-	if r, err := b.serveList(t.Context(), listRequest{Shard: 1, Checksum: sum}); err != nil || !r.Unchanged || scans != 0 {
+	sum := emptyChecksum + hashEntry(state.Entry{Key: "a", At: time.UnixMilli(1)})
+	if r, err := leader.store.serveList(t.Context(), listRequest{Shard: 1, Checksum: sum}); err != nil || !r.Unchanged || scans != 0 {
 		t.Errorf("got %+v, %v after %d scans, want an unchanged shard without a scan", r, err, scans)
+	}
+}
+
+// A node keeps comparing its cache with the leader's, also if it has a replica and a higher index.
+func TestWrongCacheIsCorrected(t *testing.T) {
+	leader, n := newLeader(t), newFakeNode()
+	n.hasReplica = true
+	n.follow(t, leader)
+	leader.apply(1, "right")
+	n.reported = leader.store.Checksum(1)
+	n.store.refresh(t.Context())
+	n.store.installResponse(n.store.shards[1], listResponse{Index: 9, Entries: []wireEntry{{Key: []byte("wrong")}}})
+	n.store.refresh(t.Context())
+	n.expect(t, "right")
+}
+
+// Without a leader, a node takes only later decisions from another, and does not count them as current.
+func TestOnlyTheLeaderTakesACacheBack(t *testing.T) {
+	behind, n := newLeader(t), newLeader(t)
+	behind.apply(1, "suspend/ended")
+	n.apply(1, "suspend/ended")
+	n.apply(2, "-suspend/ended", "suspend/new", "webhook/a/b")
+	for _, node := range []*fakeNode{behind, n} {
+		node.leads = false
+		node.save(t)
+	}
+	behind.restart()
+	behind.follow(t, n)
+	n.follow(t, behind)
+	n.store.refresh(t.Context())
+	n.expect(t, "suspend/new", "webhook/a/b")
+	if _, err := n.store.serveList(t.Context(), listRequest{Shard: 1}); err == nil {
+		t.Error("a node other than the leader has answered a request without an index")
+	}
+	behind.store.refresh(t.Context())
+	behind.expect(t, "suspend/new")
+	if behind.store.IsLoaded() {
+		t.Error("the entries count as loaded without a leader")
+	}
+}
+
+// A deletion also removes an entry that has not moved to its owner shard yet.
+func TestDeletionReachesTheFormerOwner(t *testing.T) {
+	n := newLeader(t)
+	n.shards = []uint16{1, 2}
+	key := "key"
+	for owner, _ := ownerShard(n.shards, key); owner != 2; owner, _ = ownerShard(n.shards, key) {
+		key += "y"
+	}
+	n.apply(1, key)
+	err := n.store.Delete(t.Context(), key, "ann", "")
+	if want := []string{"unnoted 1", "unnoted 2"}; err != nil || !slices.Equal(n.proposed, want) {
+		t.Errorf("Delete() = %v after proposing %q, want %q", err, n.proposed, want)
+	}
+}
+
+// A write that was not committed waits until the node knows whether a later decision has superseded it.
+func TestRetryDoesNotUndoALaterDecision(t *testing.T) {
+	leader, n := newLeader(t), newFakeNode()
+	n.store.setLocalLocked(&localWrite{Key: "suspend/a", At: time.UnixMilli(1), isDeletion: true})
+	leader.apply(2, "suspend/a")
+	n.store.retryLocalWrites(t.Context(), n.store.refresh(t.Context()))
+	n.follow(t, leader)
+	n.store.retryLocalWrites(t.Context(), n.store.refresh(t.Context()))
+	n.expect(t, "suspend/a")
+	if len(n.proposed) > 0 {
+		t.Errorf("proposed %q", n.proposed)
+	}
+}
+
+// After a crash, neither the replica nor the replay of its log brings back an earlier state. Secrets are not saved.
+func TestSavedDecisionsOutlastTheReplica(t *testing.T) {
+	n := newLeader(t)
+	n.apply(1, "suspend/ended", "webhook/a/secret")
+	n.save(t)
+	n.apply(2, "-suspend/ended", "suspend/a", "reroute/b", "suppressed/c/\xff")
+	n.store.setLocalLocked(&localWrite{Key: "suspend/local"})
+	n.save(t)
+	n.leads = false
+	n.restart()
+	n.store.refresh(t.Context())
+	n.apply(1, "suspend/ended")
+	n.expect(t, "reroute/b", "suppressed/c/\xff", "suspend/a", "suspend/local")
+	n.apply(3, "-suspend/a")
+	n.expect(t, "reroute/b", "suppressed/c/\xff", "suspend/local")
+	if !n.store.IsSaved() || n.store.IsLoaded() {
+		t.Errorf("IsSaved() = %t and IsLoaded() = %t, want only the first", n.store.IsSaved(), n.store.IsLoaded())
+	}
+}
+
+// A leader's replica replaces saved decisions that belong to a longer log, as they do after a rollback.
+func TestLeaderIgnoresDecisionsOfAnotherLog(t *testing.T) {
+	n := newLeader(t)
+	n.apply(100, "suspend/a")
+	n.save(t)
+	n.restart()
+	n.store.refresh(t.Context())
+	n.apply(1, "suspend/b")
+	n.expect(t, "suspend/b")
+}
+
+// A change appends little to a large file, and the file stays below about twice its content.
+func TestSavingCostsTheSizeOfTheChange(t *testing.T) {
+	n := newLeader(t)
+	keys := make([]string, 2000)
+	for i := range keys {
+		keys[i] = fmt.Sprint("suppressed/billing/", i)
+	}
+	n.apply(1, keys...)
+	first := n.save(t)
+	n.apply(2, "-"+keys[0])
+	if second := n.save(t); !bytes.HasPrefix(second, first) || len(second) > len(first)+300 {
+		t.Errorf("one change has turned %d bytes into %d, or rewritten them", len(first), len(second))
+	}
+	for index := range uint64(50) {
+		n.apply(3+index, keys[1:200]...)
+		if size := len(n.save(t)); size > len(first)*9/4 {
+			t.Fatalf("the file has grown from %d to %d bytes", len(first), size)
+		}
+	}
+	n.restart()
+	if got := len(n.store.List("")); got != len(keys)-1 {
+		t.Errorf("%d entries were restored, want %d", got, len(keys)-1)
+	}
+}
+
+// An interrupted append loses only itself. After other damage, the node knows that it may lack decisions.
+func TestDamagedFile(t *testing.T) {
+	n := newLeader(t)
+	var content []byte
+	for i, key := range []string{"suspend/a", "suspend/b", "suspend/c"} {
+		n.apply(uint64(i+1), key)
+		content = n.save(t)
+	}
+	for _, c := range []struct {
+		content []byte
+		saved   bool
+		keys    []string
+	}{
+		{content[:len(content)-5], true, []string{"suspend/a", "suspend/b"}},
+		{bytes.Replace(content, []byte(`"index":3`), []byte(`"index":9`), 1), true, []string{"suspend/a", "suspend/b"}},
+		{bytes.Replace(content, []byte(`"index":2`), []byte(`"index":9`), 1), false, []string{"suspend/a"}},
+		{nil, false, nil},
+	} {
+		if err := n.store.file.replace(c.content); err != nil {
+			t.Fatal(err)
+		}
+		n.restart()
+		n.expect(t, c.keys...)
+		if n.store.IsSaved() != c.saved {
+			t.Errorf("with %q, IsSaved() = %t", c.keys, !c.saved)
+		}
 	}
 }

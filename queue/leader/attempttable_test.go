@@ -43,7 +43,8 @@ func TestAttemptIsLostOnlyIfDataMayHaveEnded(t *testing.T) {
 		tab.MarkLost(k)
 	}
 	if tab.StatusForNewLeader(sent) != AttemptLost || tab.StatusForNewLeader(unsent) != AttemptUnsent || tab.StatusForNewLeader(revoked) != AttemptUnsent {
-		t.Errorf("Query() of lost attempts = %d, %d, %d, want Lost, Unsent, Unsent", tab.StatusForNewLeader(sent), tab.StatusForNewLeader(unsent), tab.StatusForNewLeader(revoked))
+		t.Errorf("Query() of lost attempts = %d, %d, %d, want Lost, Unsent, Unsent",
+			tab.StatusForNewLeader(sent), tab.StatusForNewLeader(unsent), tab.StatusForNewLeader(revoked))
 	}
 	if tab.Has(sent) || tab.Has(unsent) {
 		t.Error("Has() = true for a lost attempt, want false")

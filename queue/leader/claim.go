@@ -36,25 +36,32 @@ func (c Claim) Key() AttemptKey { return AttemptKey{ID: c.ID, Number: c.Number} 
 
 // Claim claims recipients of a message as BeginClaim does, and waits until the claim is committed.
 func (l *Leader) Claim(ctx context.Context, id mail.MessageID, recipients []uint32) (Claim, error) {
-	c, err := l.BeginClaim(id, recipients, event.Delegation{})
+	c, err := l.BeginClaim(id, recipients, ClaimOptions{})
 	if err != nil {
 		return Claim{}, err
 	}
 	return c.Wait(ctx, 0)
 }
 
+// ClaimOptions describes an attempt that differs from the usual.
+type ClaimOptions struct {
+	// Delegation is set if another node makes the attempt; the claim is still this process's own.
+	Delegation event.Delegation
+	// SecondTry marks the one try at a different host, which need not wait for Recipient.NotBefore (PROTOCOL 79).
+	SecondTry bool
+}
+
 // BeginClaim proposes a claim on recipients of a message without waiting for the commit. The caller must call Wait
-// before the final dot. BeginClaim returns ErrStale if a recipient is not pending or the message is held, and
-// ErrLeadershipLost if this node no longer leads the shard.
-// d is zero unless another node makes the attempt; the claim is still this process's own.
-func (l *Leader) BeginClaim(id mail.MessageID, recipients []uint32, d event.Delegation) (*PendingClaim, error) {
+// before the final dot. BeginClaim returns ErrStale if a recipient is not pending or must not be transmitted yet, or the
+// message is held, and ErrLeadershipLost if this node no longer leads the shard.
+func (l *Leader) BeginClaim(id mail.MessageID, recipients []uint32, o ClaimOptions) (*PendingClaim, error) {
 	if !l.hasLease() {
 		return nil, ErrLeadershipLost
 	}
 	if l.isWithheld(id) {
 		return nil, ErrStale
 	}
-	return l.startClaim(id, recipients, d)
+	return l.startClaim(id, recipients, o)
 }
 
 // PendingClaim is a proposed claim. Its exported methods are not safe for concurrent use.
@@ -137,17 +144,18 @@ func claimError(v batch.Verdict) error {
 }
 
 // startClaim numbers a claim and passes it to the log writer, which calls finishClaim with the verdict.
-func (l *Leader) startClaim(id mail.MessageID, recipients []uint32, d event.Delegation) (*PendingClaim, error) {
+func (l *Leader) startClaim(id mail.MessageID, recipients []uint32, o ClaimOptions) (*PendingClaim, error) {
 	c := &PendingClaim{verdictCh: make(chan batch.Verdict, 1)}
 	c.claim = Claim{ID: id, Recipients: slices.Clone(recipients)}
+	now := l.Now()
 	loadClaimable := func() (f state.Claimable, ok bool) {
 		l.view(func(r state.Reader) { f, ok = state.LoadClaimable(r, id, recipients) })
-		return f, ok
+		return f, ok && (o.SecondTry || !f.NotBefore.After(now))
 	}
 	entered, err := l.proposedClaims.propose(id, recipients, loadClaimable, func(f state.Claimable, number uint32) error {
 		c.claim.Number = number
 		c.leavesPendingRecipients = f.HasOtherPending
-		claimed := &event.Claimed{Number: number, Recipients: c.claim.Recipients, By: l.opt.Self, Delegation: d}
+		claimed := &event.Claimed{Number: number, Recipients: c.claim.Recipients, By: l.opt.Self, Delegation: o.Delegation}
 		return l.writer.Enqueue(batch.PendingGroup{
 			Group:     event.Downgrade(l.opt.FormatVersion(), event.Group{ID: id, Events: []event.Event{claimed}}),
 			OnVerdict: func(v batch.Verdict) { l.finishClaim(c, v) },

@@ -11,7 +11,6 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
-	"quorumta/internal/formatversion"
 	"quorumta/internal/tracing"
 	"quorumta/mail"
 	"quorumta/queue/batch"
@@ -70,7 +69,7 @@ func (l *Leader) enqueue(ctx context.Context, g event.Group) <-chan batch.Verdic
 		verdictCh <- batch.Verdict{Result: state.Stale}
 		return verdictCh
 	}
-	g, err := l.encrypt(formatVersion, g)
+	g, err := l.encrypt(g)
 	if err != nil {
 		verdictCh <- batch.Verdict{Err: err}
 		return verdictCh
@@ -126,10 +125,8 @@ func (l *Leader) commit(groups []batch.PendingGroup) {
 	entry := event.Entry{Term: l.term, Groups: make([]event.Group, len(groups))}
 	stamp, timeline := l.nextTimestamp()
 	at := timeline.ToWall(stamp)
-	if l.opt.FormatVersion() >= formatversion.Totals {
-		entry.Wall = at
-	}
-	entry.Measured = l.opt.FormatVersion() >= formatversion.Volume
+	entry.Wall = at
+	entry.Measured = true
 	for i, w := range groups {
 		entry.Groups[i] = timeline.StampGroup(w.Group, stamp, l.releaseTime(w.Group, at, timeline))
 		l.retries.recordProposal(w.Group, l.opt.Clock.Now())

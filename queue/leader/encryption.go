@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"quorumta/internal/encryption"
-	"quorumta/internal/formatversion"
 	"quorumta/queue/batch"
 	"quorumta/queue/content"
 	"quorumta/queue/event"
@@ -20,7 +19,7 @@ const minCompressRoundTrip = time.Millisecond
 
 // encrypt returns the group as it may enter the log. All content passes through here, whatever has produced it
 // (PROTOCOL 66). If this node lacks the active key, nothing is proposed.
-func (l *Leader) encrypt(formatVersion int, g event.Group) (event.Group, error) {
+func (l *Leader) encrypt(g event.Group) (event.Group, error) {
 	if !slices.ContainsFunc(g.Events, content.HasContent) {
 		return g, nil
 	}
@@ -30,8 +29,6 @@ func (l *Leader) encrypt(formatVersion int, g event.Group) (event.Group, error) 
 		return g, fmt.Errorf("%w: %w", batch.ErrNotProposed, err)
 	case key == nil:
 		return g, nil
-	case formatVersion < formatversion.Encryption:
-		return g, ErrTooNew
 	}
 	compress := l.opt.SpansZones() || l.opt.Shards.RoundTrip(l.shard) >= minCompressRoundTrip
 	return l.opt.Crypter.Encrypt(key, g, compress), nil

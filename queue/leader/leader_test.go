@@ -300,7 +300,9 @@ func TestUncomparedClockDoesNotSetShardTime(t *testing.T) {
 		t.Fatal("no entry was written")
 	}
 	options := *s.leader.opt
-	options.Clock = clock.NewMonitor(clock.Options{Now: func() time.Time { return time.Now().Add(8 * time.Hour) }, OtherMembers: s.uncompared, Log: options.Log})
+	options.Clock = clock.NewMonitor(clock.Options{
+		Now: func() time.Time { return time.Now().Add(8 * time.Hour) }, OtherMembers: s.uncompared, Log: options.Log,
+	})
 	next := New(&options, 1, 2)
 	defer next.End()
 	s.trusted = false

@@ -141,7 +141,7 @@ func (l *Leader) resolutionEvent(c state.Claim, status AttemptStatus) event.Even
 		return &event.Returned{Number: c.Number, Recipients: c.Recipients, Reason: "the leader changed before it was sent"}
 	}
 	return &event.InDoubt{
-		Number: c.Number, Recipients: c.Recipients, By: c.By, Term: c.Term, Hold: l.opt.HoldInDoubt,
+		Number: c.Number, Recipients: c.Recipients, By: c.By, Term: c.Term, Hold: l.opt.HoldInDoubt, Cause: event.DoubtCrash,
 	}
 }
 

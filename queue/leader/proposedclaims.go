@@ -32,7 +32,9 @@ func (o *proposedClaimSet) has(id mail.MessageID) bool {
 // propose numbers a claim, calls propose and records the claim, all under the lock so that claims reach the log
 // in order. loadClaimable checks the recipients in the latest state and must be fast. enter returns false if a
 // recipient cannot be claimed or propose fails.
-func (o *proposedClaimSet) propose(id mail.MessageID, recipients []uint32, loadClaimable func() (state.Claimable, bool), propose func(f state.Claimable, number uint32) error) (bool, error) {
+func (o *proposedClaimSet) propose(
+	id mail.MessageID, recipients []uint32, loadClaimable func() (state.Claimable, bool), propose func(f state.Claimable, number uint32) error,
+) (bool, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	f, ok := loadClaimable()

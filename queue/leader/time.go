@@ -157,7 +157,8 @@ func (l *Leader) saveTimeline(ctx context.Context) {
 		now := l.nowLocked()
 		timeline := c.timeline
 		_, step := timeline.LastCorrection()
-		idle := !c.lastTimestamp.IsZero() && c.lastTimestamp.Before(timeline.End()) && now.Sub(timeline.ToWall(c.lastTimestamp)) >= min(step/4, maxIdleWhileCatchingUp)
+		idle := !c.lastTimestamp.IsZero() && c.lastTimestamp.Before(timeline.End()) &&
+			now.Sub(timeline.ToWall(c.lastTimestamp)) >= min(step/4, maxIdleWhileCatchingUp)
 		write := c.unsaved || idle
 		c.unsaved = false
 		c.mu.Unlock()

@@ -34,7 +34,9 @@ func (l *Leader) IsInAcceptingTrace(m *state.Message) bool {
 
 // StartSpan starts a span for work on m. A recent message continues the trace that accepted it. For an older
 // one the span links to that trace, and is a child of the span in ctx or else starts a new trace.
-func (l *Leader) StartSpan(ctx context.Context, tracer trace.Tracer, m *state.Message, name string, options ...trace.SpanStartOption) (context.Context, trace.Span) {
+func (l *Leader) StartSpan(
+	ctx context.Context, tracer trace.Tracer, m *state.Message, name string, options ...trace.SpanStartOption,
+) (context.Context, trace.Span) {
 	if accepting := acceptingSpan(m); l.IsInAcceptingTrace(m) {
 		ctx = trace.ContextWithSpanContext(ctx, accepting)
 	} else if accepting.IsValid() {

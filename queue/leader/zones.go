@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/internal/formatversion"
 	"quorumta/internal/timeutil"
 	"quorumta/mail"
 	"quorumta/queue/batch"
@@ -23,7 +22,7 @@ const (
 	withdrawPause = 20 * time.Millisecond
 	// withdrawnReason is recorded for such a message.
 	withdrawnReason = "no other zone stored it in time"
-	// legacyWithdrawnReason identifies the withdrawal before that version.
+	// legacyWithdrawnReason identifies a withdrawal that was recorded before format version 7.
 	legacyWithdrawnReason = "no other zone had it, and its client was told to send it again"
 )
 
@@ -196,15 +195,11 @@ func (l *Leader) notifySubmitter(w zoneWaiter, v batch.Verdict) {
 // withdraw removes messages that no other zone has, and reports them as Abandoned. A message stays if a
 // resubmission of it has been acknowledged; its outcome is then reported as unknown.
 func (l *Leader) withdraw(groups []zoneWaiter) {
-	reason := withdrawnReason
-	if l.opt.FormatVersion() < formatversion.Recall {
-		reason = legacyWithdrawnReason
-	}
 	for len(groups) > 0 {
 		removals := make([]event.Group, len(groups))
 		for i, w := range groups {
 			removals[i] = event.Group{ID: w.Group.ID, Events: []event.Event{&event.Removed{
-				By: "quorumta", Reason: reason, Withdrawn: true,
+				By: "quorumta", Reason: withdrawnReason, Withdrawn: true,
 			}}}
 		}
 		var remaining []zoneWaiter

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/formatversion"
 	"quorumta/mail"
 	"quorumta/queue/batch"
 	"quorumta/queue/event"
@@ -58,21 +57,17 @@ func (z lateZone) AwaitZones(context.Context, uint16, uint64) (bool, error) {
 	return false, nil
 }
 
-// A withdrawn message is not accepted when it is proposed again, even at format version 6, which lacks
-// recalled messages.
+// A withdrawn message is not accepted when it is proposed again.
 func TestWithdrawnMessageIsNotAcceptedLater(t *testing.T) {
-	for _, level := range []int{6, formatversion.Newest} {
-		s := newShard(t)
-		s.leader.opt.FormatVersion = func() int { return level }
-		s.leader.opt.Zones = oneZone{}
-		id := mail.NewMessageID(time.Now(), 1, [5]byte{1})
-		g := event.Group{ID: id, Events: []event.Event{&event.Accepted{
-			ID: id, Envelope: mail.Envelope{Recipients: []mail.Recipient{{}}}, Size: 1, Digest: event.Digest{Sum: sha256.Sum256([]byte("x"))}, Content: []byte("x"),
-		}}}
-		for range 2 {
-			if v := s.leader.ProposeOne(t.Context(), g); v.Err != nil || v.Result != state.Abandoned {
-				t.Errorf("format version %d: ProposeOne() = %+v, want Abandoned", level, v)
-			}
+	s := newShard(t)
+	s.leader.opt.Zones = oneZone{}
+	id := mail.NewMessageID(time.Now(), 1, [5]byte{1})
+	g := event.Group{ID: id, Events: []event.Event{&event.Accepted{
+		ID: id, Envelope: mail.Envelope{Recipients: []mail.Recipient{{}}}, Size: 1, Digest: event.Digest{Sum: sha256.Sum256([]byte("x"))}, Content: []byte("x"),
+	}}}
+	for range 2 {
+		if v := s.leader.ProposeOne(t.Context(), g); v.Err != nil || v.Result != state.Abandoned {
+			t.Errorf("ProposeOne() = %+v, want Abandoned", v)
 		}
 	}
 }
@@ -87,7 +82,8 @@ func TestMessageInDeliveryIsNotWithdrawn(t *testing.T) {
 		s := newShard(t)
 		id := mail.NewMessageID(time.Now(), 1, [5]byte{1})
 		a := &event.Accepted{
-			ID: id, Envelope: mail.Envelope{Recipients: []mail.Recipient{{}}}, Size: 1, Digest: event.Digest{Sum: sha256.Sum256([]byte("x"))}, Content: []byte("x"),
+			ID: id, Envelope: mail.Envelope{Recipients: []mail.Recipient{{}}}, Size: 1,
+			Digest: event.Digest{Sum: sha256.Sum256([]byte("x"))}, Content: []byte("x"),
 		}
 		s.do(id, a)
 		if _, err := s.leader.Claim(t.Context(), id, []uint32{0}); err != nil {

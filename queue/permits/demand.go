@@ -75,8 +75,7 @@ func (d Demand) backlogs() []uint32 {
 	return d.Backlogs[:]
 }
 
-// demandReport is a Demand as part of a report. Older versions send none of it, and the zero value treats them
-// as having mail of the default priority.
+// demandReport is a Demand as part of a report.
 type demandReport struct {
 	Idle            bool          `json:"idle,omitempty"`
 	SmallJobCount   int           `json:"few,omitempty"`
@@ -88,5 +87,7 @@ type demandReport struct {
 
 // report returns d in the form that is sent to the leader.
 func (d Demand) report() demandReport {
-	return demandReport{Idle: !d.Waiting, SmallJobCount: d.SmallJobCount, Priority: d.Priority, Brief: d.Brief, Backlogs: d.backlogs(), BacklogPriority: d.BacklogPriority}
+	return demandReport{
+		Idle: !d.Waiting, SmallJobCount: d.SmallJobCount, Priority: d.Priority, Brief: d.Brief, Backlogs: d.backlogs(), BacklogPriority: d.BacklogPriority,
+	}
 }

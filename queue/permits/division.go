@@ -230,7 +230,8 @@ func (h *holder) turnRank(now time.Time) turnRank {
 	switch heldFor := now.Sub(h.changedAt); {
 	// A turn lasts at least minTurn, up to briefTurn for brief or less urgent rate-limited mail, and up to startTimeout
 	// if the node has not begun to use it.
-	case h.hasTurn() && !h.demand.Idle && (heldFor < minTurn || ((brief || (h.outranked && h.usesRates)) && heldFor < briefTurn) || (h.active == 0 && !h.usesRates && heldFor < startTimeout)):
+	case h.hasTurn() && !h.demand.Idle &&
+		(heldFor < minTurn || ((brief || (h.outranked && h.usesRates)) && heldFor < briefTurn) || (h.active == 0 && !h.usesRates && heldFor < startTimeout)):
 		return rankTurnBegun
 	case h.outranked && !h.demand.Idle && h.balanceSeconds >= lowPriorityCredit:
 		return rankOverdue

@@ -63,7 +63,7 @@ type Node struct {
 func New(o Options) *Node {
 	return &Node{
 		o: o, wakeup: make(chan struct{}, 1), urgentWakeup: make(chan struct{}, 1), granted: make(chan struct{}, 1),
-		reportRequests: make(chan string, maxReportRequests), ledgers: ledgers{byShard: map[uint16]*ledger{}},
+		reportRequests: make(chan string, maxReportRequests), byShard: map[uint16]*ledger{},
 		permits: map[string]weak.Pointer[Permit]{}, terms: map[uint16]uint64{},
 	}
 }

@@ -72,8 +72,8 @@ type Permit struct {
 	dormant bool
 }
 
-// MayOpenConnection reports whether the node may open another connection. active and wanted are its current and
-// desired number of connections.
+// MayOpenConnection reports whether the node may open another connection. If so, it counts the connection as active, and
+// otherwise it records the demand for the next grant. active and wanted are the current and desired number of connections.
 func (p *Permit) MayOpenConnection(active, wanted int) bool {
 	p.mu.Lock()
 	now := p.node.o.Now()
@@ -140,7 +140,8 @@ func (p *Permit) IsContended() bool {
 	return p.grant.Contended
 }
 
-// Covers reports whether the current grant covers active connections. Connections call it between messages.
+// Covers reports whether the current grant covers active connections. Connections call it between messages, so it also
+// records that they are making progress.
 func (p *Permit) Covers(active int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -171,8 +172,8 @@ func (p *Permit) CurrentGrant() (Grant, time.Time) {
 	return p.grantLocked(p.node.o.Now()), p.grantExpiry
 }
 
-// recordUseLocked records that the permit is in use. An idle permit was not renewed, which must not be
-// mistaken for an unreachable leader, so the node first waits for a response.
+// recordUseLocked records that the permit is in use, and how often. An idle permit was not renewed, so its old expiry
+// would look like an unreachable leader. Moving it to now gives the leader fallbackDelay to respond.
 func (p *Permit) recordUseLocked(now time.Time) {
 	if now.Sub(p.lastUsedAt) > idleTimeout && now.After(p.grantExpiry) {
 		p.grantExpiry = now

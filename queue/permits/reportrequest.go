@@ -9,8 +9,8 @@ import (
 )
 
 // callChanged tells a node that its grants are about to change, so that it reports at once. A connection then
-// passes between nodes in a few round trips. The call is only a hint: older versions do not have it, and find out
-// with their next report.
+// passes between nodes in a few round trips. The call is only a hint: a node that misses it finds out
+// with its next report.
 const callChanged rpc.Method[struct{}, struct{}] = "queue.permits.changed"
 
 // maxReportRequests limits the nodes that are waiting for callChanged. Others find out with their next report.

@@ -82,7 +82,7 @@ type agesResponse struct {
 	Groups map[string]AgeHistogram `json:"groups"`
 	Until  mail.MessageID          `json:"until"`
 	More   bool                    `json:"more"`
-	// GroupBy repeats the request's. Older versions omit it, and group by domain if they do not know the key.
+	// GroupBy repeats the request's. Release 28b0bacb checks it.
 	GroupBy string `json:"by,omitempty"`
 }
 
@@ -198,11 +198,7 @@ func (client *Client) CountSelected(ctx context.Context, s Selection, groupBy st
 	for _, id := range shards {
 		wg.Go(func() {
 			for req := (agesRequest{Shard: id, Selection: s, GroupBy: groupBy}); ; {
-				c, stale, err := queryLeader(ctx, client, id, selectionMethod(s, callAges), client.serveAges, req)
-				if err == nil && groupBy == byApplication && c.GroupBy != groupBy {
-					c = agesResponse{}
-					err = fmt.Errorf("the leader of shard %d runs an older version, which cannot group by application; upgrade all nodes first", id)
-				}
+				c, stale, err := queryLeader(ctx, client, id, methodFor(req.Selection.Query, callAges), client.serveAges, req)
 				mu.Lock()
 				all.add(c.Totals)
 				for name, ages := range c.Groups {

@@ -39,7 +39,8 @@ func TestMessagesAreCountedByAge(t *testing.T) {
 			t.Errorf("CountSelected() by application = %+v, %v, want 3 recipients of login:shop.example first", owners, err)
 		}
 		subset, err := n.a.CountSelected(t.Context(), Selection{Domain: "new.example", Sender: "shop.example", OlderThan: time.Hour}, bySender)
-		if err != nil || subset.Total != 1 || len(subset.Groups) != 1 || subset.Groups[0].Name != "a@shop.example" || subset.Groups[0].Ages != (AgeHistogram{9: 1}) {
+		if err != nil || subset.Total != 1 || len(subset.Groups) != 1 ||
+			subset.Groups[0].Name != "a@shop.example" || subset.Groups[0].Ages != (AgeHistogram{9: 1}) {
 			t.Errorf("CountSelected() for one domain = %+v, %v, want one old recipient under a@shop.example", subset, err)
 		}
 		if _, err := n.a.CountSelected(t.Context(), Selection{}, "colour"); err == nil {

@@ -31,7 +31,10 @@ func TestToldEndSkipsExistingEvents(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *nodes) {
 		send := func(k byte) mail.MessageID {
 			id := mail.NewMessageID(time.Now(), 1, [5]byte{k})
-			n.apply(id, &event.Accepted{ID: id, Envelope: mail.Envelope{Recipients: []mail.Recipient{{}}}, Size: 1, Content: []byte("x"), Application: event.Application{Name: "shop", KeyRetention: time.Hour}, DedupKey: event.DedupKey{k}})
+			n.apply(id, &event.Accepted{
+				ID: id, Envelope: mail.Envelope{Recipients: []mail.Recipient{{}}}, Size: 1, Content: []byte("x"),
+				Application: event.Application{Name: "shop", KeyRetention: time.Hour}, DedupKey: event.DedupKey{k},
+			})
 			return id
 		}
 		send(1)

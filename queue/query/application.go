@@ -84,7 +84,9 @@ func (client *Client) serveAppEvents(ctx context.Context, req appEventsRequest) 
 	err := client.o.Replicas.View(req.Shard, func(r state.Reader) {
 		response.FirstRetainedDay = state.FirstApplicationEventDay(r)
 		response.CursorExpired = state.IsCursorExpired(r, req.After)
-		response.Next = state.ApplicationEvents(r, req.Application, req.After, req.FirstDay, func(at state.ApplicationCursor, id mail.MessageID, n uint32) bool {
+		response.Next = state.ApplicationEvents(r, req.Application, req.After, req.FirstDay, func(
+			at state.ApplicationCursor, id mail.MessageID, n uint32,
+		) bool {
 			if _, known := response.Histories[id]; !known {
 				records, _ := state.History(r, id)
 				rows := make([][]byte, len(records))
@@ -105,7 +107,7 @@ func (client *Client) serveAppEvents(ctx context.Context, req appEventsRequest) 
 }
 
 // LatestApplicationCursors returns the position after the application's last event in each shard. It fails if any
-// shard does not respond, because a missing position would mean replaying that shard from the start.
+// shard's leader does not respond, because a missing or outdated position would mean replaying old events.
 func (client *Client) LatestApplicationCursors(ctx context.Context, application string) (map[uint16]state.ApplicationCursor, error) {
 	shards, err := client.shards()
 	if err != nil {
@@ -116,7 +118,12 @@ func (client *Client) LatestApplicationCursors(ctx context.Context, application 
 	var wg sync.WaitGroup
 	for i, id := range shards {
 		wg.Go(func() {
-			responses[i], _, errs[i] = queryLeader(ctx, client, id, callAppEvents, client.serveAppEvents, appEventsRequest{id, application, state.ApplicationCursor{}, math.MaxUint32, 1})
+			var stale bool
+			responses[i], stale, errs[i] = queryLeader(ctx, client, id, callAppEvents, client.serveAppEvents,
+				appEventsRequest{id, application, state.ApplicationCursor{}, math.MaxUint32, 1})
+			if stale && errs[i] == nil {
+				errs[i] = fmt.Errorf("shard %d: %w", id, ErrIncomplete)
+			}
 		})
 	}
 	wg.Wait()
@@ -133,7 +140,9 @@ func (client *Client) LatestApplicationCursors(ctx context.Context, application 
 // Unresponsive shards are left for a later call, unless all shards fail. If events after a position have
 // expired, it deletes that position and returns ErrCursorExpired, so that the next call continues with the oldest
 // retained events.
-func (client *Client) ApplicationEvents(ctx context.Context, application string, after map[uint16]state.ApplicationCursor, since time.Time, limit int) ([]ApplicationEvent, error) {
+func (client *Client) ApplicationEvents(
+	ctx context.Context, application string, after map[uint16]state.ApplicationCursor, since time.Time, limit int,
+) ([]ApplicationEvent, error) {
 	shards, err := client.shards()
 	if err != nil {
 		return nil, err
@@ -147,7 +156,8 @@ func (client *Client) ApplicationEvents(ctx context.Context, application string,
 	var wg sync.WaitGroup
 	for i, id := range shards {
 		wg.Go(func() {
-			responses[i], _, errs[i] = queryLeader(ctx, client, id, callAppEvents, client.serveAppEvents, appEventsRequest{id, application, after[id], from, limit})
+			responses[i], _, errs[i] = queryLeader(ctx, client, id, callAppEvents,
+				client.serveAppEvents, appEventsRequest{id, application, after[id], from, limit})
 		})
 	}
 	wg.Wait()
@@ -191,7 +201,8 @@ func dropExpiredPositions(after map[uint16]state.ApplicationCursor, shards []uin
 	for i, id := range shards {
 		if _, known := after[id]; known && responses[i].CursorExpired {
 			delete(after, id)
-			err = fmt.Errorf("%w; the oldest retained event is from %s", ErrCursorExpired, state.ApplicationCursor{Day: responses[i].FirstRetainedDay}.Start().Format(time.DateOnly))
+			err = fmt.Errorf("%w; the oldest retained event is from %s",
+				ErrCursorExpired, state.ApplicationCursor{Day: responses[i].FirstRetainedDay}.Start().Format(time.DateOnly))
 		}
 	}
 	return err

@@ -53,7 +53,8 @@ func (client *Client) serveAttemptStats(_ context.Context, req attemptStatsReque
 	if client.o.Index == nil {
 		return c, index.ErrNotReady
 	}
-	err := client.o.Index.EachHourlyCount(req.Shard, req.From, req.Until, req.Domain, false, func(h index.HourKey, o index.OutcomeCounts) { c.add(h, o, false) })
+	err := client.o.Index.EachHourlyCount(req.Shard, req.From, req.Until, req.Domain,
+		false, func(h index.HourKey, o index.OutcomeCounts) { c.add(h, o, false) })
 	if err == nil && req.PerDomain {
 		err = client.o.Index.EachHourlyCount(req.Shard, req.From, req.Until, "", true, func(h index.HourKey, o index.OutcomeCounts) {
 			if h.Domain != "" {
@@ -72,7 +73,8 @@ func (client *Client) AttemptStats(ctx context.Context, req AttemptStatsQuery) (
 	if err != nil {
 		return sum, err
 	}
-	responses, missing := queryBestEffort(ctx, client, shards, callAttemptStats, client.serveAttemptStats, func(shard uint16) attemptStatsRequest { return attemptStatsRequest{shard, req} })
+	responses, missing := queryBestEffort(ctx, client, shards, callAttemptStats, client.serveAttemptStats,
+		func(shard uint16) attemptStatsRequest { return attemptStatsRequest{shard, req} })
 	for _, c := range responses {
 		for hour, o := range c.Hours {
 			sum.add(index.HourKey{Hour: hour}, o, false)

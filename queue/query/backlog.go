@@ -134,11 +134,13 @@ func (d backlogByDomain) addMessage(m *state.Message) {
 			continue
 		}
 		entry := Backlog{Domain: mail.Fold(r.Address.Domain), Recipients: 1, Oldest: m.At, Host: r.Host, RepliedAt: r.LastFailed, Error: r.Error}
-		if r.Reply.Text != "" || r.Reply.Code != 0 {
-			entry.Reply = r.Reply.Text
-			if r.Reply.Code != 0 {
-				entry.Reply = r.Reply.String()
-			}
+		reply, _ := r.Quote()
+		if r.Error == event.ErrorAuth { // the advice depends on the kind of login, which only our remark names
+			reply = r.ReplyWithRemark()
+		}
+		entry.Reply = reply.Text
+		if reply.Code != 0 {
+			entry.Reply = reply.String()
 		}
 		if m.Held || m.Suspended || r.Phase == state.Held {
 			entry.Held = 1

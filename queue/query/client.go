@@ -4,14 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"quorumta/internal/rpc"
 	"quorumta/queue/feed"
+	"quorumta/queue/search"
 	"quorumta/queue/search/index"
+	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
 )
 
@@ -73,6 +74,18 @@ type Client struct {
 // New returns a Client that uses o.
 func New(o Options) *Client { return &Client{o: o, searches: make(chan struct{}, maxSearches)} }
 
+// statesSuffix is the suffix of the RPC methods whose query has a state that release 28b0bacb does not know. That release
+// would find no mail for it, and all mail for its negation, but it cannot ignore an unknown method.
+const statesSuffix = ".states"
+
+// methodFor returns the variant of an RPC method that only nodes that understand q serve. q may be nil.
+func methodFor[Q, R any](q *syntax.Query, method rpc.Method[Q, R]) rpc.Method[Q, R] {
+	if q.HasNewState() {
+		return method + statesSuffix
+	}
+	return method
+}
+
 // anyReplicaSuffix is the suffix of RPC methods that any replica serves, not only the leader.
 const anyReplicaSuffix = ".any"
 
@@ -83,15 +96,15 @@ func (client *Client) Handlers() map[string]rpc.Handler {
 	callSinceCursor.Handle(handlers, client.serveSinceCursor)
 	callRead.Handle(handlers, client.serveRead)
 	callNext.Handle(handlers, client.serveNext)
-	for _, suffix := range []string{"", termsSuffix, keySuffix, hopSuffix} {
+	// Release 28b0bacb adds a suffix to these methods that depends on the filters of the request.
+	for _, suffix := range []string{"", ".terms", ".key.terms", ".hop.key.terms", statesSuffix} {
 		addLeaderQuery(handlers, callList+rpc.Method[listRequest, listResponse](suffix), leaderOnly(client, client.serveRemoteList), client.serveRemoteList)
 		addLeaderQuery(handlers, callAges+rpc.Method[agesRequest, agesResponse](suffix), leaderOnly(client, client.serveAges), client.serveAges)
 	}
+	for _, suffix := range []string{"", ".terms", ".partial.terms", ".hop.key.terms", statesSuffix} {
+		addLeaderQuery(handlers, callSearch+rpc.Method[searchRequest, search.Page](suffix), client.serveSearch, client.serveSearch)
+	}
 	addLeaderQuery(handlers, callHistories, client.serveHistories, client.serveHistories)
-	addLeaderQuery(handlers, callSearch+hopSuffix, client.serveSearch, client.serveSearch)
-	addLeaderQuery(handlers, callSearch, client.serveSearch, client.serveSearch)
-	addLeaderQuery(handlers, callSearch+termsSuffix, client.serveSearch, client.serveSearch)
-	addLeaderQuery(handlers, callSearchPartial, client.serveSearch, client.serveSearch)
 	addLeaderQuery(handlers, callCount, leaderOnly(client, client.serveCount), client.serveCount)
 	addLeaderQuery(handlers, callShow, leaderOnly(client, client.serveShow), client.serveShow)
 	addLeaderQuery(handlers, callAppEvents, leaderOnly(client, client.serveAppEvents), client.serveAppEvents)
@@ -145,7 +158,9 @@ func (client *Client) shards() ([]uint16, error) {
 
 // queryAllShards queries all shard leaders concurrently. It also returns the shards for which another replica
 // responded, whose results may be stale.
-func queryAllShards[Q, R any](ctx context.Context, client *Client, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req func(uint16) Q) ([]R, []uint16, error) {
+func queryAllShards[Q, R any](
+	ctx context.Context, client *Client, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req func(uint16) Q,
+) ([]R, []uint16, error) {
 	shards, err := client.shards()
 	if err != nil {
 		return nil, nil, err
@@ -168,19 +183,17 @@ func queryAllShards[Q, R any](ctx context.Context, client *Client, method rpc.Me
 }
 
 // queryLeader sends a query to the shard's leader. If that fails, it falls back to this node's replica or, if
-// there is none, to any other node's, and marks the result as stale. If the leader is too old for the
-// method, this node's replica answers once it has caught up.
-func queryLeader[Q, R any](ctx context.Context, client *Client, shard uint16, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req Q) (r R, stale bool, err error) {
+// there is none, to any other node's, and marks the result as stale.
+func queryLeader[Q, R any](
+	ctx context.Context, client *Client, shard uint16, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req Q,
+) (r R, stale bool, err error) {
 	localIsCurrent := client.o.Leaders.IsActiveLeader(shard)
 	leader := client.o.Leaders.Leader(shard)
-	tooOld := false
 	if !localIsCurrent && leader != "" && leader != client.o.Node {
 		r, err = queryNode(ctx, client, leader, method, req)
 		if err == nil {
 			return r, false, nil
 		}
-		tooOld = strings.HasSuffix(string(method), termsSuffix) && errors.Is(err, rpc.ErrNoMethod)
-		localIsCurrent = tooOld && client.hasReplica(shard) && client.catchUp(ctx, shard)
 	}
 	r, err = local(ctx, req)
 	if err == nil || client.hasReplica(shard) {
@@ -190,9 +203,6 @@ func queryLeader[Q, R any](ctx context.Context, client *Client, shard uint16, me
 		if r, replicaErr := queryNode(ctx, client, node, method+anyReplicaSuffix, req); replicaErr == nil {
 			return r, true, nil
 		}
-	}
-	if tooOld {
-		return r, true, fmt.Errorf("shard %d: %s runs an older version that cannot apply this filter; upgrade it first", shard, leader)
 	}
 	return r, true, fmt.Errorf("shard %d: %w (last error: %w)", shard, ErrNoReplica, err)
 }

@@ -1,6 +1,4 @@
 // Package query runs read-only queries across all shards: lists, counts, single messages and history. Most go
 // to each shard's leader. If none is reachable, a replica responds and the result is marked as stale. A Client
 // is safe for concurrent use.
-//
-// The package also computes the recipients of a resent message from the history of the original (ResendPlan).
 package query

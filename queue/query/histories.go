@@ -171,7 +171,9 @@ func (h *History) UnmarshalJSON(text []byte) error {
 
 // queryReplica queries this node's replica of a shard or, if it has none, the other nodes, starting with the
 // leader.
-func queryReplica[Q, R any](ctx context.Context, client *Client, shard uint16, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req Q) (r R, err error) {
+func queryReplica[Q, R any](
+	ctx context.Context, client *Client, shard uint16, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req Q,
+) (r R, err error) {
 	r, err = local(ctx, req)
 	if err == nil || client.hasReplica(shard) {
 		return r, err

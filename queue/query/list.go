@@ -13,9 +13,8 @@ import (
 
 	"quorumta/internal/rpc"
 	"quorumta/mail"
-	"quorumta/queue/search"
-	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
+	"quorumta/queue/summary"
 )
 
 const (
@@ -83,11 +82,11 @@ type Suspension struct {
 // State returns the state of a queued message at now: "held" (on hold or restored from a backup), "in_flight"
 // (an attempt is in progress), "due" or "deferred".
 func State(m *state.Message, now time.Time) string {
-	name, _ := search.QueuedState(m, false, now)
-	if name == syntax.Sending {
+	name, _ := summary.QueuedState(m, false, now)
+	if name == summary.Sending {
 		return "in_flight"
 	}
-	return name
+	return string(name)
 }
 
 // listRequest asks a shard for the selected messages whose ID is greater than After.
@@ -96,7 +95,7 @@ type listRequest struct {
 	Selection Selection      `json:"selection"`
 	After     mail.MessageID `json:"after"`
 	Limit     int            `json:"limit"`
-	// Binary asks for listResponse.Encoded. Older versions ignore it.
+	// Binary asks for listResponse.Encoded.
 	Binary bool `json:"binary,omitempty"`
 }
 
@@ -201,7 +200,7 @@ func (client *Client) shardsToList(s Selection) ([]uint16, error) {
 
 // listShard fetches one page from a shard's leader.
 func (client *Client) listShard(ctx context.Context, req listRequest) (ShardPage, error) {
-	l, stale, err := queryLeader(ctx, client, req.Shard, selectionMethod(req.Selection, callList), client.serveList, req)
+	l, stale, err := queryLeader(ctx, client, req.Shard, methodFor(req.Selection.Query, callList), client.serveList, req)
 	if err == nil && len(l.Encoded) > 0 {
 		l.Messages, err = state.DecodeMessages(l.Encoded)
 		if err != nil {

@@ -92,7 +92,8 @@ func newShardedQueue(t *testing.T, count int, place func(k int) uint16) *sharded
 			groups = append(groups, event.Group{ID: id, At: at, Events: []event.Event{&event.Held{By: "op"}}})
 		}
 		rows := q.rows[id.Shard()]
-		if results := state.Apply(rows, rows, 1, 1, event.Entry{Term: 1, Groups: groups}); slices.ContainsFunc(results, func(r state.Result) bool { return !r.OK() }) {
+		if results := state.Apply(rows, rows, 1, 1, event.Entry{Term: 1, Groups: groups}); slices.ContainsFunc(results,
+			func(r state.Result) bool { return !r.OK() }) {
 			t.Fatalf("applying message %d = %v", k, results)
 		}
 		q.ids = append(q.ids, id)

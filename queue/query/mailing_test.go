@@ -29,7 +29,7 @@ func TestMailingIsShownToOldAndNewNodes(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *nodes) {
 		id := n.acceptMailing()
 		want, _ := state.Load(n.state, id)
-		if got, _, err := n.b.Show(t.Context(), id); err != nil || !reflect.DeepEqual(got, want) {
+		if got, _, _, err := n.b.Show(t.Context(), id); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("Show() on another node differs from the stored message; error %v", err)
 		}
 		if old, err := n.a.serveShow(t.Context(), showRequest{ID: id}); err != nil || old.Message == nil {

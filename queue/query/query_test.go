@@ -30,7 +30,6 @@ type nodes struct {
 	leader string
 	down   bool // the first node does not respond
 	ahead  bool // a third node leads and is ahead of the first
-	old    bool // the leader runs a version that lacks the methods termsSuffix
 	// newcomer means that the nodes have not received the cluster map.
 	newcomer bool
 	ctx      context.Context
@@ -102,12 +101,6 @@ func (n *nodes) spawn(f func(context.Context)) bool {
 
 // call routes RPCs to the first node. A third node responds only to counts, if ahead is set.
 func (n *nodes) call(ctx context.Context, node, method string, request []byte) ([]byte, error) {
-	if n.old && node == n.leader {
-		if strings.Contains(method, termsSuffix) {
-			return nil, rpc.ErrNoMethod
-		}
-		return n.a.Handlers()[method+anyReplicaSuffix](ctx, "n2", request)
-	}
 	if node == "n3" && n.ahead && method == string(callCount) {
 		return json.Marshal(countResponse{Last: time.Now().Add(time.Hour)})
 	}
@@ -173,7 +166,7 @@ func TestNodeWithoutReplicaServesQueries(t *testing.T) {
 			if err != nil || len(page.Messages) != 1 || (len(page.Stale) == 1) != stale {
 				t.Errorf("List() = %+v, %v, want 1 message, stale only without a leader", page, err)
 			}
-			m, history, err := n.b.Show(t.Context(), id)
+			m, history, _, err := n.b.Show(t.Context(), id)
 			if err != nil || m == nil || len(history) != 1 {
 				t.Errorf("Show() = %+v, %v, %v, want the message and 1 record", m, history, err)
 			}
@@ -399,6 +392,18 @@ func TestCountOmitsUnreachableShards(t *testing.T) {
 		totals, err := n.b.Count(t.Context())
 		if _, counted := totals.Shards[1]; counted == n.down || (err != nil) != n.down {
 			t.Errorf("with the replica down = %t, Count() = %v, %v", n.down, totals.Shards, err)
+		}
+	}
+}
+
+// Release 28b0bacb calls these methods during a rolling upgrade.
+func TestMethodsWithSuffixesAreServed(t *testing.T) {
+	handlers := New(Options{}).Handlers()
+	for method := range strings.FieldsSeq(`
+		queue.list.terms queue.list.key.terms queue.list.hop.key.terms queue.ages.terms queue.ages.key.terms queue.ages.hop.key.terms
+		queue.search.terms queue.search.partial.terms queue.search.hop.key.terms queue.waiting.terms`) {
+		if handlers[method] == nil || handlers[method+anyReplicaSuffix] == nil {
+			t.Errorf("%s is not served", method)
 		}
 	}
 }

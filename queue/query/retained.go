@@ -9,8 +9,8 @@ import (
 	"quorumta/internal/rpc"
 	"quorumta/mail"
 	"quorumta/queue/search"
-	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
+	"quorumta/queue/summary"
 )
 
 const (
@@ -187,7 +187,7 @@ func (s *retainedScan) examine(r state.Reader, id mail.MessageID) {
 		scoped.Scope = s.query.Selection.Scope
 		searched = search.MatchRecipients(scoped, records, queued, s.now)
 	}
-	original := ParseOriginal(records)
+	original := summary.New(records)
 	domain := mail.Fold(s.query.Selection.Domain)
 	// The other filters see the message as if the selected recipients were queued again.
 	requeued := state.Message{Accepted: *original.Accepted, At: records[0].At}
@@ -198,7 +198,7 @@ func (s *retainedScan) examine(r state.Reader, id mail.MessageID) {
 		}
 		if searched(n) && (domain == "" || mail.Fold(to.Address.Domain) == domain) {
 			found.Recipients = append(found.Recipients, n)
-			requeued.Recipients = append(requeued.Recipients, state.Recipient{Recipient: to.Recipient, Tries: uint32(to.Outcome.Tries)})
+			requeued.Recipients = append(requeued.Recipients, state.Recipient{Recipient: to.Recipient, Tries: uint32(to.Tries)})
 		} else {
 			found.Partial = true
 		}
@@ -235,7 +235,7 @@ func (s *retainedScan) narrowByCondition(found *Retained, requeued *state.Messag
 }
 
 // candidates returns the recipients that pass the query's filter, in ascending order.
-func (s *retainedScan) candidates(r state.Reader, original *ResendOriginal) []uint32 {
+func (s *retainedScan) candidates(r state.Reader, original *summary.Message) []uint32 {
 	var list []uint32
 	if s.query.Only == DeadLetterRecipients {
 		for _, b := range state.PendingBounces(r, original.Accepted.ID) {
@@ -249,18 +249,9 @@ func (s *retainedScan) candidates(r state.Reader, original *ResendOriginal) []ui
 	// The delivered recipients of a copy are left out, or every repetition would resend the previous copies.
 	withDelivered := s.query.Only == AllRecipients && original.Accepted.Resent.OriginalID == ""
 	for n := range original.Recipients {
-		if to := &original.Recipients[n]; to.HasFailed() || (withDelivered && to.Outcome.State == syntax.Delivered) {
+		if to := &original.Recipients[n]; to.State.HasFailed() || (withDelivered && to.State == summary.Delivered) {
 			list = append(list, uint32(n))
 		}
 	}
 	return list
-}
-
-// ParseOriginal reads the history of a message that may be resent.
-func ParseOriginal(history []state.Record) *ResendOriginal {
-	var outcomes []recipientOutcome
-	for _, r := range search.Recipients(history, nil, time.Time{}) {
-		outcomes = append(outcomes, recipientOutcome{State: r.State, Tries: r.Tries, AfterDelivery: r.AfterDelivery, Expanded: r.State == search.Expanded})
-	}
-	return parseResendOriginal(history, outcomes)
 }

@@ -19,8 +19,6 @@ import (
 
 const (
 	callSearch rpc.Method[searchRequest, search.Page] = "queue.search"
-	// callSearchPartial is served only by versions that know Query.Partial.
-	callSearchPartial = callSearch + ".partial" + termsSuffix
 	// maxSearches limits concurrent searches on this node, so that they do not starve mail processing.
 	maxSearches = 2
 	// A search returns partial results after searchTimeout. A shard does so after shardSearchTimeout, so that
@@ -110,27 +108,9 @@ func (client *Client) Search(ctx context.Context, q syntax.Query, cursor string,
 	return found, nil
 }
 
-// searchMethod returns the RPC method for q. An older version ignores a scope, and finds fewer messages for some
-// terms, and therefore more for their negation.
-func searchMethod(q syntax.Query) rpc.Method[searchRequest, search.Page] {
-	if q.HasNextHop() {
-		return callSearch + hopSuffix
-	}
-	if q.Partial {
-		return callSearchPartial
-	}
-	differsInOlderVersions := func(t syntax.Term) bool {
-		return t.Negated || t.Word != "" || t.Kind == syntax.Is || t.Kind == syntax.Login || t.Kind == syntax.App || t.Kind == syntax.Application
-	}
-	if q.Scope != nil || slices.ContainsFunc(q.Terms, differsInOlderVersions) {
-		return callSearch + termsSuffix
-	}
-	return callSearch
-}
-
 // searchRound queries the pending shards once, and adds their matches to merge and everything else to the result.
 func (client *Client) searchRound(ctx context.Context, q syntax.Query, merge *searchMerge, result *SearchResult) {
-	pages, missing := queryBestEffort(ctx, client, merge.pending, searchMethod(q), client.serveSearch, func(id uint16) searchRequest {
+	pages, missing := queryBestEffort(ctx, client, merge.pending, methodFor(&q, callSearch), client.serveSearch, func(id uint16) searchRequest {
 		return searchRequest{id, merge.request(id, q)}
 	})
 	result.Missing = append(result.Missing, missing...)
@@ -145,7 +125,9 @@ func (client *Client) searchRound(ctx context.Context, q syntax.Query, merge *se
 
 // queryBestEffort queries the leaders of the shards concurrently and tolerates failures. missing describes
 // each shard that failed or responded without a leader.
-func queryBestEffort[Q, R any](ctx context.Context, client *Client, shards []uint16, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req func(uint16) Q) (responses []R, missing []string) {
+func queryBestEffort[Q, R any](
+	ctx context.Context, client *Client, shards []uint16, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req func(uint16) Q,
+) (responses []R, missing []string) {
 	responses = make([]R, len(shards))
 	warnings := make([]string, len(shards))
 	var wg sync.WaitGroup

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"quorumta/internal/encryption"
-	"quorumta/internal/rpc"
 	"quorumta/mail"
 	"quorumta/queue/search"
 	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
+	"quorumta/queue/summary"
 )
 
 // Selection is a filter on queued messages. A message must satisfy all fields that are set.
@@ -42,8 +42,8 @@ type Selection struct {
 	Scope *syntax.Scope `json:"scope,omitempty"`
 }
 
-// A selection of pending recipients is sent as an expression that older versions evaluate for the whole message,
-// so that it works during an upgrade. They ignore pendingMarker, which is a CEL comment.
+// pendingFilter and pendingMarker, a CEL comment, enclose the condition of a selection of pending recipients. Release
+// 28b0bacb sends and expects this form, and would ignore a new field of Selection and select too much mail.
 const pendingFilter, pendingMarker = `state in ["due", "deferred"]`, " // pending recipient"
 
 // PendingIf returns a value for Selection.If that requires the selected recipient to be due or deferred, and the
@@ -65,32 +65,8 @@ func cutPending(text string) (condition string, pending bool) {
 	return strings.TrimPrefix(condition, " && "), true
 }
 
-// termsSuffix is the suffix of the RPC methods whose requests may have a login, a scope or search terms that older
-// versions lack. A node ignores the JSON keys that it does not know, and would then select more mail; it cannot
-// ignore an unknown method. A later filter needs a new suffix.
-const termsSuffix = ".terms"
-
-// keySuffix is the suffix of the RPC methods whose requests may also have an encryption key.
-const keySuffix = ".key" + termsSuffix
-
-// selectionMethod returns the variant of an RPC method that is served only by nodes that know all filters of s. An
-// older node would ignore an unknown filter and select too much mail, but it cannot ignore an unknown method.
-func selectionMethod[Q, R any](s Selection, base rpc.Method[Q, R]) rpc.Method[Q, R] {
-	if s.Query.HasNextHop() {
-		return base + hopSuffix
-	}
-	if s.EncryptionKey != "" {
-		return base + keySuffix
-	}
-	// Every version knows these filters.
-	if s == (Selection{State: s.State, Domain: s.Domain, Sender: s.Sender, OlderThan: s.OlderThan, Restored: s.Restored, If: s.If}) {
-		return base
-	}
-	return base + termsSuffix
-}
-
 // recipientStates maps the values of Selection.State to the states of a recipient.
-var recipientStates = map[string]string{"due": syntax.Due, "deferred": syntax.Deferred, "held": syntax.Held, "in_flight": syntax.Sending}
+var recipientStates = map[string]summary.State{"due": summary.Due, "deferred": summary.Deferred, "held": summary.Held, "in_flight": summary.Sending}
 
 // Validate returns an error if the state is unknown, or a name is set but blank.
 func (s Selection) Validate() error {
@@ -213,6 +189,6 @@ func (s Selection) matchesRecipient(m *state.Message, n int, pending bool, now t
 		(s.Restored && !m.Suspended && !state.IsPaused(r)) {
 		return false
 	}
-	recipientState := search.StateOf(m, n, now)
-	return (s.State == "" || recipientState == recipientStates[s.State]) && (!pending || recipientState == syntax.Due || recipientState == syntax.Deferred)
+	recipientState := summary.StateOf(m, n, now)
+	return (s.State == "" || recipientState == recipientStates[s.State]) && (!pending || recipientState == summary.Due || recipientState == summary.Deferred)
 }

@@ -20,9 +20,9 @@ type showRequest struct {
 	ID mail.MessageID `json:"id"`
 	// HistoryOnly omits the queued message.
 	HistoryOnly bool `json:"history_only,omitempty"`
-	// Others asks for the histories of further messages of the shard. Older versions ignore it.
+	// Others asks for the histories of further messages of the shard.
 	Others []mail.MessageID `json:"others,omitempty"`
-	// Binary allows showResponse.Encoded. Older versions ignore it.
+	// Binary allows showResponse.Encoded.
 	Binary bool `json:"binary,omitempty"`
 }
 
@@ -72,10 +72,9 @@ func (client *Client) serveShow(_ context.Context, req showRequest) (showRespons
 }
 
 // Show returns a message and its history. The message is nil once it has completed, and both are nil or empty
-// if the ID is unknown.
-func (client *Client) Show(ctx context.Context, id mail.MessageID) (*state.Message, []state.Record, error) {
-	m, records, _, err := client.show(ctx, showRequest{ID: id})
-	return m, records, err
+// if the ID is unknown. stale is set if the leader did not respond, in which case the message may exist anyway.
+func (client *Client) Show(ctx context.Context, id mail.MessageID) (m *state.Message, records []state.Record, stale bool, err error) {
+	return client.show(ctx, showRequest{ID: id})
 }
 
 // QueuedMessage returns a queued message, or nil. stale is set if the leader did not respond.
@@ -113,7 +112,7 @@ func (client *Client) show(ctx context.Context, req showRequest) (*state.Message
 }
 
 // HistoriesOf returns the records of each message, or none if its ID is unknown. The messages of a shard share
-// requests.
+// requests. It returns ErrIncomplete if a message is missing from a replica that may be out of date.
 func (client *Client) HistoriesOf(ctx context.Context, ids []mail.MessageID) ([][]state.Record, error) {
 	byShard := map[uint16][]mail.MessageID{}
 	for _, id := range ids {
@@ -147,12 +146,15 @@ func (client *Client) shardHistories(ctx context.Context, ids []mail.MessageID) 
 	for len(histories) < len(ids) {
 		remaining := ids[len(histories):]
 		req := showRequest{ID: remaining[0], HistoryOnly: true, Others: remaining[1:]}
-		s, _, err := queryLeader(ctx, client, req.shardID(), callShow, client.serveShow, req)
+		s, stale, err := queryLeader(ctx, client, req.shardID(), callShow, client.serveShow, req)
 		if err != nil {
 			return nil, fmt.Errorf("cannot show %s: %w", req.ID, err)
 		}
 		for _, rows := range slices.Insert(s.Others, 0, s.History) {
 			records, err := decodeRecords(rows)
+			if err == nil && stale && len(records) == 0 {
+				err = ErrIncomplete
+			}
 			if err != nil {
 				return nil, fmt.Errorf("cannot show %s: %w", ids[len(histories)], err)
 			}

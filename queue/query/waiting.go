@@ -13,12 +13,13 @@ import (
 	"quorumta/internal/netutil"
 	"quorumta/internal/rpc"
 	"quorumta/mail"
+	"quorumta/queue/event"
 	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
+	"quorumta/queue/summary"
 )
 
-// callWaiting has the suffix with which this node's replica answers in place of a leader that lacks the method.
-const callWaiting rpc.Method[countRequest, *WaitingMail] = "queue.waiting" + termsSuffix
+const callWaiting rpc.Method[countRequest, *WaitingMail] = "queue.waiting.terms"
 
 // RecipientWait says what a queued recipient waits for.
 type RecipientWait struct {
@@ -33,10 +34,12 @@ type RecipientWait struct {
 	// HopSuspension is the key of a suspension that stops the next hops, and MailSuspension that of one for the
 	// application, sender, login or domain.
 	HopSuspension, MailSuspension string
+	// Held is set if the recipient is held. Only its suspensions are then given.
+	Held bool
 }
 
-// Locator returns an entry for each recipient of a message that is pending or being sent. It returns none for a
-// message that is held, or scheduled for later. It is not safe for concurrent use.
+// Locator returns an entry for each recipient of a message that is pending or being sent. It may omit held ones, and
+// returns none for a message that is scheduled for later. It is not safe for concurrent use.
 type Locator func(context.Context, *state.Message) []RecipientWait
 
 // errNoLocator means that the node is starting.
@@ -80,9 +83,6 @@ func (client *Client) withHops(ctx context.Context, q *syntax.Query, unlocated *
 	return &bound, nil
 }
 
-// hopSuffix is the suffix of the RPC methods whose requests may also have a term about a next hop.
-const hopSuffix = ".hop" + keySuffix
-
 // WaitingMail is the mail that waits for delivery, whether it has been tried or not.
 type WaitingMail struct {
 	// Hops holds the mail for each next hop, by its key.
@@ -91,9 +91,16 @@ type WaitingMail struct {
 	// whose due recipients are all suspended.
 	Suspensions  map[string]int `json:"suspensions"`
 	SuspendedDue int            `json:"suspended_due"`
+	// Held counts the other messages that each suspension covers, which are held. SuspendedDeferred counts the
+	// suspended recipients whose last attempt has failed, by domain.
+	Held              map[string]int `json:"held,omitempty"`
+	SuspendedDeferred map[string]int `json:"suspended_deferred,omitempty"`
 	// Unlocated counts the recipients whose MX hosts are unknown, and Unrouted those whose routing has failed.
 	Unlocated int `json:"unlocated"`
 	Unrouted  int `json:"unrouted,omitempty"`
+	// Totals counts all queued messages in the same scan, so that the figures agree. It is nil if a shard is missing, or
+	// its node runs a version that does not count them.
+	Totals *Totals `json:"totals,omitempty"`
 	// AsOf is the time of the oldest scan used. Missing describes the shards that failed or had no leader.
 	AsOf    time.Time `json:"as_of"`
 	Missing []string  `json:"-"`
@@ -115,7 +122,9 @@ type HopBacklog struct {
 }
 
 func newWaitingMail() *WaitingMail {
-	return &WaitingMail{Hops: map[string]*HopBacklog{}, Suspensions: map[string]int{}}
+	return &WaitingMail{
+		Hops: map[string]*HopBacklog{}, Suspensions: map[string]int{}, Held: map[string]int{}, SuspendedDeferred: map[string]int{}, Totals: new(Totals),
+	}
 }
 
 // hop returns the entry of a next hop, which has mail that was accepted at the given time.
@@ -133,10 +142,20 @@ func (w *WaitingMail) hop(key string, accepted time.Time) *HopBacklog {
 
 // addMessage counts a message.
 func (w *WaitingMail) addMessage(m *state.Message, waits []RecipientWait, now time.Time) {
+	w.Totals.count(m, "", now)
 	suspensions := map[string]bool{}
+	held := map[string]bool{}
 	deliverable := false
 	for _, x := range waits {
+		if x.Held {
+			held[x.HopSuspension] = true
+			held[x.MailSuspension] = true
+			continue
+		}
 		r := &m.Recipients[x.Recipient]
+		if x.HopSuspension+x.MailSuspension != "" && r.Error != event.ErrorNone {
+			w.SuspendedDeferred[mail.Fold(r.Address.Domain)]++
+		}
 		for _, key := range x.Hops {
 			h := w.hop(key, m.At)
 			if h.lastCountedID != m.Accepted.ID {
@@ -162,7 +181,12 @@ func (w *WaitingMail) addMessage(m *state.Message, waits []RecipientWait, now ti
 	for key := range suspensions {
 		w.Suspensions[key]++
 	}
-	if len(suspensions) > 0 && !deliverable && State(m, now) == syntax.Due {
+	for key := range held {
+		if key != "" && !suspensions[key] {
+			w.Held[key]++
+		}
+	}
+	if len(suspensions) > 0 && !deliverable && State(m, now) == string(summary.Due) {
 		w.SuspendedDue++
 	}
 }
@@ -181,6 +205,17 @@ func (w *WaitingMail) addShard(shard *WaitingMail) {
 	}
 	for key, n := range shard.Suspensions {
 		w.Suspensions[key] += n
+	}
+	for key, n := range shard.Held {
+		w.Held[key] += n
+	}
+	for domain, n := range shard.SuspendedDeferred {
+		w.SuspendedDeferred[domain] += n
+	}
+	if w.Totals != nil && shard.Totals != nil {
+		w.Totals.add(*shard.Totals)
+	} else {
+		w.Totals = nil
 	}
 	w.SuspendedDue += shard.SuspendedDue
 	w.Unlocated += shard.Unlocated
@@ -222,10 +257,13 @@ func (client *Client) WaitingMail(ctx context.Context) (WaitingMail, error) {
 	all := newWaitingMail()
 	shards, err := client.shards()
 	if err != nil {
-		return *all, err
+		return WaitingMail{}, err
 	}
 	responses, missing := queryBestEffort(ctx, client, shards, callWaiting, client.serveWaiting, func(shard uint16) countRequest { return countRequest{shard} })
 	all.Missing = missing
+	if len(missing) > 0 {
+		all.Totals = nil
+	}
 	for _, shard := range responses {
 		if shard != nil {
 			all.addShard(shard)

@@ -9,6 +9,7 @@ import (
 	"quorumta/queue/event"
 	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
+	"quorumta/queue/summary"
 )
 
 // InScope reports whether a message belongs to one of the scope's applications.
@@ -17,18 +18,17 @@ func InScope(s *syntax.Scope, a *event.Accepted) bool { return s == nil || s.Has
 // MatchesQueued reports whether a search for q would find a queued message at now, with Result.Queued set. history
 // returns the message's records, and is called only if a term depends on them.
 func MatchesQueued(q syntax.Query, queued *state.Message, history func() []state.Record, now time.Time) bool {
-	m := &message{accepted: &queued.Accepted, acceptedAt: queued.At}
-	if !InScope(q.Scope, m.accepted) || m.failsAnyTerm(q, dependsOnAcceptance, nil) {
+	m := &message{Message: &summary.Message{Accepted: &queued.Accepted, AcceptedAt: queued.At}}
+	if !InScope(q.Scope, m.Accepted) || m.failsAnyTerm(q, dependsOnAcceptance, nil) {
 		return false
 	}
 	if !SelectsRecipients(q) {
 		return true
 	}
-	m, ok := summarize(history())
+	m, ok := summarize(history(), queued, now)
 	if !ok {
 		return false
 	}
-	m.queued = queued
 	_, ok = m.match(q, now)
 	return ok && m.isQueuedFor(q)
 }
@@ -47,7 +47,7 @@ func (m *message) match(q syntax.Query, now time.Time) (selected recipientSet, o
 
 // matchAmong is like match, but selects only from the given recipients.
 func (m *message) matchAmong(q syntax.Query, candidates recipientSet, now time.Time) (selected recipientSet, ok bool) {
-	if !InScope(q.Scope, m.accepted) || m.lastRecordAt.Before(q.ChangedSince) || m.failsAnyTerm(q, isAboutMessage, nil) {
+	if !InScope(q.Scope, m.Accepted) || m.lastRecordAt.Before(q.ChangedSince) || m.failsAnyTerm(q, isAboutMessage, nil) {
 		return nil, false
 	}
 	selected = m.selectRecipients(q)
@@ -84,16 +84,16 @@ func dependsOnAcceptance(k syntax.Kind) bool {
 
 // matchesTerm reports whether the message matches t, ignoring t.Negated. selectByState tests the "is:" terms.
 func (m *message) matchesTerm(t *syntax.Term, selected recipientSet) bool {
-	client := &m.accepted.Client
+	client := &m.Accepted.Client
 	switch t.Kind {
 	case syntax.Accepted:
-		return !m.acceptedAt.Before(t.From) && (t.Until.IsZero() || m.acceptedAt.Before(t.Until))
+		return !m.AcceptedAt.Before(t.From) && (t.Until.IsZero() || m.AcceptedAt.Before(t.Until))
 	case syntax.ID:
-		return string(m.accepted.ID) == t.Text
+		return string(m.Accepted.ID) == t.Text
 	case syntax.HeaderID:
-		return syntax.NormalizeMessageID(m.accepted.HeaderID) == t.Text
+		return syntax.NormalizeMessageID(m.Accepted.HeaderID) == t.Text
 	case syntax.Address:
-		return m.matchesAuthor(t.Text) || m.matchesRecipient(t.Text) || syntax.NormalizeMessageID(m.accepted.HeaderID) == t.Text
+		return m.matchesAuthor(t.Text) || m.matchesRecipient(t.Text) || syntax.NormalizeMessageID(m.Accepted.HeaderID) == t.Text
 	case syntax.DomainOrHost:
 		return m.matchesAuthor(t.Text) || m.matchesRecipient(t.Text) || m.matchesHost(t.Text, nil) || matchesClient(client, t.Text)
 	case syntax.To:
@@ -109,11 +109,11 @@ func (m *message) matchesTerm(t *syntax.Term, selected recipientSet) bool {
 	case syntax.Login:
 		return syntax.MatchesLogin(client.Login, t.Text)
 	case syntax.App:
-		return m.accepted.IsVisibleTo(t.Text)
+		return m.Accepted.IsVisibleTo(t.Text)
 	case syntax.Application:
-		return m.accepted.Owner().String() == t.Text
+		return m.Accepted.Owner().String() == t.Text
 	case syntax.Tag:
-		return slices.ContainsFunc(m.accepted.Application.Tags, func(tag mail.Var) bool {
+		return slices.ContainsFunc(m.Accepted.Application.Tags, func(tag mail.Var) bool {
 			texts := syntax.TagTexts(tag)
 			return slices.Contains(texts[:], t.Text)
 		})
@@ -134,17 +134,17 @@ func (m *message) matchesTextOutsideReplies(t *syntax.Term) bool {
 
 // matchesSender reports whether text names the envelope sender.
 func (m *message) matchesSender(text string) bool {
-	return syntax.MatchesAddress(m.accepted.Envelope.From, text)
+	return syntax.MatchesAddress(m.Accepted.Envelope.From, text)
 }
 
 // matchesAuthor reports whether text names the envelope sender or the login.
 func (m *message) matchesAuthor(text string) bool {
-	return m.matchesSender(text) || syntax.MatchesLogin(m.accepted.Client.Login, text)
+	return m.matchesSender(text) || syntax.MatchesLogin(m.Accepted.Client.Login, text)
 }
 
 // matchesRecipient reports whether text names any recipient.
 func (m *message) matchesRecipient(text string) bool {
-	return slices.ContainsFunc(m.recipients, func(p recipient) bool { return syntax.MatchesAddress(p.address, text) })
+	return slices.ContainsFunc(m.Recipients, func(p summary.Recipient) bool { return syntax.MatchesAddress(p.Address, text) })
 }
 
 // matchesHost reports whether any attempt for the selected recipients went to the host that text names.
@@ -170,9 +170,9 @@ func (m *message) hasReply(text string, selected recipientSet) bool {
 	})
 }
 
-// hasReply reports whether the attempt's reply contains the words in text.
+// hasReply reports whether the attempt's reply, or our remark on it, contains the words in text.
 func (a *attempt) hasReply(text string) bool {
-	return syntax.ContainsWords(syntax.Normalize(a.Reply.String()), text)
+	return syntax.ContainsWords(syntax.Normalize(event.JoinRemark(a.Reply, a.Remark).String()), text)
 }
 
 // lastAttempt returns the latest attempt for the selected recipients, or nil. Attempts at a host that q names
@@ -193,9 +193,9 @@ func (m *message) lastAttempt(q syntax.Query, selected recipientSet) *attempt {
 }
 
 // isNamedBy reports whether q names the recipient.
-func (r *recipient) isNamedBy(q syntax.Query) bool {
+func isNamedBy(r *summary.Recipient, q syntax.Query) bool {
 	return slices.ContainsFunc(q.Terms, func(t syntax.Term) bool {
 		byAddress := t.Kind == syntax.To || t.Kind == syntax.Address || t.Kind == syntax.DomainOrHost
-		return !t.Negated && ((byAddress && syntax.MatchesAddress(r.address, t.Text)) || (t.Word != "" && syntax.MatchesAddress(r.address, t.Word)))
+		return !t.Negated && ((byAddress && syntax.MatchesAddress(r.Address, t.Text)) || (t.Word != "" && syntax.MatchesAddress(r.Address, t.Word)))
 	})
 }

@@ -1,6 +1,7 @@
 package search
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -9,20 +10,29 @@ import (
 	"quorumta/queue/event"
 	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
+	"quorumta/queue/summary"
 )
 
 // Result is one message in a list of search results.
 type Result struct {
 	ID mail.MessageID `json:"id"`
-	// At is the acceptance time. State is one of syntax.States, for the recipients that the query is about.
-	At      time.Time `json:"at"`
-	State   string    `json:"state"`
-	From    string    `json:"from"`
-	Subject string    `json:"subject,omitempty"`
+	// At is the acceptance time. State is that of the recipients that the query is about.
+	At      time.Time     `json:"at"`
+	State   summary.State `json:"state"`
+	From    string        `json:"from"`
+	Subject string        `json:"subject,omitempty"`
 	// To lists a few recipients, starting with those that the query names. Recipients is the number of
 	// envelope recipients.
 	To         []string `json:"to"`
 	Recipients int      `json:"recipients"`
+	// Matching lists a few of the final recipients that the query is about, and Matched counts them, without blind copies
+	// and the mailbox of a sandbox. States lists the states that "is:" would find among them.
+	Matching []string        `json:"matching,omitempty"`
+	Matched  int             `json:"matched,omitempty"`
+	States   []summary.State `json:"states,omitempty"`
+	// Reason says why a recipient has got no mail although nothing has failed. Remark is our own comment on Reply.
+	Reason string `json:"why,omitempty"`
+	Remark string `json:"remark,omitempty"`
 	// Host, Reply and RepliedAt describe the last attempt that explains State. NextAttempt is the time of the next one.
 	Host        string    `json:"host,omitempty"`
 	Reply       string    `json:"reply,omitempty"`
@@ -34,6 +44,9 @@ type Result struct {
 	Queued bool `json:"queued,omitempty"`
 	// MayBeDelivered is set if the outcome of an attempt is unknown, although State is neither delivered nor in doubt.
 	MayBeDelivered bool `json:"may_be_delivered,omitempty"`
+	// MayBeDuplicate is set if a recipient may have got the message twice. Doubt is the cause of either, or of State.
+	MayBeDuplicate bool          `json:"may_be_duplicate,omitempty"`
+	Doubt          summary.Doubt `json:"doubt,omitempty"`
 	// Edited is set if an operator has added or replaced a recipient. To then has the new address instead of the old.
 	Edited bool `json:"edited,omitempty"`
 	// Resent is set if an operator has resent the message, and Dismissed if one has dismissed it as a dead letter.
@@ -51,57 +64,56 @@ const maxListedRecipients = 3
 
 // attempt is the result of a delivery attempt for some recipients.
 type attempt struct {
-	event.Attempt
+	*event.Attempt
 	recipients []uint32
 	at         time.Time
 }
 
-// message is the searchable summary of a message's history.
+// message is the summary of a message, with what only searches need.
 type message struct {
-	accepted   *event.Accepted
-	acceptedAt time.Time
-	recipients []recipient
-	attempts   []attempt
+	*summary.Message
+	attempts []attempt
 	// lastRecordAt is the time of the newest record.
 	lastRecordAt time.Time
-	// resent and dismissed are set if the history has such a record.
-	resent, dismissed bool
-	// sandboxMailbox is the address that a sandbox has put in the place of recipients, if any.
-	sandboxMailbox mail.Address
 	// queued is the queued message, or nil once it has completed.
 	queued *state.Message
 }
 
 // subject returns the decoded subject.
-func (m *message) subject() string { return header.DecodeWords(m.accepted.Subject) }
+func (m *message) subject() string { return header.DecodeWords(m.Accepted.Subject) }
 
-// summarize replays a history into a message. It returns false if the history is not that of a message.
-func summarize(history []state.Record) (*message, bool) {
-	if len(history) == 0 {
+// summarize returns a message at now, or false if the history is not that of a message. queued is nil if it has completed.
+func summarize(history []state.Record, queued *state.Message, now time.Time) (*message, bool) {
+	m := &message{Message: summary.At(history, queued, now), queued: queued}
+	if m.Message == nil {
 		return nil, false
 	}
-	accepted, ok := history[0].Event.(*event.Accepted)
-	if !ok {
-		return nil, false // an abandoned ID, or a shared key-value entry
-	}
-	m := &message{accepted: accepted, acceptedAt: history[0].At, lastRecordAt: history[len(history)-1].At, recipients: make([]recipient, 0, len(accepted.Envelope.Recipients))}
-	for i := range accepted.Envelope.Recipients {
-		r := &accepted.Envelope.Recipients[i]
-		m.recipients = append(m.recipients, recipient{address: r.Address, isCopy: r.Copy, original: true})
-	}
-	for _, r := range history[1:] {
-		m.apply(r)
+	for _, r := range history {
+		m.lastRecordAt = r.At
+		switch e := r.Event.(type) {
+		case *event.Delivered:
+			m.attempts = append(m.attempts, attempt{&e.Attempt, e.Recipients, r.At})
+		case *event.Deferred:
+			if e.Error != event.ErrorNone {
+				m.attempts = append(m.attempts, attempt{&e.Attempt, e.Recipients, r.At})
+			}
+		case *event.Failed:
+			m.attempts = append(m.attempts, attempt{&e.Attempt, e.Recipients, r.At})
+		case *event.Expired:
+			m.attempts = append(m.attempts, attempt{&e.Attempt, e.Recipients, r.At})
+		case *event.BounceReceived:
+			m.attempts = append(m.attempts, attempt{&event.Attempt{Host: e.Source.Reporter, Reply: e.Reply}, []uint32{e.Recipient}, r.At})
+		}
 	}
 	return m, true
 }
 
-// failureStates lists the recipient states that determine a completed message's state, worst first.
-var failureStates = []string{syntax.Failed, syntax.Expired, syntax.Bounced, syntax.Removed}
+// outcomes lists the recipient states that determine a completed message's state, worst first.
+var outcomes = []summary.State{summary.Failed, summary.Expired, summary.Bounced, summary.Removed, summary.Dropped, summary.Sandboxed, summary.Delivered}
 
 // status is the state of some recipients of a message.
 type status struct {
-	// name is one of syntax.States, and next the time of the next attempt.
-	name        string
+	name        summary.State
 	nextAttempt time.Time
 	// determinedBy holds the recipients that determine the state.
 	determinedBy recipientSet
@@ -117,94 +129,124 @@ func (m *message) status(selected recipientSet, now time.Time) status {
 		for n := range queued {
 			if queued[n] {
 				part.Recipients = append(part.Recipients, m.queued.Recipients[n])
-				inDoubt = inDoubt || m.recipients[n].inDoubt
+				inDoubt = inDoubt || m.Recipients[n].State == summary.InDoubt
 			}
 		}
-		name, next := QueuedState(&part, inDoubt, now)
+		name, next := summary.QueuedState(&part, inDoubt, now)
 		return status{name, next, queued}
 	}
-	for _, end := range failureStates {
-		if failed, ok := m.filter(selected, func(n int) bool { return m.stateOf(n, now) == end }); ok {
-			return status{name: end, determinedBy: failed}
+	readded := m.readdedRecipients(selected)
+	for _, end := range outcomes {
+		if ended, ok := m.filter(selected, func(n int) bool { return m.Recipients[n].State == end && !readded[n] }); ok {
+			return status{name: end, determinedBy: ended}
 		}
 	}
-	return status{name: syntax.Delivered, determinedBy: selected}
+	if m.isDeliveredToAll() { // the query names a redundant alias, whose members are among the others
+		return status{name: summary.Delivered}
+	}
+	return status{name: summary.Expanded, determinedBy: selected}
 }
 
-// QueuedState returns the state of a queued message at now, one of syntax.States, and the time of its next
-// attempt, or zero if none is scheduled. inDoubt means that an earlier attempt may have succeeded.
-func QueuedState(m *state.Message, inDoubt bool, now time.Time) (name string, next time.Time) {
-	for i := range m.Recipients {
-		switch StateOf(m, i, now) {
-		case syntax.Sending:
-			return syntax.Sending, time.Time{}
-		case syntax.Due, syntax.Deferred:
-			if due := m.Recipients[i].Due; next.IsZero() || due.Before(next) {
-				next = due
-			}
+// readdedRecipients returns the removed recipients whose address a later edit has added again, so that the outcome of
+// that selected recipient is theirs.
+func (m *message) readdedRecipients(selected recipientSet) (readded map[int]bool) {
+	var added map[string]bool
+	for n := len(m.Recipients) - 1; n >= 0; n-- {
+		r := &m.Recipients[n]
+		if r.State == summary.Removed && added[r.Address.Key()] {
+			readded[n] = true
 		}
+		if r.Source != summary.FromEdit || !selected.has(uint32(n)) {
+			continue
+		}
+		if added == nil {
+			added = map[string]bool{}
+			readded = map[int]bool{}
+		}
+		added[r.Address.Key()] = true
 	}
-	switch {
-	case next.IsZero(): // all queued recipients are held
-		return syntax.Held, next
-	case inDoubt:
-		return syntax.InDoubt, next
-	case next.After(now):
-		return syntax.Deferred, next
-	}
-	return syntax.Due, next
+	return readded
+}
+
+// isDeliveredToAll reports whether every final recipient has got the message.
+func (m *message) isDeliveredToAll() bool {
+	return !slices.ContainsFunc(m.Recipients, func(r summary.Recipient) bool { return r.IsFinal() && r.State != summary.Delivered })
 }
 
 // result returns the message as a search result. Its state and last attempt are those of the selected
 // recipients, and these are listed first.
 func (m *message) result(q syntax.Query, selected recipientSet, now time.Time) Result {
-	result := Result{
-		ID: m.accepted.ID, At: m.acceptedAt, From: m.accepted.Envelope.From.String(), Subject: m.subject(),
-		Recipients: len(m.accepted.Envelope.Recipients), To: []string{}, Owner: m.accepted.Owner().String(),
-	}
 	s := m.status(selected, now)
-	result.State = s.name
-	result.NextAttempt = s.nextAttempt
-	omitted := m.accepted.Omitted
+	result := Result{
+		ID: m.Accepted.ID, At: m.AcceptedAt, From: m.Accepted.Envelope.From.String(), Subject: m.subject(),
+		Recipients: len(m.Accepted.Envelope.Recipients), To: m.listRecipients(q, selected), Owner: m.Accepted.Owner().String(),
+		State: s.name, NextAttempt: s.nextAttempt, Queued: m.isQueuedFor(q), Resent: len(m.Resends) > 0, Dismissed: m.Dismissed,
+	}
+	omitted := m.Accepted.Omitted
 	result.Omitted = omitted[:min(len(omitted), maxListedRecipients)]
-	result.MoreOmitted = len(omitted) - len(result.Omitted) + int(m.accepted.MoreOmitted)
-	result.Queued = m.isQueuedFor(q)
-	_, result.MayBeDelivered = m.filter(s.determinedBy, func(n int) bool { return m.mayBeDelivered(n, now) })
-	result.Edited = slices.ContainsFunc(m.recipients, func(p recipient) bool { return p.edited })
-	result.Resent = m.resent
-	result.Dismissed = m.dismissed
-	if tags := m.accepted.Application.Tags; len(tags) > 0 {
+	result.MoreOmitted = len(omitted) - len(result.Omitted) + int(m.Accepted.MoreOmitted)
+	if tags := m.Accepted.Application.Tags; len(tags) > 0 {
 		result.Tags = make(map[string]string, len(tags))
 		for _, tag := range tags {
 			result.Tags[tag.Name] = tag.Text
 		}
 	}
 	if last := m.lastAttempt(q, s.determinedBy); last != nil {
+		outcome := summary.Outcome{Attempt: last.Attempt}
+		reply, remark := outcome.Quote()
 		result.RepliedAt = last.at
-		result.Host = last.Host
-		if result.Host == "" {
-			result.Host = last.IP
-		}
-		result.Reply = last.Reply.Text
-		if last.Reply.Code != 0 {
-			result.Reply = last.Reply.String()
+		result.Host = outcome.Host()
+		result.Reply = reply.Describe()
+		result.Remark = remark
+	}
+	for n := range uint32(len(m.Recipients)) {
+		result.Edited = result.Edited || m.Recipients[n].Source == summary.FromEdit
+		if selected.has(n) {
+			m.addToResult(&result, n, s.determinedBy.has(n))
 		}
 	}
-	result.Reply = m.explainSandbox(m.explainDiscard(result.Reply, q, s), s)
-	// Two passes: first the recipients that q names or selects, then the others.
-	for _, firstPass := range []bool{true, false} {
-		for i := range m.recipients {
-			if len(result.To) == maxListedRecipients {
-				return result
-			}
-			p := &m.recipients[i]
-			named := p.isNamedBy(q)
-			given := p.original || p.edited
-			listedFirst := (named && (p.replaced || selected.has(uint32(i)))) || (given && selected != nil && selected[i])
-			if listedFirst == firstPass && (given || named) && !p.redirected {
-				result.To = append(result.To, p.address.String())
-			}
+	for _, name := range summary.States() {
+		if _, ok := m.matchState(&syntax.Term{Kind: syntax.Is, Text: string(name)}, selected, now); ok {
+			result.States = append(result.States, name)
 		}
 	}
 	return result
+}
+
+// addToResult adds what a result says about the selected recipient n, which may be one that determines its state.
+func (m *message) addToResult(result *Result, n uint32, determinesState bool) {
+	r := &m.Recipients[n]
+	if r.IsFinal() && !r.Caught && !r.Copy {
+		result.Matched++
+		if len(result.Matching) < maxListedRecipients {
+			result.Matching = append(result.Matching, r.Address.String())
+		}
+	}
+	if result.Reason == "" && (determinesState || r.State == summary.Sandboxed) && (r.IsFinal() || result.State == summary.Expanded) {
+		result.Reason = m.Reason(n)
+	}
+	result.MayBeDelivered = result.MayBeDelivered || r.MayBeDelivered()
+	result.MayBeDuplicate = result.MayBeDuplicate || r.MayBeDuplicate()
+	result.Doubt = cmp.Or(result.Doubt, r.DoubtCause())
+}
+
+// listRecipients returns a few addresses: first those that q names or selects, then the others that the sender or an
+// operator gave.
+func (m *message) listRecipients(q syntax.Query, selected recipientSet) []string {
+	to := []string{}
+	for _, firstPass := range []bool{true, false} {
+		for i := range m.Recipients {
+			if len(to) == maxListedRecipients {
+				return to
+			}
+			r := &m.Recipients[i]
+			named := isNamedBy(r, q)
+			given := r.Source == summary.FromEnvelope || r.Source == summary.FromEdit
+			listedFirst := (named && (len(r.Children) > 0 || selected.has(uint32(i)))) || (given && selected != nil && selected[i])
+			if listedFirst == firstPass && (given || named) && !r.Replaced {
+				to = append(to, r.Address.String())
+			}
+		}
+	}
+	return to
 }

@@ -24,7 +24,7 @@ func TestResultShowsSubjectAndRelevantReply(t *testing.T) {
 			Envelope: mail.Envelope{Recipients: []mail.Recipient{to("a.example"), to("b.example"), to("c.example")}},
 		}},
 		deferred(0, "mx.a.example"), deferred(1, "mx.b.example"),
-	})
+	}, nil, time.Now())
 	for query, host := range map[string]string{
 		"rückrufсчет": "mx.b.example", "to:a.example": "mx.a.example", "host:mx.a.example": "mx.a.example", "to:c.example": "",
 	} {
@@ -51,16 +51,15 @@ func TestStateAndReplyBelongToNamedRecipients(t *testing.T) {
 	}
 	m, _ := summarize([]state.Record{
 		{Event: &event.Accepted{Envelope: mail.Envelope{From: mail.Address{Local: "a", Domain: "shop.example"}, Recipients: to}}},
-		{Event: &event.Expanded{Recipient: 3, Children: []event.Child{{Recipient: mail.Recipient{Address: mail.Address{Local: "y", Domain: "home.example"}}}}}},
+		{Event: &event.Expanded{Recipient: 3, Children: []event.Child{{Address: mail.Address{Local: "y", Domain: "home.example"}}}}},
 		{Event: &event.Deferred{Recipients: []uint32{1}, Error: event.ErrorRefused, Attempt: at("old.example", 0, "connection refused")}},
 		{Event: &event.Deferred{Recipients: []uint32{1}, Error: event.ErrorRecipient, Attempt: at("mx.campus.example", 452, "full")}},
 		{Event: &event.Failed{Recipients: []uint32{2}, Attempt: at("mx.gone.example", 550, "unknown")}},
 		{Event: &event.Delivered{Recipients: []uint32{4}, Attempt: at("mx.home.example", 250, "home")}},
 		{Event: &event.Delivered{Recipients: []uint32{0}, Attempt: at("mx.bank.example", 250, "ok")}},
-	})
-	m.queued = &state.Message{Recipients: []state.Recipient{
+	}, &state.Message{Recipients: []state.Recipient{
 		{Phase: state.Delivered}, {Phase: state.Pending, Due: now.Add(time.Hour)}, {Phase: state.Failed}, {Phase: state.Expanded}, {Phase: state.Delivered},
-	}}
+	}}, now)
 	for query, want := range map[string]string{
 		"is:deferred":                         "deferred 452 full",
 		"shop.example is:open":                "deferred 452 full",
@@ -85,7 +84,7 @@ func TestStateAndReplyBelongToNamedRecipients(t *testing.T) {
 		got := ""
 		if selected, ok := m.match(q, now); ok {
 			f := m.result(q, selected, now)
-			got = f.State + " " + f.Reply
+			got = string(f.State) + " " + f.Reply
 		}
 		if got != want {
 			t.Errorf("query %s found %q, want %q", query, got, want)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"quorumta/queue/search/syntax"
+	"quorumta/queue/summary"
 )
 
 // maxPartialScan is the number of messages after which a search for parts of names returns a page. The index has
@@ -19,7 +20,7 @@ func (m *message) matchPartly(q syntax.Query, now time.Time) (recipientSet, bool
 		if !t.MayBePartial() {
 			return false
 		}
-		a := m.accepted
+		a := m.Accepted
 		origins := []string{a.Envelope.From.String(), a.Client.Login, a.Owner().Name, a.Client.Name, a.Client.Helo}
 		if t.Kind == syntax.From {
 			return t.IsPartOf(origins[0])
@@ -27,7 +28,7 @@ func (m *message) matchPartly(q syntax.Query, now time.Time) (recipientSet, bool
 		if t.Kind != syntax.To && slices.ContainsFunc(origins, t.IsPartOf) {
 			return true
 		}
-		found := m.selectWithReplacements(func(p *recipient) bool { return t.IsPartOf(p.address.String()) })
+		found := m.selectWithReplacements(func(p *summary.Recipient) bool { return t.IsPartOf(p.Address.String()) })
 		found, ok := m.filter(named, func(n int) bool { return found[n] })
 		if ok {
 			named = found

@@ -54,7 +54,9 @@ func TestPartsOfNamesAreFoundOnlyOnRequest(t *testing.T) {
 			t.Errorf("%s matches exactly", text)
 		}
 	}
-	for _, text := range []string{"accounts", "from:harbour", "to:lopez", "harbour is:failed", "harbour until:1h", "harbour -invoice", "counts@harbour-foods.example"} {
+	for _, text := range []string{
+		"accounts", "from:harbour", "to:lopez", "harbour is:failed", "harbour until:1h", "harbour -invoice", "counts@harbour-foods.example",
+	} {
 		if got := w.findPage(text, true, "").Messages; len(got) != 0 {
 			t.Errorf("%s matches partly", text)
 		}

@@ -1,8 +1,6 @@
 package search
 
 import (
-	"math/rand/v2"
-	"slices"
 	"testing"
 	"time"
 
@@ -36,8 +34,8 @@ func TestStatesMatchPerRecipient(t *testing.T) {
 		&event.Expired{Recipients: []uint32{2}, Attempt: reply("timeout")},
 		&event.Deferred{Recipients: []uint32{3}, Attempt: reply("later"), Error: event.ErrorRecipient, Due: now.Add(time.Hour)},
 		&event.InDoubt{Number: 1, Recipients: []uint32{4}})
-	m, _ := summarize(history)
-	m.queued, _ = state.MessageAt(history, now)
+	queued, _ := state.MessageAt(history, now)
+	m, _ := summarize(history, queued, now)
 	for query, want := range map[string]struct {
 		state, first string
 		// selected is set if a queue command acts on the message.
@@ -80,7 +78,7 @@ func TestStatesMatchPerRecipient(t *testing.T) {
 		got.state, got.first, got.selected = "", "", MatchesQueued(q, m.queued, func() []state.Record { return history }, now)
 		if selected, ok := m.match(q, now); ok {
 			f := m.result(q, selected, now)
-			got.state, got.first = f.State, f.To[0][:len(f.To[0])-len("@x.example")]
+			got.state, got.first = string(f.State), f.To[0][:len(f.To[0])-len("@x.example")]
 			if f.Queued != got.selected {
 				t.Errorf("%s: the result has Queued = %v, but MatchesQueued() = %v", query, f.Queued, got.selected)
 			}
@@ -91,49 +89,6 @@ func TestStatesMatchPerRecipient(t *testing.T) {
 		q.Scope = &syntax.Scope{Apps: []string{"bob"}}
 		if _, ok := m.match(q, now); ok || MatchesQueued(q, m.queued, nil, now) {
 			t.Errorf("%s matches outside its scope", query)
-		}
-	}
-}
-
-// The history of a completed message gives the states that the state machine had reached.
-func TestHistoryAgreesWithStateMachine(t *testing.T) {
-	now, random := time.Now().Truncate(time.Millisecond), rand.New(rand.NewPCG(1, 2))
-	child := mail.Recipient{Address: mail.Address{Local: "child", Domain: "x.example"}}
-	for range 100 {
-		history := historyOf(now, []string{"stays", "a", "b", "c"})
-		queued, _ := state.MessageAt(history, now)
-		for range 8 {
-			n, count := uint32(1+random.IntN(len(queued.Recipients)-1)), uint32(len(queued.Recipients))
-			if !queued.Recipients[n].Phase.IsQueued() {
-				continue
-			}
-			one, try := []uint32{n}, event.Attempt{Number: queued.Attempts + 1}
-			claim := &event.Claimed{Number: try.Number, Recipients: one}
-			choices := [][]event.Event{
-				{claim, &event.Delivered{Recipients: one, Attempt: try}},
-				{claim, &event.Failed{Recipients: one, Attempt: try}},
-				{claim, &event.Deferred{Recipients: one, Attempt: try, Error: event.ErrorRecipient}},
-				{claim, &event.InDoubt{Number: try.Number, Recipients: one}},
-				{&event.Expired{Recipients: one}},
-				{&event.Expanded{Recipient: n, Children: []event.Child{{Recipient: child}}}},
-				{&event.Edited{ExpectedCount: count, Drop: one}},
-			}
-			for _, e := range choices[random.IntN(len(choices))] {
-				history = append(history, state.Record{ID: history[0].ID, At: now, Term: 1, Event: e})
-			}
-			queued, _ = state.MessageAt(history, now)
-		}
-		var want, got []string
-		for n := range queued.Recipients {
-			if want = append(want, StateOf(queued, n, now)); queued.Recipients[n].Phase.IsQueued() {
-				want[n] = syntax.Removed
-			}
-		}
-		for _, r := range Recipients(append(history, state.Record{Event: &event.Removed{}}), nil, now) {
-			got = append(got, r.State)
-		}
-		if !slices.Equal(got, want) {
-			t.Fatalf("the history gives %q, the state machine %q", got, want)
 		}
 	}
 }

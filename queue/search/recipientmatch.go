@@ -14,14 +14,17 @@ func SelectsRecipients(q syntax.Query) bool {
 }
 
 // MatchRecipients returns a function that reports whether a search for q finds a message at now, and is about its
-// recipient n. queued is nil if the message has completed.
+// recipient n. queued is nil if the message has completed. With q.Partial, a message that does not match exactly may match
+// partly.
 func MatchRecipients(q syntax.Query, history []state.Record, queued *state.Message, now time.Time) func(n uint32) bool {
 	view := NewView(history, queued, q.HidesCopies())
-	m, ok := summarize(view.History)
+	m, ok := summarize(view.History, view.Message, now)
 	var selected recipientSet
 	if ok {
-		m.queued = view.Message
 		selected, ok = m.match(q, now)
+		if !ok && q.Partial {
+			selected, ok = m.matchPartly(q, now)
+		}
 	}
 	if ok {
 		selected, ok = m.selectByReply(q, selected)
@@ -38,7 +41,7 @@ func (m *message) selectByReply(q syntax.Query, candidates recipientSet) (select
 		if t.Negated || (t.Kind != syntax.Reply && t.Kind != syntax.Text) || (t.Kind == syntax.Text && m.matchesTextOutsideReplies(&t)) {
 			continue
 		}
-		replied := make(recipientSet, len(m.recipients))
+		replied := make(recipientSet, len(m.Recipients))
 		for _, a := range m.attempts {
 			if !a.hasReply(t.Text) {
 				continue

@@ -10,6 +10,7 @@ import (
 	"quorumta/queue/search/syntax"
 	"quorumta/queue/state"
 	"quorumta/queue/state/keys"
+	"quorumta/queue/summary"
 )
 
 // Request is a search of one shard.
@@ -107,12 +108,15 @@ func idTimeRange(req Request, now time.Time, timeline state.Timeline) (from, unt
 	if !from.IsZero() {
 		from = from.Add(-24 * time.Hour)
 	}
+	// The clock of the accepting node may be ahead.
 	if hi := now.Add(time.Hour); until.IsZero() || hi.Before(until) {
 		until = hi
 	}
+	// After such a clock is corrected, the shard's timestamps stay ahead for a while.
 	if stamp := timeline.ToStamp(until); stamp.After(until) {
 		until = stamp.Add(time.Hour)
 	}
+	// A later page starts at the cursor, whose millisecond may have further IDs.
 	if req.Before != "" && req.Before.Time().Before(until) {
 		until = req.Before.Time().Add(time.Millisecond)
 	}
@@ -232,8 +236,8 @@ func (s *shardScan) followIndex(candidates CandidateIterator, from time.Time, p 
 func requiredTraits(q syntax.Query) (needs state.Traits) {
 	for _, t := range q.Terms {
 		if t.Kind == syntax.Is && !t.Negated {
-			needs.Held = needs.Held || t.Text == syntax.Held
-			needs.Doubted = needs.Doubted || t.Text == syntax.InDoubt
+			needs.Held = needs.Held || t.Text == string(summary.Held)
+			needs.Doubted = needs.Doubted || t.Text == string(summary.InDoubt)
 		}
 	}
 	return needs
@@ -391,11 +395,10 @@ func (s *shardScan) checkID(id mail.MessageID) {
 func (s *shardScan) checkHistory(history []state.Record, queued *state.Message) {
 	s.step()
 	view := NewView(history, queued, s.req.Query.HidesCopies())
-	m, ok := summarize(view.History)
+	m, ok := summarize(view.History, view.Message, s.now)
 	if !ok {
 		return
 	}
-	m.queued = view.Message
 	selected, ok := m.match(s.req.Query, s.now)
 	if s.req.Query.Partial {
 		if ok {

@@ -104,7 +104,8 @@ func (w *world) addMessage() {
 	id := mail.NewMessageID(w.now, 1, random)
 	a := &event.Accepted{
 		ID: id, Size: 1, Content: []byte("x"), Subject: w.pick("Invoice ", "Re: news ", "") + fmt.Sprint(w.rand.IntN(50)),
-		HeaderID: fmt.Sprintf("<%d@a.example>", w.rand.IntN(500)), Client: event.Client{IP: w.pick("192.0.2.1", "192.0.2.2"), Login: w.pick("", "tom-k@a.example", "lena")},
+		HeaderID: fmt.Sprintf("<%d@a.example>", w.rand.IntN(500)),
+		Client:   event.Client{IP: w.pick("192.0.2.1", "192.0.2.2"), Login: w.pick("", "tom-k@a.example", "lena")},
 		Envelope: mail.Envelope{From: w.address(), Recipients: []mail.Recipient{{Address: w.address()}, {Address: w.address()}}},
 	}
 	if w.rand.IntN(9) == 0 {
@@ -195,7 +196,8 @@ func (w *world) checkSearches(queries ...string) {
 			}
 		}
 		if !slices.Equal(found[0], found[1]) {
-			w.t.Errorf("query %s: %d messages with the index, %d without (%d clauses), want the same results", typed, len(found[1]), len(found[0]), len(clauses))
+			w.t.Errorf("query %s: %d messages with the index, %d without (%d clauses), want the same results",
+				typed, len(found[1]), len(found[0]), len(clauses))
 		}
 		if !slices.IsSortedFunc(found[0], func(a, b mail.MessageID) int { return -compare(a, b) }) {
 			w.t.Errorf("query %s: the results are not sorted newest first", typed)
@@ -268,10 +270,12 @@ func compare(a, b mail.MessageID) int {
 
 var testQueries = []string{
 	"", "ann@a.example", "to:bob@b.example from:c.example", "b.example", "mail.b.example subject:17", "from:<>", "to:dora",
-	"<7@a.example>", "7@a.example", "4X17yZ", `"queued as 4X17yZ"`, `"mailbox is full" from:a.example`, "reply:4.2.2 host:mx1.b.example", "host:192.0.2.77 subject:3",
+	"<7@a.example>", "7@a.example", "4X17yZ", `"queued as 4X17yZ"`, `"mailbox is full" from:a.example`,
+	"reply:4.2.2 host:mx1.b.example", "host:192.0.2.77 subject:3",
 	`"invoice 9"`, "login:lena 12", "client:192.0.2.2 subject:invoice 31", "is:failed", "is:removed", "-is:delivered", "is:deferred", "is:open from:b.example",
 	"subject:news from:a.example login:lena", "reply:ok reply:552 to:b.example", `subject:"news invoice"`, "reply:250 subject:31 client:192.0.2.1",
-	"dora", "lena 12", "tom-k", "login:tom-k subject:3", "tom-k@a.example", "application:login:lena", "app:client:192.0.2.2", "is:bounced", "-is:failed subject:7",
+	"dora", "lena 12", "tom-k", "login:tom-k subject:3", "tom-k@a.example",
+	"application:login:lena", "app:client:192.0.2.2", "is:bounced", "-is:failed subject:7",
 	"since:1d carl@a.example", "until:1d is:failed", "-from:a.example to:emil@b.example is:ended",
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"quorumta/queue/search/syntax"
+	"quorumta/queue/summary"
 )
 
 // recipientSet marks some recipients of a message, by index. A nil selection has all of them.
@@ -29,7 +30,7 @@ func (m *message) selectRecipients(q syntax.Query) recipientSet {
 			continue
 		}
 		switch {
-		case t.Kind == syntax.Is:
+		case t.IsState():
 			byState = true
 		case t.Kind == syntax.Host:
 			hosts = append(hosts, t.Text)
@@ -42,14 +43,14 @@ func (m *message) selectRecipients(q syntax.Query) recipientSet {
 		case t.Kind != syntax.Address && t.Kind != syntax.DomainOrHost, m.matchesAuthor(t.Text): // the term does not select recipients
 		case m.matchesRecipient(t.Text):
 			names = append(names, t.Text)
-		case t.Kind == syntax.DomainOrHost && !matchesClient(&m.accepted.Client, t.Text):
+		case t.Kind == syntax.DomainOrHost && !matchesClient(&m.Accepted.Client, t.Text):
 			hosts = append(hosts, t.Text)
 		}
 	}
 	var selected recipientSet
 	if len(names) > 0 {
-		selected = m.selectWithReplacements(func(p *recipient) bool {
-			return slices.ContainsFunc(names, func(name string) bool { return syntax.MatchesAddress(p.address, name) })
+		selected = m.selectWithReplacements(func(p *summary.Recipient) bool {
+			return slices.ContainsFunc(names, func(name string) bool { return syntax.MatchesAddress(p.Address, name) })
 		})
 	}
 	if len(hosts) > 0 {
@@ -65,7 +66,7 @@ func (m *message) selectRecipients(q syntax.Query) recipientSet {
 
 // selectWaitingFor returns those of the given recipients that wait for a next hop. There are none if filter is nil.
 func (m *message) selectWaitingFor(filter syntax.HopFilter, hop string, candidates recipientSet) recipientSet {
-	waiting := make(recipientSet, len(m.recipients))
+	waiting := make(recipientSet, len(m.Recipients))
 	if m.queued == nil || filter == nil {
 		return waiting
 	}
@@ -87,7 +88,9 @@ func (m *message) selectByState(q syntax.Query, candidates recipientSet, now tim
 			if !ok {
 				return nil, false
 			}
-			found = append(found, matching)
+			if t.IsState() {
+				found = append(found, matching)
+			}
 		}
 	}
 	if len(found) == 0 {
@@ -115,25 +118,42 @@ func (m *message) matchState(t *syntax.Term, candidates recipientSet, now time.T
 	text := t.Text
 	negated := t.Negated
 	switch {
+	case text == syntax.Generated:
+		return candidates, (m.Accepted.Cause != "" || m.Accepted.IsOnlyCopies()) != negated
 	case text == syntax.Completed:
 		text = syntax.Queued
 		negated = !negated
-	case text == syntax.Delivered && negated:
-		return m.filter(candidates, func(n int) bool { return m.stateOf(n, now) != Expanded && !m.matchesState(n, text, now) })
+	case text == string(summary.Delivered) && negated:
+		return m.filter(candidates, func(n int) bool { return m.Recipients[n].IsFinal() && m.Recipients[n].State != summary.Delivered })
 	}
-	matching, ok := m.filter(candidates, func(n int) bool { return m.matchesState(n, text, now) })
+	matching, ok := m.filter(candidates, func(n int) bool { return m.matchesState(n, text, candidates, now) })
+	if !ok && text == string(summary.Delivered) && m.isDeliveredToAll() {
+		matching, ok = m.filter(candidates, func(n int) bool { return m.Recipients[n].IsRedundant() })
+	}
 	if negated {
 		return candidates, !ok
 	}
 	return matching, ok
 }
 
+// matchesState reports whether recipient n matches the value of an "is:" term. A recipient in doubt is also due or
+// deferred. The mailbox of a sandbox does not make the mail that it has caught "delivered".
+func (m *message) matchesState(n int, text string, candidates recipientSet, now time.Time) bool {
+	switch r := &m.Recipients[n]; {
+	case !r.IsFinal(), r.Caught && r.State == summary.Delivered && candidates.has(m.Origin(uint32(n))):
+		return false
+	case r.State == summary.InDoubt && m.isQueued(n) && string(summary.StateOf(m.queued, n, now)) == text:
+		return true
+	}
+	return syntax.MatchesState(m.Recipients[n].State, text)
+}
+
 // selectWithReplacements returns the recipients that match, and those that replaced them.
-func (m *message) selectWithReplacements(matches func(*recipient) bool) recipientSet {
-	named := make(recipientSet, len(m.recipients))
-	for i := range m.recipients {
-		p := &m.recipients[i]
-		named[i] = (p.parent > 0 && named.has(p.parent-1)) || matches(p)
+func (m *message) selectWithReplacements(matches func(*summary.Recipient) bool) recipientSet {
+	named := make(recipientSet, len(m.Recipients))
+	for i := range m.Recipients {
+		p := &m.Recipients[i]
+		named[i] = (p.Parent > 0 && named.has(p.Parent-1)) || matches(p)
 	}
 	return named
 }
@@ -141,7 +161,7 @@ func (m *message) selectWithReplacements(matches func(*recipient) bool) recipien
 // selectTriedAt returns those of the given recipients that were tried at one of the hosts. With latest, a
 // queued recipient counts only for the host of its last attempt, which is the host that it is waiting for.
 func (m *message) selectTriedAt(hosts []string, candidates recipientSet, latest bool) recipientSet {
-	tried := make(recipientSet, len(m.recipients))
+	tried := make(recipientSet, len(m.Recipients))
 	for i := range m.attempts {
 		a := &m.attempts[i]
 		matchesHost := slices.ContainsFunc(hosts, a.wentTo)
@@ -161,10 +181,10 @@ func (m *message) isQueued(n int) bool {
 
 // filter returns those of the given recipients for which keep is true, or false if there are none.
 func (m *message) filter(candidates recipientSet, keep func(n int) bool) (kept recipientSet, ok bool) {
-	for n := range m.recipients {
+	for n := range m.Recipients {
 		if candidates.has(uint32(n)) && keep(n) {
 			if kept == nil {
-				kept = make(recipientSet, len(m.recipients))
+				kept = make(recipientSet, len(m.Recipients))
 			}
 			kept[n] = true
 		}

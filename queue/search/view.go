@@ -5,6 +5,7 @@ import (
 
 	"quorumta/queue/event"
 	"quorumta/queue/state"
+	"quorumta/queue/summary"
 )
 
 // View is a message as a caller sees it. A team or an application sees its mail as if the relay had added no blind
@@ -26,6 +27,7 @@ const hiddenIndex = -1
 
 // NewView returns the view of a message's history and queued state, either of which may be nil. It modifies neither.
 func NewView(history []state.Record, queued *state.Message, hideCopies bool) View {
+	history = summary.WithDoubtCauses(history) // the events that tell a cause may be hidden
 	v := View{History: history, Message: queued}
 	if !hideCopies {
 		return v
@@ -34,13 +36,10 @@ func NewView(history []state.Record, queued *state.Message, hideCopies bool) Vie
 		v.recipients = numberRecipients(queued.Recipients)
 		v.Message = messageWithoutCopies(queued, v.recipients)
 	}
-	if len(history) == 0 {
-		return v
-	}
-	if a, ok := history[0].Event.(*event.Accepted); ok {
-		if recipients := listRecipients(history); revealsCopies(a, recipients) {
+	if m := summary.New(history); m != nil {
+		if recipients := originsOf(m); revealsCopies(m.Accepted, recipients) {
 			v.recipients = numberRecipients(recipients)
-			v.hideInHistory(a)
+			v.hideInHistory(m.Accepted)
 		}
 	}
 	return v
@@ -71,21 +70,12 @@ func revealsCopies(a *event.Accepted, recipients []state.Recipient) bool {
 		slices.ContainsFunc(recipients, func(r state.Recipient) bool { return r.Copy || r.SkipHandling })
 }
 
-// listRecipients returns the addresses and origins of all recipients in a history.
-func listRecipients(history []state.Record) (list []state.Recipient) {
-	for _, record := range history {
-		switch e := record.Event.(type) {
-		case *event.Accepted:
-			list = append(list, envelopeOf(e)...)
-		case *event.Expanded:
-			for _, c := range e.Children {
-				list = append(list, state.Recipient{Recipient: c.Recipient, Origin: state.Origin{Parent: e.Recipient + 1, SkipHandling: c.SkipHandling}})
-			}
-		case *event.Edited:
-			for _, added := range e.Add {
-				list = append(list, state.Recipient{Recipient: added.Recipient, Origin: state.Origin{Parent: added.Replaces}})
-			}
-		}
+// originsOf returns the addresses and origins of all recipients of a message.
+func originsOf(m *summary.Message) []state.Recipient {
+	list := make([]state.Recipient, len(m.Recipients))
+	for n := range list {
+		r := &m.Recipients[n]
+		list[n] = state.Recipient{Recipient: r.Recipient, Parent: r.Parent, SkipHandling: r.SkipHandling}
 	}
 	return list
 }

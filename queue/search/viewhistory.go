@@ -147,13 +147,13 @@ func (f *historyFilter) renumberRecipients(e event.Event, recipients *[]uint32) 
 	return e
 }
 
-// renumberAttempt is like about, and also renumbers the attempt.
+// renumberAttempt is like renumberRecipients, and also renumbers the attempt.
 func (f *historyFilter) renumberAttempt(e event.Event, recipients *[]uint32, number *uint32) event.Event {
 	*number = f.attempts[*number]
 	return f.renumberRecipients(e, recipients)
 }
 
-// renumberAction is like about, but an action on all visible recipients becomes one on the whole message.
+// renumberAction is like renumberRecipients, but an action on all visible recipients becomes one on the whole message.
 func (f *historyFilter) renumberAction(e event.Event, recipients *[]uint32) event.Event {
 	e = f.renumberRecipients(e, recipients)
 	if len(*recipients) == len(f.queued) {
@@ -200,7 +200,7 @@ func (f *historyFilter) convertExpansion(e event.Expanded) event.Event {
 		delete(f.queued, index)
 	}
 	if len(e.Children) == 0 && !e.IntentionallyEmpty { // the message already had the recipient itself
-		return &event.Expanded{Recipient: index, IntentionallyEmpty: true}
+		return &event.Expanded{Recipient: index, IntentionallyEmpty: true, Effect: event.EffectRedundant}
 	}
 	e.Recipient = index
 	return &e

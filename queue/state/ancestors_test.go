@@ -15,7 +15,9 @@ func TestHandlingComesFromAncestors(t *testing.T) {
 	owner := mail.Address{Local: "owner", Domain: "x"}
 	for i, e := range []event.Event{
 		&event.Accepted{ID: id, Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 20)}},
-		&event.Expanded{Recipient: 19, Children: []event.Child{{}, {}, {SkipHandling: true}}, Router: "aliases", Handling: mail.Handling{Data: "a", Add: []string{"X: 1"}}},
+		&event.Expanded{
+			Recipient: 19, Children: []event.Child{{}, {}, {SkipHandling: true}}, Router: "aliases", Handling: mail.Handling{Data: "a", Add: []string{"X: 1"}},
+		},
 		&event.Expanded{Recipient: 21, Children: make([]event.Child, 1), Router: "lists", Handling: mail.Handling{ErrorsTo: &owner, Add: []string{"Y: 2"}}},
 		&event.Expanded{Recipient: 23, Children: make([]event.Child, 1)},
 	} {

@@ -133,7 +133,9 @@ func MayHaveEventsAfter(r Reader, after ApplicationCursor) bool {
 // ApplicationEvents calls f, in log order, for each of an application's events after a cursor, with its place,
 // its message and its index in that message's History. It skips days before from. It returns the cursor from
 // which to continue.
-func ApplicationEvents(r Reader, application string, after ApplicationCursor, firstDay uint32, f func(at ApplicationCursor, id mail.MessageID, record uint32) bool) ApplicationCursor {
+func ApplicationEvents(
+	r Reader, application string, after ApplicationCursor, firstDay uint32, f func(at ApplicationCursor, id mail.MessageID, record uint32) bool,
+) ApplicationCursor {
 	eventRange := readShard(r).appEvents
 	if !after.Before(eventRange.newest) {
 		return after

@@ -126,7 +126,8 @@ func TestIdleCursorSurvivesPruning(t *testing.T) {
 		t.Fatalf("applying Pruned = %v, want Applied", r)
 	}
 	if IsCursorExpired(f.s, end) || !IsCursorExpired(f.s, seen) || !IsCursorExpired(f.s, before) {
-		t.Errorf("IsCursorExpired() = %v at the end, %v after the first event, %v at the start; want false, true, true", IsCursorExpired(f.s, end), IsCursorExpired(f.s, seen), IsCursorExpired(f.s, before))
+		t.Errorf("IsCursorExpired() = %v at the end, %v after the first event, %v at the start; want false, true, true",
+			IsCursorExpired(f.s, end), IsCursorExpired(f.s, seen), IsCursorExpired(f.s, before))
 	}
 	next, _ := f.accept(day.Add(96*time.Hour), "shop", "c")
 	if events, _ := f.events("shop", end, 100); IsCursorExpired(f.s, end) || !slices.Equal(events, []string{fmt.Sprint(next, " accepted")}) {

@@ -24,6 +24,7 @@ const (
 	ClassTLSReports
 	ClassSuppressions
 	ClassWebhooks
+	ClassCredentials
 )
 
 // EntryBudget is what a class of shared entries may use of one shard, in bytes.
@@ -49,6 +50,7 @@ var (
 		ClassTLSReports:   {Name: "tls-reports", Total: 4 << 20},
 		ClassSuppressions: {Name: "suppressions", Total: 24 << 20, Application: 6 << 20, Guaranteed: 512 << 10},
 		ClassWebhooks:     {Name: "webhooks", Total: 4 << 20, Application: 512 << 10, Guaranteed: 128 << 10},
+		ClassCredentials:  {Name: "credentials", Total: 4 << 20, Application: 64 << 10, Guaranteed: 16 << 10},
 	}
 	// entryClassByPrefix maps the first segment of a key to its class. In a class with a limit for each application,
 	// the second segment is the application's name.
@@ -56,6 +58,7 @@ var (
 		"suspend": ClassOperator, "reroute": ClassOperator, "audit": ClassAudit, "learnt": ClassThrottling,
 		"warm-up": ClassWarmUp, "mta-sts": ClassTLSPolicies, "tls-rpt": ClassTLSReports, "tls-rpt-by": ClassTLSReports,
 		"suppressed": ClassSuppressions, "webhook": ClassWebhooks, "posted": ClassWebhooks,
+		"credential": ClassCredentials, // written from formatversion.Credentials
 	}
 )
 

@@ -38,7 +38,9 @@ func (s *shardRow) dedupTable(a *event.Accepted) dedupTable {
 	if a.Application.Name == "" {
 		return dedupTable{&s.fingerprints, 0, DeduplicationTTL, maxDedupKeys}
 	}
-	return dedupTable{&s.idempotencyKeys, firstIdempotencyTable, min(max(a.Application.KeyRetention, DeduplicationTTL), maxIdempotencyKeyRetention), maxIdempotencyKeys}
+	return dedupTable{
+		&s.idempotencyKeys, firstIdempotencyTable, min(max(a.Application.KeyRetention, DeduplicationTTL), maxIdempotencyKeyRetention), maxIdempotencyKeys,
+	}
 }
 
 // generations is the state of a dedupTable, stored in the shard's row. Keys expire in bulk: the older
@@ -130,7 +132,8 @@ func (ap *entryApplier) storeDedupKey(d *draft) {
 		}
 	}
 	g.keyCount++
-	ap.w.Set(ap.key.Deduplication(g.firstGeneration+g.current, d.accepted.DedupKey), codec.EncodeWith(&ap.encoder, &dedupRow{id: d.id, at: d.at}, describeDedupRow))
+	ap.w.Set(ap.key.Deduplication(g.firstGeneration+g.current, d.accepted.DedupKey),
+		codec.EncodeWith(&ap.encoder, &dedupRow{id: d.id, at: d.at}, describeDedupRow))
 }
 
 // withdraw removes a message whose client received a temporary failure, and deletes its key so that a

@@ -18,7 +18,9 @@ func TestKeysAreBounded(t *testing.T) {
 		index++
 		a := &event.Accepted{ID: mail.NewMessageID(epoch, 1, [5]byte{4: byte(index)}), Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 1)}}
 		copy(a.DedupKey[:], key)
-		return Apply(s, s, index, 1, event.Entry{Term: 1, Groups: []event.Group{{ID: a.ID, At: epoch.Add(time.Duration(index) * time.Second), Events: []event.Event{a}}}})[0]
+		return Apply(s, s, index, 1, event.Entry{
+			Term: 1, Groups: []event.Group{{ID: a.ID, At: epoch.Add(time.Duration(index) * time.Second), Events: []event.Event{a}}},
+		})[0]
 	}
 	fill := func() {
 		row := readShard(s)

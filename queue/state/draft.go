@@ -114,7 +114,7 @@ func (ap *entryApplier) accept(a *event.Accepted, at time.Time) (*draft, Result)
 	d.addChange(Change{Messages: 1})
 	d.status.recipients.Reserve(len(a.Envelope.Recipients))
 	for i := range a.Envelope.Recipients {
-		d.addRecipient(Recipient{Recipient: mail.Recipient{Copy: a.Envelope.Recipients[i].Copy}, Due: timeOrDefault(a.Due, at)})
+		d.addRecipient(Recipient{Copy: a.Envelope.Recipients[i].Copy, Due: timeOrDefault(a.Due, at)})
 	}
 	d.applyPolicyHolds(a.PolicyActions)
 	ap.acceptedWithoutContent = *a

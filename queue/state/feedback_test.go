@@ -17,7 +17,8 @@ func TestFeedbackIsBounded(t *testing.T) {
 		history = append(history, Record{Event: &event.BounceReceived{Recipient: n}})
 	}
 	b := NewFeedbackFilter(history)
-	if b.Accept(&event.ComplaintReceived{Recipients: all[:2]}) || !b.Accept(&event.ComplaintReceived{Recipients: all[:1]}) || b.Accept(&event.ComplaintReceived{}) {
+	if b.Accept(&event.ComplaintReceived{Recipients: all[:2]}) ||
+		!b.Accept(&event.ComplaintReceived{Recipients: all[:1]}) || b.Accept(&event.ComplaintReceived{}) {
 		t.Errorf("Accept() does not enforce the limit of %d", maxFeedback)
 	}
 	long := strings.Repeat("x", event.MaxFeedbackText+1)

@@ -231,9 +231,9 @@ func messageOf(n int) mail.MessageID {
 
 func (h *historian) submitter() event.Submitter {
 	if h.chance(10, "other submitter") {
-		return event.Submitter{Process: event.Process{Node: "n2", Boot: 1}}
+		return event.Submitter{Node: "n2", Boot: 1}
 	}
-	return event.Submitter{Process: event.Process{Node: "n1", Boot: 1}}
+	return event.Submitter{Node: "n1", Boot: 1}
 }
 
 func (h *historian) accepted(id mail.MessageID) *event.Accepted {
@@ -308,7 +308,7 @@ func (h *historian) event(m *Message) event.Event {
 		&event.Failed{Recipients: list, Attempt: attempt, Error: kind},
 		&event.Expired{Recipients: list, Attempt: attempt, Error: kind},
 		&event.Warned{Recipients: list, Step: number + 1},
-		&event.Expanded{Recipient: list[0], Children: []event.Child{{Recipient: mail.Recipient{Original: "a"}}, {Item: "b"}}},
+		&event.Expanded{Recipient: list[0], Children: []event.Child{{Original: "a"}, {Item: "b"}}},
 		&event.Held{By: "op"},
 		&event.Released{By: "op"},
 		&event.Released{By: "op"},

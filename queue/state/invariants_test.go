@@ -80,7 +80,8 @@ func checkInvariants(t failer, s mapStore) {
 	if held != heldBack || suspended != waiting {
 		t.Fatalf("%d held and suspended, %d of them suspended; a scan counts %d and %d", held, suspended, heldBack, waiting)
 	}
-	if IsEmpty(s) != (c.Messages == 0 && c.Uploads == 0 && len(HistoryDays(s)) == 0 && countNotes(s) == 0 && !HasRetained(s, time.Time{}) && OldestFailed(s).IsZero()) {
+	if IsEmpty(s) != (c.Messages == 0 && c.Uploads == 0 && len(HistoryDays(s)) == 0 &&
+		countNotes(s) == 0 && !HasRetained(s, time.Time{}) && OldestFailed(s).IsZero()) {
 		t.Fatalf("Empty() = %v, which contradicts the counts %+v", IsEmpty(s), c)
 	}
 	if n := CountDue(s, time.UnixMilli(1<<48-1)); n != uint64(len(due)) {

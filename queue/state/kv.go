@@ -102,7 +102,8 @@ func applyEntryEvent(r Reader, w Writer, e event.Event, at time.Time) (result Re
 
 // putEntry stores a shared entry. It returns Full if that would exceed a limit.
 func putEntry(r Reader, w Writer, entry Entry, mode event.Budget) Result {
-	tooLong := len(entry.Key) > event.MaxEntryKeyBytes || len(entry.Value) > event.MaxEntryValueBytes || len(entry.By)+len(entry.Reason) > event.MaxEntryValueBytes
+	tooLong := len(entry.Key) > event.MaxEntryKeyBytes || len(entry.Value) > event.MaxEntryValueBytes ||
+		len(entry.By)+len(entry.Reason) > event.MaxEntryValueBytes
 	if entry.Key == "" || tooLong {
 		return Malformed
 	}

@@ -100,7 +100,7 @@ func (ap *entryApplier) applyLateDeliveries(g event.Group, at time.Time) Result 
 		return UnknownMessage
 	}
 	d := h.draft
-	copies := blindCopyFlags(h.records)
+	recipients := recipientOrigins(h.records)
 	hosts := lastHosts(h.records)
 	var late []event.Event
 	var reports []*event.Accepted
@@ -116,10 +116,14 @@ func (ap *entryApplier) applyLateDeliveries(g event.Group, at time.Time) Result 
 		e := ev.(*event.Delivered)
 		stopped := interruptedRecipients(h.records, e.Attempt.Number)
 		for _, n := range e.Recipients {
-			if phase, ok := stopped[n]; ok && int(n) < len(copies) {
+			if phase, ok := stopped[n]; ok && int(n) < len(recipients) {
 				delete(stopped, n)
-				d.retractOutcome(n, &Recipient{Recipient: mail.Recipient{Copy: copies[n]}, Phase: phase, Host: hosts[n]})
-				d.addChange(Change{Recipient: n, Copy: copies[n], Host: e.Attempt.Host, Delivered: 1})
+				r := &recipients[n]
+				r.Phase = phase
+				r.Host = hosts[n]
+				d.retractOutcome(n, r)
+				r.Host = e.Attempt.Host
+				d.completeDelivery(n, r, e)
 				late = append(late, e)
 			}
 		}
@@ -141,23 +145,24 @@ func (ap *entryApplier) applyLateDeliveries(g event.Group, at time.Time) Result 
 	return Applied
 }
 
-// blindCopyFlags returns, for each recipient of a message, whether it is a blind copy.
-func blindCopyFlags(history []Record) (marks []bool) {
+// recipientOrigins returns the recipients of a message with only the fields that say whose mail they count as.
+func recipientOrigins(history []Record) (list []Recipient) {
 	for _, r := range history {
 		switch e := r.Event.(type) {
 		case *event.Accepted:
 			for i := range e.Envelope.Recipients {
-				marks = append(marks, e.Envelope.Recipients[i].Copy)
+				list = append(list, Recipient{Copy: e.Envelope.Recipients[i].Copy})
 			}
 		case *event.Expanded:
+			caught := e.Effect == event.EffectSandboxed || list[e.Recipient].Caught
 			for i := range e.Children {
-				marks = append(marks, e.Children[i].Copy)
+				list = append(list, Recipient{Copy: e.Children[i].Copy, Caught: caught})
 			}
 		case *event.Edited:
 			for i := range e.Add {
-				marks = append(marks, e.Add[i].Copy)
+				list = append(list, Recipient{Copy: e.Add[i].Copy})
 			}
 		}
 	}
-	return marks
+	return list
 }

@@ -100,6 +100,9 @@ func (d *draft) claim(e *event.Claimed) Result {
 		r.Phase = InFlight
 		r.Attempt = e.Number
 		r.Due = time.Time{}
+		if !r.NotBefore.After(d.at) {
+			r.NotBefore = time.Time{}
+		}
 	}
 	d.status.attempts = e.Number
 	d.claims = append(d.claims, e)
@@ -123,6 +126,7 @@ func (d *draft) markInDoubt(e *event.InDoubt) Result {
 	result := d.updateRecipients(e.Recipients, inAttemptPredicate(e.Number), func(_ uint32, r *Recipient) {
 		r.Requeue(timeOrDefault(e.Due, d.at))
 		r.InDoubtCount++
+		r.DoubtCause = e.Cause
 	})
 	if result == Applied && e.Hold && !d.status.held {
 		d.status.held = true
@@ -146,7 +150,7 @@ func (d *draft) deliver(e *event.Delivered) Result {
 	return d.updateRecipients(e.Recipients, claimed, func(n uint32, r *Recipient) {
 		d.retractOutcome(n, r)
 		r.RecordAttempt(e.Attempt, event.ErrorNone)
-		d.complete(n, r, Delivered)
+		d.completeDelivery(n, r, e)
 	})
 }
 
@@ -154,6 +158,9 @@ func (d *draft) deliver(e *event.Delivered) Result {
 func (d *draft) deferRecipients(e *event.Deferred) Result {
 	return d.updateRecipients(e.Recipients, inAttemptPredicate(e.Attempt.Number), func(_ uint32, r *Recipient) {
 		r.Requeue(timeOrDefault(e.Due, d.at))
+		if e.Firm {
+			r.NotBefore = r.Due
+		}
 		if e.Error == event.ErrorNone {
 			return
 		}
@@ -187,18 +194,16 @@ func (d *draft) expand(e *event.Expanded) Result {
 	case r.Phase != Pending, e.ExpectedCount != 0 && e.ExpectedCount != d.status.recipients.Count():
 		return Stale
 	}
-	r.Expansion = &Expansion{Router: e.Router, Handling: e.Handling}
+	r.Expansion = &Expansion{Router: e.Router, Handling: e.Handling, Effect: e.Effect}
 	if !e.More {
-		d.complete(e.Recipient, r, Expanded)
+		d.completeExpansion(r, e)
 	}
-	if e.IntentionallyEmpty { // nothing replaces the recipient, so it counts as removed
-		d.addChange(Change{Recipient: e.Recipient, Copy: r.Copy, Accepted: 1, Removed: 1})
-	}
+	caught := r.Caught || e.Effect == event.EffectSandboxed
 	reroute := r.Reroute // adding recipients invalidates r
 	for _, child := range e.Children {
 		d.addRecipient(Recipient{
 			Recipient: child.Recipient, Due: d.at, Reroute: reroute,
-			Origin: Origin{Parent: e.Recipient + 1, Item: child.Item, SkipHandling: child.SkipHandling},
+			Parent: e.Recipient + 1, Item: child.Item, SkipHandling: child.SkipHandling, Caught: caught,
 		})
 	}
 	return Applied
@@ -260,12 +265,12 @@ func (d *draft) resume() Result {
 // retry makes the pending recipients due. A held message stays held.
 func (d *draft) retry(e *event.Retried) Result {
 	if len(e.Recipients) > 0 {
-		return d.updateRecipients(e.Recipients, inAttemptPredicate(0), func(_ uint32, r *Recipient) { r.Due = timeOrDefault(e.Due, d.at) })
+		return d.updateRecipients(e.Recipients, inAttemptPredicate(0), func(_ uint32, r *Recipient) { r.retry(timeOrDefault(e.Due, d.at)) })
 	}
 	result := Stale
 	d.status.recipients.Each(func(_ uint32, r *Recipient) {
 		if r.Phase == Pending {
-			r.Due = timeOrDefault(e.Due, d.at)
+			r.retry(timeOrDefault(e.Due, d.at))
 			result = Applied
 		}
 	})

@@ -112,10 +112,9 @@ func decodeAccepted(id mail.MessageID, record []byte) Record {
 
 // assemblePart builds a message that has up to limit of its recipients, starting at first. The recipient list must be bound.
 func assemblePart(st *messageStatus, accepted *Record, first, limit uint32) *loadedMessage {
-	l := &loadedMessage{exemptEra: st.exemptEra, Message: Message{
+	l := &loadedMessage{exemptEra: st.exemptEra,
 		Accepted: *accepted.Event.(*event.Accepted), At: accepted.At, Recipients: st.recipients.Recipients(first, limit),
-		Attempts: st.attempts, Held: st.held, HeldBy: st.heldBy, HoldReason: st.heldReason, Hosts: st.hosts, Reroutes: st.reroutes,
-	}}
+		Attempts: st.attempts, Held: st.held, HeldBy: st.heldBy, HoldReason: st.heldReason, Hosts: st.hosts, Reroutes: st.reroutes}
 	enveloped := l.Accepted.Envelope.Recipients
 	for i := range min(len(l.Recipients), len(enveloped)-int(first)) {
 		l.Recipients[i].Recipient = enveloped[int(first)+i]
@@ -342,7 +341,8 @@ func IsEmpty(r Reader) bool {
 	if s.totals.ArchivedVersion != s.totals.Version || !OldestFailed(r).IsZero() {
 		return false
 	}
-	return s.counts.Messages == 0 && s.counts.Uploads == 0 && len(s.days) == 0 && !hasNonTimelineEntries(r) && !HasRetained(r, time.Time{}) && ReadAuditLog(r).Last == 0
+	return s.counts.Messages == 0 && s.counts.Uploads == 0 && len(s.days) == 0 &&
+		!hasNonTimelineEntries(r) && !HasRetained(r, time.Time{}) && ReadAuditLog(r).Last == 0
 }
 
 // LastTimestamp returns the newest timestamp of any applied group, as it is stored. A leader uses none

@@ -31,7 +31,7 @@ func populated(t *testing.T) (mapStore, []mail.MessageID) {
 			Envelope: mail.Envelope{Recipients: to},
 		}
 	}
-	into := []event.Child{{Recipient: mail.Recipient{Address: mail.Address{Local: "c", Domain: "y"}, Notify: mail.NotifyNever}}}
+	into := []event.Child{{Address: mail.Address{Local: "c", Domain: "y"}, Notify: mail.NotifyNever}}
 	for _, g := range []event.Group{
 		{ID: ids[1], Events: []event.Event{accepted(1, time.Time{})}},
 		{ID: ids[2], Events: []event.Event{accepted(2, epoch.Add(time.Hour))}},
@@ -351,9 +351,9 @@ func TestRowsAreFrozen(t *testing.T) {
 	checkGolden(t, s, "rows2.golden")
 	owner := mail.Address{Local: "owner", Domain: "x"}
 	for _, e := range []*event.Expanded{
-		{Recipient: 0, Router: "lists", ExpectedCount: 17, More: true, Children: []event.Child{{Recipient: mail.Recipient{Address: owner}}},
+		{Recipient: 0, Router: "lists", ExpectedCount: 17, More: true, Children: []event.Child{{Address: owner}},
 			Handling: mail.Handling{ErrorsTo: &owner, Add: []string{"List-Id: <x>"}, Remove: []string{"X-*"}, Data: "d"}},
-		{Recipient: 2, Router: "aliases", ExpectedCount: 18, Children: []event.Child{{Recipient: mail.Recipient{Address: owner}, Item: "|cat", SkipHandling: true}},
+		{Recipient: 2, Router: "aliases", ExpectedCount: 18, Children: []event.Child{{Address: owner, Item: "|cat", SkipHandling: true}},
 			Handling: mail.Handling{ErrorsTo: &mail.Address{}}},
 		{Recipient: 3, Router: "nowhere", IntentionallyEmpty: true},
 	} {

@@ -37,6 +37,8 @@ type Recipient struct {
 	Tries uint32 `json:"Tries"`
 	// Due is the time of the next attempt for a Pending recipient, or a Held one after its release.
 	Due time.Time `json:"Due"`
+	// NotBefore, unless zero, is the earliest time of the next transmission. Due is never earlier (PROTOCOL 79).
+	NotBefore time.Time `json:"NotBefore,omitzero"`
 	// FirstFailed is the time of the first such deferral, or zero.
 	FirstFailed time.Time `json:"FirstFailed"`
 	// LastFailed is the time of the last such deferral, or zero.
@@ -45,8 +47,12 @@ type Recipient struct {
 	Error event.ErrorKind `json:"Error"`
 	Reply mail.Reply      `json:"Reply"`
 	Host  string          `json:"Host"`
+	// Remark is our own comment on Reply. Quote also works for rows from before format version 15.
+	Remark string `json:"Remark,omitzero"`
 	// InDoubtCount counts the attempts that ended in doubt.
 	InDoubtCount uint32 `json:"Doubts"`
+	// DoubtCause is the cause of the last of them.
+	DoubtCause event.DoubtCause `json:"DoubtCause,omitzero"`
 	// WarningCount counts the delay warnings.
 	WarningCount uint32 `json:"Warned"`
 	Origin
@@ -76,6 +82,15 @@ func (r *Recipient) Requeue(due time.Time) {
 		r.Phase = Held
 	}
 	r.Due = due
+	if r.NotBefore.After(due) {
+		r.Due = r.NotBefore
+	}
+}
+
+// retry makes a pending recipient due at an operator's request.
+func (r *Recipient) retry(due time.Time) {
+	r.NotBefore = time.Time{}
+	r.Due = due
 }
 
 // IsQuarantined reports whether a policy rule holds the recipient.
@@ -89,18 +104,25 @@ type Origin struct {
 	Item string `json:"Item"`
 	// SkipHandling exempts this recipient from the Handling of its parent's Expansion.
 	SkipHandling bool `json:"Apart"`
+	// Caught is set for the mailbox of a sandbox, and for its members. It needs format version 15.
+	Caught bool `json:"Caught,omitzero"`
 }
 
 // Expansion records the router that expanded a recipient, and its settings for the results.
 type Expansion struct {
-	Router   string        `json:"Router"`
-	Handling mail.Handling `json:"Handling"`
+	Router   string                `json:"Router"`
+	Handling mail.Handling         `json:"Handling"`
+	Effect   event.ExpansionEffect `json:"Effect,omitzero"`
 }
+
+// countsForRelay reports whether the figures count the recipient as the relay's mail, and not as the application's.
+func (r *Recipient) countsForRelay() bool { return r.Copy || r.Caught }
 
 // Complete completes the recipient with a final phase.
 func (r *Recipient) Complete(phase Phase) {
 	r.Phase = phase
 	r.Due = time.Time{}
+	r.NotBefore = time.Time{}
 	r.Hold = nil
 }
 
@@ -111,11 +133,20 @@ const maxReplyTextBytes = 512
 func (r *Recipient) RecordAttempt(a event.Attempt, kind event.ErrorKind) {
 	r.Error = kind
 	r.Host = a.Host
+	r.Remark = a.Remark
 	r.Reply = mail.Reply{Code: a.Reply.Code, Enhanced: a.Reply.Enhanced, Text: a.Reply.Text}
 	if len(r.Reply.Text) > maxReplyTextBytes {
 		r.Reply.Text = r.Reply.Text[:maxReplyTextBytes]
 	}
 }
+
+// Quote returns the server's own words in the last outcome, and our remark on them.
+func (r *Recipient) Quote() (reply mail.Reply, remark string) {
+	return (&event.Attempt{Reply: r.Reply, Remark: r.Remark}).Quote()
+}
+
+// ReplyWithRemark returns the last reply as the attempt reported it, with our remark in its text.
+func (r *Recipient) ReplyWithRemark() mail.Reply { return event.JoinRemark(r.Reply, r.Remark) }
 
 var phaseNames = [...]string{
 	"pending", "in_flight", "delivered", "failed", "expired", "removed", "bounced", "expanded", "held",

@@ -136,6 +136,11 @@ func describeRecipient(f *codec.Fields, r *Recipient) {
 	describeExpansion(f, r)
 	f.Bool(16, &r.SkipHandling)
 	describeOverrides(f, r)
+	// Format version 15:
+	codec.String(f, 21, &r.Remark)
+	codec.Enum(f, 22, &r.DoubtCause, event.DoubtInterrupted)
+	f.Time(23, &r.NotBefore)
+	f.Bool(25, &r.Caught)
 }
 
 // describeOverrides encodes or decodes a recipient's Hold and Reroute, of format version 14. It allocates only those
@@ -168,6 +173,7 @@ func describeExpansion(f *codec.Fields, r *Recipient) {
 		codec.Message(f, 15, r.Expansion, func(f *codec.Fields, e *Expansion) {
 			codec.String(f, 1, &e.Router)
 			codec.Message(f, 2, &e.Handling, event.DescribeHandling)
+			codec.Enum(f, 3, &e.Effect, event.EffectSandboxed) // format version 15
 		})
 	}
 }

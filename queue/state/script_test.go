@@ -3,6 +3,7 @@ package state
 import (
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -125,9 +126,7 @@ func (s *script) apply(line string) string {
 	}
 	s.index++
 	before := mapStore{}
-	for k, v := range s.store {
-		before[k] = v
-	}
+	maps.Copy(before, s.store)
 	var out []string
 	changed := false
 	for _, r := range Apply(s.store, s.store, s.index, term, reencode(s.t, entry)) {
@@ -237,7 +236,7 @@ func (s *script) set(e reflect.Value, key, value string) {
 	case "items":
 		x := e.Addr().Interface().(*event.Expanded)
 		for item := range strings.SplitSeq(value, ",") {
-			x.Children = append(x.Children, event.Child{Recipient: mail.Recipient{Original: "alias"}, Item: item})
+			x.Children = append(x.Children, event.Child{Original: "alias", Item: item})
 		}
 		return
 	case "code":
@@ -269,7 +268,7 @@ func (s *script) setValue(f reflect.Value, value string) {
 	case *event.Process:
 		*x = event.Process{Node: value, Boot: 1}
 	case *event.Submitter:
-		*x = event.Submitter{Process: event.Process{Node: value, Boot: 1}, Seq: 1}
+		*x = event.Submitter{Node: value, Boot: 1, Seq: 1}
 	case *[]byte:
 		*x = []byte(value)
 	case *event.DedupKey:

@@ -14,6 +14,8 @@ type Claimable struct {
 	Attempts uint32
 	// HasOtherPending is true if other recipients are also pending.
 	HasOtherPending bool
+	// NotBefore is the earliest time at which all of the recipients may be transmitted, or zero.
+	NotBefore time.Time
 }
 
 // LoadClaimable reports whether the recipients can be claimed: all of them are pending, and the message is neither
@@ -23,13 +25,22 @@ func LoadClaimable(r Reader, id mail.MessageID, recipients []uint32) (Claimable,
 	if !ok || st.held || len(recipients) == 0 || s.suspends(st.exemptEra) {
 		return Claimable{}, false
 	}
+	c := Claimable{Attempts: st.attempts}
 	for _, n := range recipients {
-		if p, ok := st.recipients.At(n); !ok || p.Phase != Pending {
+		p, ok := st.recipients.At(n)
+		if !ok || p.Phase != Pending {
 			return Claimable{}, false
 		}
+		if p.NotBefore.After(c.NotBefore) {
+			c.NotBefore = p.NotBefore
+		}
+	}
+	if !c.NotBefore.IsZero() {
+		c.NotBefore = TimelineOf(r).dueToWall(c.NotBefore)
 	}
 	all := st.recipients.Summarize()
-	return Claimable{Attempts: st.attempts, HasOtherPending: int(all.Queued-all.InFlight-all.Held) > len(recipients)}, true
+	c.HasOtherPending = int(all.Queued-all.InFlight-all.Held) > len(recipients)
+	return c, true
 }
 
 // IsUnchanged reports whether a message that was loaded earlier is still up to date for delivery to the given
@@ -70,7 +81,8 @@ func compareRecipients(r Reader, m *Message, recipients []uint32, matches func(n
 			return false
 		}
 		old := &m.Recipients[n]
-		if p.Tries != old.Tries || p.InDoubtCount != old.InDoubtCount || p.WarningCount != old.WarningCount || !matches(n, p, timeline.recipientDue(p.Due, &m.Accepted)) {
+		if p.Tries != old.Tries || p.InDoubtCount != old.InDoubtCount || p.WarningCount != old.WarningCount ||
+			!matches(n, p, timeline.recipientDue(p.Due, &m.Accepted)) {
 			return false
 		}
 	}

@@ -198,6 +198,7 @@ func (t Timeline) convertMessage(m *Message) {
 // convertRecipient converts the times of a recipient of message a in place.
 func (t Timeline) convertRecipient(r *Recipient, a *event.Accepted) {
 	r.Due = t.recipientDue(r.Due, a)
+	r.NotBefore = t.dueToWall(r.NotBefore)
 	r.FirstFailed = t.ToWall(r.FirstFailed)
 	r.LastFailed = t.ToWall(r.LastFailed)
 }

@@ -40,6 +40,9 @@ type Counts struct {
 	Delivered int64 `json:"delivered"`
 	Failed    int64 `json:"failed"`
 	Removed   int64 `json:"removed"`
+	// Dropped and Sandboxed are counted from format version 15. Before it, such mail was removed or delivered.
+	Dropped   int64 `json:"dropped"`
+	Sandboxed int64 `json:"sandboxed"`
 	// Each of these includes the faster deliveries.
 	Within10s int64 `json:"within_10s"`
 	Within1m  int64 `json:"within_1m"`
@@ -53,6 +56,8 @@ func (c Counts) Plus(other Counts) Counts {
 	c.Delivered += other.Delivered
 	c.Failed += other.Failed
 	c.Removed += other.Removed
+	c.Dropped += other.Dropped
+	c.Sandboxed += other.Sandboxed
 	c.Within10s += other.Within10s
 	c.Within1m += other.Within1m
 	c.Within1h += other.Within1h

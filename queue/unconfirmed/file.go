@@ -50,7 +50,7 @@ func (l *List) Resume() error {
 			continue // a crash during the write, before any reply was sent
 		}
 		if id, err := mail.ParseMessageID(m.ID); err == nil {
-			l.startResolving(id, event.Submitter{Process: event.Process{Node: m.Node, Boot: m.Boot}, Seq: m.Seq})
+			l.startResolving(id, event.Submitter{Node: m.Node, Boot: m.Boot, Seq: m.Seq})
 		}
 	}
 	return lines.Err()

@@ -23,7 +23,7 @@ import (
 // truncated or corrupt.
 func TestUnresolvedMessagesSurviveRestart(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "unsettled")
-	submitter := event.Submitter{Process: event.Process{Node: "n1", Boot: 1<<64 - 1}, Seq: 7}
+	submitter := event.Submitter{Node: "n1", Boot: 1<<64 - 1, Seq: 7}
 	run := func(propose func(event.Group) batch.Verdict, f func(l *List)) {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, end := context.WithCancel(t.Context())

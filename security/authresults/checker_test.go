@@ -57,7 +57,9 @@ func newSigner(t testing.TB, domain string) *signer {
 		t.Fatal(err)
 	}
 	return &signer{
-		dkim.Signature{Domain: domain, Selector: "s", Key: key, Canon: dkim.CanonPair{Header: dkim.Relaxed, Body: dkim.Simple}, Oversign: []string{"From", "Subject"}},
+		dkim.Signature{
+			Domain: domain, Selector: "s", Key: key, Canon: dkim.CanonPair{Header: dkim.Relaxed, Body: dkim.Simple}, Oversign: []string{"From", "Subject"},
+		},
 		dkimtest.TXT("s._domainkey."+domain, "v=DKIM1; k=ed25519; p="+base64.StdEncoding.EncodeToString(public)),
 	}
 }
@@ -143,16 +145,18 @@ func TestMessage(t *testing.T) {
 		dkim            string // results, from the top
 		dmarc, policy   string
 	}{
-		"signed by both":     {"ann@lists.example", signed, "pass pass", Pass, "reject"},
-		"changed":            {"ann@lists.example", strings.Replace(signed, "Hello.", "Buy!", 1), "fail fail", Fail, "reject"},
-		"by its network":     {"ann@corp.example", testMessage, "", Pass, "reject"},
-		"by nobody":          {"ann@shop.example", testMessage, "", Fail, "reject"},
-		"by another":         {"ann@shop.example", lists.sign(t, testMessage), "pass", Fail, "reject"},
-		"whose key is away":  {"ann@shop.example", away.sign(t, testMessage), "temperror", TempError, "reject"},
-		"no author":          {"ann@corp.example", strings.Replace(testMessage, "From:", "X:", 1), "", PermError, ""},
-		"author unreadable":  {"ann@corp.example", strings.Replace(testMessage, "ann@corp.example", "ann@", 1), "", Fail, ""},
-		"dot behind":         {"ann@corp.example", strings.Replace(testMessage, "ann@corp.example", "ann@corp.example.", 1), "", Pass, "reject"},
-		"many authors":       {"ann@corp.example", strings.Replace(testMessage, "From: ", "From: a@a.test, a@b.test, a@c.test, a@d.test, a@e.test, ", 1), "", Fail, ""},
+		"signed by both":    {"ann@lists.example", signed, "pass pass", Pass, "reject"},
+		"changed":           {"ann@lists.example", strings.Replace(signed, "Hello.", "Buy!", 1), "fail fail", Fail, "reject"},
+		"by its network":    {"ann@corp.example", testMessage, "", Pass, "reject"},
+		"by nobody":         {"ann@shop.example", testMessage, "", Fail, "reject"},
+		"by another":        {"ann@shop.example", lists.sign(t, testMessage), "pass", Fail, "reject"},
+		"whose key is away": {"ann@shop.example", away.sign(t, testMessage), "temperror", TempError, "reject"},
+		"no author":         {"ann@corp.example", strings.Replace(testMessage, "From:", "X:", 1), "", PermError, ""},
+		"author unreadable": {"ann@corp.example", strings.Replace(testMessage, "ann@corp.example", "ann@", 1), "", Fail, ""},
+		"dot behind":        {"ann@corp.example", strings.Replace(testMessage, "ann@corp.example", "ann@corp.example.", 1), "", Pass, "reject"},
+		"many authors": {
+			"ann@corp.example", strings.Replace(testMessage, "From: ", "From: a@a.test, a@b.test, a@c.test, a@d.test, a@e.test, ", 1), "", Fail, "",
+		},
 		"hidden author":      {"ann@shop.example", strings.Replace(testMessage, "From: Ann <ann@", "From: a@, Ann <ann,x@", 1), "", Fail, "reject"},
 		"no address":         {"ann@corp.example", strings.Replace(testMessage, "<ann@corp.example>", "", 1), "", PermError, ""},
 		"two authors":        {"ann@corp.example", strings.Replace(testMessage, "From: ", "From: bob@shop.example, ", 1), "", Fail, "none"},

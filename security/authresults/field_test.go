@@ -24,7 +24,10 @@ func TestField(t *testing.T) {
 	if got := r.Field(); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
-	r = Results{Hostname: "mx.example.org", SPF: SPF{Result: None, Helo: true, Domain: "[192.0.2.1]"}, DMARC: DMARC{Result: None, Domain: "corp.example"}, ARC: ARC{Result: Pass}}
+	r = Results{
+		Hostname: "mx.example.org", SPF: SPF{Result: None, Helo: true, Domain: "[192.0.2.1]"},
+		DMARC: DMARC{Result: None, Domain: "corp.example"}, ARC: ARC{Result: Pass},
+	}
 	want = "Authentication-Results: mx.example.org;\r\n\tspf=none smtp.helo=\"[192.0.2.1]\";\r\n\tdkim=none;\r\n\tdmarc=none header.from=corp.example;\r\n\tarc=pass\r\n"
 	if got := r.Field(); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)

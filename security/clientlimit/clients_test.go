@@ -132,7 +132,7 @@ func TestListenerEvictsBusiestClient(t *testing.T) {
 func TestListenerClosesConnectionsWhenOutOfDescriptors(t *testing.T) {
 	var overloaded atomic.Bool
 	overloaded.Store(true)
-	p := open(t, Options{MaxTotal: 4, Guard: Guard{Overloaded: func(net.Conn) bool { return overloaded.Load() }}})
+	p := open(t, Options{MaxTotal: 4, Overloaded: func(net.Conn) bool { return overloaded.Load() }})
 	p.closed(p.dial("127.0.0.1"))
 	overloaded.Store(false)
 	p.dial("127.0.0.1")

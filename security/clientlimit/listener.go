@@ -66,7 +66,8 @@ func (l *Listener) SetLimits(limit, perClient int) {
 	l.o.MaxPerClient = perClient
 }
 
-// Accept implements net.Listener.
+// Accept implements net.Listener. It returns only a connection that the limits admit. If a limit is reached, it closes
+// either the new connection or the one that admit displaces.
 func (l *Listener) Accept() (net.Conn, error) {
 	for {
 		conn, err := l.Listener.Accept()
@@ -139,7 +140,8 @@ func (l *Listener) closeExcess(c *connection, reason string) {
 	defer l.mu.Unlock()
 	if l.o.Log != nil && time.Since(l.lastWarning) >= logInterval {
 		l.lastWarning = time.Now()
-		l.o.Log.Warn("closing connections because a connection limit was reached", "port", l.o.Name, "reason", reason, "client", c.client, "has", len(l.clients[c.client]), "all", l.total)
+		l.o.Log.Warn("closing connections because a connection limit was reached", "port", l.o.Name,
+			"reason", reason, "client", c.client, "has", len(l.clients[c.client]), "all", l.total)
 	}
 }
 

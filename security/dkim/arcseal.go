@@ -18,7 +18,9 @@ func (c *Chain) Sealable() bool {
 // Seal returns the three fields of the next ARC set, to be prepended to the header. found is the status of the
 // existing chain, and bodyHash uses the canonicalization s.Canon.Body. results are trusted authentication
 // results, each "method=result …", and authservID identifies the server that produced them.
-func (c *Chain) Seal(h header.Header, found ChainStatus, bodyHash []byte, authservID string, results []string, s Signature, now time.Time) (header.Header, error) {
+func (c *Chain) Seal(
+	h header.Header, found ChainStatus, bodyHash []byte, authservID string, results []string, s Signature, now time.Time,
+) (header.Header, error) {
 	instance := c.maxInstance + 1
 	var next arcSet
 	next.results = arcResultsField(instance, authservID, found, results)
@@ -47,11 +49,12 @@ func (c *Chain) Seal(h header.Header, found ChainStatus, bodyHash []byte, authse
 
 // arcResultsField builds the ARC-Authentication-Results field (RFC 8617, section 4.1.1).
 func arcResultsField(instance int, authservID string, found ChainStatus, results []string) header.Field {
-	value := "i=" + strconv.Itoa(instance) + "; " + authservID + ";\n arc=" + string(found)
+	var value strings.Builder
+	value.WriteString("i=" + strconv.Itoa(instance) + "; " + authservID + ";\n arc=" + string(found))
 	for _, r := range results {
-		value += ";\n " + r
+		value.WriteString(";\n " + r)
 	}
-	return header.NewField(arcResultsName, value)
+	return header.NewField(arcResultsName, value.String())
 }
 
 // TrustedAuthResults returns the results in the Authentication-TrustedAuthResults fields from the given servers (RFC 8601, section

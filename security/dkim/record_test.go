@@ -34,7 +34,10 @@ func TestRecords(t *testing.T) {
 			}
 		}
 	}
-	for _, bad := range []string{"", "v=DKIM2; p=AA==", "k=rsa", "k=dsa; p=AA==", "p=AA==", "k=ed25519; p=AA==", "p=-", e.record + "; h=sha1", "k=rsa; " + e.record[len("v=DKIM1; k=ed25519; "):]} {
+	for _, bad := range []string{
+		"", "v=DKIM2; p=AA==", "k=rsa", "k=dsa; p=AA==", "p=AA==", "k=ed25519; p=AA==",
+		"p=-", e.record + "; h=sha1", "k=rsa; " + e.record[len("v=DKIM1; k=ed25519; "):],
+	} {
 		if _, err := ParseRecord(bad); err == nil {
 			t.Errorf("ParseRecord(%q) succeeded, want an error", bad)
 		}

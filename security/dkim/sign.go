@@ -111,21 +111,12 @@ func (s *Signature) validate() error {
 	if s.Identity == "" {
 		return nil
 	}
-	_, domain, ok := cutLast(s.Identity, "@")
+	_, domain, ok := strings.CutLast(s.Identity, "@")
 	domain = strings.ToLower(domain)
 	if !ok || (domain != s.Domain && !strings.HasSuffix(domain, "."+s.Domain)) || !isValidDomain(domain) {
 		return fmt.Errorf("cannot sign the message: the identity %q is not within the domain %s (RFC 6376, section 3.5)", s.Identity, s.Domain)
 	}
 	return nil
-}
-
-// cutLast is like strings.Cut, but splits at the last occurrence of sep.
-func cutLast(s, sep string) (before, after string, ok bool) {
-	i := strings.LastIndex(s, sep)
-	if i < 0 {
-		return s, "", false
-	}
-	return s[:i], s[i+len(sep):], true
 }
 
 // isValidDomain reports whether s is valid in d= or s=: ASCII labels of lowercase letters, digits, "-" and "_" (RFC

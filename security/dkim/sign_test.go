@@ -78,10 +78,13 @@ var messages = map[string]string{
 	"folded":         "Date: Mon, 2 Jan 2006 15:04:05 -0700\r\nFrom:\r\n  =?utf-8?q?A=C3=A9?=\r\n\t<a@example.org>\r\nSUBJECT  :   one   two\t \r\n three \r\n\tfour\r\nto:b@example.net,\r\n c@example.net\r\nX-Empty:\r\nX-White: \r\n\r\nx\r\n",
 	"repeated":       "Date: Mon, 2 Jan 2006 15:04:05 -0700\r\nReceived: one\r\nReceived: two\r\nFrom: a@example.org\r\nTo: b@example.net\r\nSubject: one\r\nComments: 1\r\nSubject: two\r\nList-Id: <l.example.org>\r\nComments: 2\r\n\r\nx\r\n",
 	"8-bit":          "Date: Mon, 2 Jan 2006 15:04:05 -0700\r\nFrom: a@example.org\r\nSubject: caf\xe9 \x01\r\nContent-Transfer-Encoding: 8bit\r\n\r\nna\xefve \xff\xfe\r\n\xc3\xa9\r\n",
-	"long lines":     "Date: Mon, 2 Jan 2006 15:04:05 -0700\r\nFrom: a@example.org\r\nSubject: " + strings.Repeat("long ", 180) + "\r\nTo: " + strings.Repeat("someone@example.net,\r\n ", 300) + "b@example.net\r\n\r\n" + strings.Repeat("x", 5000) + "\r\n" + strings.Repeat("word  ", 150) + "\r\n",
-	"UTF-8":          "Date: Mon, 2 Jan 2006 15:04:05 -0700\r\nFrom: Jos\u00e9 <jos\u00e9@example.org>\r\nTo: \u7528\u6237@example.net\r\nSubject: \u4f60\u597d\r\n\r\n\u4e16\u754c\r\n",
-	"dots":           "Date: Mon, 2 Jan 2006 15:04:05 -0700\r\nFrom: a@example.org\r\nSubject: .\r\n\r\n.\r\n..\r\n.x\r\n",
-	"large":          "Date: Mon, 2 Jan 2006 15:04:05 -0700\r\nFrom: a@example.org\r\nSubject: large\r\n\r\n" + strings.Repeat("A line of text.\r\n\r\n", 20000),
+	"long lines": "Date: Mon, 2 Jan 2006 15:04:05 -0700\r\nFrom: a@example.org\r\nSubject: " + strings.Repeat("long ", 180) + "\r\nTo: " +
+		strings.Repeat("someone@example.net,\r\n ", 300) + "b@example.net\r\n\r\n" +
+		strings.Repeat("x", 5000) + "\r\n" + strings.Repeat("word  ", 150) + "\r\n",
+	"UTF-8": "Date: Mon, 2 Jan 2006 15:04:05 -0700\r\nFrom: Jos\u00e9 <jos\u00e9@example.org>\r\nTo: \u7528\u6237@example.net\r\nSubject: \u4f60\u597d\r\n\r\n\u4e16\u754c\r\n",
+	"dots":  "Date: Mon, 2 Jan 2006 15:04:05 -0700\r\nFrom: a@example.org\r\nSubject: .\r\n\r\n.\r\n..\r\n.x\r\n",
+	"large": "Date: Mon, 2 Jan 2006 15:04:05 -0700\r\nFrom: a@example.org\r\nSubject: large\r\n\r\n" +
+		strings.Repeat("A line of text.\r\n\r\n", 20000),
 }
 
 // sign puts signatures before a message, as delivery does.
@@ -328,7 +331,8 @@ func TestParseTags(t *testing.T) {
 
 func BenchmarkField(b *testing.B) {
 	message := "Received: x\r\nReceived: y\r\nFrom: a@example.org\r\nTo: b@example.net\r\nSubject: s\r\nDate: d\r\n" +
-		"Message-ID: <1@example.org>\r\nMIME-Version: 1.0\r\nContent-Type: text/plain\r\n\r\n" + strings.Repeat("A line of sixty-four octets, as mail of ten kilobytes has it..\r\n", 160)
+		"Message-ID: <1@example.org>\r\nMIME-Version: 1.0\r\nContent-Type: text/plain\r\n\r\n" +
+		strings.Repeat("A line of sixty-four octets, as mail of ten kilobytes has it..\r\n", 160)
 	for name, p := range map[string]pair{"rsa-2048": rsaPair(b, true), "ed25519": ed25519Pair(b)} {
 		b.Run(name, func(b *testing.B) {
 			s := Signature{

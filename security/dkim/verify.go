@@ -85,7 +85,7 @@ func ParseSignature(f header.Field) (*ReceivedSignature, error) {
 	}
 	s.identity = s.Domain
 	if tags["i"] != "" {
-		_, domain, at := cutLast(tags["i"], "@")
+		_, domain, at := strings.CutLast(tags["i"], "@")
 		s.identity = strings.ToLower(domain)
 		if !at || (s.identity != s.Domain && !strings.HasSuffix(s.identity, "."+s.Domain)) {
 			return s, errors.New("identity (i=) is outside the signing domain")

@@ -157,8 +157,10 @@ func TestWrongSignatures(t *testing.T) {
 		"top domain": {swap("d=example.org", "d=org"), nil}, "identity": {swap("d=example.org", "i=@example.net; d=example.org"), nil},
 		"query": {swap("v=1", "v=1; q=http"), nil}, "expired": {swap("v=1", "v=1; x=2000"), nil}, "no time": {swap("v=1", "v=1; x=soon"), nil},
 		"no author": {swap("h=from:from", "h=to"), nil}, "no tags": {swap("v=1;", "v=1; nothing;"), nil}, "no body hash": {swap("bh=", "bx="), nil},
-		"no record": {func() error { return verifyAll(t, []byte(message), nil, time.Now())[0] }, errNoKey}, "revoked": {record("v=DKIM1; k=ed25519; p="), errRevoked},
-		"another key": {record(ed25519Pair(t).record), ErrBadSignature}, "for web": {record(e.record + "; s=web"), nil}, "for mail": {record(e.record + "; s=email:web"), errors.ErrUnsupported},
+		"no record":   {func() error { return verifyAll(t, []byte(message), nil, time.Now())[0] }, errNoKey},
+		"revoked":     {record("v=DKIM1; k=ed25519; p="), errRevoked},
+		"another key": {record(ed25519Pair(t).record), ErrBadSignature}, "for web": {record(e.record + "; s=web"), nil},
+		"for mail": {record(e.record + "; s=email:web"), errors.ErrUnsupported},
 	} {
 		err := c.try()
 		if c.want == errors.ErrUnsupported { // marks a case that must verify

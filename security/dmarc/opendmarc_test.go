@@ -51,7 +51,8 @@ func TestOpenDMARC(t *testing.T) {
 	queries := []query{
 		{"plain.example", nil}, {"plain.example", []Identity{dkim("plain.example")}}, {"plain.example", []Identity{spf("bounces.plain.example")}},
 		{"plain.example", []Identity{dkim("other.example"), spf("third.example")}}, {"a.b.plain.example", []Identity{spf("c.plain.example")}},
-		{"there.sub.example", nil}, {"there.sub.example", []Identity{dkim("sub.example")}}, {"sub.example", nil}, {"own.sub.example", nil}, {"nothing.example", []Identity{dkim("nothing.example")}},
+		{"there.sub.example", nil}, {"there.sub.example", []Identity{dkim("sub.example")}}, {"sub.example", nil},
+		{"own.sub.example", nil}, {"nothing.example", []Identity{dkim("nothing.example")}},
 		{"mail.strict.example", []Identity{dkim("strict.example")}}, {"strict.example", []Identity{spf("strict.example")}},
 	}
 	r := dkimtest.Resolver(t, records)

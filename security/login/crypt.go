@@ -125,8 +125,8 @@ func parseBcrypt(text string) (PasswordHash, error) {
 	}}, nil
 }
 
-// parseYescrypt parses a yescrypt hash with the parameters that crypt(3) generates. The library limits its
-// memory to 1 GiB.
+// parseYescrypt parses a yescrypt hash with the parameters that crypt(3) generates. The bounds on N and r are
+// those that the library supports, and limit the memory to 1 GiB.
 func parseYescrypt(text string, parts []string) (PasswordHash, error) {
 	// parts holds "", "y", three characters of parameters, the salt, and a 256-bit digest in 43 characters.
 	if len(parts) != 5 || len(parts[4]) != 43 || len(parts[2]) != 3 {

@@ -57,7 +57,9 @@ func dialDovecot(ctx context.Context, server string) (*dovecotConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &dovecotConn{server: server, conn: conn, lines: bufio.NewScanner(conn), done: make(chan struct{}), pending: map[uint32]chan []string{}, lastRead: time.Now()}
+	c := &dovecotConn{
+		server: server, conn: conn, lines: bufio.NewScanner(conn), done: make(chan struct{}), pending: map[uint32]chan []string{}, lastRead: time.Now(),
+	}
 	c.lines.Buffer(nil, maxLineBytes)
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	err = c.handshake()

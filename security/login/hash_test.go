@@ -71,7 +71,9 @@ func TestUnusualPasswordsMatchExternalHashes(t *testing.T) {
 	}
 	for _, word := range passwords {
 		var list []string
-		for _, salt := range []string{"$1$a", "$5$rounds=1000$abcdefghijklmnop", "$6$xy", "$2b$04$abcdefghijklmnopqrstuu", "$y$j75$F5Jx5fExrKuPp53xLKQ..1", "$7$8U..../....abc"} {
+		for _, salt := range []string{
+			"$1$a", "$5$rounds=1000$abcdefghijklmnop", "$6$xy", "$2b$04$abcdefghijklmnopqrstuu", "$y$j75$F5Jx5fExrKuPp53xLKQ..1", "$7$8U..../....abc",
+		} {
 			list = append(list, hashed(python, "-W", "ignore", "-c", "import crypt,sys; print(crypt.crypt(sys.argv[1], sys.argv[2]))", word, salt))
 		}
 		for _, name := range []string{"SSHA", "SSHA512", "SHA512-CRYPT", "PBKDF2", "ARGON2ID", "SCRAM-SHA-1", "SCRAM-SHA-256"} {
@@ -89,13 +91,20 @@ func TestUnusualPasswordsMatchExternalHashes(t *testing.T) {
 func TestInvalidStoredValuesMatchNoPassword(t *testing.T) {
 	const sha = "$6$salt$Y6g9DOGvmKi.rUZj4wYRsu81e/xiQjZOHDVgZQsASfa8nA3EvFKBHUDMWxS2ICbOEloc1kersS3PKn8yosbNh1"
 	for text, want := range map[string]error{
-		"": errNoPassword, " ": errNoPassword, ":1000:": errNoPassword, "*": errAccountLocked, "!": errAccountLocked, "!!": errAccountLocked, "!*": errAccountLocked, "x": errAccountLocked, "x:1000:1000": errAccountLocked,
-		"!" + sha: errAccountLocked, "*{PLAIN}secret": errAccountLocked, "{PLAIN}": errNoPassword, "{CLEARTEXT}:1:1": errNoPassword, "{SSHA}": errNoPassword, "{CRYPT}": ErrUnknownHash, "{CRYPT}x": ErrUnknownHash,
-		"{NTLM}abc": ErrUnknownHash, "{SSHA}abcd": ErrUnknownHash, "{SSHA}not base64!": ErrUnknownHash, "{PBKDF2}$1$a$0$": ErrUnknownHash, "{PBKDF2}x": ErrUnknownHash,
-		"{SCRAM-SHA-256}": errNoPassword, "{SCRAM-SHA-256}4096,,,": ErrUnknownHash, "{SCRAM-SHA-1}0,YQ==,5en6G6MezRroT3XKqkdPOmY/BfQ=,": ErrUnknownHash, "{SCRAM-SHA-1}999999999,YQ==,5en6G6MezRroT3XKqkdPOmY/BfQ=,x": ErrHashTooCostly,
-		"$6$": ErrUnknownHash, "$6$salt$": ErrUnknownHash, "$6$salt": ErrUnknownHash, "$6$salt$short": ErrUnknownHash, "$6$rounds=x$salt$" + sha[8:]: ErrUnknownHash, "$1$$": ErrUnknownHash,
-		"$2b$05$": ErrUnknownHash, "$2b$05$abcdefghijklmnopqrstuu": ErrUnknownHash, "$2x$05$abcdefghijklmnopqrstuupx2xBUC4954936wVIjyyPHmUBFu0wCW": ErrUnknownHash,
-		"$y$": ErrUnknownHash, "$y$j9T$": ErrUnknownHash, "$y$j9T$salt$": ErrUnknownHash, "$7$": ErrUnknownHash, "$7$CU..../....$": ErrUnknownHash, "$9$abc$def": ErrUnknownHash,
+		"": errNoPassword, " ": errNoPassword, ":1000:": errNoPassword, "*": errAccountLocked, "!": errAccountLocked,
+		"!!": errAccountLocked, "!*": errAccountLocked, "x": errAccountLocked, "x:1000:1000": errAccountLocked,
+		"!" + sha: errAccountLocked, "*{PLAIN}secret": errAccountLocked, "{PLAIN}": errNoPassword,
+		"{CLEARTEXT}:1:1": errNoPassword, "{SSHA}": errNoPassword, "{CRYPT}": ErrUnknownHash, "{CRYPT}x": ErrUnknownHash,
+		"{NTLM}abc": ErrUnknownHash, "{SSHA}abcd": ErrUnknownHash, "{SSHA}not base64!": ErrUnknownHash,
+		"{PBKDF2}$1$a$0$": ErrUnknownHash, "{PBKDF2}x": ErrUnknownHash,
+		"{SCRAM-SHA-256}": errNoPassword, "{SCRAM-SHA-256}4096,,,": ErrUnknownHash, "{SCRAM-SHA-1}0,YQ==,5en6G6MezRroT3XKqkdPOmY/BfQ=,": ErrUnknownHash,
+		"{SCRAM-SHA-1}999999999,YQ==,5en6G6MezRroT3XKqkdPOmY/BfQ=,x": ErrHashTooCostly,
+		"$6$": ErrUnknownHash, "$6$salt$": ErrUnknownHash, "$6$salt": ErrUnknownHash,
+		"$6$salt$short": ErrUnknownHash, "$6$rounds=x$salt$" + sha[8:]: ErrUnknownHash, "$1$$": ErrUnknownHash,
+		"$2b$05$": ErrUnknownHash, "$2b$05$abcdefghijklmnopqrstuu": ErrUnknownHash,
+		"$2x$05$abcdefghijklmnopqrstuupx2xBUC4954936wVIjyyPHmUBFu0wCW": ErrUnknownHash,
+		"$y$": ErrUnknownHash, "$y$j9T$": ErrUnknownHash, "$y$j9T$salt$": ErrUnknownHash,
+		"$7$": ErrUnknownHash, "$7$CU..../....$": ErrUnknownHash, "$9$abc$def": ErrUnknownHash,
 		"$argon2id$": ErrUnknownHash, "$argon2id$v=19$m=0,t=0,p=0$YWJj$YWJj": ErrUnknownHash, "$argon2id$v=19$m=65536,t=3,p=1$$": ErrUnknownHash,
 		"$argon2id$v=19$m=4000000000,t=3,p=1$VKyewX/yKQgq1JYNtWkHrg$t5pKoh1hmg2AbHTd7Ght4aAZbxbP6GxMmP50AlfUm0E": ErrHashTooCostly,
 		"$6$rounds=999999999$salt$" + sha[8:]: ErrHashTooCostly, "$2b$31$abcdefghijklmnopqrstuupx2xBUC4954936wVIjyyPHmUBFu0wCW": ErrHashTooCostly,

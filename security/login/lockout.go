@@ -7,9 +7,10 @@ import (
 )
 
 const (
-	// MaxFailedAttempts is the number of failed attempts allowed within window.
+	// MaxFailedAttempts is the number of failed attempts allowed within LockoutWindow.
 	MaxFailedAttempts = 10
-	lockoutWindow     = 10 * time.Minute
+	// LockoutWindow is how long a failed attempt counts.
+	LockoutWindow = 10 * time.Minute
 	// maxLockoutEntries limits the size of each map. evictionSample is the number of entries considered for eviction.
 	maxLockoutEntries = 10_000
 	evictionSample    = 16
@@ -87,7 +88,7 @@ func (t *Lockout) CancelAttempt(client string, start time.Time) {
 // recentLocked returns the times of the failures of who within the window.
 func (t *Lockout) recentLocked(client string, now time.Time) []time.Time {
 	all := t.failures[client]
-	for len(all) > 0 && now.Sub(all[0]) > lockoutWindow {
+	for len(all) > 0 && now.Sub(all[0]) > LockoutWindow {
 		all = all[1:]
 	}
 	return all

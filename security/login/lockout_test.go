@@ -22,7 +22,7 @@ func TestLockoutAfterMaxFailures(t *testing.T) {
 	if g.IsLockedOut("a", now) || !g.BeginAttempt("a", now) || g.BeginAttempt("a", now) {
 		t.Error("Forgive() did not allow exactly one more attempt")
 	}
-	if now = now.Add(lockoutWindow); g.IsLockedOut("a", now) {
+	if now = now.Add(LockoutWindow); g.IsLockedOut("a", now) {
 		t.Error("the lockout did not expire")
 	}
 }

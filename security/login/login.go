@@ -127,7 +127,7 @@ type sourceResult struct {
 // block the next, but if no source accepts and any has failed, the result is an error rather than a rejection.
 func (l *Logins) Check(ctx context.Context, names []string, client netip.Addr, name, password string) (login string, err error) {
 	if !WellFormed(name, password) {
-		l.logResult(ctx, sourceResult{Result: Result{Reason: "malformed user name or password"}}, client, name)
+		l.logResult(ctx, sourceResult{Reason: "malformed user name or password"}, client, name)
 		return "", nil
 	}
 	a := Attempt{Login: name, Password: password, Client: client}
@@ -159,7 +159,8 @@ func (l *Logins) Check(ctx context.Context, names []string, client netip.Addr, n
 			slow := sources[next-1]
 			slow.failedAtNanos.Store(time.Now().UnixNano())
 			if slow.shouldWarn() {
-				l.log.WarnContext(ctx, "authentication backend is slow, so the next one is also being tried; check that it is running and reachable", "by", slow.Name, "took", hedgeDelay)
+				l.log.WarnContext(ctx, "authentication backend is slow, so the next one is also being tried; check that it is running and reachable", "by", slow.Name,
+					"took", hedgeDelay)
 			}
 		}
 	}

@@ -127,7 +127,8 @@ func TestCheckCombinesBackendResults(t *testing.T) {
 					}
 					time.Sleep(10 * time.Second) // let the hung check end
 				}
-				if response := log.String(); strings.Contains(response, "secret") || strings.Contains(response, "sesame") || !strings.Contains(response, "client=192.0.2.7") {
+				if response := log.String(); strings.Contains(response, "secret") ||
+					strings.Contains(response, "sesame") || !strings.Contains(response, "client=192.0.2.7") {
 					t.Errorf("the log contains a password or lacks the client address:\n%s", response)
 				}
 			})
@@ -159,7 +160,8 @@ func TestOutageWarningsAreRateLimited(t *testing.T) {
 				try(2) // within ten minutes
 				time.Sleep(warnInterval)
 				try(4)
-				if response := log.String(); !strings.Contains(response, c.want) || !strings.Contains(response, "by=boxes") || !strings.Contains(response, "check that") {
+				if response := log.String(); !strings.Contains(response, c.want) ||
+					!strings.Contains(response, "by=boxes") || !strings.Contains(response, "check that") {
 					t.Errorf("want %q, the backend's name and a hint in the log:\n%s", c.want, response)
 				}
 			})
@@ -184,7 +186,8 @@ func TestLoginEndsOnPasswordChangeOrExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		stored, broken := map[string]string{"ann": "secret"}, false
 		l, _ := logins(t, &Source{Name: "server", Backend: knows("bob", "sesame")}, &Source{Name: "table", Backend: NewPasswords(PasswordsOptions{
-			Name: "table", AllowPlaintext: true, Limiter: NewHashLimiter(), Cache: NewSuccessCache(time.Now), Find: func(_ context.Context, login string) (string, error) {
+			Name: "table", AllowPlaintext: true, Limiter: NewHashLimiter(), Cache: NewSuccessCache(time.Now),
+			Find: func(_ context.Context, login string) (string, error) {
 				if broken {
 					return "", errors.New("no table")
 				}
@@ -224,12 +227,16 @@ func TestLoginEndsOnPasswordChangeOrExpiry(t *testing.T) {
 
 // A sender table entry for bob@corp.example applies to bob if the backend ignores domains.
 func TestSenderTableMatchesLoginWithoutDomain(t *testing.T) {
-	l, _ := logins(t, &Source{Name: "people", Senders: func(context.Context, string, mail.Address) (string, error) { return "bob@corp.example", nil }, Backend: NewPasswords(PasswordsOptions{
-		Name: "people", AllowPlaintext: true, Limiter: NewHashLimiter(), Cache: NewSuccessCache(time.Now), Find: func(_ context.Context, login string) (string, error) {
-			local, _, _ := strings.Cut(login, "@")
-			return map[string]string{"bob": "secret", "eve": "other"}[local], nil
-		},
-	})})
+	l, _ := logins(t, &Source{
+		Name: "people", Senders: func(context.Context, string, mail.Address) (string, error) { return "bob@corp.example", nil },
+		Backend: NewPasswords(PasswordsOptions{
+			Name: "people", AllowPlaintext: true, Limiter: NewHashLimiter(), Cache: NewSuccessCache(time.Now),
+			Find: func(_ context.Context, login string) (string, error) {
+				local, _, _ := strings.Cut(login, "@")
+				return map[string]string{"bob": "secret", "eve": "other"}[local], nil
+			},
+		}),
+	})
 	for login, allowed := range map[string]bool{"bob@corp.example": true, "eve@corp.example": false} {
 		got, err := l.Check(t.Context(), []string{"people"}, client, login, map[string]string{"bob@corp.example": "secret", "eve@corp.example": "other"}[login])
 		if err != nil || got == "" {
@@ -244,9 +251,11 @@ func TestSenderTableMatchesLoginWithoutDomain(t *testing.T) {
 func TestMaySendUsesAuthenticatingSource(t *testing.T) {
 	allowed := map[string]string{"sales@corp.example": "Ann@corp.example,  bob", "ann@corp.example": "ann@corp.example", "none@corp.example": " , "}
 	names := []string{"staff", "any", "else"}
-	l, _ := logins(t, &Source{Name: "any", Backend: knows("eve", "x")}, &Source{Name: "else", Backend: knows("bob", "y"), Senders: func(context.Context, string, mail.Address) (string, error) {
-		return "bob", nil
-	}}, &Source{Name: "staff", Senders: func(_ context.Context, _ string, a mail.Address) (string, error) {
+	l, _ := logins(t, &Source{Name: "any", Backend: knows("eve", "x")}, &Source{
+		Name: "else", Backend: knows("bob", "y"), Senders: func(context.Context, string, mail.Address) (string, error) {
+			return "bob", nil
+		},
+	}, &Source{Name: "staff", Senders: func(_ context.Context, _ string, a mail.Address) (string, error) {
 		if a.Local == "broken" {
 			return "", errors.New("no table")
 		}
@@ -311,18 +320,22 @@ func TestAccountOmitsIgnoredNameParts(t *testing.T) {
 		reads       func(string) string
 		login, want string
 	}{
-		{"whole", whole, "bob@corp.example", "bob@corp.example"}, {"whole", whole, "bob+x@corp.example", "bob+x@corp.example"}, {"whole", whole, "bob+x", "bob+x"},
+		{"whole", whole, "bob@corp.example", "bob@corp.example"},
+		{"whole", whole, "bob+x@corp.example", "bob+x@corp.example"}, {"whole", whole, "bob+x", "bob+x"},
 		{"name alone", local, "bob", "bob"}, {"name alone", local, "bob@corp.example", "bob"}, {"name alone", local, "bob+x@corp.example", "bob+x"},
 		{"without detail", plain, "bob+x@corp.example", "bob@corp.example"}, {"without detail", plain, "bob@corp.example", "bob@corp.example"},
 	} {
 		t.Run(x.name+" "+x.login, func(t *testing.T) {
 			account := x.reads(x.login)
-			stored := NewPasswords(PasswordsOptions{Name: "staff", Limiter: NewHashLimiter(), Cache: NewSuccessCache(time.Now), AllowPlaintext: true, Find: func(_ context.Context, login string) (string, error) {
-				if x.reads(login) == account {
-					return "secret", nil
-				}
-				return "", nil
-			}})
+			stored := NewPasswords(PasswordsOptions{
+				Name: "staff", Limiter: NewHashLimiter(), Cache: NewSuccessCache(time.Now),
+				AllowPlaintext: true, Find: func(_ context.Context, login string) (string, error) {
+					if x.reads(login) == account {
+						return "secret", nil
+					}
+					return "", nil
+				},
+			})
 			queried := 0
 			check := func(_ context.Context, a Attempt) (Result, error) {
 				if queried++; x.reads(a.Login) == account && a.Password == "secret" {
@@ -360,7 +373,9 @@ func TestPasswords(t *testing.T) {
 		return response.Login + response.Reason
 	}
 	for range 2 {
-		for login, want := range map[string]string{"ann": "ann", "locked": "the account is locked", "odd": "the stored hash has an unknown format", "nobody": "no password is stored"} {
+		for login, want := range map[string]string{
+			"ann": "ann", "locked": "the account is locked", "odd": "the stored hash has an unknown format", "nobody": "no password is stored",
+		} {
 			if got := check(login, "open sesame"); got != want {
 				t.Errorf("Check(%s) = %q, want %q", login, got, want)
 			}
@@ -446,9 +461,12 @@ func TestNamesOfAnAccount(t *testing.T) {
 		t.Fatal(err)
 	}
 	source := func(name string, stored func(login string) string) *Source {
-		return &Source{Name: name, Timeout: time.Minute, Backend: NewPasswords(PasswordsOptions{Name: name, Limiter: NewHashLimiter(), Cache: NewSuccessCache(time.Now), AllowPlaintext: true,
-			Find: func(_ context.Context, login string) (string, error) { return stored(login), nil }}),
-			Senders: func(context.Context, string, mail.Address) (string, error) { return "bob@corp.example", nil }}
+		return &Source{
+			Name: name, Timeout: time.Minute,
+			Backend: NewPasswords(PasswordsOptions{Name: name, Limiter: NewHashLimiter(), Cache: NewSuccessCache(time.Now), AllowPlaintext: true,
+				Find: func(_ context.Context, login string) (string, error) { return stored(login), nil }}),
+			Senders: func(context.Context, string, mail.Address) (string, error) { return "bob@corp.example", nil },
+		}
 	}
 	known.Set([]*Source{
 		source("bare", func(login string) string {
@@ -477,7 +495,8 @@ func TestNamesOfAnAccount(t *testing.T) {
 		if names := known.AccountNames([]string{x.source}, login, []string{"corp.example"}); !slices.Equal(names, x.names) {
 			t.Errorf("Names(%s) at %s = %q, want %q", x.written, x.source, names, x.names)
 		}
-		if allowed, err := known.MaySend(t.Context(), []string{x.source}, login, mail.Address{Local: "bob", Domain: "corp.example"}); allowed != x.allowed || err != nil {
+		if allowed, err := known.MaySend(t.Context(), []string{x.source}, login,
+			mail.Address{Local: "bob", Domain: "corp.example"}); allowed != x.allowed || err != nil {
 			t.Errorf("MaySend(%s) at %s = %t, %v; want %t", x.written, x.source, allowed, err, x.allowed)
 		}
 	}

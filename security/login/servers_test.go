@@ -134,12 +134,16 @@ func TestBrokenBackendsReturnErrors(t *testing.T) {
 	}
 	deaf := func(c net.Conn) { _, _ = io.WriteString(c, greeting); silent(c) }
 	for name, b := range map[string]Backend{
-		"dovecot dead": NewDovecot([]string{"/nonexistent/auth"}), "dovecot hangs": NewDovecot([]string{listen(t, silent)}), "dovecot hangs up": NewDovecot([]string{listen(t, hangUp)}),
+		"dovecot dead": NewDovecot([]string{"/nonexistent/auth"}), "dovecot hangs": NewDovecot([]string{listen(t, silent)}),
+		"dovecot hangs up":       NewDovecot([]string{listen(t, hangUp)}),
 		"dovecot greets in part": NewDovecot([]string{listen(t, half(greeting[:20]))}), "dovecot is deaf": NewDovecot([]string{listen(t, deaf)}),
-		"dovecot is another": NewDovecot([]string{listen(t, half("VERSION\t2\t0\nDONE\n"))}), "dovecot without PLAIN": NewDovecot([]string{listen(t, half("VERSION\t1\t0\nMECH\tLOGIN\nDONE\n"))}),
-		"saslauthd dead": NewSaslauthd("/nonexistent/mux"), "saslauthd hangs": NewSaslauthd(listen(t, silent)), "saslauthd hangs up": NewSaslauthd(listen(t, hangUp)),
+		"dovecot is another":    NewDovecot([]string{listen(t, half("VERSION\t2\t0\nDONE\n"))}),
+		"dovecot without PLAIN": NewDovecot([]string{listen(t, half("VERSION\t1\t0\nMECH\tLOGIN\nDONE\n"))}),
+		"saslauthd dead":        NewSaslauthd("/nonexistent/mux"), "saslauthd hangs": NewSaslauthd(listen(t, silent)),
+		"saslauthd hangs up":        NewSaslauthd(listen(t, hangUp)),
 		"saslauthd answers in part": NewSaslauthd(listen(t, half("\x00\x02O"))), "saslauthd is another": NewSaslauthd(listen(t, half("\x00\x02hi"))),
-		"command dead": command("/nonexistent/check"), "command hangs": command("/bin/sh", "-c", "sleep 100 & wait"), "command fails": command("/bin/sh", "-c", "exit 2"), "command is killed": command("/bin/sh", "-c", "kill -9 $$"),
+		"command dead": command("/nonexistent/check"), "command hangs": command("/bin/sh", "-c", "sleep 100 & wait"),
+		"command fails": command("/bin/sh", "-c", "exit 2"), "command is killed": command("/bin/sh", "-c", "kill -9 $$"),
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -182,10 +186,12 @@ func TestCommand(t *testing.T) {
 // responses.
 func TestSaslauthdTemporaryFailuresAreErrors(t *testing.T) {
 	for response, fails := range map[string]bool{
-		"NO": false, "NO Incorrect password": false, "NO Invalid username": false, "NO PAM auth error": false, "NO PAM acct error": false, "NO Account expired": false, "NO Password expired": false,
+		"NO": false, "NO Incorrect password": false, "NO Invalid username": false, "NO PAM auth error": false,
+		"NO PAM acct error": false, "NO Account expired": false, "NO Password expired": false,
 		"NO krb5_get_init_creds_password failed": false, "NO remote server rejected your credentials": false,
 		"NO [ALERT] Couldn't contact remote authentication server": true, "NO [ALERT] The remote authentication server is currently unavailable": true,
-		"NO [ALERT] Unexpected response from remote authentication server": true, "NO [ALERT] saslauthd internal error": true, "NO saslauthd internal error": true,
+		"NO [ALERT] Unexpected response from remote authentication server": true,
+		"NO [ALERT] saslauthd internal error":                              true, "NO saslauthd internal error": true,
 		"NO internal mechanism failure": true, "NO PAM start error": true, "NO krb5_verify_init_creds failed": true,
 		"NO Username lookup failure: Input/output error": true, "NO Insufficient permission to access NIS authentication database (saslauthd)": true,
 	} {

@@ -155,7 +155,8 @@ func (s *Source) fetchOnce(ctx context.Context, domain, id string, seen CachedPo
 			s.mu.Unlock()
 			return CachedPolicy{}, last.err
 		}
-		if current, ok := s.memory.Load(ctx, domain); ok && current.ID == id && (seen.ID != id || current.Fetched.After(seen.Fetched)) && s.o.Now().Before(current.Until) {
+		if current, ok := s.memory.Load(ctx, domain); ok && current.ID == id &&
+			(seen.ID != id || current.Fetched.After(seen.Fetched)) && s.o.Now().Before(current.Until) {
 			s.mu.Unlock()
 			return current, nil // another fetch has finished in the meantime
 		}

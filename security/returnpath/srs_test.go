@@ -100,7 +100,8 @@ func TestReverseRejectsInvalidAddresses(t *testing.T) {
 		}
 	}
 	// A truncated hash would be easy to guess.
-	if _, err := r.Reverse(mail.Address{Local: strings.Replace(forwarded.Local, "=", "=", 1)[:5] + forwarded.Local[7:], Domain: forwarded.Domain}, srsNow); !errors.Is(err, errSRSForged) {
+	if _, err := r.Reverse(mail.Address{Local: strings.Replace(forwarded.Local, "=", "=", 1)[:5] + forwarded.Local[7:], Domain: forwarded.Domain},
+		srsNow); !errors.Is(err, errSRSForged) {
 		t.Errorf("Reverse() with a two-character hash: error = %v, want ErrForged", err)
 	}
 }

@@ -34,7 +34,7 @@ type Amendment struct {
 // every client that the records allow. The addresses come first and need no lookup, so that no other term can
 // keep them from passing.
 func Amend(ctx context.Context, resolver dns.ClientResolver, domain string, records []string, add []netip.Addr) Amendment {
-	a := &amender{costWalker: costWalker{evaluation: evaluation{ctx: ctx, resolver: resolver}}, domain: domain}
+	a := &amender{ctx: ctx, resolver: resolver, domain: domain}
 	if len(records) > 1 {
 		a.Problems = append(a.Problems, fmt.Sprintf("there are %d records instead of one", len(records)))
 		a.changed = true
@@ -60,7 +60,8 @@ func Amend(ctx context.Context, resolver dns.ClientResolver, domain string, reco
 	}
 	ignored := slices.DeleteFunc(a.ignored, func(t string) bool { return slices.Contains(terms, t) })
 	if len(ignored) > 0 {
-		a.Cautions = append(a.Cautions, fmt.Sprintf("Receivers ignore %q, which follows %s. Move it forward if those senders are yours.", strings.Join(ignored, " "), a.all))
+		a.Cautions = append(a.Cautions,
+			fmt.Sprintf("Receivers ignore %q, which follows %s. Move it forward if those senders are yours.", strings.Join(ignored, " "), a.all))
 	}
 	a.Record = strings.Join(unique(slices.Concat(terms, strings.Fields(a.all), ignored, a.modifiers)), " ")
 	return a.Amendment

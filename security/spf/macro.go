@@ -113,7 +113,7 @@ func parseDomain(s string) (macroString, error) {
 		return t, nil
 	}
 	name := strings.TrimSuffix(last.literal, ".")
-	if dot := strings.LastIndexByte(name, '.'); dot < 0 || !topLabel.MatchString(name[dot+1:]) {
+	if _, top, ok := strings.CutLast(name, "."); !ok || !topLabel.MatchString(top) {
 		return nil, errDomain
 	}
 	return t, nil

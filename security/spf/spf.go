@@ -140,8 +140,8 @@ func (e *evaluation) checkHost(name string) finding {
 
 // findingFromError converts an evaluation error to a finding. DNS failures become TempError.
 func findingFromError(err error) finding {
-	var p *evaluationError
-	if !errors.As(err, &p) {
+	p, ok := errors.AsType[*evaluationError](err)
+	if !ok {
 		return finding{result: TempError, reason: dns.FailureReason(err)}
 	}
 	return finding{result: p.result, reason: p.reason}
@@ -202,8 +202,8 @@ func (e *evaluation) countLookupTerm() error {
 	return nil
 }
 
-// checkLookup returns the error that ends the evaluation after a lookup that found the given number of
-// records: a DNS failure, or too many void lookups.
+// checkLookup counts a lookup that found no records (a void lookup). It returns the error that ends the evaluation after
+// a DNS failure or too many void lookups.
 func (e *evaluation) checkLookup(found int, err error) error {
 	if err != nil && !isNegative(err) {
 		return err

@@ -106,9 +106,11 @@ func TestExplanation(t *testing.T) {
 // A syntax error anywhere invalidates the record, even after a matching term.
 func TestSyntaxErrorInvalidatesRecord(t *testing.T) {
 	for _, terms := range []string{
-		"+all moo", "a:", "a:example", "a:x.example/33", "a:x.example/08", "a:x.example//129", "a/", "all:x", "all/8", "include", "include:", "include:x.example/24", "include/x.example",
+		"+all moo", "a:", "a:example", "a:x.example/33", "a:x.example/08", "a:x.example//129", "a/",
+		"all:x", "all/8", "include", "include:", "include:x.example/24", "include/x.example",
 		"exists:%{c}.example", "exists:%{z}.example", "exists:%{d0}.example", "exists:%{d", "exists:%x.example", "exists:a.1", "exists:a.-b",
-		"ip4:1.2.3", "ip4:1.2.3.4/33", "ip4:::1", "ip6:1.2.3.4", "ip6:::1/129", "ip4", "ptr:", "ptr/24", "-redirect=x.example", "redirect=", "redirect=x", "exp=",
+		"ip4:1.2.3", "ip4:1.2.3.4/33", "ip4:::1", "ip6:1.2.3.4", "ip6:::1/129", "ip4",
+		"ptr:", "ptr/24", "-redirect=x.example", "redirect=", "redirect=x", "exp=",
 		"redirect=x.example redirect=x.example", "exp=x.example exp=x.example", "x=%", "1=x", "a:ü.example", "a:x\ty.example", "+", "mx:x.example/",
 	} {
 		if _, err := parseRecord("v=spf1 " + terms); err == nil {
@@ -130,7 +132,8 @@ func TestMacroExpansion(t *testing.T) {
 		return map[byte]string{'l': "strong-bad", 's': "strong-bad@email.example.com", 'd': "email.example.com", 'i': "192.0.2.3"}[letter]
 	}
 	for s, want := range map[string]string{
-		"%{d4}": "email.example.com", "%{d2}": "example.com", "%{dr}": "com.example.email", "%{d2r}": "example.email", "%{l-}": "strong.bad", "%{lr-}": "bad.strong",
+		"%{d4}": "email.example.com", "%{d2}": "example.com", "%{dr}": "com.example.email",
+		"%{d2r}": "example.email", "%{l-}": "strong.bad", "%{lr-}": "bad.strong",
 		"%{l1r-}": "strong", "%{S}": "strong-bad%40email.example.com", "%%%_%-": "% %20", "%{ir}.x": "3.2.0.192.x", "%{l+}": "strong-bad",
 	} {
 		got, err := parseMacroString(s, false)
@@ -154,8 +157,9 @@ func TestLookupsAreLimited(t *testing.T) {
 	for i := range 11 {
 		terms += fmt.Sprintf(" a:t%d.example", i)
 	}
-	r := dkimtest.Resolver(t, many+dkimtest.TXT("terms.example", "v=spf1"+terms+" +all")+dkimtest.TXT("ten.example", "v=spf1"+terms[:strings.LastIndex(terms, " ")]+" +all")+
-		dkimtest.TXT("hosts.example", "v=spf1 mx:many.example +all"))
+	r := dkimtest.Resolver(t,
+		many+dkimtest.TXT("terms.example", "v=spf1"+terms+" +all")+dkimtest.TXT("ten.example", "v=spf1"+terms[:strings.LastIndex(terms, " ")]+" +all")+
+			dkimtest.TXT("hosts.example", "v=spf1 mx:many.example +all"))
 	for domain, want := range map[string]Result{"terms.example": PermError, "ten.example": Pass, "hosts.example": PermError} {
 		if v := Check(t.Context(), r.ForClients(), Query{IP: netip.MustParseAddr("192.0.2.1"), Domain: domain}); v.Result != want {
 			t.Errorf("Check(%s) = %+v, want %s", domain, v, want)

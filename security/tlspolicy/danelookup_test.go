@@ -103,7 +103,9 @@ func TestFind(t *testing.T) {
 	if got := found(t, w, daneHop{Host: "submission.example", Port: 26}); got != "authenticate submission.example" {
 		t.Errorf("port 26: got %s, want authenticate submission.example", got)
 	}
-	if got := found(t, w, daneHop{Host: "both.example", Port: 25, Names: []string{"corp.example", "real.example", "corp.example"}}); got != "authenticate mx.example corp.example real.example" {
+	if got := found(t, w, daneHop{
+		Host: "both.example", Port: 25, Names: []string{"corp.example", "real.example", "corp.example"},
+	}); got != "authenticate mx.example corp.example real.example" {
 		t.Errorf("extra names: got %s, want the base domain and each name once", got)
 	}
 }

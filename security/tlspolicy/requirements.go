@@ -78,7 +78,7 @@ type Policy struct {
 }
 
 // ModeOnly returns a Policy that applies mode without DANE or MTA-STS.
-func ModeOnly(mode Mode) *Policy { return &Policy{Requirements: Requirements{Mode: mode}} }
+func ModeOnly(mode Mode) *Policy { return &Policy{Mode: mode} }
 
 // WithUnsignedAddress returns a copy of p for a host whose address does not come from DNS. It skips the TLSA
 // lookup, because TLSA records apply only to signed addresses (RFC 7672, section 2.2.2).

@@ -23,19 +23,19 @@ func TestClass(t *testing.T) {
 		p    Policy
 		want string
 	}{
-		{Policy{Requirements: Requirements{Mode: Try}}, ""},
-		{Policy{Requirements: Requirements{Mode: Verify, DANE: DANEOff, Secure: true}}, ""},
-		{Policy{Requirements: Requirements{Mode: Try, DANE: DANEOn}}, ""},
-		{Policy{Requirements: Requirements{Mode: Try, DANE: DANEOn, Secure: true}}, " dane"},
-		{Policy{Requirements: Requirements{Mode: Try, DANE: DANERequire, Secure: true}}, " dane-require"},
-		{Policy{Requirements: Requirements{Mode: Try, DANE: DANERequire}}, " dane-impossible"},
+		{Policy{Mode: Try}, ""},
+		{Policy{Mode: Verify, DANE: DANEOff, Secure: true}, ""},
+		{Policy{Mode: Try, DANE: DANEOn}, ""},
+		{Policy{Mode: Try, DANE: DANEOn, Secure: true}, " dane"},
+		{Policy{Mode: Try, DANE: DANERequire, Secure: true}, " dane-require"},
+		{Policy{Mode: Try, DANE: DANERequire}, " dane-impossible"},
 		{Policy{sts: policy(mtasts.Testing, "x.example")}, ""},
 		{Policy{sts: policy(mtasts.Enforce, "*.example.com", "mx2.example.net")}, " sts"},
 		{Policy{sts: policy(mtasts.Enforce, "*.example.com")}, " sts not:mx2.example.net"},
-		{Policy{Requirements: Requirements{DANE: DANEOn, Secure: true}, sts: policy(mtasts.Enforce, "*.example.com", "*.example.net")}, " dane sts"},
-		{Policy{Requirements: Requirements{Sender: RequireTLS}}, " requiretls"},
-		{Policy{Requirements: Requirements{Sender: RequireTLS}, sts: policy(mtasts.Testing, "mx1.example.com")}, " requiretls sts not:mx2.example.net"},
-		{Policy{Requirements: Requirements{Sender: TLSOptional, Secure: true}}, " tls-optional"},
+		{Policy{DANE: DANEOn, Secure: true, sts: policy(mtasts.Enforce, "*.example.com", "*.example.net")}, " dane sts"},
+		{Policy{Sender: RequireTLS}, " requiretls"},
+		{Policy{Sender: RequireTLS, sts: policy(mtasts.Testing, "mx1.example.com")}, " requiretls sts not:mx2.example.net"},
+		{Policy{Sender: TLSOptional, Secure: true}, " tls-optional"},
 	} {
 		if got := c.p.KeySuffix(hosts); got != c.want {
 			t.Errorf("%+v: %q, want %q", c.p, got, c.want)
@@ -126,11 +126,15 @@ func TestExplain(t *testing.T) {
 		{p, "mx1.example.com", "verified", "", "tls: try; DANE: on, skipped: the host names are not secured by DNSSEC; MTA-STS: example.com has a policy in mode enforce, fetched 1h0m0s ago, for mx1.example.com, which allows the host"},
 		{p, "mx2.example.com", "", "does not allow the host mx2", "which does not allow the host"},
 		{required, "mx1.example.com", "", "DANE is required", "DANE: require, skipped"},
-		{Policy{Requirements: d, checker: c, stsErr: mtasts.ErrFetch}, "mx1.example.com", "opportunistic", "", "example.com has no policy (" + mtasts.ErrFetch.Error()},
-		{Policy{Requirements: Requirements{Mode: Require}}, "mx1.example.com", "encrypted", "", "tls: require; DANE: off; MTA-STS: off"},
+		{
+			Policy{Requirements: d, checker: c, stsErr: mtasts.ErrFetch},
+			"mx1.example.com", "opportunistic", "", "example.com has no policy (" + mtasts.ErrFetch.Error(),
+		},
+		{Policy{Mode: Require}, "mx1.example.com", "encrypted", "", "tls: require; DANE: off; MTA-STS: off"},
 	} {
 		got := x.p.Explain(t.Context(), x.host, 25)
-		if got.Level != x.needs || !strings.Contains(got.Refused, x.refused) || (x.refused == "") != (got.Refused == "") || !strings.Contains(strings.Join(got.Sources, "; "), x.reason) {
+		if got.Level != x.needs || !strings.Contains(got.Refused, x.refused) ||
+			(x.refused == "") != (got.Refused == "") || !strings.Contains(strings.Join(got.Sources, "; "), x.reason) {
 			t.Errorf("Explain(%s) with %+v = %+v; want needs %q, refusal %q, reason %q", x.host, x.p.Requirements, got, x.needs, x.refused, x.reason)
 		}
 	}
@@ -140,7 +144,7 @@ func TestExplain(t *testing.T) {
 // the host is refused.
 func TestHostsFileAddressSkipsTLSALookup(t *testing.T) {
 	for use, refused := range map[DANEMode]bool{DANEOn: false, DANERequire: true} {
-		p := Policy{Requirements: Requirements{Mode: Try, DANE: use, Secure: true}, checker: &Checker{}} // a lookup would panic on the nil resolver
+		p := Policy{Mode: Try, DANE: use, Secure: true, checker: &Checker{}} // a lookup would panic on the nil resolver
 		if _, rejection := p.WithUnsignedAddress().RuleFor(t.Context(), "hub", 25); (rejection != nil) != refused {
 			t.Errorf("DANE %s: refusal = %+v, want refused = %t", use, rejection, refused)
 		}

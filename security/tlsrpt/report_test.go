@@ -29,9 +29,11 @@ func example() *Report {
 		Organization: "relay.example", Contact: "postmaster@relay.example", ID: "20261123.example.com.n1@relay.example",
 		Domain: "example.com", Submitter: "relay.example", Range: DateRange{day.Start(), day.End()},
 		Policies: Counts{{
-			Policy:   Policy{Type: STS, Strings: []string{"version: STSv1", "mode: testing"}, Domain: "example.com", MX: []string{"*.mail.example.com"}},
-			Summary:  Summary{5326, 303},
-			Failures: []FailureCount{{Failure{Result: CertificateExpired, SendingIP: "2001:db8::1", MXHost: "mx1.mail.example.com", ReceivingIP: "203.0.113.56"}, 100}},
+			Policy:  Policy{Type: STS, Strings: []string{"version: STSv1", "mode: testing"}, Domain: "example.com", MX: []string{"*.mail.example.com"}},
+			Summary: Summary{5326, 303},
+			Failures: []FailureCount{
+				{Failure{Result: CertificateExpired, SendingIP: "2001:db8::1", MXHost: "mx1.mail.example.com", ReceivingIP: "203.0.113.56"}, 100},
+			},
 		}},
 	}
 }

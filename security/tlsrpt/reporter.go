@@ -196,12 +196,10 @@ func (r *Reporter) queueReports(ctx context.Context, o Options, day Day) {
 	}
 	for domain, counts := range domains {
 		r.pending = append(r.pending, &pendingReport{
-			Report: Report{
-				Organization: o.Submitter, Contact: o.Contact, Policies: counts,
-				Range:  DateRange{Start: day.Start(), End: day.End()},
-				ID:     fmt.Sprintf("%s.%s.%s@%s", day.Start().Format("20060102"), domain, by, o.Submitter),
-				Domain: domain, Submitter: o.Submitter,
-			},
+			Organization: o.Submitter, Contact: o.Contact, Policies: counts,
+			Range:  DateRange{Start: day.Start(), End: day.End()},
+			ID:     fmt.Sprintf("%s.%s.%s@%s", day.Start().Format("20060102"), domain, by, o.Submitter),
+			Domain: domain, Submitter: o.Submitter,
 			until: o.Now().Add(retryPeriod), wait: firstRetryDelay,
 		})
 	}

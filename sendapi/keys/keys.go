@@ -15,8 +15,6 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"maps"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -32,6 +30,7 @@ const (
 	keyBytes  = 32
 	// hashPrefix starts a key's hash in the file.
 	hashPrefix = "sha256:"
+	idDigits   = 8
 	// reloadInterval is how often the file is checked for changes.
 	reloadInterval = time.Second
 )
@@ -56,6 +55,9 @@ func hashKey(key string) string {
 	sum := sha256.Sum256([]byte(key))
 	return hashPrefix + hex.EncodeToString(sum[:])
 }
+
+// ID returns the first digits of a key's hash, which identify its line in the file.
+func ID(hash string) string { return hash[len(hashPrefix):][:idDigits] }
 
 // Parse parses a key file into a map from key hash to application. Invalid lines are skipped, and all of them
 // are reported in the error.
@@ -100,7 +102,9 @@ func parseLine(fields []string) (string, error) {
 
 // File is a key file that is reloaded when it changes. Its methods are safe for concurrent use.
 type File struct {
-	log *slog.Logger
+	// OnUse, if set, receives the ID of each valid key that is presented. Set it before the first request.
+	OnUse func(id string)
+	log   *slog.Logger
 
 	mu           sync.Mutex // guards all below
 	path         string
@@ -110,7 +114,7 @@ type File struct {
 	lastError    string         // the last error that was logged
 }
 
-// Open loads a key file. Invalid lines are logged and skipped.
+// Open loads a key file. Invalid lines are logged and skipped. The path "" stands for a file without keys.
 func Open(path string, log *slog.Logger) (*File, error) {
 	f := &File{path: path, log: log}
 	return f, f.reload()
@@ -124,13 +128,18 @@ func (f *File) SetPath(path string) {
 	f.checkedAt = time.Time{}
 }
 
-// reload reads the file if it has changed. It fails only if the file is unreadable.
+// reload reads the file if it has changed and is complete. It fails only if the file is unreadable.
 func (f *File) reload() error {
+	if f.path == "" {
+		f.applications = nil
+		f.stamp = fileutil.Stamp{}
+		return nil
+	}
 	stamp, err := fileutil.ReadStamp(f.path)
 	if err != nil {
 		return fmt.Errorf("cannot read the API key file: %w", err)
 	}
-	if stamp == f.stamp {
+	if stamp == f.stamp || fileutil.IsBeingWritten(f.path) {
 		return nil
 	}
 	text, err := textfile.Read(f.path)
@@ -143,14 +152,6 @@ func (f *File) reload() error {
 		f.log.Error("ignoring invalid lines in the API key file; the other keys remain valid", "file", f.path, "error", err)
 	}
 	return nil
-}
-
-// Applications returns the sorted names of the applications that have keys.
-func (f *File) Applications() []string {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.refreshLocked()
-	return slices.Compact(slices.Sorted(maps.Values(f.applications)))
 }
 
 // Count returns the number of keys of each application.
@@ -174,7 +175,12 @@ func (f *File) Application(key string) string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.refreshLocked()
-	return f.applications[hashKey(key)]
+	hash := hashKey(key)
+	application := f.applications[hash]
+	if application != "" && f.OnUse != nil {
+		f.OnUse(ID(hash))
+	}
+	return application
 }
 
 // refreshLocked reloads the file at most once per reloadInterval, and logs failures.

@@ -2,6 +2,7 @@ package keys
 
 import (
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -45,7 +46,7 @@ func TestKeyFileIsReloaded(t *testing.T) {
 	has(second, "")
 	write(line + "\n" + next)
 	f.checkedAt = time.Time{}
-	if all := f.Applications(); !slices.Equal(all, []string{"crm", "shop"}) { // before any key is looked up
+	if all := slices.Sorted(maps.Keys(f.Count())); !slices.Equal(all, []string{"crm", "shop"}) { // before any key is looked up
 		t.Errorf("Applications() = %q, want crm and shop", all)
 	}
 	has(second, "crm")

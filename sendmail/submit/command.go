@@ -2,6 +2,7 @@ package submit
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"strings"
 
@@ -20,6 +21,9 @@ type Invocation struct {
 // applyListenerSettings adjusts the recipients and the generated From field as the node's EHLO reply requests.
 func (t *transfer) applyListenerSettings(s *session, host string, total *Result) (err error) {
 	settings := strings.Fields(s.extensions[submission.CommandKeyword])
+	if len(t.m.QueueFile.Commands()) > 0 && !slices.Contains(settings, submission.QueueFileCommand) {
+		return errors.New("the node takes the routing in a Postfix queue file only from root, on a Unix socket")
+	}
 	call := t.m.Invocation
 	if call == nil {
 		return nil
@@ -32,7 +36,7 @@ func (t *transfer) applyListenerSettings(s *session, host string, total *Result)
 		t.remaining = slices.DeleteFunc(t.remaining, func(r recipient) bool {
 			named := arguments[mail.Fold(r.original)]
 			if named {
-				total.Removed++
+				total.Removed = append(total.Removed, r.original)
 			}
 			return named
 		})

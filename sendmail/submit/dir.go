@@ -30,8 +30,8 @@ type MessageFile struct {
 	file  *os.File
 }
 
-// errNotMessageFile is returned for a file that is not a valid message file. The condition is permanent.
-var errNotMessageFile = errors.New("the file is not a message saved by quorumta-client")
+// ErrNotMessageFile is returned for a file that is not a valid message file. The condition is permanent.
+var ErrNotMessageFile = errors.New("the file is not a message saved by quorumta-client")
 
 // fileHeader is the JSON first line of a message file. The content follows it.
 type fileHeader struct {
@@ -45,8 +45,8 @@ type fileHeader struct {
 // maxFileHeaderBytes is the maximum length of the first line in octets, enough for about 100,000 recipients.
 const maxFileHeaderBytes = 8 << 20
 
-// messageFilePattern matches the name of a message file.
-var messageFilePattern = regexp.MustCompile(`^[a-z2-7]{26}$`)
+// messageFilePattern matches the name of a message file or a saved call.
+var messageFilePattern = regexp.MustCompile(`^[a-z2-7]{26}(\.call)?$`)
 
 // Put stores a message. If it returns nil, the message survives a power loss.
 func (d DropDir) Put(m *Message) error { return d.writeMessage(fileHeader{Message: *m}) }
@@ -148,17 +148,18 @@ func (d DropDir) removeAbandoned(now time.Time) error {
 	return err
 }
 
-// Open opens a message file, which the caller must close. It returns errNotMessageFile for any other kind of file.
-func (d DropDir) Open(name string) (*MessageFile, error) {
+// Open opens a message file or a saved call, which the caller must close. It returns ErrNotMessageFile for any other kind
+// of file.
+func (d DropDir) Open(name string, readCall CallReader) (*MessageFile, error) {
 	// Do not block on a FIFO or follow a symbolic link.
 	file, err := os.OpenFile(filepath.Join(string(d), name), os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
 	if errors.Is(err, syscall.ELOOP) || errors.Is(err, syscall.ENXIO) {
-		return nil, errNotMessageFile
+		return nil, ErrNotMessageFile
 	}
 	if err != nil {
 		return nil, err
 	}
-	w, err := readMessageFile(file)
+	w, err := readMessageFile(file, readCall)
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
@@ -166,14 +167,26 @@ func (d DropDir) Open(name string) (*MessageFile, error) {
 }
 
 // readMessageFile validates an open message file and parses its first line.
-func readMessageFile(file *os.File) (*MessageFile, error) {
+func readMessageFile(file *os.File, readCall CallReader) (*MessageFile, error) {
 	info, err := file.Stat()
 	if err != nil {
 		return nil, err
 	}
 	stat, ok := info.Sys().(*syscall.Stat_t)
-	if !ok || !info.Mode().IsRegular() || stat.Nlink != 1 {
-		return nil, errNotMessageFile
+	// The owner is not answerable for a file that another account can write, or has linked here.
+	if !ok || !info.Mode().IsRegular() || stat.Nlink != 1 || info.Mode().Perm()&0o022 != 0 {
+		return nil, ErrNotMessageFile
+	}
+	if strings.HasSuffix(info.Name(), callSuffix) {
+		call, err := parseCall(file, info, stat.Uid)
+		if err != nil {
+			return nil, err
+		}
+		m, err := readCall(call)
+		if err != nil {
+			return nil, err
+		}
+		return &MessageFile{Message: *m, Owner: stat.Uid, file: file}, nil
 	}
 	r := bufio.NewReader(io.LimitReader(file, maxFileHeaderBytes))
 	text, err := r.ReadBytes('\n')
@@ -182,7 +195,7 @@ func readMessageFile(file *os.File) (*MessageFile, error) {
 	}
 	var header fileHeader
 	if json.Unmarshal(text, &header) != nil || int64(len(text))+header.Size != info.Size() || header.Size < 0 || len(header.To) == 0 {
-		return nil, errNotMessageFile
+		return nil, ErrNotMessageFile
 	}
 	message := &MessageFile{Message: header.Message, Owner: stat.Uid, file: file}
 	// Trust the recorded owner only in a file that belongs to this process's user.
@@ -201,10 +214,10 @@ func (d DropDir) ownerUID(name string) (uint32, error) {
 		return 0, err
 	}
 	fileUID := info.Sys().(*syscall.Stat_t).Uid
-	if int(fileUID) != os.Geteuid() {
+	if int(fileUID) != os.Geteuid() || strings.HasSuffix(name, callSuffix) {
 		return fileUID, nil
 	}
-	message, err := d.Open(name) // may be a bounce, or the remainder of another account's message
+	message, err := d.Open(name, nil) // may be a bounce, or the remainder of another account's message
 	if err != nil {
 		return fileUID, nil
 	}
@@ -212,7 +225,20 @@ func (d DropDir) ownerUID(name string) (uint32, error) {
 }
 
 // Close closes the message file without removing it.
-func (m *MessageFile) Close() error { return m.file.Close() }
+func (m *MessageFile) Close() error {
+	m.CloseContent()
+	return m.file.Close()
+}
+
+// openToAll gives the directory the mode of a drop directory, if this process owns it and it still has the mode that mkdir
+// gives. No other account could save mail in it otherwise.
+func (d DropDir) openToAll() error {
+	info, err := os.Stat(string(d))
+	if err != nil || info.Mode().Perm() != 0o755 || int(info.Sys().(*syscall.Stat_t).Uid) != os.Geteuid() {
+		return nil // the forwarder reports a directory that it cannot read
+	}
+	return os.Chmod(string(d), fs.ModeSticky|0o733)
+}
 
 // remove deletes a message file.
 func (d DropDir) remove(name string) error { return os.Remove(filepath.Join(string(d), name)) }

@@ -7,7 +7,7 @@
 //
 // A Forwarder sends the stored messages later. The drop directory has mode 3733 or 1733: anyone can create a file,
 // but only the directory's owner can list it. File contents are therefore untrusted. The sender is the account that
-// owns the file, and only regular files with a single link are read.
+// owns the file, and only regular files with a single link and no other writer are read.
 //
 // A file is written under a name that starts with a dot, synced and then renamed. The rename is durable when Put
 // returns. The file is removed after a node has accepted the message. A crash between acceptance and removal sends

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
+	"quorumta/config/value"
 	"quorumta/internal/timeutil"
 )
 
@@ -39,7 +40,9 @@ type Forwarder struct {
 	Dir DropDir
 	// Sender returns the sender for an account's mail. It is called concurrently.
 	Sender func(owner uint32) *Sender
-	Log    *slog.Logger
+	// ReadCall converts saved calls. It is called concurrently.
+	ReadCall CallReader
+	Log      *slog.Logger
 
 	// lock is held while this process is the forwarder. Only Run uses it.
 	lock *os.File
@@ -93,6 +96,11 @@ func (f *Forwarder) Run(ctx context.Context) {
 			_ = f.lock.Close()
 		}
 	}()
+	if f.Dir == value.DropDir {
+		if err := f.Dir.openToAll(); err != nil {
+			f.Log.Warn("failed to let all accounts save mail in the drop directory", "folder", f.Dir, "error", err)
+		}
+	}
 	concurrency := semaphore.NewWeighted(maxConcurrentForwards)
 	accounts := map[uint32]*accountState{}
 	var forwarders sync.WaitGroup
@@ -223,11 +231,11 @@ func (f *Forwarder) forwardBatch(ctx context.Context, concurrency *semaphore.Wei
 // is pointless to try other messages now. It bounces rejected recipients, and removes the file, rewrites it for the
 // remaining recipients, or sets it aside.
 func (f *Forwarder) forwardMessage(ctx context.Context, name string) (remains bool, err error) {
-	message, err := f.Dir.Open(name)
+	message, err := f.Dir.Open(name, f.ReadCall)
 	switch {
 	case errors.Is(err, fs.ErrNotExist): // the file's owner has removed it
 		return false, nil
-	case errors.Is(err, errNotMessageFile):
+	case errors.Is(err, ErrNotMessageFile):
 		f.Log.Warn("a file in the drop directory is not a message", "folder", f.Dir, "file", name)
 		return false, f.Dir.setAside(name)
 	case err != nil:
@@ -245,14 +253,16 @@ func (f *Forwarder) forwardMessage(ctx context.Context, name string) (remains bo
 			log.Error("failed to read a message in the drop directory", "error", err)
 			return true, nil
 		}
-		log.Info("submitted a message from the drop directory", "taken", len(result.Accepted), "refused", len(result.Rejected), "left", len(result.Remaining), "error", result.Err)
+		log.Info("submitted a message from the drop directory", "taken", len(result.Accepted),
+			"refused", len(result.Rejected), "left", len(result.Remaining), "error", result.Err)
 		if result.Unreachable && len(result.Remaining) > 0 {
 			return true, result.Err
 		}
-		f.markDone(name, result.Accepted)
+		f.markDone(name, slices.Concat(result.Accepted, result.Removed))
 		message.Unconfirmed = result.Unconfirmed
 		if err != nil || (len(result.Rejected) > 0 && message.From == "" && len(result.Remaining) == 0) {
-			log.Warn("a message from the drop directory was rejected and cannot be bounced; setting its file aside", "refused", fmt.Sprint(result.Rejected), "error", err)
+			log.Warn("a message from the drop directory was rejected and cannot be bounced; setting its file aside",
+				"refused", fmt.Sprint(result.Rejected), "error", err)
 			return false, f.Dir.setAside(name)
 		}
 		if len(result.Rejected) > 0 && message.From != "" {

@@ -59,7 +59,7 @@ func TestPutAndOpen(t *testing.T) {
 	f := DropDir(t.TempDir())
 	m := newMessage("bob", "carol")
 	m.Notify = "NEVER"
-	w, err := f.Open(put(t, f, m))
+	w, err := f.Open(put(t, f, m), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -99,7 +99,7 @@ func TestInvalidFilesAreNotForwarded(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range "abcdefgh" {
-		if w, err := f.Open(strings.Repeat(string(c), 26)); !errors.Is(err, errNotMessageFile) {
+		if w, err := f.Open(strings.Repeat(string(c), 26), nil); !errors.Is(err, ErrNotMessageFile) {
 			t.Errorf("Open() of file %c = %+v, %v; want ErrNoMessage", c, w, err)
 		}
 	}
@@ -220,7 +220,7 @@ func TestPartialForwardDoesNotDuplicate(t *testing.T) {
 	if len(all) != 1 {
 		t.Fatalf("files = %v, want one", all)
 	}
-	w, err := f.Open(all[0])
+	w, err := f.Open(all[0], nil)
 	if err != nil || !slices.Equal(w.To, []string{"later"}) || w.ID != "x1" {
 		t.Fatalf("Open() = %+v, %v; want message x1 for the deferred recipient only", w, err)
 	}
@@ -315,7 +315,7 @@ func TestEverybodysFolder(t *testing.T) {
 		if len(all) != 1 {
 			t.Fatalf("files = %v, want one", all)
 		}
-		w, err := DropDir(directory).Open(all[0])
+		w, err := DropDir(directory).Open(all[0], nil)
 		if err != nil || int(w.Owner) != uid {
 			t.Errorf("Open() = %+v, %v; want the UID of nobody", w, err)
 		}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"quorumta/internal/tempfile"
 	"quorumta/mail"
 	"quorumta/mail/header"
 	"quorumta/mail/submission"
@@ -39,7 +40,9 @@ type Message struct {
 	// Unconfirmed lists sets of recipients whose transaction ended without a reply. Each set is retried in a
 	// transaction of its own, because a node recognizes a retry only if it has the same recipients.
 	Unconfirmed [][]string `json:"unconfirmed,omitempty"`
-	// Invocation is nil for bounces and for messages from a drop directory.
+	// QueueFile is zero unless the message comes from Postfix's queue.
+	QueueFile submission.QueueFile `json:"queue_file,omitzero"`
+	// Invocation is nil for bounces and for messages that Put has stored.
 	Invocation *Invocation `json:"-"`
 	// Content is the header and the body, with CR LF at the end of each line.
 	Content *io.SectionReader `json:"-"`
@@ -58,6 +61,20 @@ func (m *Message) Remainder(r Result) *Message {
 	rest.To = r.Remaining
 	rest.Unconfirmed = r.Unconfirmed
 	return &rest
+}
+
+// Validate returns an error if the message cannot be prepared; see IsInvalidMessage.
+func (m *Message) Validate() error {
+	_, err := m.prepareContent("", "localhost")
+	return err
+}
+
+// CloseContent releases the temporary file that holds the content, if there is one.
+func (m *Message) CloseContent() {
+	source, _, _ := m.Content.Outer()
+	if file, ok := source.(*tempfile.File); ok {
+		_ = file.Close() // it is not read again
+	}
 }
 
 // content is a message's header and body, ready to send.

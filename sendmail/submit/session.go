@@ -15,6 +15,7 @@ import (
 
 	"quorumta/internal/crlf"
 	"quorumta/mail"
+	"quorumta/mail/submission"
 )
 
 const (
@@ -237,6 +238,17 @@ func (s *session) rcptCommand(m *Message, to mail.Address) string {
 		line += " NOTIFY=" + m.Notify
 	}
 	return line
+}
+
+// sendQueueFile passes q to the node, for the current transaction.
+func (s *session) sendQueueFile(q submission.QueueFile) error {
+	replies, err := s.runCommands(q.Commands()...)
+	for _, r := range replies {
+		if !r.Positive() {
+			return replyError{r}
+		}
+	}
+	return err
 }
 
 // sendData sends DATA and the content, and returns the final reply.

@@ -41,8 +41,8 @@ type Result struct {
 	// Accepted lists the accepted recipients, and Rejected the permanently rejected ones.
 	Accepted []string
 	Rejected []RejectedRecipient
-	// Removed counts the recipients that were left out because they are arguments of "sendmail -t".
-	Removed int
+	// Removed lists the recipients that were left out because they are arguments of "sendmail -t".
+	Removed []string
 	// Remaining lists the recipients that no node has accepted yet, and Err is the last error.
 	Remaining []string
 	Err       error
@@ -239,6 +239,10 @@ func (t *transfer) runTransaction(s *session, pending []recipient, total *Result
 		_, err := s.runCommands("RSET")
 		s.broken = s.broken || err != nil
 		return nil, errors.Join(cause, err)
+	}
+	if err := s.sendQueueFile(t.m.QueueFile); err != nil {
+		s.broken = true
+		return nil, err
 	}
 	reply, err := s.sendData(t.content)
 	if err != nil {

@@ -60,7 +60,8 @@ func TestSendSortsRecipientsByOutcome(t *testing.T) {
 		!slices.Equal(mails[1].To, []string{"<dora@x.example> NOTIFY=FAILURE,DELAY"}) {
 		t.Fatalf("the node received %+v, want 2 transactions with NOTIFY parameters", mails)
 	}
-	if first := mails[0]; first.Text != want || first.From != fmt.Sprintf("<ann> SIZE=%d HOLDFOR=600 XQUEUEONLY RET=HDRS ENVID=1+202", len(want)+strings.Count(want, "\n")) {
+	if first := mails[0]; first.Text != want ||
+		first.From != fmt.Sprintf("<ann> SIZE=%d HOLDFOR=600 XQUEUEONLY RET=HDRS ENVID=1+202", len(want)+strings.Count(want, "\n")) {
 		t.Errorf("first message = %+v, want all MAIL parameters and text %q", first, want)
 	}
 }
@@ -125,7 +126,8 @@ func TestBounceListsRejectedRecipients(t *testing.T) {
 	if got, err := s.Send(t.Context(), report); err != nil || len(got.Accepted) != 1 {
 		t.Fatalf("Send(bounce) = %+v, %v; want one accepted recipient", got, err)
 	}
-	if mail := r.Messages()[1]; mail.From[:2] != "<>" || !strings.Contains(mail.From, "BODY=8BITMIME") || mail.To[0] != "<ann>" || !strings.Contains(mail.Text, "\nFrom: MAILER-DAEMON\n") ||
+	if mail := r.Messages()[1]; mail.From[:2] != "<>" || !strings.Contains(mail.From, "BODY=8BITMIME") ||
+		mail.To[0] != "<ann>" || !strings.Contains(mail.Text, "\nFrom: MAILER-DAEMON\n") ||
 		!strings.Contains(mail.Text, "Final-Recipient: rfc822; no@x.example\nAction: failed\nStatus: 5.1.1\nDiagnostic-Code: smtp; 550 5.1.1 nobody has that name\n") ||
 		!strings.Contains(mail.Text, "Subject: Öl\n") || strings.Contains(mail.Text, "secret") || strings.Contains(mail.Text, "eve") {
 		t.Errorf("bounce = %+v, want a DSN with the original header, without Bcc or body", mail)
@@ -148,7 +150,7 @@ func TestListenerSettingsApply(t *testing.T) {
 		m := newMessage("To: bob\r\n\r\nx\r\n", "bob", "carol")
 		m.From, m.Name, m.Invocation = "shop@x.example", "", &submit.Invocation{Login: "ann", FullName: "Ann Example", Arguments: []string{"Carol"}}
 		r, err := s.Send(t.Context(), m)
-		if err != nil || len(r.Accepted)+r.Removed != 2 {
+		if err != nil || len(r.Accepted)+len(r.Removed) != 2 {
 			t.Fatalf("%q: Send() = %+v, %v", extension, r, err)
 		}
 		if got := fmt.Sprint(len(n.Messages()[0].To), " ", strings.Split(n.Messages()[0].Text, "\n")[1]); got != want {

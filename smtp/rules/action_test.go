@@ -36,7 +36,8 @@ func TestAccessActionsBehaveAsInPostfix(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"permit_mynetworks, reject": `"permit_mynetworks" is not supported in a table; write a policy rule instead`, "check_client_access hash:x": `"check_client_access" is not supported`,
+		"permit_mynetworks, reject":  `"permit_mynetworks" is not supported in a table; write a policy rule instead`,
+		"check_client_access hash:x": `"check_client_access" is not supported`,
 	} {
 		if _, err := Decide([]Rule{verdict}, &policy.Input{Helo: text}, nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", text, err, want)

@@ -56,7 +56,8 @@ var unknownClients = [][]netip.Addr{
 	{netip.MustParseAddr("2477:77::77"), netip.MustParseAddr("2877:77::77"), netip.MustParseAddr("2c77:77::77")},
 }
 
-// IsOwn reports whether the client in input is ours, whatever mail it sends. input.Queries supplies the results of slow
+// IsOwn reports whether the client in input has logged in, belongs to an application, or is trusted by the rules. It
+// tries sample mail, so the result does not depend on what the client sends. input.Queries supplies the results of slow
 // lookups.
 func (c *Clients) IsOwn(input *policy.Input) bool {
 	if input.Login != "" || c.Applications.ByAddress(input.ClientIP) != nil {
@@ -98,7 +99,7 @@ func hypotheticalMail(client netip.Addr, listener string, queries *policy.QueryC
 	return policy.Input{
 		ClientIP: client, Listener: listener, Helo: unknownHost, TLS: true,
 		Sender: mail.Address{Local: "somebody", Domain: "stranger.invalid"}, Rcpt: unknownRecipient(),
-		Fields: policy.Fields{Queries: queries},
+		Queries: queries,
 	}
 }
 

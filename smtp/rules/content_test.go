@@ -52,7 +52,10 @@ func TestPerRecipientVerdictsShareOneReply(t *testing.T) {
 		{Name: "drop", If: b.condition(`vars.want == "nothing"`), Verdict: policy.Discard},
 		{Name: "junk", If: b.condition(`client.helo == "spam"`), Effects: Effects{Set: []Assignment{{"folder", b.template("junk")}}}},
 		{Name: "look", If: b.condition(`rcpt.local == "careful"`), PerRecipient: true, Verdict: policy.Hold},
-		{Name: "move", If: b.condition(`rcpt.local == "old"`), PerRecipient: true, Effects: Effects{To: b.template("new@example.org, ${rcpt.local}er@example.org"), Copy: b.template("archive@example.org")}},
+		{
+			Name: "move", If: b.condition(`rcpt.local == "old"`), PerRecipient: true,
+			Effects: Effects{To: b.template("new@example.org, ${rcpt.local}er@example.org"), Copy: b.template("archive@example.org")},
+		},
 	}
 	for _, test := range []struct {
 		helo, to string
@@ -74,7 +77,9 @@ func TestPerRecipientVerdictsShareOneReply(t *testing.T) {
 		l := Message{Recipients: to(strings.Fields(test.to)...)}
 		for i, r := range l.Recipients {
 			if r.Address.Local == "nobody" {
-				l.PolicyActions = []event.PolicyAction{{Rule: "rcpt", Recipients: []uint32{uint32(i)}, Handling: mail.Handling{Vars: mail.Vars{{Name: "want", Text: "nothing"}}}}}
+				l.PolicyActions = []event.PolicyAction{
+					{Rule: "rcpt", Recipients: []uint32{uint32(i)}, Handling: mail.Handling{Vars: mail.Vars{{Name: "want", Text: "nothing"}}}},
+				}
 			}
 		}
 		before := slices.Clone(l.PolicyActions)
@@ -82,7 +87,8 @@ func TestPerRecipientVerdictsShareOneReply(t *testing.T) {
 		if err != nil {
 			j.Verdict = "fails"
 		}
-		if got := formatRecipients(j.Message); j.Verdict != test.do || got != test.want || j.Verdict != policy.Reject && strings.Join(j.Rules, " ") != test.by && test.by != "" {
+		if got := formatRecipients(j.Message); j.Verdict != test.do || got != test.want ||
+			j.Verdict != policy.Reject && strings.Join(j.Rules, " ") != test.by && test.by != "" {
 			t.Errorf("%s to %s: got %s %q by %q, %v; want %s %q by %q", test.helo, test.to, j.Verdict, got, j.Rules, err, test.do, test.want, test.by)
 		}
 		if !reflect.DeepEqual(l.PolicyActions, before) {
@@ -106,7 +112,8 @@ func TestContentRulesRedirectAndCopy(t *testing.T) {
 		t.Errorf("recipients = %+v, %v; want %+v", j.Message.Recipients, err, want)
 	}
 	rules[0].Effects.To = b.template("${client.helo}")
-	if _, err := EvaluateContent(t.Context(), rules, &policy.Input{Helo: "nowhere"}, l, nil); err == nil || !strings.Contains(err.Error(), `rule move: redirect: "nowhere" is not a valid address`) {
+	if _, err := EvaluateContent(t.Context(), rules, &policy.Input{Helo: "nowhere"}, l, nil); err == nil ||
+		!strings.Contains(err.Error(), `rule move: redirect: "nowhere" is not a valid address`) {
 		t.Error(err)
 	}
 }
@@ -120,7 +127,9 @@ func TestRecipientIndependentRulesRunOnce(t *testing.T) {
 		{Name: "vars", If: b.condition(`vars.x == "1"`), Verdict: policy.Accept},
 	}
 	queried := map[string]int{}
-	j, err := EvaluateContent(t.Context(), rules, &policy.Input{Helo: "x"}, Message{Recipients: to("a", "b", "c", "d")}, func(s Step) { queried[fmt.Sprint(s.Rule, s.Rcpt.Local)]++ })
+	j, err := EvaluateContent(t.Context(), rules, &policy.Input{Helo: "x"}, Message{Recipients: to("a", "b", "c", "d")}, func(s Step) {
+		queried[fmt.Sprint(s.Rule, s.Rcpt.Local)]++
+	})
 	want := map[string]int{"all": 1, "eacha": 1, "eachb": 1, "eachc": 1, "eachd": 1, "vars": 2}
 	if err != nil || !reflect.DeepEqual(queried, want) || len(j.LogEntries) != 1 {
 		t.Errorf("evaluations = %v with notes %v, %v; want %v with one note", queried, j.LogEntries, errors.Unwrap(err), want)

@@ -11,16 +11,8 @@ import (
 // embeddedRule stands in for a rule name when a recipient is rejected for a destination in its local part.
 const embeddedRule = "(embedded destination)"
 
-// routingCharacters make a next hop forward user%host@ours, "user@host"@ours and host!user@ours to user@host.
-const routingCharacters = "%@!"
-
 // maxEmbedded limits the destinations that are evaluated for one recipient.
 const maxEmbedded = 4
-
-// HasEmbeddedDestination reports whether a next hop may find another destination in the local part of a.
-func HasEmbeddedDestination(a mail.Address) bool {
-	return strings.ContainsAny(a.Local, routingCharacters)
-}
 
 // decideEmbedded is Decide for a recipient with an embedded destination. A next hop that trusts us would forward such
 // mail, so the rules must accept that destination too.
@@ -79,13 +71,13 @@ func checkEmbedded(rules []Rule, input policy.Input) (policy.Decision, error) {
 // embeddedDestinations returns the addresses to which successive hops may forward mail for a local part. It returns nil
 // if they are unpredictable, because the local part is malformed, mixes notations or has too many hops.
 func embeddedDestinations(local string) (list []mail.Address) {
-	separator := string(local[strings.IndexAny(local, routingCharacters)])
-	if strings.Count(local, separator) > maxEmbedded || strings.ContainsAny(strings.ReplaceAll(local, separator, ""), routingCharacters) {
+	separator := string(local[strings.IndexAny(local, mail.RoutingCharacters)])
+	if strings.Count(local, separator) > maxEmbedded || strings.ContainsAny(strings.ReplaceAll(local, separator, ""), mail.RoutingCharacters) {
 		return nil
 	}
 	for strings.Contains(local, separator) {
-		last := strings.LastIndex(local, separator)
-		next := mail.Address{Local: local[:last], Domain: local[last+1:]}
+		var next mail.Address
+		next.Local, next.Domain, _ = strings.CutLast(local, separator)
 		if separator == "!" {
 			next.Domain, next.Local, _ = strings.Cut(local, separator)
 		}

@@ -78,7 +78,7 @@ func (c *Clients) decidePermission(input *policy.Input) (Outcome, error) {
 }
 
 // mayReach reports whether it is certain, without I/O, that the client in input may relay or that anyone may write to
-// the recipient. A rule that refuses such mail has another reason than relaying.
+// the recipient. If so, a rule that refuses the mail does not do so to prevent relaying.
 func (c *Clients) mayReach(input policy.Input) bool {
 	inbound := hypotheticalMail(unknownClients[0][0], input.Listener, nil)
 	inbound.Rcpt = input.Rcpt

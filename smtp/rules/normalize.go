@@ -37,10 +37,10 @@ func normalizeAddress(a mail.Address) mail.Address {
 
 // normalizeLogin is normalizeAddress for a login, which may lack a domain.
 func normalizeLogin(login string) string {
-	at := strings.LastIndexByte(login, '@')
-	if at < 0 {
+	local, domain, ok := strings.CutLast(login, "@")
+	if !ok {
 		return normalizeAddress(mail.Address{Local: login}).Local
 	}
-	a := normalizeAddress(mail.Address{Local: login[:at], Domain: login[at+1:]})
+	a := normalizeAddress(mail.Address{Local: local, Domain: domain})
 	return a.Local + "@" + a.Domain
 }

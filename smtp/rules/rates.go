@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
+	"quorumta/internal/textutil"
 	"quorumta/mail"
 	"quorumta/policy"
 	"quorumta/policy/applications"
@@ -82,7 +84,7 @@ type RateCounters interface {
 type RateTable struct {
 	Rates    []Rate
 	Counters RateCounters
-	// Applications holds the entries whose limits CountEntry applies. It may be nil.
+	// Applications holds the entries whose limits CountQuota applies. It may be nil.
 	Applications *applications.Set
 	// NamedByRcpt and NamedByContent are set if a rule of that stage can name the application.
 	NamedByRcpt, NamedByContent bool
@@ -113,7 +115,9 @@ func (t *RateTable) Count(ctx context.Context, quantity Quantity, n int64, f *po
 }
 
 // countSelected is Count for the rates that selects chooses.
-func (t *RateTable) countSelected(ctx context.Context, quantity Quantity, n int64, f *policy.Input, selects func(*Rate) bool) (policy.Decision, RateReceipt, []LogEntry, error) {
+func (t *RateTable) countSelected(
+	ctx context.Context, quantity Quantity, n int64, f *policy.Input, selects func(*Rate) bool,
+) (policy.Decision, RateReceipt, []LogEntry, error) {
 	var receipt RateReceipt
 	var logEntries []LogEntry
 	for i := range t.rates() {
@@ -220,7 +224,8 @@ func (t *RateTable) countRate(ctx context.Context, r *Rate, quantity Quantity, n
 		if exceeded, err := t.failureRateExceeded(ctx, r, x); err != nil || !exceeded {
 			return policy.Decision{}, nil, err
 		}
-		d, err := r.exceededDecision(quantity, f)
+		d, err := r.exceededDecision(quantity, x.RateBound, f)
+		d.RetryAt = time.Now().Add(x.Window) // the failures have expired by then
 		return d, nil, err
 	}
 	increment := rateIncrement{set: x.set, key: x.key, n: n, window: x.Window, byApplication: r.ByApplication}
@@ -228,12 +233,19 @@ func (t *RateTable) countRate(ctx context.Context, r *Rate, quantity Quantity, n
 	if err != nil || !count.Exceeded {
 		return policy.Decision{}, RateReceipt{increment}, err
 	}
-	d, err := r.exceededDecision(quantity, f)
+	if quantity == Recipients && f.LaterRecipients > 0 { // a retry needs room for those too
+		increment.n = min(n+int64(f.LaterRecipients), x.Max)
+		if all, err := t.probe(ctx, increment, x.Max); err == nil && all.Exceeded {
+			count = all
+		}
+	}
+	d, err := r.exceededDecision(quantity, x.RateBound, f)
+	d.RetryAt = count.RetryAt
 	return d, nil, err
 }
 
 // exceededDecision returns the decision for mail that exceeds the rate's limit.
-func (r *Rate) exceededDecision(quantity Quantity, f *policy.Input) (d policy.Decision, err error) {
+func (r *Rate) exceededDecision(quantity Quantity, bound RateBound, f *policy.Input) (d policy.Decision, err error) {
 	d = policy.Decision{Rule: r.Name, Verdict: r.Verdict, Reply: r.Reply, RateLimited: true}
 	if d.Verdict == "" {
 		d.Verdict = policy.Defer
@@ -245,18 +257,30 @@ func (r *Rate) exceededDecision(quantity Quantity, f *policy.Input) (d policy.De
 		}
 	}
 	if d.Reply == (mail.Reply{}) {
-		d.Reply = defaultRateReply(d.Verdict, quantity)
+		d.Reply = defaultRateReply(d.Verdict, quantity, describeLimit(quantity, bound.Max, bound.Window))
 	}
 	return d, nil
 }
 
-// defaultRateReply returns the reply for an exceeded limit if the rate configures none.
-func defaultRateReply(verdict policy.Verdict, quantity Quantity) mail.Reply {
+// describeLimit returns a text such as "500 messages per 1h" for a limit on mail. It returns "" for the limits against
+// abuse, which a client need not know.
+func describeLimit(quantity Quantity, maximum int64, window time.Duration) string {
+	if quantity != Messages && quantity != Recipients && quantity != Bytes {
+		return ""
+	}
+	return textutil.FormatCount(uint64(maximum), strings.TrimSuffix(string(quantity), "s")) + " per " + textutil.FormatPeriod(window)
+}
+
+// defaultRateReply returns the reply for an exceeded limit if the rate configures none. limit is its description, or "".
+func defaultRateReply(verdict policy.Verdict, quantity Quantity, limit string) mail.Reply {
 	text := map[Quantity]string{
 		Messages: "Message rate limit exceeded", Recipients: "Recipient rate limit exceeded", Bytes: "Data rate limit exceeded",
 		Connections: "Connection rate limit exceeded", FailedLogins: "Too many failed login attempts",
 		Failures: "Too many of your recent messages have failed",
 	}[quantity]
+	if limit != "" {
+		text += " (" + limit + ")"
+	}
 	switch verdict {
 	case policy.Defer:
 		return mail.Reply{Code: 450, Enhanced: "4.7.1", Text: text + ", try again later"}

@@ -111,7 +111,7 @@ type Step struct {
 // destination is accepted only if the rules accept that destination too. A recipient is held only if the client may
 // send to it.
 func Decide(rules []Rule, input *policy.Input, explain func(Step)) (Outcome, error) {
-	if HasEmbeddedDestination(input.Rcpt) {
+	if input.Rcpt.HasEmbeddedDestination() {
 		return decideEmbedded(rules, input, explain)
 	}
 	if input.Rcpt.IsNull() {

@@ -72,9 +72,13 @@ func TestFirstVerdictWins(t *testing.T) {
 		{Name: "bad", If: b.condition(`client.helo == "bad"`), Verdict: policy.Reject, Reply: mail.Reply{Code: 554, Enhanced: "5.7.0", Text: "Go"}},
 		{Name: "mark", If: b.condition(`client.helo != "plain"`), Effects: Effects{
 			Set: []Assignment{{"helo", b.template("is ${client.helo}")}}, Delay: b.template("250ms"),
-			Add: []HeaderField{{Template: b.template("X-Helo: ${client.helo}")}, {Expression: b.text(`client.helo == "worse" ? "X-Worse: yes" : ""`)}}, Remove: []string{"X-Old"},
+			Add:    []HeaderField{{Template: b.template("X-Helo: ${client.helo}")}, {Expression: b.text(`client.helo == "worse" ? "X-Worse: yes" : ""`)}},
+			Remove: []string{"X-Old"},
 		}},
-		{Name: "worse", If: b.condition(`vars.helo == "is worse"`), Verdict: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "${client.helo}"}, ReplyText: b.template("${client.helo} is not welcome")},
+		{
+			Name: "worse", If: b.condition(`vars.helo == "is worse"`), Verdict: policy.Reject,
+			Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "${client.helo}"}, ReplyText: b.template("${client.helo} is not welcome"),
+		},
 		{Name: "table", If: b.condition(`client.helo.startsWith("says ")`), VerdictExpr: b.text(`client.helo.substring(5)`)},
 		{Name: "inside", If: b.condition(`client.ip in nets.trusted`), Verdict: policy.Accept},
 	}
@@ -102,7 +106,13 @@ func TestFirstVerdictWins(t *testing.T) {
 		}
 	}
 	got := b.decide(rules, policy.Input{Helo: "worse", ClientIP: netip.MustParseAddr("192.0.2.1")})
-	want := []EvaluatedEffects{{Rule: "mark", Handling: mail.Handling{Vars: mail.Vars{{Name: "helo", Text: "is worse"}}, Add: []string{"X-Helo: worse", "X-Worse: yes"}, Remove: []string{"X-Old"}}}}
+	want := []EvaluatedEffects{
+		{
+			Rule: "mark", Handling: mail.Handling{
+				Vars: mail.Vars{{Name: "helo", Text: "is worse"}}, Add: []string{"X-Helo: worse", "X-Worse: yes"}, Remove: []string{"X-Old"},
+			},
+		},
+	}
 	if !reflect.DeepEqual(got.Effects, want) {
 		t.Errorf("effects = %+v, want %+v", got.Effects, want)
 	}
@@ -126,7 +136,13 @@ func TestVerdictsAddFields(t *testing.T) {
 
 func TestUntrustedInputCannotAddHeaderLines(t *testing.T) {
 	b := newFixture(t)
-	rules := []Rule{{Name: "mark", Effects: Effects{Add: []HeaderField{{Template: b.template("X-Helo: ${client.helo}")}, {Expression: b.text(`"X-Login: " + client.login`)}}}}}
+	rules := []Rule{
+		{
+			Name: "mark", Effects: Effects{
+				Add: []HeaderField{{Template: b.template("X-Helo: ${client.helo}")}, {Expression: b.text(`"X-Login: " + client.login`)}},
+			},
+		},
+	}
 	f := policy.Input{Helo: "a\r\nBcc: b@example.com", Login: "x\r\n\r\nbody"}
 	for _, field := range b.decide(rules, f).Effects[0].Handling.Add {
 		if strings.ContainsAny(field, "\r\n") {
@@ -151,7 +167,8 @@ func TestTrialAndFailingRulesHaveNoEffect(t *testing.T) {
 		{Name: "unset", If: b.condition(`vars.x == ""`), Verdict: policy.Accept},
 	}
 	got := b.decide(rules, policy.Input{Helo: "no verdict"})
-	if got.Rule != "unset" || len(got.Effects) > 0 || len(got.LogEntries) != 3 || got.LogEntries[0].DryRunDecision.Verdict != policy.Reject || got.LogEntries[1].Err == nil || got.LogEntries[2].Err == nil {
+	if got.Rule != "unset" || len(got.Effects) > 0 || len(got.LogEntries) != 3 ||
+		got.LogEntries[0].DryRunDecision.Verdict != policy.Reject || got.LogEntries[1].Err == nil || got.LogEntries[2].Err == nil {
 		t.Errorf("Decide() = %+v, want rule unset, no effects, one trial note and two error notes", got)
 	}
 	rules[1].SkipOnError = false

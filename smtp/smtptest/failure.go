@@ -95,11 +95,11 @@ func generateFailureReply(r *rand.Rand) string {
 		words = append(words, code[:1]+"."+detail)
 	}
 	for range 1 + r.IntN(6) {
-		word := ""
+		var word strings.Builder
 		for range 2 + r.IntN(3) {
-			word += randomElement(r, "b", "f", "g", "k", "m", "n", "z") + randomElement(r, "a", "e", "i", "o", "u")
+			word.WriteString(randomElement(r, "b", "f", "g", "k", "m", "n", "z") + randomElement(r, "a", "e", "i", "o", "u"))
 		}
-		words = append(words, word)
+		words = append(words, word.String())
 	}
 	return strings.Join(words, " ")
 }

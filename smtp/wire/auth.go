@@ -198,6 +198,9 @@ func (c *Conn) checkPassword(name, password string) {
 		c.closing = true
 		return
 	}
+	if c.o.IsSecret != nil && c.o.IsSecret(name) {
+		name = ""
+	}
 	if isValidUserName(name) {
 		c.claimedUser = name
 	}

@@ -74,31 +74,33 @@ func TestLogin(t *testing.T) {
 	good := encodeBase64("\x00ann\x00sesame")
 	long := encodeBase64("\x00ann\x00" + strings.Repeat("x", 9208)) // 12284 octets
 	for name, x := range map[string]struct{ input, want string }{
-		"PLAIN":                   {"AUTH PLAIN " + good + "\r\n", "235/2.7.0"},
-		"PLAIN in two steps":      {"auth plain\r\n" + good + "\r\n", "334 235/2.7.0"},
-		"for oneself":             {"AUTH PLAIN " + encodeBase64("ANN\x00ann\x00sesame") + "\r\n", "235/2.7.0"},
-		"for somebody else":       {"AUTH PLAIN " + encodeBase64("bob\x00ann\x00sesame") + "\r\n", "535/5.7.8"},
-		"LOGIN":                   {"AUTH LOGIN\r\n" + encodeBase64("Ann") + "\r\n" + encodeBase64("sesame") + "\r\n", "334 334 235/2.7.0"},
-		"LOGIN with the name":     {"AUTH LOGIN " + encodeBase64("ann") + "\r\n" + encodeBase64("sesame") + "\r\n", "334 235/2.7.0"},
-		"wrong":                   {"AUTH PLAIN " + encodeBase64("\x00ann\x00Sesame") + "\r\n", "535/5.7.8"},
-		"and again":               {"AUTH PLAIN " + encodeBase64("\x00ann\x00Sesame") + "\r\nAUTH PLAIN " + good + "\r\n", "535/5.7.8 235/2.7.0"},
-		"nobody can tell":         {"AUTH PLAIN " + encodeBase64("\x00away\x00sesame") + "\r\n", "454/4.7.0"},
-		"no password":             {"AUTH PLAIN " + encodeBase64("\x00away\x00") + "\r\n", "535/5.7.8"},
-		"an empty response":       {"AUTH PLAIN =\r\n", "501/5.5.2"},
-		"no name":                 {"AUTH LOGIN =\r\n" + encodeBase64("sesame") + "\r\n", "334 535/5.7.8"},
-		"a name of two lines":     {"AUTH PLAIN " + encodeBase64("\x00away\r\nx\x00x") + "\r\n", "535/5.7.8"},
-		"cancelled":               {"AUTH LOGIN\r\n*\r\nNOOP\r\n", "334 501/5.7.0 250/2.0.0"},
-		"cancelled later":         {"AUTH LOGIN " + encodeBase64("ann") + "\r\n*\r\nNOOP\r\n", "334 501/5.7.0 250/2.0.0"},
-		"not base64":              {"AUTH PLAIN sesame!\r\nNOOP\r\n", "501/5.5.2 250/2.0.0"},
-		"an unknown mechanism":    {"AUTH CRAM-MD5\r\nNOOP\r\n", "504/5.5.4 250/2.0.0"},
-		"twice":                   {"AUTH PLAIN " + good + "\r\nAUTH PLAIN " + good + "\r\n", "235/2.7.0 503/5.5.1"},
-		"in a transaction":        {"MAIL FROM:<a@x>\r\nAUTH PLAIN " + good + "\r\n", "250/2.1.0 503/5.5.1"},
-		"a long line":             {"AUTH PLAIN\r\n" + long + "\r\nNOOP\r\n", "334 235/2.7.0 250/2.0.0"},
-		"a long command":          {"AUTH PLAIN " + long[:12272] + "\r\nNOOP\r\n", "235/2.7.0 250/2.0.0"},
-		"too long a line":         {"AUTH PLAIN\r\n" + long + "AAAA\r\nNOOP\r\n", "334 500/5.5.6 250/2.0.0"},
-		"others are not so long":  {"NOOP " + long + "\r\nNOOP\r\n", "500/5.5.2 250/2.0.0"},
-		"a line without CR":       {"AUTH PLAIN\r\n" + good + "\nNOOP\r\n", "334 501/5.5.2 250/2.0.0"},
-		"the author is not asked": {"MAIL FROM:<a@x> AUTH=<>\r\nRSET\r\nMAIL FROM:<a@x> AUTH=e+3Dmc2@x\r\nRSET\r\nMAIL FROM:<a@x> AUTH=+\r\n", "250/2.1.0 250/2.0.0 250/2.1.0 250/2.0.0 501/5.5.4"},
+		"PLAIN":                  {"AUTH PLAIN " + good + "\r\n", "235/2.7.0"},
+		"PLAIN in two steps":     {"auth plain\r\n" + good + "\r\n", "334 235/2.7.0"},
+		"for oneself":            {"AUTH PLAIN " + encodeBase64("ANN\x00ann\x00sesame") + "\r\n", "235/2.7.0"},
+		"for somebody else":      {"AUTH PLAIN " + encodeBase64("bob\x00ann\x00sesame") + "\r\n", "535/5.7.8"},
+		"LOGIN":                  {"AUTH LOGIN\r\n" + encodeBase64("Ann") + "\r\n" + encodeBase64("sesame") + "\r\n", "334 334 235/2.7.0"},
+		"LOGIN with the name":    {"AUTH LOGIN " + encodeBase64("ann") + "\r\n" + encodeBase64("sesame") + "\r\n", "334 235/2.7.0"},
+		"wrong":                  {"AUTH PLAIN " + encodeBase64("\x00ann\x00Sesame") + "\r\n", "535/5.7.8"},
+		"and again":              {"AUTH PLAIN " + encodeBase64("\x00ann\x00Sesame") + "\r\nAUTH PLAIN " + good + "\r\n", "535/5.7.8 235/2.7.0"},
+		"nobody can tell":        {"AUTH PLAIN " + encodeBase64("\x00away\x00sesame") + "\r\n", "454/4.7.0"},
+		"no password":            {"AUTH PLAIN " + encodeBase64("\x00away\x00") + "\r\n", "535/5.7.8"},
+		"an empty response":      {"AUTH PLAIN =\r\n", "501/5.5.2"},
+		"no name":                {"AUTH LOGIN =\r\n" + encodeBase64("sesame") + "\r\n", "334 535/5.7.8"},
+		"a name of two lines":    {"AUTH PLAIN " + encodeBase64("\x00away\r\nx\x00x") + "\r\n", "535/5.7.8"},
+		"cancelled":              {"AUTH LOGIN\r\n*\r\nNOOP\r\n", "334 501/5.7.0 250/2.0.0"},
+		"cancelled later":        {"AUTH LOGIN " + encodeBase64("ann") + "\r\n*\r\nNOOP\r\n", "334 501/5.7.0 250/2.0.0"},
+		"not base64":             {"AUTH PLAIN sesame!\r\nNOOP\r\n", "501/5.5.2 250/2.0.0"},
+		"an unknown mechanism":   {"AUTH CRAM-MD5\r\nNOOP\r\n", "504/5.5.4 250/2.0.0"},
+		"twice":                  {"AUTH PLAIN " + good + "\r\nAUTH PLAIN " + good + "\r\n", "235/2.7.0 503/5.5.1"},
+		"in a transaction":       {"MAIL FROM:<a@x>\r\nAUTH PLAIN " + good + "\r\n", "250/2.1.0 503/5.5.1"},
+		"a long line":            {"AUTH PLAIN\r\n" + long + "\r\nNOOP\r\n", "334 235/2.7.0 250/2.0.0"},
+		"a long command":         {"AUTH PLAIN " + long[:12272] + "\r\nNOOP\r\n", "235/2.7.0 250/2.0.0"},
+		"too long a line":        {"AUTH PLAIN\r\n" + long + "AAAA\r\nNOOP\r\n", "334 500/5.5.6 250/2.0.0"},
+		"others are not so long": {"NOOP " + long + "\r\nNOOP\r\n", "500/5.5.2 250/2.0.0"},
+		"a line without CR":      {"AUTH PLAIN\r\n" + good + "\nNOOP\r\n", "334 501/5.5.2 250/2.0.0"},
+		"the author is not asked": {
+			"MAIL FROM:<a@x> AUTH=<>\r\nRSET\r\nMAIL FROM:<a@x> AUTH=e+3Dmc2@x\r\nRSET\r\nMAIL FROM:<a@x> AUTH=+\r\n", "250/2.1.0 250/2.0.0 250/2.1.0 250/2.0.0 501/5.5.4",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, step := range []int{1, 7, 1 << 20} {
@@ -106,7 +108,8 @@ func TestLogin(t *testing.T) {
 				if got := codes(replies); got != "220 250 "+x.want+" 221/2.0.0" {
 					t.Errorf("step %d: codes = %s\n%s\nwant %s after EHLO", step, got, replies, x.want)
 				}
-				if all := replies + logged; strings.Contains(strings.ToLower(all), "sesame") || strings.Contains(all, good) || strings.Contains(all, encodeBase64("sesame")) {
+				if all := replies + logged; strings.Contains(strings.ToLower(all), "sesame") ||
+					strings.Contains(all, good) || strings.Contains(all, encodeBase64("sesame")) {
 					t.Errorf("a reply or the log contains a password: %s", all)
 				}
 			}

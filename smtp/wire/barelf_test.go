@@ -16,15 +16,33 @@ const (
 func TestBareLFIsNormalized(t *testing.T) {
 	old := func(s string) string { return strings.ReplaceAll(s, "\r\n", "\n") }
 	for _, d := range []dialogue{
-		{"LF everywhere", old(begin4 + "DATA\r\nSubject: x\r\n\r\n..a\r\n.\r\n" + another), opened + "354 250/2.0.0" + second, []string{"Subject: x\r\n\r\n.a\r\n", "second\r\n"}},
-		{"LF in the content", begin4 + "DATA\r\nSubject: x\n\na\nb\r\n.\r\n" + another, opened + "354 250/2.0.0" + second, []string{"Subject: x\r\n\r\na\r\nb\r\n", "second\r\n"}},
+		{
+			"LF everywhere", old(begin4 + "DATA\r\nSubject: x\r\n\r\n..a\r\n.\r\n" + another),
+			opened + "354 250/2.0.0" + second, []string{"Subject: x\r\n\r\n.a\r\n", "second\r\n"},
+		},
+		{
+			"LF in the content", begin4 + "DATA\r\nSubject: x\n\na\nb\r\n.\r\n" + another,
+			opened + "354 250/2.0.0" + second, []string{"Subject: x\r\n\r\na\r\nb\r\n", "second\r\n"},
+		},
 		{"dots behind LF", begin4 + "DATA\r\na\n..b\n...\n.\r\n\r\n.\r\nQUIT\r\n", opened + "354 250/2.0.0 221/2.0.0", []string{"a\r\n.b\r\n..\r\n.\r\n\r\n"}},
-		{"LF . LF from others", begin4 + "DATA\r\na\n.\nMAIL FROM:<evil@x>\r\n.\r\nQUIT\r\n", opened + "354 250/2.0.0 221/2.0.0", []string{"a\r\n.\r\nMAIL FROM:<evil@x>\r\n"}},
-		{"LF . CR LF from others", begin4 + "DATA\r\na\n.\r\nMAIL FROM:<evil@x>\r\n.\r\nQUIT\r\n", opened + "354 250/2.0.0 221/2.0.0", []string{"a\r\n.\r\nMAIL FROM:<evil@x>\r\n"}},
-		{"CR LF . LF from others", begin4 + "DATA\r\na\r\n.\nMAIL FROM:<evil@x>\r\n.\r\nQUIT\r\n", opened + "354 250/2.0.0 221/2.0.0", []string{"a\r\n.\r\nMAIL FROM:<evil@x>\r\n"}},
+		{
+			"LF . LF from others", begin4 + "DATA\r\na\n.\nMAIL FROM:<evil@x>\r\n.\r\nQUIT\r\n",
+			opened + "354 250/2.0.0 221/2.0.0", []string{"a\r\n.\r\nMAIL FROM:<evil@x>\r\n"},
+		},
+		{
+			"LF . CR LF from others", begin4 + "DATA\r\na\n.\r\nMAIL FROM:<evil@x>\r\n.\r\nQUIT\r\n",
+			opened + "354 250/2.0.0 221/2.0.0", []string{"a\r\n.\r\nMAIL FROM:<evil@x>\r\n"},
+		},
+		{
+			"CR LF . LF from others", begin4 + "DATA\r\na\r\n.\nMAIL FROM:<evil@x>\r\n.\r\nQUIT\r\n",
+			opened + "354 250/2.0.0 221/2.0.0", []string{"a\r\n.\r\nMAIL FROM:<evil@x>\r\n"},
+		},
 		{"CR alone", begin4 + "DATA\r\na\rb\n\r\n.\r\nQUIT\r\n", opened + "354 250/2.0.0 221/2.0.0", []string{"a b\r\n\r\n"}},
 		{"binary", begin4 + "DATA\r\n" + image + "\r\na\n.b\n.\n\x00\r\n.\r\n", opened + "354 250/2.0.0", []string{image + encoded + "YQouYgouCgANCg==\r\n"}},
-		{"binary with an ambiguous dot", begin4 + "DATA\r\n" + image + "\r\na\n..b\r\n.\r\n" + another, opened + "354 550/5.6.0" + second, []string{"second\r\n"}},
+		{
+			"binary with an ambiguous dot",
+			begin4 + "DATA\r\n" + image + "\r\na\n..b\r\n.\r\n" + another, opened + "354 550/5.6.0" + second, []string{"second\r\n"},
+		},
 		{"BDAT", begin4 + "BDAT 5 LAST\r\nabc\r\nQUIT\r\n", opened + "501/5.5.4", nil},
 	} {
 		t.Run(d.name, func(t *testing.T) {

@@ -87,7 +87,8 @@ func (r *chunkReader) beginChunk(size int64, last bool) {
 	}
 }
 
-// Read implements io.Reader.
+// Read implements io.Reader. It returns the content of successive BDAT chunks, and fails with the SMTP reply as soon as
+// the content violates a rule.
 func (r *chunkReader) Read(p []byte) (int, error) {
 	for r.unreadBytes == 0 && !r.isLast && r.err == nil && r.validator.violation == noError {
 		r.err = r.nextChunk()

@@ -77,6 +77,8 @@ type transaction struct {
 	open         bool             // MAIL was accepted
 	utf8         bool             // MAIL had SMTPUTF8
 	recipients   int              // accepted
+	repeats      int              // recipients that got a RepeatedError
+	uncounted    bool             // such a reply is being sent
 	declaredSize int64            // SIZE, even if MAIL was rejected
 	params       ExtraMailOptions // from the latest MAIL
 	offers       Offers           // extensions offered at that time
@@ -278,14 +280,16 @@ func (c *Conn) reply(code int, enhanced gosmtp.EnhancedCode, text string) {
 		return
 	}
 	c.out.add(code, enhanced, text)
-	c.o.observe(c.current.verb, code)
+	if !c.tx.uncounted {
+		c.o.observe(c.current.verb, code)
+	}
 	c.transcribeReply(code, enhanced, text)
 	c.trackReply(code, enhanced, text)
 	c.reportRejection(code, enhanced, text)
 	if code == 421 || code == 521 {
 		c.closing = true
 	}
-	if code < 500 || c.closing {
+	if code < 500 || c.closing || c.tx.uncounted {
 		return
 	}
 	c.errorCount++
@@ -308,8 +312,8 @@ func (c *Conn) replyStatus(code, class, subject, detail int, text string) {
 
 // replyError sends an SMTPError as the reply. Any other error is logged and becomes 451.
 func (c *Conn) replyError(err error) {
-	var e *gosmtp.SMTPError
-	if !errors.As(err, &e) {
+	e, ok := errors.AsType[*gosmtp.SMTPError](err)
+	if !ok {
 		c.o.log().Error("smtp session failed", "error", err)
 		c.replyStatus(451, 4, 3, 0, "Internal error, try again later")
 		return

@@ -10,8 +10,14 @@ import (
 
 // defects lists dialogues that other servers have handled incorrectly, in addition to the tables good and bad.
 var defects = []dialogue{
-	{"parameters of extensions that are not offered", hello4 + "MAIL FROM:<a@x> BY=120;R\r\nMAIL FROM:<a@x> MT-PRIORITY=3\r\nMAIL FROM:<a@x> REQUIRETLS\r\nMAIL FROM:<a@x> HOLDFOR=10\r\nQUIT\r\n", "220 250 555/5.5.4 555/5.5.4 555/5.5.4 555/5.5.4 221/2.0.0", nil},
-	{"refused recipients count as errors", hello4 + "MAIL FROM:<a@x>\r\n" + strings.Repeat("RCPT TO:<no@x>\r\n", 6), "220 250 250/2.1.0" + strings.Repeat(" 550/5.1.1", 5) + " 421/4.7.0", nil},
+	{
+		"parameters of extensions that are not offered", hello4 + "MAIL FROM:<a@x> BY=120;R\r\nMAIL FROM:<a@x> MT-PRIORITY=3\r\nMAIL FROM:<a@x> REQUIRETLS\r\nMAIL FROM:<a@x> HOLDFOR=10\r\nQUIT\r\n",
+		"220 250 555/5.5.4 555/5.5.4 555/5.5.4 555/5.5.4 221/2.0.0", nil,
+	},
+	{
+		"refused recipients count as errors", hello4 + "MAIL FROM:<a@x>\r\n" + strings.Repeat("RCPT TO:<no@x>\r\n", 6),
+		"220 250 250/2.1.0" + strings.Repeat(" 550/5.1.1", 5) + " 421/4.7.0", nil,
+	},
 	{"dots behind CR CR LF", begin4 + "DATA\r\na\r\r\n..y\r\n.\r\n" + another, opened + "354 550/5.5.2" + second, []string{"second\r\n"}},
 	{"a dot with spaces ends nothing", begin4 + "DATA\r\n. \r\n.\t\r\n .\r\n.\r\nQUIT\r\n", opened + "354 250/2.0.0 221/2.0.0", []string{" \r\n\t\r\n .\r\n"}},
 }

@@ -35,11 +35,20 @@ var good = []dialogue{
 	{"dots", begin4 + "DATA\r\n..\r\n...x\r\n.x\r\nx.\r\n.\r\nQUIT\r\n", opened + "354 250/2.0.0 221/2.0.0", []string{".\r\n..x\r\nx\r\nx.\r\n"}},
 	{"HELO", "HELO x\r\nMAIL FROM:<>\r\nRCPT TO:<b@x>\r\nDATA\r\nx\r\n.\r\nQUIT\r\n", "220 250 250/2.1.0 250/2.1.5 354 250/2.0.0 221/2.0.0", []string{"x\r\n"}},
 	{"postmaster", hello4 + "MAIL FROM:<a@x>\r\nRCPT TO:<postmaster>\r\nQUIT\r\n", "220 250 250/2.1.0 250/2.1.5 221/2.0.0", nil},
-	{"case and spaces", "ehlo x\r\nmail from: <a@x> size=10 BODY=8bitmime  \r\nRcpt To: <b@x>\r\nnoop any thing\r\nrset\r\nquit\r\n", "220 250 250/2.1.0 250/2.1.5 250/2.0.0 250/2.0.0 221/2.0.0", nil},
+	{
+		"case and spaces", "ehlo x\r\nmail from: <a@x> size=10 BODY=8bitmime  \r\nRcpt To: <b@x>\r\nnoop any thing\r\nrset\r\nquit\r\n",
+		"220 250 250/2.1.0 250/2.1.5 250/2.0.0 250/2.0.0 221/2.0.0", nil,
+	},
 	{"no angle brackets", hello4 + "MAIL FROM:a@x\r\nRCPT TO:b@x\r\nQUIT\r\n", "220 250 250/2.1.0 250/2.1.5 221/2.0.0", nil},
-	{"DSN", hello4 + "MAIL FROM:<a@x> RET=HDRS ENVID=QQ+2B1\r\nRCPT TO:<b@x> NOTIFY=SUCCESS,DELAY ORCPT=rfc822;Bob+40x\r\nRCPT TO:<c@x> NOTIFY=NEVER ORCPT=utf-8;\\x{E9}@x\r\nQUIT\r\n", "220 250 250/2.1.0 250/2.1.5 250/2.1.5 221/2.0.0", nil},
+	{
+		"DSN", hello4 + "MAIL FROM:<a@x> RET=HDRS ENVID=QQ+2B1\r\nRCPT TO:<b@x> NOTIFY=SUCCESS,DELAY ORCPT=rfc822;Bob+40x\r\nRCPT TO:<c@x> NOTIFY=NEVER ORCPT=utf-8;\\x{E9}@x\r\nQUIT\r\n",
+		"220 250 250/2.1.0 250/2.1.5 250/2.1.5 221/2.0.0", nil,
+	},
 	{"BDAT", begin4 + "BDAT 5 LAST\r\nabc\r\nQUIT\r\n", opened + "250/2.0.0 221/2.0.0", []string{"abc\r\n"}},
-	{"BDAT in chunks", begin4 + "BDAT 4\r\nab\r\nBDAT 1\r\ncNOOP\r\nBDAT 2 LAST\r\n\r\nQUIT\r\n", opened + "250/2.0.0 250/2.0.0 250/2.0.0 250/2.0.0 221/2.0.0", []string{"ab\r\nc\r\n"}},
+	{
+		"BDAT in chunks", begin4 + "BDAT 4\r\nab\r\nBDAT 1\r\ncNOOP\r\nBDAT 2 LAST\r\n\r\nQUIT\r\n",
+		opened + "250/2.0.0 250/2.0.0 250/2.0.0 250/2.0.0 221/2.0.0", []string{"ab\r\nc\r\n"},
+	},
 	{"BDAT with an empty end", begin4 + "BDAT 5\r\nabc\r\nBDAT 0 LAST\r\nQUIT\r\n", opened + "250/2.0.0 250/2.0.0 221/2.0.0", []string{"abc\r\n"}},
 	{"BDAT without a line end", begin4 + "BDAT 3 LAST\r\nabcQUIT\r\n", opened + "250/2.0.0 221/2.0.0", []string{"abc\r\n"}},
 	{"BDAT and dots", begin4 + "BDAT 8 LAST\r\n.\r\n..x\r\nQUIT\r\n", opened + "250/2.0.0 221/2.0.0", []string{".\r\n..x\r\n"}},

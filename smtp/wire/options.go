@@ -39,13 +39,12 @@ type Options struct {
 	TLS *tls.Config
 	// RequireTLS rejects MAIL without TLS (530 5.7.0).
 	RequireTLS bool
-	// MayRequireTLS reports whether REQUIRETLS (RFC 8689) is currently available; nil means never. It is
-	// offered only over TLS.
-	MayRequireTLS func() bool
 	// Login verifies credentials and returns the login, or "" if they are wrong. It is called on the
 	// connection's goroutine with a timeout, and must log rejections itself. An error is a temporary failure.
 	// If Login is nil, AUTH is disabled.
 	Login func(ctx context.Context, name, password string) (login string, err error)
+	// IsSecret, if not nil, reports whether a user name is really a secret. Such a login fails, and the name is not recorded.
+	IsSecret func(name string) bool
 	// CertificateLogin, if not nil, returns the login that a client certificate grants through AUTH EXTERNAL, or "".
 	CertificateLogin func(*tls.ConnectionState) (login string)
 	// Offers, if not nil, returns the client-specific extensions for a connection's context.
@@ -109,9 +108,6 @@ func (o *Options) greeting() string {
 	}
 	return o.Greeting
 }
-
-// mayRequireTLS reports whether REQUIRETLS is currently available.
-func (o *Options) mayRequireTLS() bool { return o.MayRequireTLS != nil && o.MayRequireTLS() }
 
 // offers returns the result of Offers, or the zero value if it is nil.
 func (o *Options) offers(ctx context.Context) Offers {

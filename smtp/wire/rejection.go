@@ -62,6 +62,16 @@ func (c *Conn) reportRejection(code int, enhanced gosmtp.EnhancedCode, text stri
 	c.o.OnRejected(c, r)
 }
 
+// RepeatedError is a result of Session.Rcpt that only repeats the rejection of the whole transaction. For up to
+// Options.MaxRecipients recipients, it neither counts toward the error limit nor is passed to Options.OnReply.
+type RepeatedError struct{ *gosmtp.SMTPError }
+
+// Unwrap returns the reply.
+func (e RepeatedError) Unwrap() error { return e.SMTPError }
+
+// FormatError returns a reply as it appears in Rejection.Reply.
+func FormatError(e *gosmtp.SMTPError) string { return formatReply(e.Code, enhancedCode(e), e.Message) }
+
 // formatReply returns a reply as one string.
 func formatReply(code int, enhanced gosmtp.EnhancedCode, text string) string {
 	if enhanced == gosmtp.NoEnhancedCode {

@@ -28,7 +28,8 @@ func TestDataReadWithAnErrorIsKept(t *testing.T) {
 	} {
 		r := reader{src: c.finalReadConn, socket: &socket{}, pools: new(buffers), smallSize: smallBufferBytes}
 		if ready := r.tryRead(0); ready != c.ready || string(r.buffered()) != c.text || r.readErr != c.failed {
-			t.Errorf("%+v: tryRead() = %v with buffer %q and error %v, want %v, %q, %v", c.finalReadConn, ready, r.buffered(), r.readErr, c.ready, c.text, c.failed)
+			t.Errorf("%+v: tryRead() = %v with buffer %q and error %v, want %v, %q, %v",
+				c.finalReadConn, ready, r.buffered(), r.readErr, c.ready, c.text, c.failed)
 		}
 	}
 }

@@ -56,7 +56,8 @@ func overTLS(c *Conn) { c.AssumeTLS(&tls.ConnectionState{}) }
 const openEnvelope = "EHLO printer|MAIL FROM:<a@x.example> SIZE=9|RCPT TO:<b@y.example>|"
 
 func TestTranscriptOfALogin(t *testing.T) {
-	got, _ := transcribe(t, transcript.Selector{Login: "ann"}, "EHLO first|AUTH LOGIN|YW5u|c2VzYW1l|"+openEnvelope+"RCPT TO:<no@y.example>|DATA|x|.|QUIT|", overTLS)
+	got, _ := transcribe(t, transcript.Selector{Login: "ann"},
+		"EHLO first|AUTH LOGIN|YW5u|c2VzYW1l|"+openEnvelope+"RCPT TO:<no@y.example>|DATA|x|.|QUIT|", overTLS)
 	for _, want := range []string{
 		"-- connection from 192.0.2.7 to listener mx|S: 220 mx.example.org ESMTP quorumta|C: EHLO first|S: 250-mx.example.org|",
 		"C: AUTH LOGIN|S: 334 VXNlcm5hbWU6|C: [withheld]|S: 334 UGFzc3dvcmQ6|C: [withheld]|S: 235 ",
@@ -83,7 +84,9 @@ func TestTranscriptWithholdsSecrets(t *testing.T) {
 func checkSecretsAreWithheld(t *testing.T) {
 	encode := func(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) }
 	secrets := []string{"hunter2", encode("hunter2"), encode("\x00ann\x00hunter2"), encode("\x00hunter2\x00ann")}
-	states := []string{"", "EHLO x|", "EHLO x|AUTH LOGIN|", "EHLO x|AUTH NTLM|", "EHLO x|DATA|", openEnvelope, openEnvelope + "DATA|", openEnvelope + "BDAT 1|x"}
+	states := []string{
+		"", "EHLO x|", "EHLO x|AUTH LOGIN|", "EHLO x|AUTH NTLM|", "EHLO x|DATA|", openEnvelope, openEnvelope + "DATA|", openEnvelope + "BDAT 1|x",
+	}
 	forms := []string{
 		"%s", "%s\n", "%s\x00", "AUTH %s", "AUTH PLAIN %s", "auth\tlogin\t%s", "AUTH=%s", "PASS %s", "NOOP %s", "Help %s", "Data %s", "BDAT %s",
 		"Mail me %s", "VRFY %s", "XCLIENT LOGIN=%s", "GET /?key=%s", "EHLO x\rAUTH PLAIN %s", "MAIL FROM:<a@x.example> AUTH=%s",

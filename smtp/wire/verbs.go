@@ -124,7 +124,7 @@ func (c *Conn) extensions() []string {
 	if c.o.TLS != nil && c.tls == nil {
 		list = append(list, "STARTTLS")
 	}
-	if c.tls != nil && c.o.mayRequireTLS() {
+	if c.tls != nil {
 		list = append(list, "REQUIRETLS") // RFC 8689, section 2: over TLS only
 	}
 	if c.isAuthAvailable() && c.login == "" {
@@ -174,7 +174,7 @@ func (c *Conn) handleMail(arg string) {
 	}
 	c.tx.declaredSize = opts.Size
 	switch {
-	case opts.RequireTLS && (c.tls == nil || !c.o.mayRequireTLS()):
+	case opts.RequireTLS && c.tls == nil:
 		c.replyError(unknownParameterReply())
 		return
 	case !opts.UTF8 && c.lacksSMTPUTF8(from, rest, offers):
@@ -219,7 +219,12 @@ func (c *Conn) handleRcpt(arg string) {
 		return
 	}
 	if err := c.session.Rcpt(to, opts); err != nil {
+		if _, repeated := errors.AsType[RepeatedError](err); repeated {
+			c.tx.repeats++
+			c.tx.uncounted = c.tx.repeats < c.o.MaxRecipients
+		}
 		c.replyError(err)
+		c.tx.uncounted = false
 		return
 	}
 	c.tx.recipients++

@@ -215,7 +215,7 @@ func TestJournalHasFields(t *testing.T) {
 			t.Errorf("no %q in %q", want, entry)
 		}
 	}
-	write(t, &journalSink{socket: path, Options: Options{Tagged: true}}, "<6>postfix/qmgr[7]: x\n")
+	write(t, &journalSink{socket: path, Tagged: true}, "<6>postfix/qmgr[7]: x\n")
 	if entry := next(); !strings.Contains(entry, "SYSLOG_IDENTIFIER=postfix/qmgr\nSYSLOG_PID=7\nMESSAGE=x\n") {
 		t.Errorf("entry = %q, want the tag as identifier and PID", entry)
 	}

@@ -35,8 +35,8 @@ func newRelay(seed uint64) *relay {
 // newResult returns the success of a random message. A quarter of all mail goes to the provider "big".
 func (r *relay) newResult() Result {
 	r.messages++
-	x := Result{Message: fmt.Sprint(r.messages)}
-	x.Application = []string{"billing", "shop", "staff"}[r.random.IntN(3)]
+	x := Result{Message: fmt.Sprint(r.messages),
+		Application: []string{"billing", "shop", "staff"}[r.random.IntN(3)]}
 	x.Sender = fmt.Sprint(x.Application, r.random.IntN(2), "@corp.example")
 	x.Domain = "corp.example"
 	x.Router = "internal"
@@ -197,7 +197,7 @@ func TestWhichFailuresCount(t *testing.T) {
 		{"client that lost its permission", Failure{}, refusedFrom("192.0.2.1", ""), true},
 	} {
 		r := newRelay(1)
-		r.Add(Result{Mail: Mail{Inbound: true, Client: "192.0.2.1", Sender: "erp@corp.example"}}, r.now)
+		r.Add(Result{Inbound: true, Client: "192.0.2.1", Sender: "erp@corp.example"}, r.now)
 		r.send(200, time.Second, func(*Result) {})
 		r.restart(t)
 		r.send(15, 10*time.Second, func(x *Result) {
@@ -214,7 +214,7 @@ func TestReturnPathsDoNotEvictKnownSenders(t *testing.T) {
 	r := newRelay(1)
 	r.send(100, time.Second, func(*Result) {})
 	for i := range 5 * maxScopes {
-		r.Add(Result{Message: fmt.Sprint("v", i), Mail: Mail{Sender: fmt.Sprint("bounce", i)}}, r.now)
+		r.Add(Result{Message: fmt.Sprint("v", i), Sender: fmt.Sprint("bounce", i)}, r.now)
 	}
 	if n := len(r.windows[Sender]); n > maxScopes || !r.hasSucceededLocked(&Mail{Sender: "shop1@corp.example"}, Sender) {
 		t.Errorf("%d senders are known, want the regular ones among at most %d", n, maxScopes)

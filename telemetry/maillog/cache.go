@@ -1,11 +1,10 @@
 package maillog
 
 import (
-	"time"
-
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
+	"quorumta/queue/summary"
 )
 
 // maxCached limits the number of cached recipients across all messages. Evicted messages are reloaded from the
@@ -17,49 +16,28 @@ const maxWeight = maxCached / 10
 
 // messageState holds the details of a message that later log lines repeat.
 type messageState struct {
-	from       mail.Address
-	acceptedAt time.Time
-	to         []recipient
+	// Message has no Accepted, which would keep the content in memory.
+	summary.Message
+	from mail.Address
+	// bounced lists the recipients that the latest Bounced event has completed.
+	bounced []uint32
 	// term is the Raft term in which the entry was built. Events from other leaders are only in the history.
 	term uint64
 }
 
-// recipient is one recipient of a message, at the same index as in the queue.
-type recipient struct {
-	address string
-	// replaces is the index, plus one, of the recipient that this one replaces, or 0 for an original recipient.
-	replaces int
-	pending  bool
-}
-
 // weight returns how much the message counts toward maxCached.
-func (m *messageState) weight() int { return min(len(m.to), maxWeight) }
+func (m *messageState) weight() int { return min(len(m.Recipients), maxWeight) }
 
 // recipientAt returns the address of recipient n and, if it results from an alias, the original address. An
 // invalid index yields "unknown".
 func (m *messageState) recipientAt(n uint32) (address, original string) {
-	if int(n) >= len(m.to) {
+	if int(n) >= len(m.Recipients) {
 		return "unknown", ""
 	}
-	r := m.to[n]
-	for up := r.replaces; up > 0; up = m.to[up-1].replaces {
-		original = m.to[up-1].address
+	if origin := m.Origin(n); origin != n {
+		original = m.Recipients[origin].Name()
 	}
-	return r.address, original
-}
-
-// bouncedRecipients returns the recipients that e names, or else those that have no final outcome.
-func (m *messageState) bouncedRecipients(e *event.Bounced) []uint32 {
-	if len(e.Recipients) > 0 {
-		return e.Recipients
-	}
-	var list []uint32
-	for n := range m.to {
-		if m.to[n].pending {
-			list = append(list, uint32(n))
-		}
-	}
-	return list
+	return m.Recipients[n].Name(), original
 }
 
 // apply updates the sender and recipients from a queue event.
@@ -67,57 +45,16 @@ func (m *messageState) apply(r state.Record) {
 	switch e := r.Event.(type) {
 	case *event.Accepted:
 		m.from = e.Envelope.From
-		m.acceptedAt = r.At
-		for i := range e.Envelope.Recipients {
-			m.to = append(m.to, recipient{address: e.Envelope.Recipients[i].Address.String(), pending: true})
-		}
-	case *event.Expanded:
-		for i := range e.Children {
-			name := e.Children[i].Item
-			if name == "" {
-				name = e.Children[i].Address.String()
-			}
-			m.to = append(m.to, recipient{address: name, replaces: m.index(e.Recipient) + 1, pending: true})
-		}
-		if !e.More {
-			m.markDone([]uint32{e.Recipient})
-		}
-	case *event.Edited:
-		m.markDone(e.Drop)
-		for i := range e.Add {
-			one := recipient{address: e.Add[i].Address.String(), pending: true}
-			if n := e.Add[i].Replaces; n > 0 {
-				one.replaces = m.index(n-1) + 1
-				m.markDone([]uint32{n - 1})
-			}
-			m.to = append(m.to, one)
-		}
-	case *event.Delivered:
-		m.markDone(e.Recipients)
-	case *event.Failed:
-		m.markDone(e.Recipients)
 	case *event.Bounced:
-		m.markDone(e.Recipients)
-	case *event.Expired:
-		m.markDone(e.Recipients)
-	}
-}
-
-// index returns n as an int, or -1 if it is out of range.
-func (m *messageState) index(n uint32) int {
-	if int(n) < len(m.to) {
-		return int(n)
-	}
-	return -1
-}
-
-// markDone marks the given recipients as having a final outcome.
-func (m *messageState) markDone(list []uint32) {
-	for _, n := range list {
-		if int(n) < len(m.to) {
-			m.to[n].pending = false
+		m.bounced = e.Recipients
+		for n := range m.Recipients {
+			if len(e.Recipients) == 0 && m.Recipients[n].State.IsQueued() {
+				m.bounced = append(m.bounced, uint32(n))
+			}
 		}
 	}
+	m.Apply(r)
+	m.Accepted = nil
 }
 
 // messageCache caches the state of queued messages and evicts the oldest first. It is not safe for concurrent
@@ -139,7 +76,7 @@ func (c *messageCache) stateAfter(r state.Record) *messageState {
 		return m
 	}
 	c.evict(r.ID)
-	m := &messageState{acceptedAt: r.ID.Time(), term: r.Term}
+	m := &messageState{AcceptedAt: r.ID.Time(), term: r.Term}
 	if _, accepted := r.Event.(*event.Accepted); !accepted {
 		c.replayHistory(m, r)
 	}

@@ -46,12 +46,14 @@ func (ef eximFormat) eventLines(m *messageState, r state.Record) []logLine {
 		// Exim marks the first recipient of a delivery with =>, and the others with ->.
 		flag := "=>"
 		for _, n := range e.Recipients {
-			emit("%s %s%s C=\"%s\"", flag, eximRecipient(m, n), eximDeliveryFields(&e.Attempt), strings.ReplaceAll(escapeText(e.Attempt.Reply.String()), `"`, `\"`))
+			emit("%s %s%s C=\"%s\"",
+				flag, eximRecipient(m, n), eximDeliveryFields(&e.Attempt), strings.ReplaceAll(escapeText(e.Attempt.Reply.String()), `"`, `\"`))
 			flag = "->"
 		}
 	case *event.Deferred:
 		for _, n := range e.Recipients {
-			emit("== %s%s defer (%d)%s: %s", eximRecipient(m, n), eximRouteFields(&e.Attempt), eximErrors[e.Error], eximHostField(&e.Attempt), eximFailureText(m, n, &e.Attempt, e.Error))
+			emit("== %s%s defer (%d)%s: %s", eximRecipient(m, n), eximRouteFields(&e.Attempt),
+				eximErrors[e.Error], eximHostField(&e.Attempt), eximFailureText(m, n, &e.Attempt, e.Error))
 		}
 	case *event.Failed:
 		for _, n := range e.Recipients {
@@ -60,16 +62,17 @@ func (ef eximFormat) eventLines(m *messageState, r state.Record) []logLine {
 	case *event.Expired:
 		for _, n := range e.Recipients {
 			if e.Attempt.Number > 0 {
-				emit("== %s%s defer (%d)%s: %s", eximRecipient(m, n), eximRouteFields(&e.Attempt), eximErrors[e.Error], eximHostField(&e.Attempt), eximFailureText(m, n, &e.Attempt, e.Error))
+				emit("== %s%s defer (%d)%s: %s", eximRecipient(m, n), eximRouteFields(&e.Attempt),
+					eximErrors[e.Error], eximHostField(&e.Attempt), eximFailureText(m, n, &e.Attempt, e.Error))
 			}
 			emit("** %s%s: retry timeout exceeded", eximRecipient(m, n), eximRouteFields(&e.Attempt))
 		}
 	case *event.Expanded:
-		if e.IntentionallyEmpty {
+		if e.IntentionallyEmpty && e.Effect != event.EffectRedundant {
 			emit("=> :blackhole: <%s> R=%s", eximRecipient(m, e.Recipient), escapeWord(e.Router))
 		}
 	case *event.Bounced:
-		for _, n := range m.bouncedRecipients(e) {
+		for _, n := range m.bounced {
 			emit("** %s: delivery cancelled by administrator", eximRecipient(m, n))
 		}
 	case *event.Removed:
@@ -206,7 +209,7 @@ func eximFailureText(m *messageState, n uint32, a *event.Attempt, kind event.Err
 	case event.ErrorContent:
 		after = "end of data"
 	}
-	return "SMTP error from remote mail server after " + after + ": " + escapeText(a.Reply.String())
+	return "SMTP error from remote mail server after " + after + ": " + escapeText(describeReply(a))
 }
 
 // rejectionLines returns the Exim log line for a rejection, a discard or a failed login.
@@ -229,7 +232,8 @@ func (eximFormat) rejectionLines(message string, f logAttrs) []logLine {
 			}
 			return r
 		}, cmp.Or(f["by"], "login"))
-		line = fmt.Sprintf("%s authenticator failed for [%s]: 535 Incorrect authentication data (set_id=%s)", escapeWord(by), escapeWord(f["client"]), escapeWord(f["login"]))
+		line = fmt.Sprintf("%s authenticator failed for [%s]: 535 Incorrect authentication data (set_id=%s)",
+			escapeWord(by), escapeWord(f["client"]), escapeWord(f["login"]))
 	case message == "discarded" && f["to"] == "":
 		return []logLine{{}} // each recipient has already been logged
 	case message == "discarded" && f["size"] != "":

@@ -31,6 +31,7 @@ func (a logAttrs) reply() mail.Reply {
 // information.
 var queueEventMessages = map[string]bool{
 	"accepted": true, "delivered": true, "deferred": true, "failed": true, "expired": true, "expanded": true, "returned": true,
+	"dropped": true, "sandboxed": true,
 }
 
 // rejectionMessages are the log messages that are translated to the Exim or Postfix format.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"quorumta/mail"
+	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
 
@@ -174,6 +175,15 @@ func (l *Log) writeLines(at time.Time, level slog.Level, lines []logLine) {
 			l.write(level, []byte(l.format.linePrefix(at.Local(), l.o.Host, s.program, l.o.OmitPrefix)+s.text+"\n"))
 		}
 	}
+}
+
+// describeReply returns the reply of an attempt, followed by our remark on it in brackets.
+func describeReply(a *event.Attempt) string {
+	reply, remark := a.Quote()
+	if remark == "" {
+		return reply.Describe()
+	}
+	return reply.Describe() + " [" + ownProgram + ": " + remark + "]"
 }
 
 // ownProgram is the program name on lines that have no equivalent in the format.

@@ -46,7 +46,9 @@ func TestMissedEventsAreLoadedFromHistory(t *testing.T) {
 		}},
 	} {
 		history := []state.Record{record(0, 1, accepted), record(1, c.term, expanded), record(2, c.term, delivered)}
-		l := New(Options{Format: Exim, Host: "mx1.corp.example", Level: level, OnDropped: func(int64) {}, History: func(mail.MessageID) []state.Record { return history }})
+		l := New(Options{
+			Format: Exim, Host: "mx1.corp.example", Level: level, OnDropped: func(int64) {}, History: func(mail.MessageID) []state.Record { return history },
+		})
 		var b strings.Builder
 		l.Handler(func(_ slog.Level, line []byte) { b.Write(line) }, &slog.HandlerOptions{})
 		l.Add(history[:1], nil)
@@ -62,7 +64,9 @@ func TestMissedEventsAreLoadedFromHistory(t *testing.T) {
 // TestHostNameCannotForgeIPAddress exists because the owner of an address controls its reverse DNS name.
 func TestHostNameCannotForgeIPAddress(t *testing.T) {
 	at := time.UnixMilli(1.8e12)
-	accepted := &event.Accepted{ID: mail.NewMessageID(at, 1, [5]byte{}), Client: event.Client{IP: "203.0.113.9", Name: "mx[192.0.2.1].far.example", Protocol: "ESMTP"}}
+	accepted := &event.Accepted{
+		ID: mail.NewMessageID(at, 1, [5]byte{}), Client: event.Client{IP: "203.0.113.9", Name: "mx[192.0.2.1].far.example", Protocol: "ESMTP"},
+	}
 	for _, format := range []string{Exim, Postfix} {
 		l := New(Options{Format: format, Host: "mx1.corp.example", Level: slog.LevelInfo})
 		var b strings.Builder

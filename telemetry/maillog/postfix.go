@@ -73,11 +73,11 @@ func (p postfixFormat) eventLines(m *messageState, r state.Record) []logLine {
 		}
 		emit("qmgr", "from=<%s>, status=expired, returned to sender", escapeWord(m.from.String()))
 	case *event.Expanded:
-		if e.IntentionallyEmpty {
+		if e.IntentionallyEmpty && e.Effect != event.EffectRedundant {
 			outcomes([]uint32{e.Recipient}, &event.Attempt{Reply: mail.Reply{Text: "discarded"}}, "sent")
 		}
 	case *event.Bounced:
-		outcomes(m.bouncedRecipients(e), &event.Attempt{Reply: mail.Reply{Enhanced: "5.0.0", Text: "returned by " + e.By + ": " + e.Reason}}, "bounced")
+		outcomes(m.bounced, &event.Attempt{Reply: mail.Reply{Enhanced: "5.0.0", Text: "returned by " + e.By + ": " + e.Reason}}, "bounced")
 	case *event.Held:
 		if len(e.Recipients) == 0 {
 			emit("postsuper", "placed on hold")
@@ -108,7 +108,10 @@ func (p postfixFormat) arrivalLines(e *event.Accepted) []logLine {
 			if c.Login != "" {
 				login = ", sasl_method=LOGIN, sasl_username=" + escapeWord(c.Login)
 			}
-			list = append(list, logLine{"postfix/smtpd", fmt.Sprintf("%s: client=%s[%s]%s", id, cmp.Or(escapeHost(strings.TrimSuffix(c.Name, ".")), "unknown"), escapeWord(c.IP), login)})
+			list = append(list, logLine{
+				"postfix/smtpd", fmt.Sprintf("%s: client=%s[%s]%s",
+					id, cmp.Or(escapeHost(strings.TrimSuffix(c.Name, ".")), "unknown"), escapeWord(c.IP), login),
+			})
 		}
 	}
 	list = append(list, logLine{"postfix/cleanup", fmt.Sprintf("%s: message-id=<%s>", id, escapeWord(strings.Trim(e.HeaderID, "<> ")))})
@@ -146,18 +149,15 @@ func (postfixFormat) outcomeFields(m *messageState, a *event.Attempt, at time.Ti
 	if a.IP != "" {
 		relay += "[" + escapeWord(a.IP) + "]"
 	}
-	delay := max(0, at.Sub(m.acceptedAt))
+	delay := max(0, at.Sub(m.AcceptedAt))
 	elapsed := min(a.Duration, delay)
 	enhanced := a.Reply.Enhanced
 	if enhanced == "" {
 		enhanced = map[string]string{"sent": "2.0.0", "deferred": "4.0.0", "bounced": "5.0.0"}[status]
 	}
-	reason := a.Reply.Text
-	if a.Reply.Code != 0 {
-		reason = a.Reply.String()
-		if a.Host != "" && status != "sent" {
-			reason = fmt.Sprintf("host %s said: %s", relay, reason)
-		}
+	reason := describeReply(a)
+	if a.Reply.Code != 0 && a.Host != "" && status != "sent" {
+		reason = fmt.Sprintf("host %s said: %s", relay, reason)
 	}
 	return fmt.Sprintf(", relay=%s, delay=%s, delays=0/%s/0/%s, dsn=%s, status=%s (%s)",
 		relay, formatSeconds(delay), formatSeconds(delay-elapsed), formatSeconds(elapsed), escapeWord(enhanced), status, escapeText(reason))

@@ -95,12 +95,12 @@ func (r *Recorder) Open(p Peer) *Session {
 // Active reports whether lines are wanted. Without a running capture it costs one atomic load, so callers check it
 // before they format anything.
 func (s *Session) Active() bool {
-	return s != nil && s.recorder.running.Load() != nil && s.isSelected()
+	return s != nil && s.recorder.running.Load() != nil && s.updateSelection()
 }
 
-// isSelected reports whether the session's lines must be recorded: a capture selects it, or may still select it by its
+// updateSelection reports whether the session's lines must be recorded: a capture selects it, or may still select it by its
 // login. It matches the session against the running captures again if they have changed.
-func (s *Session) isSelected() bool {
+func (s *Session) updateSelection() bool {
 	running := s.recorder.running.Load()
 	if running != nil && running != s.checked {
 		s.checked = running

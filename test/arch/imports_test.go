@@ -13,6 +13,7 @@ var layers = [][]string{
 	{"cmd", "test", "deploy"},
 	{"bench"},
 	{"node"},
+	{"toolchain"},
 	{"sendapi", "sendmail", "migrate"},
 	{"admin"},
 	{"smtp", "delivery"},
@@ -58,7 +59,7 @@ var forbiddenImports = map[string][]string{
 	"smtp":     {"cluster"},
 	"delivery": {"cluster"},
 	"cluster":  {"mail"},
-	"bench":    {"node", "sendapi", "sendmail", "admin", "smtp", "delivery", "config"},
+	"bench":    {"node", "toolchain", "sendapi", "sendmail", "admin", "smtp", "delivery", "config"},
 }
 
 func TestForbiddenImports(t *testing.T) {
@@ -74,10 +75,20 @@ func TestForbiddenImports(t *testing.T) {
 
 // pure maps each pure package to the external packages that it may import.
 var pure = map[string][]string{
-	"queue/event":         {"errors", "fmt", "math", "slices", "strings", "strconv", "time", "encoding/binary", "bytes", "cmp", "unicode/utf8", "crypto/sha256", "google.golang.org/protobuf/encoding/protowire"},
-	"queue/codec":         {"bytes", "errors", "fmt", "math", "time", "google.golang.org/protobuf/encoding/protowire"},
-	"queue/state":         {"errors", "fmt", "math", "slices", "strings", "strconv", "time", "encoding/binary", "encoding/hex", "bytes", "cmp", "maps", "sort", "crypto/sha256", "google.golang.org/protobuf/encoding/protowire"},
-	"queue/search/syntax": {"fmt", "net/netip", "slices", "strconv", "strings", "time", "unicode", "unicode/utf8", "golang.org/x/net/idna", "golang.org/x/text/cases", "golang.org/x/text/unicode/norm"},
+	"queue/event": {
+		"errors", "fmt", "math", "slices", "strings", "strconv", "time", "encoding/binary", "bytes",
+		"cmp", "unicode/utf8", "crypto/sha256", "google.golang.org/protobuf/encoding/protowire",
+	},
+	"queue/codec": {"bytes", "errors", "fmt", "math", "time", "google.golang.org/protobuf/encoding/protowire"},
+	"queue/state": {
+		"errors", "fmt", "math", "slices", "strings", "strconv", "time", "encoding/binary", "encoding/hex",
+		"bytes", "cmp", "maps", "sort", "crypto/sha256", "google.golang.org/protobuf/encoding/protowire",
+	},
+	"queue/summary": {"cmp", "slices", "strings", "time"},
+	"queue/search/syntax": {
+		"cmp", "fmt", "net/netip", "slices", "strconv", "strings", "time", "unicode", "unicode/utf8",
+		"golang.org/x/net/idna", "golang.org/x/text/cases", "golang.org/x/text/unicode/norm",
+	},
 
 	"delivery/failover":      {"net/netip", "slices", "time"},
 	"internal/formatversion": nil,

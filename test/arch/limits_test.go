@@ -13,7 +13,17 @@ import (
 const (
 	maxFunctionLines = 90
 	maxFileLines     = 600
+	maxMethods       = 120
 )
+
+// largeTypes holds the limits of the types that exceed maxMethods, so that they cannot grow. Lower a limit when its type
+// shrinks.
+var largeTypes = map[string]int{
+	"cluster.Node":         218,
+	"node/rollout.Manager": 179,
+	"queue.Queue":          208,
+	"smtp.session":         142,
+}
 
 func TestSizes(t *testing.T) {
 	tr := load(t)
@@ -34,6 +44,41 @@ func TestSizes(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestMethodCounts(t *testing.T) {
+	counts := countMethods(load(t))
+	for name, count := range counts {
+		if limit := max(maxMethods, largeTypes[name]); count > limit {
+			t.Errorf("%s has %d methods, at most %d; move a subject with its own state to another type", name, count, limit)
+		}
+	}
+	for name := range largeTypes {
+		if counts[name] <= maxMethods {
+			t.Errorf("%s has only %d methods; remove it from largeTypes", name, counts[name])
+		}
+	}
+}
+
+// countMethods returns the number of methods that each type declares, by "directory.Type".
+func countMethods(tr tree) map[string]int {
+	counts := map[string]int{}
+	for pkg, files := range tr.packages {
+		for _, f := range files {
+			for _, d := range f.ast.Decls {
+				if fn, ok := d.(*ast.FuncDecl); ok && fn.Recv != nil {
+					counts[pkg+"."+receiverTypeName(fn)]++
+				}
+			}
+		}
+	}
+	return counts
+}
+
+// receiverTypeName returns the name of a method's receiver type, without type parameters.
+func receiverTypeName(method *ast.FuncDecl) string {
+	name, _, _ := strings.Cut(types.ExprString(method.Recv.List[0].Type), "[")
+	return strings.TrimPrefix(name, "*")
 }
 
 func TestPackageLevel(t *testing.T) {
@@ -59,9 +104,12 @@ func TestPackageLevel(t *testing.T) {
 // lazyTables names the immutable tables that are built on first use, because that is expensive.
 var lazyTables = []string{"fileSchema", "defaultTable"}
 
+// processResources names what a process needs only once, on first use. The kernel allows a user few inotify instances.
+var processResources = []string{"writeEvents"}
+
 func isLazyTable(name string, value ast.Expr) bool {
 	call, ok := value.(*ast.CallExpr)
-	return ok && types.ExprString(call.Fun) == "sync.OnceValue" && slices.Contains(lazyTables, name)
+	return ok && types.ExprString(call.Fun) == "sync.OnceValue" && (slices.Contains(lazyTables, name) || slices.Contains(processResources, name))
 }
 
 // checkVars allows errors, tables, compiled patterns, embedded files, strings that the linker sets and
@@ -115,7 +163,10 @@ func constant(e ast.Expr) bool {
 			return false
 		}
 		call := x.Name + "." + sel.Sel.Name
-		return slices.Contains([]string{"errors.New", "fmt.Errorf", "errutil.Mark", "regexp.MustCompile", "lazyregexp.New", "netip.MustParsePrefix", "netip.MustParseAddr", "strings.NewReplacer", "base32.NewEncoding", "crc32.MakeTable", "cel.ObjectType"}, call)
+		return slices.Contains([]string{
+			"errors.New", "fmt.Errorf", "errutil.Mark", "regexp.MustCompile", "lazyregexp.New", "netip.MustParsePrefix",
+			"netip.MustParseAddr", "strings.NewReplacer", "base32.NewEncoding", "crc32.MakeTable", "cel.ObjectType",
+		}, call)
 	}
 	return false
 }
@@ -161,16 +212,5 @@ func checkDoc(t *testing.T, tr tree, d ast.Decl) {
 }
 
 func exportedReceiver(d *ast.FuncDecl) bool {
-	if d.Recv == nil || len(d.Recv.List) == 0 {
-		return true
-	}
-	x := d.Recv.List[0].Type
-	if star, ok := x.(*ast.StarExpr); ok {
-		x = star.X
-	}
-	if index, ok := x.(*ast.IndexExpr); ok {
-		x = index.X
-	}
-	id, ok := x.(*ast.Ident)
-	return !ok || id.IsExported()
+	return d.Recv == nil || token.IsExported(receiverTypeName(d))
 }

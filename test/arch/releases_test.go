@@ -9,9 +9,9 @@ import (
 	"quorumta/internal/testenv"
 )
 
-// The headings of the upgrade notes name every release, newest first.
+// The headings of the changelog name every release, newest first.
 func TestDocsUpgradeNotesCoverReleases(t *testing.T) {
-	text, err := os.ReadFile("../../docs/upgrading.md")
+	text, err := os.ReadFile("../../CHANGELOG.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -25,6 +25,6 @@ func TestDocsUpgradeNotesCoverReleases(t *testing.T) {
 		want = append(want, release.Commit)
 	}
 	if !slices.Equal(got, want) {
-		t.Errorf("the headings in docs/upgrading.md name %q, but testenv.Releases has %q", got, want)
+		t.Errorf("the headings in CHANGELOG.md name %q, but testenv.Releases has %q", got, want)
 	}
 }

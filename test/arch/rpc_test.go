@@ -11,11 +11,7 @@ import (
 )
 
 // rpcAdapters lists the files that may send or register an RPC without its types.
-var rpcAdapters = []string{
-	"internal/rpc/handler.go", "cluster/node.go",
-	// These pass the node's Call method on as an rpc.UntypedTransport.
-	"cluster/digest.go", "cluster/leadership.go",
-}
+var rpcAdapters = []string{"internal/rpc/handler.go", "cluster/node.go"}
 
 func TestPeerCallsAreTyped(t *testing.T) {
 	tr := load(t)
@@ -38,7 +34,7 @@ func TestPeerCallsAreTyped(t *testing.T) {
 func isUntypedRPC(n ast.Node) bool {
 	switch n := n.(type) {
 	case *ast.SelectorExpr:
-		return slices.Contains([]string{"rpc.NewHandler", "rpc.Untyped"}, types.ExprString(n))
+		return types.ExprString(n) == "rpc.NewHandler"
 	case *ast.CallExpr:
 		method, ok := n.Fun.(*ast.SelectorExpr)
 		if !ok {
@@ -103,7 +99,7 @@ func (d valueSpecs) methodNames() (names []string) {
 // A restricted witness must learn no mail and no secret. Review a method's response before adding it here.
 func TestMethodsThatAWitnessMayCall(t *testing.T) {
 	want := strings.Fields(`admin.own authority.certify authority.has_key cluster.bootstrap cluster.introduce cluster.map
-		cluster.order cluster.ping cluster.promises cluster.released cluster.replica cluster.standing configuration.version
+		cluster.order cluster.ping cluster.promises cluster.released cluster.replica configuration.version
 		counters.hand queue.clock`)
 	d := loadValueSpecs(t)
 	declared := d.methodNames()
@@ -135,7 +131,7 @@ const releasedMethods = `
 acme.answer admin.drain admin.own api.port archive.lend archive.read audit.collect authority.adopt
 authority.begin authority.certify authority.has_key authority.renew authority.sign cluster.bootstrap
 cluster.content cluster.digest cluster.digest_at cluster.digest_verdict cluster.introduce cluster.map
-cluster.notice cluster.order cluster.ping cluster.promises cluster.released cluster.replica cluster.standing
+cluster.notice cluster.order cluster.ping cluster.promises cluster.released cluster.replica
 cluster.stored_content cluster.transfer configuration.check configuration.counts configuration.files
 configuration.reapply configuration.state configuration.version counters.count counters.hand counters.list
 delivery.bounce delivery.explain delivery.failures delivery.trace domain.profile files.compare files.inventory

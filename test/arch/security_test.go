@@ -77,8 +77,8 @@ var securityChecks = map[string][]string{
 		"TestDefaultRetention", "TestDeletedContentLeavesEveryFile", "TestUnfinishedUploadsAreSweptAndHistoryPruned",
 	},
 	"Is failed mail retained?": {
-		"TestAllFailedMailOfOwnClientsIsRetained", "TestNoFailedMailWithoutRetentionOrBeforeTheUpgrade",
-		"TestFailedMailIsRetainedUntilItsSenderIsTold", "TestNoDeadLettersWithoutRetentionOrBeforeTheUpgrade",
+		"TestAllFailedMailOfOwnClientsIsRetained", "TestNoFailedMailWithoutRetention",
+		"TestFailedMailIsRetainedUntilItsSenderIsTold", "TestNoDeadLettersWithoutRetention",
 		"TestDefaultRetentionOfDeadLetters",
 	},
 	"Is it FIPS 140-3 validated?": {

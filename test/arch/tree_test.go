@@ -22,6 +22,7 @@ var module = testenv.ModulePath()
 // file is one source file that is neither a test nor generated.
 type file struct {
 	path  string // from the module's root
+	text  string
 	lines int
 	ast   *ast.File
 }
@@ -79,7 +80,7 @@ var parseModule = sync.OnceValues(func() (tree, error) {
 		}
 		pkg := filepath.ToSlash(filepath.Dir(rel))
 		out.packages[pkg] = append(out.packages[pkg], file{
-			path: filepath.ToSlash(rel), lines: strings.Count(string(text), "\n"), ast: parsed,
+			path: filepath.ToSlash(rel), text: string(text), lines: strings.Count(string(text), "\n"), ast: parsed,
 		})
 		return nil
 	})

@@ -19,21 +19,13 @@ func TestOfferedAdmin(t *testing.T) {
 	}
 	for _, f := range files {
 		ast.Inspect(f, func(n ast.Node) bool {
-			if _, name, args := splitCall(n); (name == "unaryProcedure" || name == "streamProcedure") && len(args) > 2 {
+			if _, name, args := splitCall(n); (name == "unaryProcedure" || name == "recordedProcedure" || name == "streamProcedure") && len(args) > 2 {
 				a.route(args[0], name == "streamProcedure")
 			}
 			return true
 		})
 	}
-	// The release's commands read changed instead of a result's count.
-	changes := Withdrawn(t, "testdata/admin.txt", ` answers \.count: int, may be absent$`)
-	// No node writes quorumta.yaml.undo. The release's commands treat the absent keys as a file that was not saved.
-	changes = append(changes,
-		Change{Old: "/v1/ConfigurationImpact takes .save_undo: bool, may be absent"},
-		Change{Old: "/v1/ConfigurationImpact answers .undo_file: string, may be absent"},
-		Change{Old: "/v1/ConfigurationImpact answers .undo_error: string, may be absent"},
-	)
-	Check(t, "testdata/admin.txt", a.items, changes...)
+	Check(t, "testdata/admin.txt", a.items)
 }
 
 // api collects the admin API's definitions from the source.
@@ -102,7 +94,9 @@ func (a *api) value(path string, e ast.Expr, absent bool) {
 			a.value(path, x.Sel, absent)
 			return
 		}
-		form = strings.ToLower(x.Sel.Name)
+		if form != "string" {
+			form = strings.ToLower(x.Sel.Name)
+		}
 	case *ast.Ident:
 		if s, ok := a.types[x.Name].(*ast.StructType); ok && len(jsonKeys(s, nil))+len(s.Fields.List) > 0 && x.Name != "Time" {
 			a.object(path, s)

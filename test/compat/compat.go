@@ -8,11 +8,10 @@
 // these files can also generate them from the code that they are compiled with:
 //
 //	git worktree add --detach /tmp/release COMMIT
+//	deploy/pin-raft /tmp/release
 //	cp test/compat/testdata/everything.yaml /tmp/release/test/compat/testdata/
 //	cd /tmp/release && go build ./cmd/quorumta
 //	COMPAT_WRITE=1 go test ./test/compat ./cmd/quorumta -run Offered
-//
-// Releases up to 721ca739 have this package in cmd/quorumta/compat.
 //
 // Then copy the testdata files back. The baselines for metrics and stored data are written by the released
 // binary; see test/e2e/stored_test.go. Only everything.yaml, a configuration that sets every key, is
@@ -22,7 +21,6 @@ package compat
 import (
 	"fmt"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -31,26 +29,6 @@ import (
 // Change is an intended difference from a baseline. Old is a line of the baseline, or "" for an addition that must
 // be checked too. New is the line that replaces it, or "" if the item has been withdrawn.
 type Change struct{ Old, New string }
-
-// Withdrawn returns a Change that withdraws each line of the baseline file that matches one of the regular
-// expressions. It fails the test for an expression that matches no line.
-func Withdrawn(t testing.TB, baselineName string, patterns ...string) (changes []Change) {
-	t.Helper()
-	text, err := os.ReadFile(baselineName)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, pattern := range patterns {
-		lines := regexp.MustCompile(`(?m)^.*(?:`+pattern+`).*$`).FindAllString(string(text), -1)
-		if len(lines) == 0 {
-			t.Errorf("%s: no line matches %q: delete it", baselineName, pattern)
-		}
-		for _, line := range lines {
-			changes = append(changes, Change{Old: line})
-		}
-	}
-	return changes
-}
 
 // Check compares offered with the baseline file baselineName, and fails the test for each item that is missing
 // or has changed its meaning. An item is either "name: meaning" or just a name.

@@ -24,19 +24,11 @@ listeners: [{name: mx, address: ":25"}]
 routers: [{name: internet, mx: {}}]
 `
 
-// changedDefaults lists the unset keys that have the values which the release's init wrote. See docs/upgrading.md.
-var changedDefaults = []Change{
-	{New: "keep.failed: 168h0m0s"},
-	{New: "next_hop_check.interval: 15m0s"},
-	{New: "outage_wait: 45s"},
-	{Old: "retry_limits.per_message: false", New: "retry_limits.per_message: true"},
-}
-
-// All configuration keys still exist with the same value syntax. The other defaults are unchanged, and so is the
+// All configuration keys still exist with the same value syntax. The defaults are unchanged, and so is the
 // meaning of a file that sets every key.
 func TestOfferedConfiguration(t *testing.T) {
 	Check(t, "testdata/configuration.txt", withLegacyNames(keys(reflect.TypeFor[config.File](), "")))
-	Check(t, "testdata/defaults.txt", loadedValues(t, minimalConfig), changedDefaults...)
+	Check(t, "testdata/defaults.txt", loadedValues(t, minimalConfig))
 	everything, err := os.ReadFile("testdata/everything.yaml")
 	if err != nil {
 		t.Fatal(err)

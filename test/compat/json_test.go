@@ -2,30 +2,13 @@ package compat
 
 import (
 	"go/ast"
+	"go/types"
 	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 )
-
-// withdrawnKeys lists the optional keys that nodes ignore in requests and omit from responses.
-var withdrawnKeys = []Change{
-	// Every node judges a pushed version, so none is chosen to give advice.
-	{Old: "adviser string, author string, strict bool, text base64", New: "author string, strict bool, text base64"},
-	// No node writes quorumta.yaml.undo.
-	{Old: "milliseconds int, save_undo bool, text string", New: "milliseconds int, text string"},
-	{Old: "impact …, undo_error string, undo_file string, version int", New: "impact …, version int"},
-	// The count of a result doubled changed.
-	{
-		Old: "changed int, count int, dry_run bool, error string, id …, left []string, matched int, messages []…, remaining []string, skipped []…, to []string, unknown bool, unknown_count int, warnings []string",
-		New: "changed int, dry_run bool, error string, id …, left []string, matched int, messages []…, remaining []string, skipped []…, to []string, unknown bool, unknown_count int, warnings []string",
-	},
-	{
-		Old: "changed int, count int, dry_run bool, error string, left []string, matched int, messages []…, remaining []string, skipped []…, unknown bool, unknown_count int, warnings []string",
-		New: "changed int, dry_run bool, error string, left []string, matched int, messages []…, remaining []string, skipped []…, unknown bool, unknown_count int, warnings []string",
-	},
-}
 
 // Every JSON object that the program reads or writes still has its keys: command output, messages between
 // nodes and stored data. Objects are identified by their keys, so their Go types may be renamed.
@@ -57,7 +40,16 @@ func TestOfferedJSON(t *testing.T) {
 			return true
 		})
 	}
-	for _, old := range readBaseline(t, "testdata/json.txt", objects, withdrawnKeys...) {
+	// The release uses the RPC cluster.standing only below format version 10.
+	withdrawn := []Change{{Old: "dead …, shard …"}, {Old: "agrees bool, index int, term int, wait …, witness bool"}}
+	// These never left the memory of a process.
+	withdrawn = append(withdrawn, Change{Old: "Inline bool, Line int, Source string"},
+		Change{Old: "Entry string, Harmful bool, Inline bool, Line int, Message string, Source string"})
+	// In the web UI's links to other nodes, Current was always false, and its script never read it.
+	withdrawn = append(withdrawn, Change{Old: "Current bool, Name string, To string"})
+	// In the response to a form of the web UI, Left was always null.
+	withdrawn = append(withdrawn, Change{Old: "Actions []…, Headline …, Left []…, Notes []…"})
+	for _, old := range readBaseline(t, "testdata/json.txt", objects, withdrawn...) {
 		if missing := leastMissing(strings.Split(old, ", "), objects); len(missing) > 0 {
 			t.Errorf("no object has all keys of {%s}; the closest one lacks %s", old, strings.Join(missing, ", "))
 		}
@@ -81,7 +73,11 @@ func leastMissing(keys, objects []string) []string {
 // looks up by name with embedded.
 func jsonKeys(s *ast.StructType, embedded func(name string) *ast.StructType) (keys []string) {
 	for _, f := range s.Fields.List {
-		if name, ok := f.Type.(*ast.Ident); ok && len(f.Names) == 0 && f.Tag == nil && embedded != nil {
+		fieldType := f.Type
+		if pointer, ok := fieldType.(*ast.StarExpr); ok { // JSON also includes the keys of an embedded pointer
+			fieldType = pointer.X
+		}
+		if name, ok := fieldType.(*ast.Ident); ok && len(f.Names) == 0 && f.Tag == nil && embedded != nil {
 			if of := embedded(name.Name); of != nil {
 				keys = append(keys, jsonKeys(of, embedded)...)
 			}
@@ -116,6 +112,10 @@ func jsonForm(e ast.Expr) string {
 		return "base64"
 	case *ast.MapType:
 		return "{}" + jsonForm(e.Value)
+	case *ast.SelectorExpr:
+		if types.ExprString(e) == "summary.State" { // a string type that has replaced plain strings
+			return "string"
+		}
 	case *ast.Ident:
 		switch name := e.Name; {
 		case name == "string", name == "bool", name == "byte", name == "any":

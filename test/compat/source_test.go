@@ -157,9 +157,8 @@ func TestOfferedNames(t *testing.T) {
 			return true
 		})
 	}
-	// Neither was ever logged. The imports wrote outage_wait with a method that is also called With, and Patience is a key
-	// of Raft's stable store, whose constant had the same name as a variable that is logged.
-	Check(t, "testdata/names.txt", names, Change{Old: "log key outage_wait"}, Change{Old: "log key Patience"})
+	// The baseline mistakes a key that the importers write for one of the log.
+	Check(t, "testdata/names.txt", names, Change{Old: "log key steps"})
 }
 
 // printedKeys returns the JSON keys of a map literal, or of a literal of an anonymous struct.

@@ -27,22 +27,55 @@ const noLimit = 1 << 30
 func messageCases() []parserCase {
 	message := newMessageParser(rewriteAllRules())
 	list := []parserCase{
-		{name: "headers", shapes: append([]string{"From: #@b.example\r\n", "Authentication-Results: #; a=b\r\n", "DKIM-Signature: #=#\r\n", "ARC-Seal: i=1; #=#\r\n", "Content-Type: a/b; name=#.#\r\n", "Received: by #\r\n"}, lineShapes...), suffix: "\r\n\r\nx\r\n", read: message},
-		{name: "parts", shapes: append([]string{"--e\r\n\r\n", "--e\r\nContent-Type: a/b; name=#.#\r\n\r\n#\r\n", "--e\r\nContent-Type: message/rfc822\r\n\r\n", "--e--\r\n", "--#\r\n"}, lineShapes...), prefix: "Content-Type: multipart/mixed; boundary=e\r\n\r\n", read: message},
-		{name: "nesting parts", shapes: []string{"Content-Type: multipart/mixed; boundary=#\r\n\r\n--#\r\n", "Content-Type: message/rfc822\r\n\r\n", "Content-Type: message/rfc822\r\nContent-Transfer-Encoding: quoted-printable\r\n\r\n"}, read: message},
-		{name: "base64", shapes: []string{"YWFh\r\n", "=", "Y=", "UEsDBA==", " "}, prefix: "Content-Type: a/b; name=a.zip\r\nContent-Transfer-Encoding: base64\r\n\r\n", read: message},
-		{name: "quoted-printable", shapes: []string{"=41", "=", "=\r\n", "= ", "=4"}, prefix: "Content-Transfer-Encoding: quoted-printable\r\n\r\n", read: message},
+		{
+			name: "headers", shapes: append([]string{
+				"From: #@b.example\r\n", "Authentication-Results: #; a=b\r\n", "DKIM-Signature: #=#\r\n",
+				"ARC-Seal: i=1; #=#\r\n", "Content-Type: a/b; name=#.#\r\n", "Received: by #\r\n",
+			}, lineShapes...),
+			suffix: "\r\n\r\nx\r\n", read: message,
+		},
+		{
+			name: "parts", shapes: append([]string{
+				"--e\r\n\r\n", "--e\r\nContent-Type: a/b; name=#.#\r\n\r\n#\r\n", "--e\r\nContent-Type: message/rfc822\r\n\r\n", "--e--\r\n", "--#\r\n",
+			}, lineShapes...),
+			prefix: "Content-Type: multipart/mixed; boundary=e\r\n\r\n", read: message,
+		},
+		{
+			name: "nesting parts", shapes: []string{
+				"Content-Type: multipart/mixed; boundary=#\r\n\r\n--#\r\n", "Content-Type: message/rfc822\r\n\r\n",
+				"Content-Type: message/rfc822\r\nContent-Transfer-Encoding: quoted-printable\r\n\r\n",
+			}, read: message,
+		},
+		{
+			name: "base64", shapes: []string{"YWFh\r\n", "=", "Y=", "UEsDBA==", " "},
+			prefix: "Content-Type: a/b; name=a.zip\r\nContent-Transfer-Encoding: base64\r\n\r\n", read: message,
+		},
+		{
+			name: "quoted-printable", shapes: []string{"=41", "=", "=\r\n", "= ", "=4"},
+			prefix: "Content-Transfer-Encoding: quoted-printable\r\n\r\n", read: message,
+		},
 	}
 	for _, begin := range []string{
-		"From: a@b.example ", "From: <", "To: ", "Subject: ", "Received: ", "Authentication-Results: ", "ARC-Authentication-Results: i=1; ", "Message-ID: ", "X-Ü: ", "Content-Transfer-Encoding: ",
-		"Content-Type: a/b; name=", `Content-Type: a/b; name="`, "Content-Disposition: a; filename*=", "Content-Disposition: a; filename*0*=a.b; ", "Content-Type: multipart/mixed; ",
+		"From: a@b.example ", "From: <", "To: ", "Subject: ", "Received: ", "Authentication-Results: ",
+		"ARC-Authentication-Results: i=1; ", "Message-ID: ", "X-Ü: ", "Content-Transfer-Encoding: ",
+		"Content-Type: a/b; name=", `Content-Type: a/b; name="`,
+		"Content-Disposition: a; filename*=", "Content-Disposition: a; filename*0*=a.b; ", "Content-Type: multipart/mixed; ",
 	} {
-		list = append(list, parserCase{name: begin, shapes: append([]string{"name*#=#;", "name=.#;", "filename*1=.#;"}, hostileShapes...), prefix: begin, suffix: "\r\n\r\nx\r\n", read: message})
+		list = append(list, parserCase{
+			name: begin, shapes: append([]string{"name*#=#;", "name=.#;", "filename*1=.#;"}, hostileShapes...),
+			prefix: begin, suffix: "\r\n\r\nx\r\n", read: message,
+		})
 	}
 	signature := "DKIM-Signature: v=1; a=rsa-sha256; d=b.example; s=s; bh=YQ==; b=YQ==; h=From:"
 	return append(list,
-		parserCase{name: "signed fields", shapes: append([]string{"#:", "X:"}, hostileShapes...), prefix: signature, suffix: "\r\nFrom: a@b.example\r\n\r\nx\r\n", read: message},
-		parserCase{name: "fields that are signed", shapes: []string{"X: #\r\n", "#: #\r\n"}, prefix: signature + strings.Repeat(":X", 2000) + "\r\n", suffix: "\r\n\r\nx\r\n", read: message},
+		parserCase{
+			name: "signed fields", shapes: append([]string{"#:", "X:"}, hostileShapes...),
+			prefix: signature, suffix: "\r\nFrom: a@b.example\r\n\r\nx\r\n", read: message,
+		},
+		parserCase{
+			name: "fields that are signed", shapes: []string{"X: #\r\n", "#: #\r\n"}, prefix: signature + strings.Repeat(":X", 2000) + "\r\n",
+			suffix: "\r\n\r\nx\r\n", read: message,
+		},
 	)
 }
 

@@ -11,8 +11,6 @@ import (
 	"os"
 	"strings"
 
-	"connectrpc.com/connect"
-
 	"quorumta/admin/api"
 	"quorumta/delivery/transport/smtpclient"
 	"quorumta/mail/header"
@@ -48,10 +46,16 @@ func limitCases() []limitCase {
 		{name: "a line of a message", maxBytes: maxLine, prefix: mail, shape: "a", suffix: "\r\n.\r\n", read: checkSMTPSession, readsAll: true},
 		{name: "a message", maxBytes: maxMessage, prefix: mail, shape: "a\r\n", suffix: ".\r\n", read: checkSMTPSession, readsAll: true},
 		{name: "a PROXY header", maxBytes: 107, prefix: "PROXY UNKNOWN ", shape: "a", suffix: "\r\n", read: readProxyHeader},
-		{name: "a milter's packet", maxBytes: 1 << 20, prefix: milterNegotiation, shape: milterPacket('h', "X\x00aaa\x00"), suffix: milterPacket('c', ""), read: runMilterClient},
+		{
+			name:     "a milter's packet",
+			maxBytes: 1 << 20, prefix: milterNegotiation, shape: milterPacket('h', "X\x00aaa\x00"), suffix: milterPacket('c', ""), read: runMilterClient,
+		},
 		{name: "spamd's answer", maxBytes: 64 << 10, prefix: "SPAMD/1.1 0 EX_OK\r\nSpam: True ; 9 / 5\r\n\r\n", shape: "A,", read: runSpamdClient},
 		{name: "clamd's answer", maxBytes: 4 << 10, prefix: "stream: ", shape: "a", suffix: " FOUND\x00", read: runClamdClient},
-		{name: "rspamd's answer", maxBytes: 1 << 20, prefix: "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n" + `{"action":"reject","symbols":{`, shape: `"A":{},`, suffix: `"B":{}}}`, read: runRspamdClient},
+		{
+			name: "rspamd's answer", maxBytes: 1 << 20, prefix: "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n" + `{"action":"reject","symbols":{`,
+			shape: `"A":{},`, suffix: `"B":{}}}`, read: runRspamdClient,
+		},
 		{name: "a policy service's answer", maxBytes: 16 << 10, shape: "action=a\n", suffix: "\n", read: runPolicyClient},
 		{name: "a policy service's line", maxBytes: 4 << 10, prefix: "action=", shape: "a", suffix: "\n\n", read: runPolicyClient},
 		{name: "Dovecot's line", maxBytes: 16 << 10, prefix: "VERSION\t1\t1\n", shape: "a", suffix: "\nMECH\tPLAIN\nDONE\n", read: runDovecotClient},
@@ -67,7 +71,7 @@ func readEHLOReply(r io.Reader) error { return runHandshake(strings.NewReader("2
 
 // runHandshake runs the SMTP client's handshake against a scripted greeting and EHLO reply.
 func runHandshake(greeting, extensions io.Reader) error {
-	conn, err := smtpclient.Greet(context.Background(), &lockstepConn{scriptedConn: scriptedConn{Reader: greeting}, next: extensions}, smtpclient.Options{Hostname: "a.example"})
+	conn, err := smtpclient.Greet(context.Background(), &lockstepConn{Reader: greeting, next: extensions}, smtpclient.Options{Hostname: "a.example"})
 	if err == nil {
 		conn.Close()
 	}
@@ -114,9 +118,9 @@ func checkSMTPSession(r io.Reader) error {
 // serveRequest passes r as a request body to the admin API's size-limited handler. It returns an error unless
 // the status is 200.
 func serveRequest(r io.Reader) error {
-	handler := api.LimitBody(connect.NewUnaryHandler("/a", func(context.Context, *connect.Request[api.SearchRequest]) (*connect.Response[api.Result], error) {
-		return connect.NewResponse(&api.Result{}), nil
-	}, api.ServerOptions()...))
+	handler := api.LimitBody(api.UnaryHandler("/a", api.MaxRequestBytes, func(context.Context, *api.SearchRequest) (*api.Result, error) {
+		return &api.Result{}, nil
+	}))
 	request := httptest.NewRequest(http.MethodPost, "/a", r)
 	request.Header.Set("Content-Type", "application/json")
 	response := httptest.NewRecorder()

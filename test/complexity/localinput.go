@@ -30,41 +30,79 @@ func localInputCases() []parserCase {
 		panic(err)
 	}
 	return []parserCase{
-		{name: "conditions", shapes: append([]string{`|| sender.local == "#" `, `+ "#"`, "&& true "}, hostileShapes...), prefix: "true ", read: func(s string) { _, _ = env.Condition(s) }},
+		{
+			name: "conditions", shapes: append([]string{`|| sender.local == "#" `, `+ "#"`, "&& true "}, hostileShapes...), prefix: "true ",
+			read: func(s string) { _, _ = env.Condition(s) },
+		},
 		{name: "templates", shapes: append([]string{"${sender}", "$${", "${'#'}"}, hostileShapes...), read: func(s string) { _, _ = env.Template(s) }},
 		{name: "tables", shapes: append(lineShapes, hostileShapes...), read: parseTables},
-		{name: "aliases", shapes: append([]string{"#: #, #\n", "#: #,\n", "#: |\"#\"\n", "a: #\n"}, lineShapes...), read: func(s string) { _, _ = aliases.ParseTable(s) }},
-		{name: "lists of aliases", shapes: append([]string{":include:/#, ", ":fail: #\n"}, hostileShapes...), read: func(s string) { _, _, _ = aliases.ParseFile(s) }},
-		{name: "keys of applications", shapes: lineShapes, prefix: "a  sha256:" + strings.Repeat("0", 64) + "\n", read: func(s string) { _, _ = keys.Parse([]byte(s)) }},
-		{name: "templates of batches", shapes: []string{"{{a}}", "{{", "{{ ", "{{#", "}}", "{{a}} # "}, prefix: batchPrefix + `"html": "`, suffix: `"}`, read: checkBatch},
+		{
+			name: "aliases", shapes: append([]string{"#: #, #\n", "#: #,\n", "#: |\"#\"\n", "a: #\n"}, lineShapes...),
+			read: func(s string) { _, _ = aliases.ParseTable(s) },
+		},
+		{
+			name:   "lists of aliases",
+			shapes: append([]string{":include:/#, ", ":fail: #\n"}, hostileShapes...), read: func(s string) { _, _, _ = aliases.ParseFile(s) },
+		},
+		{
+			name: "keys of applications", shapes: lineShapes, prefix: "a  sha256:" + strings.Repeat("0", 64) + "\n",
+			read: func(s string) { _, _ = keys.Parse([]byte(s)) },
+		},
+		{
+			name:   "templates of batches",
+			shapes: []string{"{{a}}", "{{", "{{ ", "{{#", "}}", "{{a}} # "}, prefix: batchPrefix + `"html": "`, suffix: `"}`, read: checkBatch,
+		},
 		{name: "mistakes in requests", shapes: []string{`"#": "#", `, `"a": "", `}, prefix: batchPrefix + `"headers": {`, suffix: `"z": 1}}`, read: checkBatch},
-		{name: "mistakes in lists", shapes: []string{`{"name": "#"}, `, `{}, `}, prefix: batchPrefix + `"attachments": [`, suffix: `{"name": 1}]}`, read: checkBatch},
-		{name: "configurations", shapes: append([]string{"#: {}\n", "- #\n", "[", "{a: ", "&a [*a]\n", "#: &# a\n"}, lineShapes...), prefix: "node: a\n", read: parseConfig},
-		{name: "routers", shapes: []string{"- {name: #, hosts: [#]}\n", "- {name: #, if: 'true'}\n", "- #\n", "- {#: #}\n"}, prefix: "node: a\nrouters:\n", read: parseConfig},
+		{
+			name:   "mistakes in lists",
+			shapes: []string{`{"name": "#"}, `, `{}, `}, prefix: batchPrefix + `"attachments": [`, suffix: `{"name": 1}]}`, read: checkBatch,
+		},
+		{
+			name:   "configurations",
+			shapes: append([]string{"#: {}\n", "- #\n", "[", "{a: ", "&a [*a]\n", "#: &# a\n"}, lineShapes...), prefix: "node: a\n", read: parseConfig,
+		},
+		{
+			name: "routers", shapes: []string{"- {name: #, hosts: [#]}\n", "- {name: #, if: 'true'}\n", "- #\n", "- {#: #}\n"}, prefix: "node: a\nrouters:\n",
+			read: parseConfig,
+		},
 		{name: "text files", shapes: lineShapes, read: func(s string) { textfile.Decode([]byte(s)) }},
 		{name: "UTF-16", shapes: []string{"a\x00", "\xd8\x00"}, prefix: "\xff\xfe", read: func(s string) { textfile.Decode([]byte(s)) }},
-		{name: "PEM files", shapes: append([]string{"-----BEGIN A-----\n", "-----BEGIN A-----\nYQ==\n-----END A-----\n"}, lineShapes...), read: func(s string) { textfile.DecodePEM([]byte(s)) }},
+		{
+			name: "PEM files", shapes: append([]string{"-----BEGIN A-----\n", "-----BEGIN A-----\nYQ==\n-----END A-----\n"}, lineShapes...),
+			read: func(s string) { textfile.DecodePEM([]byte(s)) },
+		},
 		{name: "Postfix's main.cf", shapes: append([]string{"# = $a\n", "a = $a\n"}, lineShapes...), read: convertPostfix},
-		{name: "Postfix's restrictions", shapes: append([]string{"check_client_access hash:/a ", "reject_unauth_destination, "}, hostileShapes...), prefix: "smtpd_recipient_restrictions = ", read: convertPostfix},
+		{
+			name: "Postfix's restrictions", shapes: append([]string{"check_client_access hash:/a ", "reject_unauth_destination, "}, hostileShapes...),
+			prefix: "smtpd_recipient_restrictions = ", read: convertPostfix,
+		},
 		{name: "Exim's configuration", shapes: append([]string{"begin acl\n", "accept hosts = #\n"}, lineShapes...), read: convertExim},
-		{name: "Sendmail's configuration", shapes: append([]string{"define(`#', `a')dnl\n", "FEATURE(`#', `hash /#')\n", "MAILER(#)", "`"}, append(lineShapes, hostileShapes...)...), read: func(s string) {
-			withTempFile(s, func(path string) { _, _ = sendmailconf.Convert(sendmailconf.Source{Path: path}) })
-		}},
+		{name: "Sendmail's configuration",
+			shapes: append([]string{"define(`#', `a')dnl\n", "FEATURE(`#', `hash /#')\n", "MAILER(#)", "`"}, append(lineShapes, hostileShapes...)...),
+			read: func(s string) {
+				withTempFile(s, func(path string) { _, _ = sendmailconf.Convert(sendmailconf.Source{Path: path}) })
+			}},
 		{name: "logs of other relays", shapes: slices.Concat(logLines, lineShapes), read: parseMailLog},
-		{name: "a line of another relay's log", shapes: hostileShapes, prefix: "Dec  1 10:00:00 a postfix/smtp[1]: A1: to=<a@b.example>, ", suffix: " status=sent (250 ok)\n", read: parseMailLog},
+		{
+			name: "a line of another relay's log", shapes: hostileShapes, prefix: "Dec  1 10:00:00 a postfix/smtp[1]: A1: to=<a@b.example>, ",
+			suffix: " status=sent (250 ok)\n", read: parseMailLog,
+		},
 		{name: "sendmail's arguments", shapes: hostileShapes, prefix: "a@b.example,", read: func(s string) {
 			if call, err := sendmail.ParseCommandLine("sendmail", []string{s}); err == nil {
 				call.Recipients()
 			}
 		}},
-		{name: "sendmail's messages", shapes: append([]string{"To: #@b.example\n", "Bcc: #\n"}, lineShapes...), prefix: "To: a@b.example\n", read: func(s string) {
-			if call, err := sendmail.ParseCommandLine("sendmail", []string{"-t"}); err == nil {
-				_, _ = call.ReadMessage(strings.NewReader(s), sendmail.Account{Name: "a"}, time.Time{})
-			}
-		}},
+		{name: "sendmail's messages",
+			shapes: append([]string{"To: #@b.example\n", "Bcc: #\n"}, lineShapes...), prefix: "To: a@b.example\n", read: func(s string) {
+				if call, err := sendmail.ParseCommandLine("sendmail", []string{"-t"}); err == nil {
+					_, _ = call.ReadMessage(strings.NewReader(s), sendmail.Account{Name: "a"}, time.Time{})
+				}
+			}},
 		{name: "letters of applications", shapes: append([]string{"x "}, hostileShapes...), read: func(s string) {
 			a := &netmail.Address{Name: s, Address: "a@b.example"}
-			_, _ = (&sendapi.MIMEMessage{From: a, ReplyTo: []*netmail.Address{a, a}, Subject: s, Text: s, HTML: s, Fields: []sendapi.HeaderField{{Name: "X", Value: s}}}).Encode(1 << 40)
+			_, _ = (&sendapi.MIMEMessage{
+				From: a, ReplyTo: []*netmail.Address{a, a}, Subject: s, Text: s, HTML: s, Fields: []sendapi.HeaderField{{Name: "X", Value: s}},
+			}).Encode(1 << 40)
 		}},
 	}
 }
@@ -81,7 +119,9 @@ var logLines = []string{
 // parseMailLog parses s as the log of another mail server.
 func parseMailLog(s string) {
 	withTempFile(s, func(path string) {
-		_ = migrate.ReadLogs([]string{path}, &migrate.LogVisitor{Recipient: func(migrate.LogRecipient) error { return nil }, Message: func([]migrate.LogRecipient) error { return nil }})
+		_ = migrate.ReadLogs([]string{path}, &migrate.LogVisitor{
+			Recipient: func(migrate.LogRecipient) error { return nil }, Message: func([]migrate.LogRecipient) error { return nil },
+		})
 	})
 }
 

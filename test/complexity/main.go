@@ -37,7 +37,8 @@ func main() {
 		}
 		if *length > 0 {
 			shape := r.slowestShape(*length / 100)
-			fmt.Printf("%8.3f s, and %8.3f s for ten times as much: %s, %q\n", r.timeParse(shape, *length/10).Seconds(), r.timeParse(shape, *length).Seconds(), r.name, shape)
+			fmt.Printf("%8.3f s, and %8.3f s for ten times as much: %s, %q\n",
+				r.timeParse(shape, *length/10).Seconds(), r.timeParse(shape, *length).Seconds(), r.name, shape)
 			continue
 		}
 		for _, shape := range r.shapes {
@@ -108,7 +109,10 @@ func (r *parserCase) checkGrowth(shape string) string {
 		unit              string
 		none, small, more uint64
 		few               uint64
-	}{{"statements", none.statements, a.statements, b.statements, 200_000}, {"bytes allocated", none.allocatedBytes, a.allocatedBytes, b.allocatedBytes, 4 << 20}} {
+	}{
+		{"statements", none.statements, a.statements, b.statements, 200_000},
+		{"bytes allocated", none.allocatedBytes, a.allocatedBytes, b.allocatedBytes, 4 << 20},
+	} {
 		// Subtract the cost of an empty input. Ignore small totals, and allow 60% more than linear growth.
 		growth := float64(x.more-min(x.more, x.none)) / float64(max(x.small, x.none+1)-x.none)
 		if x.more > x.few && growth > 1.6*lengthFactor {

@@ -14,7 +14,8 @@ import (
 func TestParserCostIsLinear(t *testing.T) {
 	testenv.SkipIfShort(t, "takes half a minute")
 	program := filepath.Join(t.TempDir(), "growth")
-	build := exec.Command("go", "build", testenv.TagsFlag(), "-cover", "-covermode=atomic", "-coverpkg="+testenv.ModulePath()+"/...,github.com/emersion/go-message/...,mime,slices", "-o", program, ".")
+	build := exec.Command("go", "build", testenv.TagsFlag(),
+		"-cover", "-covermode=atomic", "-coverpkg="+testenv.ModulePath()+"/...,github.com/emersion/go-message/...,mime,slices", "-o", program, ".")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("go build failed: %v\n%s", err, out)
 	}

@@ -26,7 +26,8 @@ var hostileShapes = []string{
 
 // lineShapes are fragments for line-oriented formats.
 var lineShapes = []string{
-	"\r\n", "#\r\n", "#:#\r\n", "a: b\r\n", "a:\r\n", "a: b\r\n c\r\n", " a\r\n", "#: #\r\n", "--\r\n", "-\r\n", "a\n", "\r", "\x00", "#=#\r\n", "# #\n", "[#]\n", "# = $#\n", "# = a\\\n",
+	"\r\n", "#\r\n", "#:#\r\n", "a: b\r\n", "a:\r\n", "a: b\r\n c\r\n", " a\r\n", "#: #\r\n",
+	"--\r\n", "-\r\n", "a\n", "\r", "\x00", "#=#\r\n", "# #\n", "[#]\n", "# = $#\n", "# = a\\\n",
 	"a=${b\n", `"#"` + "\n", "/#/ REJECT\n", "if /#/\n", "10.0.0.0/8 #\n", "#, #\n", "begin #\n",
 }
 
@@ -59,8 +60,14 @@ func allCases() []parserCase {
 		}},
 		{name: "verdicts", shapes: hostileShapes, prefix: "550 5.7.1 ", read: func(s string) { _, _, _ = policy.ParseVerdict(s) }},
 		{name: "MTA-STS records", shapes: hostileShapes, prefix: "v=STSv1; id=", read: func(s string) { _, _ = mtasts.ParseRecord([]string{s, s}) }},
-		{name: "MTA-STS policies", shapes: append([]string{"mx: #.example\r\n"}, lineShapes...), prefix: "version: STSv1\r\nmode: enforce\r\n", read: func(s string) { _, _ = mtasts.ParsePolicy([]byte(s)) }},
-		{name: "TLS report records", shapes: append([]string{"mailto:#@b.example,"}, hostileShapes...), prefix: "v=TLSRPTv1; rua=", read: func(s string) { _, _ = tlsrpt.ParseRecord([]string{s}) }},
+		{
+			name: "MTA-STS policies", shapes: append([]string{"mx: #.example\r\n"}, lineShapes...), prefix: "version: STSv1\r\nmode: enforce\r\n",
+			read: func(s string) { _, _ = mtasts.ParsePolicy([]byte(s)) },
+		},
+		{
+			name: "TLS report records", shapes: append([]string{"mailto:#@b.example,"}, hostileShapes...), prefix: "v=TLSRPTv1; rua=",
+			read: func(s string) { _, _ = tlsrpt.ParseRecord([]string{s}) },
+		},
 	}
 	return slices.Concat(list, messageCases(), recordCases(), localInputCases(), smtpCases(), replyCases(), feedbackCases())
 }

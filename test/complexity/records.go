@@ -18,11 +18,16 @@ import (
 func recordCases() []parserCase {
 	return []parserCase{
 		{name: "DKIM records", shapes: hostileShapes, prefix: "v=DKIM1; p=", read: func(s string) { _, _ = dkim.ParseRecord(s) }},
-		{name: "SPF records", shapes: append([]string{"ip4:192.0.2.1 ", "a:#.b.example ", "exists:%{l1r+}.b.example ", "#=%{s} "}, zoneFileSafe(hostileShapes)...), prefix: "v=spf1 ", read: func(s string) {
-			withTXTRecord(s, func(resolver dns.ClientResolver) {
-				spf.Check(context.Background(), resolver, spf.Query{IP: netip.MustParseAddr("192.0.2.9"), Local: "a", Domain: "b.example", Helo: "b.example"})
-			})
-		}},
+		{name: "SPF records",
+			shapes: append([]string{"ip4:192.0.2.1 ", "a:#.b.example ", "exists:%{l1r+}.b.example ", "#=%{s} "}, zoneFileSafe(hostileShapes)...),
+			prefix: "v=spf1 ",
+			read: func(s string) {
+				withTXTRecord(s, func(resolver dns.ClientResolver) {
+					spf.Check(context.Background(), resolver, spf.Query{
+						IP: netip.MustParseAddr("192.0.2.9"), Local: "a", Domain: "b.example", Helo: "b.example",
+					})
+				})
+			}},
 		{name: "DMARC records", shapes: zoneFileSafe(hostileShapes), prefix: "v=DMARC1; p=none; ", read: func(s string) {
 			withTXTRecord(s, func(resolver dns.ClientResolver) {
 				dmarc.Check(context.Background(), resolver, "b.example", []dmarc.Identity{{Domain: "a.b.example"}})
@@ -54,7 +59,9 @@ func withTXTRecord(text string, query func(dns.ClientResolver)) {
 // withZone calls query with DNS clients that answer from a local zone "example" with the given records.
 func withZone(records string, query func(dns.ClientResolver)) {
 	withTempFile("@ SOA a b 1 1 1 1 1\n"+records, func(path string) {
-		settings, err := dns.LoadSettings(dns.Options{Servers: []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:9")}, Zones: []dns.Zone{{Name: "example", File: path}}})
+		settings, err := dns.LoadSettings(dns.Options{
+			Servers: []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:9")}, Zones: []dns.Zone{{Name: "example", File: path}},
+		})
 		if err != nil {
 			log.Fatal(err)
 		}

@@ -26,20 +26,39 @@ func replyCases() []parserCase {
 	}
 	return []parserCase{
 		{name: "milters' answers", shapes: []string{
-			milterPacket('+', "a#@b.example\x00"), milterPacket('-', "a#@b.example\x00"), milterPacket('2', "a#@b.example\x00A=B\x00"), milterPacket('h', "X\x00#\x00"), milterPacket('i', "\x00\x00\x00\x00X\x00#\x00"),
-			milterPacket('m', "\x00\x00\x00\x01X\x00#\x00"), milterPacket('m', "\x00\x00\x00\x01X\x00\x00"), milterPacket('m', "\x00\x00\x00\x01#\x00\x00"), milterPacket('b', "#\r\n"), milterPacket('p', ""), milterPacket('q', "#\x00"),
+			milterPacket('+', "a#@b.example\x00"), milterPacket('-', "a#@b.example\x00"), milterPacket('2', "a#@b.example\x00A=B\x00"),
+			milterPacket('h', "X\x00#\x00"), milterPacket('i', "\x00\x00\x00\x00X\x00#\x00"),
+			milterPacket('m', "\x00\x00\x00\x01X\x00#\x00"), milterPacket('m', "\x00\x00\x00\x01X\x00\x00"),
+			milterPacket('m', "\x00\x00\x00\x01#\x00\x00"), milterPacket('b', "#\r\n"), milterPacket('p', ""), milterPacket('q', "#\x00"),
 		}, prefix: milterNegotiation, suffix: milterPacket('c', ""), read: read(runMilterClient)},
 		{name: "a milter's reply", shapes: append([]string{"550-5.7.1 #\r\n"}, hostileShapes...), read: func(s string) {
-			_ = runMilterClient(strings.NewReader(milterNegotiation + milterPacket('y', "550-5.7.1 a\r\n"+strings.ReplaceAll(s, "\x00", "")+"\r\n550 5.7.1 a\x00")))
+			_ = runMilterClient(strings.NewReader(milterNegotiation +
+				milterPacket('y', "550-5.7.1 a\r\n"+strings.ReplaceAll(s, "\x00", "")+"\r\n550 5.7.1 a\x00")))
 		}},
-		{name: "spamd's answers", shapes: append([]string{"#,"}, lineShapes...), prefix: "SPAMD/1.1 0 EX_OK\r\nSpam: True ; 9 / 5\r\n", suffix: "\r\n\r\nA,B", read: read(runSpamdClient)},
+		{
+			name: "spamd's answers", shapes: append([]string{"#,"}, lineShapes...), prefix: "SPAMD/1.1 0 EX_OK\r\nSpam: True ; 9 / 5\r\n",
+			suffix: "\r\n\r\nA,B", read: read(runSpamdClient),
+		},
 		{name: "spamd's tests", shapes: hostileShapes, prefix: "SPAMD/1.1 0 EX_OK\r\nSpam: True ; 9 / 5\r\n\r\n", read: read(runSpamdClient)},
 		{name: "clamd's answers", shapes: hostileShapes, prefix: "stream: ", suffix: " FOUND\x00", read: read(runClamdClient)},
-		{name: "rspamd's answers", shapes: []string{`"#":{"score":1},`, `"#":{"score":1,"options":["#"]},`, `"":{},`}, prefix: "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n" + `{"action":"reject","symbols":{`, suffix: `"a":{}}}`, read: read(runRspamdClient)},
-		{name: "answers of policy services", shapes: append([]string{"#=#\n", "action=#\n"}, hostileShapes...), prefix: "action=", suffix: "\n\n", read: read(runPolicyClient)},
-		{name: "Dovecot's answers", shapes: []string{"MECH\t#\n", "\t", "#\t", "#\n", "MECH\tPLAIN\nDONE\n", "OK\t1\t#\n", "FAIL\t1\t#=#\n"}, prefix: "VERSION\t1\t1\n", suffix: "\nMECH\tPLAIN\nDONE\n", read: read(runDovecotClient)},
+		{
+			name: "rspamd's answers", shapes: []string{`"#":{"score":1},`, `"#":{"score":1,"options":["#"]},`, `"":{},`},
+			prefix: "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n" + `{"action":"reject","symbols":{`, suffix: `"a":{}}}`, read: read(runRspamdClient),
+		},
+		{
+			name: "answers of policy services", shapes: append([]string{"#=#\n", "action=#\n"}, hostileShapes...), prefix: "action=",
+			suffix: "\n\n", read: read(runPolicyClient),
+		},
+		{
+			name: "Dovecot's answers", shapes: []string{"MECH\t#\n", "\t", "#\t", "#\n", "MECH\tPLAIN\nDONE\n", "OK\t1\t#\n", "FAIL\t1\t#=#\n"},
+			prefix: "VERSION\t1\t1\n", suffix: "\nMECH\tPLAIN\nDONE\n", read: read(runDovecotClient),
+		},
 		{name: "saslauthd's answers", shapes: hostileShapes, prefix: "\xff\xffNO ", read: read(runSaslauthdClient)},
-		{name: "answers of the DNS", shapes: []string{"b MX 1 #.\n", "b MX 1 #.example.\n", "b MX 1 #.example.\n#.example. A 192.0.2.1\n", "b TXT #\n", "b TXT # # #\n"}, read: runDNSLookups},
+		{
+			name: "answers of the DNS", shapes: []string{
+				"b MX 1 #.\n", "b MX 1 #.example.\n", "b MX 1 #.example.\n#.example. A 192.0.2.1\n", "b TXT #\n", "b TXT # # #\n",
+			}, read: runDNSLookups,
+		},
 	}
 }
 

@@ -18,13 +18,33 @@ import (
 func smtpCases() []parserCase {
 	hello := "EHLO a\r\n"
 	return []parserCase{
-		{name: "commands", shapes: append([]string{"NOOP\r\n", "MAIL FROM:<a@b.example>\r\nRSET\r\n", "MAIL FROM:<#@b.example> #=#\r\n", "RCPT TO:<#@b.example>\r\n", "AUTH #\r\n"}, lineShapes...), prefix: hello, read: sendToServer},
+		{
+			name: "commands", shapes: append([]string{
+				"NOOP\r\n", "MAIL FROM:<a@b.example>\r\nRSET\r\n", "MAIL FROM:<#@b.example> #=#\r\n", "RCPT TO:<#@b.example>\r\n", "AUTH #\r\n",
+			}, lineShapes...),
+			prefix: hello, read: sendToServer,
+		},
 		{name: "a command", shapes: hostileShapes, prefix: hello + "MAIL FROM:<a@b.example> ", suffix: "\r\n", read: sendToServer},
-		{name: "content", shapes: append([]string{".\r\n.", "..\r\n", "\r\n.", "\n.\r\n"}, lineShapes...), prefix: hello + "MAIL FROM:<a@b.example>\r\nRCPT TO:<a@b.example>\r\nDATA\r\n", suffix: "\r\n.\r\n", read: sendToServer},
-		{name: "chunks", shapes: []string{"BDAT 1\r\na", "BDAT 0\r\n"}, prefix: hello + "MAIL FROM:<a@b.example>\r\nRCPT TO:<a@b.example>\r\n", read: sendToServer},
-		{name: "PROXY headers", shapes: append([]string{"TCP4 ", "UNKNOWN "}, hostileShapes...), prefix: "PROXY TCP4 ", suffix: "\r\n", read: func(s string) { _ = readProxyHeader(strings.NewReader(s)) }},
-		{name: "servers' replies", shapes: append([]string{"220-#\r\n", "220-5.5.5 #\r\n"}, lineShapes...), prefix: "220-b.example\r\n", suffix: "220 a\r\n", read: func(s string) { _ = readGreeting(strings.NewReader(s)) }},
-		{name: "servers' extensions", shapes: append([]string{"250-#\r\n", "250-SIZE 1\r\n", "250-AUTH #\r\n", "250-LIMITS #=1\r\n"}, hostileShapes...), prefix: "250-b.example\r\n250-", suffix: "\r\n250 a\r\n", read: func(s string) { _ = readEHLOReply(strings.NewReader(s)) }},
+		{
+			name: "content", shapes: append([]string{".\r\n.", "..\r\n", "\r\n.", "\n.\r\n"}, lineShapes...),
+			prefix: hello + "MAIL FROM:<a@b.example>\r\nRCPT TO:<a@b.example>\r\nDATA\r\n", suffix: "\r\n.\r\n", read: sendToServer,
+		},
+		{
+			name: "chunks", shapes: []string{"BDAT 1\r\na", "BDAT 0\r\n"}, prefix: hello + "MAIL FROM:<a@b.example>\r\nRCPT TO:<a@b.example>\r\n",
+			read: sendToServer,
+		},
+		{
+			name: "PROXY headers", shapes: append([]string{"TCP4 ", "UNKNOWN "}, hostileShapes...), prefix: "PROXY TCP4 ",
+			suffix: "\r\n", read: func(s string) { _ = readProxyHeader(strings.NewReader(s)) },
+		},
+		{
+			name: "servers' replies", shapes: append([]string{"220-#\r\n", "220-5.5.5 #\r\n"}, lineShapes...), prefix: "220-b.example\r\n",
+			suffix: "220 a\r\n", read: func(s string) { _ = readGreeting(strings.NewReader(s)) },
+		},
+		{
+			name: "servers' extensions", shapes: append([]string{"250-#\r\n", "250-SIZE 1\r\n", "250-AUTH #\r\n", "250-LIMITS #=1\r\n"}, hostileShapes...),
+			prefix: "250-b.example\r\n250-", suffix: "\r\n250 a\r\n", read: func(s string) { _ = readEHLOReply(strings.NewReader(s)) },
+		},
 	}
 }
 
@@ -72,7 +92,8 @@ func sendToServer(text string) { serveSMTP(strings.NewReader(text), io.Discard) 
 // serveSMTP runs one SMTP server session that reads commands from input and writes replies to output.
 func serveSMTP(input io.Reader, output io.Writer) {
 	wire.NewConn(context.Background(), scriptedConn{Reader: input, output: output}, &wire.Options{
-		Hostname: "b.example", Backend: acceptAll{}, MaxMessageBytes: maxMessage, MaxRecipients: noLimit, MaxCommandBytes: maxCommand, MaxLineBytes: maxLine, IdleTimeout: time.Minute, Log: slog.New(slog.DiscardHandler),
+		Hostname: "b.example", Backend: acceptAll{}, MaxMessageBytes: maxMessage, MaxRecipients: noLimit,
+		MaxCommandBytes: maxCommand, MaxLineBytes: maxLine, IdleTimeout: time.Minute, Log: slog.New(slog.DiscardHandler),
 	}).Serve()
 }
 

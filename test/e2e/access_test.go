@@ -258,7 +258,8 @@ func TestUnauthorizedCertificatesAreRejected(t *testing.T) {
 	gone := c.runAdminCommand(third, "cluster", "token")
 	token := strings.TrimSpace(must(t, "cluster", "token", "--config", c.config("n1")))
 	elsewhere := t.TempDir()
-	join := exec.Command(binary, "init", "--join", net.JoinHostPort(c.hosts["n1"].Address.String(), "7900"), "--token", token, "--dir", elsewhere, "--name", "n3")
+	join := exec.Command(binary, "init", "--join", net.JoinHostPort(c.hosts["n1"].Address.String(), "7900"),
+		"--token", token, "--dir", elsewhere, "--name", "n3")
 	if err := errors.Join(c.hosts["n3"].Start(join), join.Wait()); err != nil {
 		t.Fatal(err)
 	}
@@ -285,7 +286,8 @@ func TestUnauthorizedCertificatesAreRejected(t *testing.T) {
 	if gone == nil {
 		t.Error("a member that had just left could create a token")
 	}
-	if err := errors.Join(c.runAdminCommand(first, "cluster", "token"), c.runAdminCommand(member("n2"), "cluster", "token"), c.probeClusterPort("n2", "x", member("n2"))); err != nil {
+	if err := errors.Join(c.runAdminCommand(first, "cluster", "token"),
+		c.runAdminCommand(member("n2"), "cluster", "token"), c.probeClusterPort("n2", "x", member("n2"))); err != nil {
 		t.Errorf("access as a current member = %v, want success", err)
 	}
 	must(t, "cluster", "access", "revoke", "anna", "--config", c.config("n1"))

@@ -99,7 +99,8 @@ func TestCertificateThroughDNS(t *testing.T) {
 	}
 	var base string
 	n := startCluster(t, harness.ClusterOptions{Nodes: 1, Smarthost: hop, Edit: func(_ string, config []byte) []byte {
-		base = replaceOnce(t, string(config), "tls: offer,", "tls: offer, certificate: public,") + "transports: [{name: smtp, smtp: {tls: {certificate: public}}}]\n"
+		base = replaceOnce(t, string(config), "tls: offer,", "tls: offer, certificate: public,") +
+			"transports: [{name: smtp, smtp: {tls: {certificate: public}}}]\n"
 		return []byte(base + section(first))
 	}}).Nodes[0]
 	awaitCertificate := func(other *x509.Certificate) (x *x509.Certificate) {

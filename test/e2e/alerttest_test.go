@@ -35,7 +35,8 @@ func TestAlertChannelsAreAppliedAndTested(t *testing.T) {
 	const section = "%salerts: {channels: [{name: chat, webhook: {%s}}, {name: pager, command: [/bin/false]}]}\n"
 	url := server.URL + "/s3cret"
 	write("quorumta.yaml", fmt.Sprintf(section, text, `url: "`+url+`"`))
-	if out, errors, status := command(t, "apply", "--config", path); status == 0 || !strings.Contains(errors, "url_file") || strings.Contains(out+errors, "s3cret") {
+	if out, errors, status := command(t, "apply", "--config", path); status == 0 ||
+		!strings.Contains(errors, "url_file") || strings.Contains(out+errors, "s3cret") {
 		t.Errorf("apply with an inline URL: status %d\n%s%s", status, out, errors)
 	}
 	write("quorumta.yaml", fmt.Sprintf(section, text, "url_file: chat.url"))
@@ -49,11 +50,13 @@ func TestAlertChannelsAreAppliedAndTested(t *testing.T) {
 	if len(regexp.MustCompile(`n\d +chat +sent`).FindAllString(out, -1)) != 3 || requests.Load() < 3 {
 		t.Errorf("%d requests, and the output\n%s", requests.Load(), out)
 	}
-	if out, _, status := command(t, "test", "alert", "--config", path); status != 1 || !regexp.MustCompile(`n1 +pager +failed: .*exit status 1`).MatchString(out) {
+	if out, _, status := command(t, "test", "alert", "--config", path); status != 1 ||
+		!regexp.MustCompile(`n1 +pager +failed: .*exit status 1`).MatchString(out) {
 		t.Errorf("status %d with a failing command:\n%s", status, out)
 	}
 	c.Nodes[2].Kill()
-	if out, _, status := command(t, "test", "alert", "chat", "--all-nodes", "--config", path); status != 75 || !regexp.MustCompile(`n3 +- +unknown`).MatchString(out) {
+	if out, _, status := command(t, "test", "alert", "chat", "--all-nodes", "--config", path); status != 75 ||
+		!regexp.MustCompile(`n3 +- +unknown`).MatchString(out) {
 		t.Errorf("status %d while a node is down:\n%s", status, out)
 	}
 }

@@ -186,7 +186,8 @@ func TestAnsiblePlaybook(t *testing.T) {
 	p.edit("history: 7d", "history: 8d")
 	p.edit("free_disk: 50MB", "free_disk: 40MB") // needs a restart
 	p.run(true)
-	if got, want := p.read("restarts"), "stop mx1\nstart mx1\nstop mx2\nstart mx2\nstop mx3\nstart mx3\n"; got != want || !answersSMTP(fmt.Sprint("127.0.71.3:", port)) {
+	if got, want := p.read("restarts"),
+		"stop mx1\nstart mx1\nstop mx2\nstart mx2\nstop mx3\nstart mx3\n"; got != want || !answersSMTP(fmt.Sprint("127.0.71.3:", port)) {
 		t.Errorf("the rollout did not take effect one node at a time; restarts:\n%s", got)
 	}
 

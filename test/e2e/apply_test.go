@@ -26,7 +26,7 @@ func replaceIn(t *testing.T, file, old, text string) {
 func TestApplyFromAnyNode(t *testing.T) {
 	t.Parallel()
 	out, dir := &smtptest.NextHop{}, t.TempDir()
-	o := harness.ClusterOptions{Nodes: 3, Smarthost: out.Start(t), Edit: func(_ string, text []byte) []byte {
+	o := harness.ClusterOptions{Nodes: 3, Smarthost: out.Start(t), LoadEdits: true, Edit: func(_ string, text []byte) []byte {
 		text = bytes.Replace(text, []byte("tls: offer"), []byte("tls: offer, logins: [users]"), 1)
 		return append(text, "logins: [{name: users, password: '\"\"'}]\n"...)
 	}}

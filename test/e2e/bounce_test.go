@@ -24,7 +24,9 @@ func TestQueueBounceReturnsMailToSenders(t *testing.T) {
   - {name: back, if: 'rcpt.domain == "them.example"', hosts: ["` + server.Address + `"]}
   - {name: dead, hosts: ["127.0.0.1:9"]}
 `
-	c := startCluster(t, harness.ClusterOptions{Nodes: 3, Edit: func(_ string, config []byte) []byte { return routing.ReplaceAllLiteral(config, []byte(rows)) }})
+	c := startCluster(t, harness.ClusterOptions{
+		Nodes: 3, Edit: func(_ string, config []byte) []byte { return routing.ReplaceAllLiteral(config, []byte(rows)) },
+	})
 	var ids []string
 	for i, from := range []string{"one@them.example", "two@them.example", "three@them.example", ""} {
 		d := dialSMTP(t, c.Nodes[i%3].SMTP)
@@ -48,6 +50,7 @@ func TestQueueBounceReturnsMailToSenders(t *testing.T) {
 	if out := bounce("--domain", "away.example"); out != "bounce: 1 messages\n" { // skips the message with the null sender
 		t.Errorf("queue bounce --domain printed %q, want 1 message", out)
 	}
+	mustFail(t, 1, "nothing was bounced", append([]string{"queue", "bounce", "--domain", "away.example"}, config...)...)
 	reported := 0
 	for _, text := range server.AwaitMessages(t, 3) {
 		if !strings.Contains(text, "Action: failed") || !strings.Contains(text, "a@away.example") {

@@ -37,7 +37,8 @@ func statusShows(ctx context.Context, n *harness.Node, text string) bool {
 func TestPostfixStopsRelayingForTheCluster(t *testing.T) {
 	t.Parallel()
 	internet := smtptest.StartPostfix(t, "", "myhostname = else.example", "virtual_mailbox_domains = else.example")
-	hop := smtptest.StartPostfix(t, internet.Address, "smtpd_recipient_restrictions =", "smtpd_relay_restrictions = permit_mynetworks, reject_unauth_destination")
+	hop := smtptest.StartPostfix(t, internet.Address,
+		"smtpd_recipient_restrictions =", "smtpd_relay_restrictions = permit_mynetworks, reject_unauth_destination")
 	c := startCluster(t, harness.ClusterOptions{Nodes: 3, Edit: func(_ string, config []byte) []byte {
 		// A session keeps the settings with which it began, so sessions must be short.
 		return routing.ReplaceAllLiteral(config, []byte(`routers: [{name: smarthost, hosts: ["`+hop.Address+`"]}]
@@ -49,7 +50,8 @@ sites: [{name: short, messages_per_connection: 3}]
 		n := len(want)
 		want = append(want, fmt.Sprint("number ", n))
 		for _, domain := range []string{"them.example", "else.example"} {
-			if err := testSubmit(c.Nodes[n%3].SMTP, fmt.Sprintf("app%d@them.example", n%4), fmt.Sprintf("u%d@%s", n, domain), "Subject: test\r\n\r\n"+want[n]+"\r\n"); err != nil {
+			if err := testSubmit(c.Nodes[n%3].SMTP, fmt.Sprintf("app%d@them.example", n%4), fmt.Sprintf("u%d@%s", n, domain),
+				"Subject: test\r\n\r\n"+want[n]+"\r\n"); err != nil {
 				t.Fatal(err)
 			}
 		}

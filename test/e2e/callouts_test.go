@@ -90,7 +90,8 @@ func TestPolicyQueriesNextHopAndPolicyService(t *testing.T) {
 		t.Errorf("the next hop received %d callouts, want 4: one for each address", n)
 	}
 	script := filepath.Join(t.TempDir(), "dialogue")
-	if err := os.WriteFile(script, []byte("EHLO new.example\nMAIL FROM:<ann@example.net>\nRCPT TO:<bob@example.org>\nRCPT TO:<ann@example.org>\nQUIT\n"), 0o600); err != nil {
+	if err := os.WriteFile(script, []byte("EHLO new.example\nMAIL FROM:<ann@example.net>\nRCPT TO:<bob@example.org>\nRCPT TO:<ann@example.org>\nQUIT\n"),
+		0o600); err != nil {
 		t.Fatal(err)
 	}
 	out := must(t, "test", "session", "--config", c.Nodes[0].Config, "--from", "127.0.0.1", script)

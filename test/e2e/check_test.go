@@ -49,8 +49,10 @@ func TestCheckFindsStartupErrors(t *testing.T) {
 	write("empty.zone", "; nothing\n")
 	write("mixed.pem", node+mx)
 	for name, x := range map[string]struct{ old, text, want string }{
-		"another's key":      {"cert: mx.pem, key: mx.key", "cert: n1.pem, key: mx.key", "n1.pem with the key " + dir + "/mx.key: "},
-		"the wrong order":    {"cert: mx.pem, key: mx.key", "cert: mixed.pem, key: mx.key", "the key " + dir + "/mx.key matches certificate number 2 in this file"},
+		"another's key": {"cert: mx.pem, key: mx.key", "cert: n1.pem, key: mx.key", "n1.pem with the key " + dir + "/mx.key: "},
+		"the wrong order": {
+			"cert: mx.pem, key: mx.key", "cert: mixed.pem, key: mx.key", "the key " + dir + "/mx.key matches certificate number 2 in this file",
+		},
 		"the cluster's, too": {"cert: n1.pem", "cert: mx.pem", "mx.pem with the key " + dir + "/n1.key: "},
 		"not a host":         {`"127.0.0.1:2525"`, `"a..b:25"`, "is not a valid host"},
 		"an empty zone":      {"routers:", "dns: {zones: {corp.example: {file: empty.zone}}}\nrouters:", "empty.zone has no record"},
@@ -60,7 +62,9 @@ func TestCheckFindsStartupErrors(t *testing.T) {
 			"lookup people: invalid LDAP filter (mail=%s"},
 		"a base": {"routers:", "lookups:\n  - {name: people, ldap: {servers: ['ldap://127.0.0.1'], base: people, filter: '(mail=%s)', attributes: [mail]}}\nrouters:",
 			`base "people" is not a valid distinguished name`},
-		"a client's certificate": {"routers:", "transports:\n  - {name: smtp, smtp: {tls: {cert: mx.pem, key: n1.key}}}\nrouters:", "cannot use the certificate"},
+		"a client's certificate": {
+			"routers:", "transports:\n  - {name: smtp, smtp: {tls: {cert: mx.pem, key: n1.key}}}\nrouters:", "cannot use the certificate",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if !strings.Contains(text, x.old) {
@@ -125,7 +129,10 @@ func TestCheckWithoutSecrets(t *testing.T) {
 	if status != 0 || strings.Contains(out, "is fine") || !strings.Contains(out, "could not be checked") || strings.Contains(errs, "quorumta-check-") {
 		t.Fatalf("status %d: %s%s", status, errs, out)
 	}
-	for _, key := range []string{"user", "cluster.tls.ca", "tls.cert", "api.keys", "lookups[0].file", "lookups[2].sql.dsn", "lookups[3].sql.dsn_file", "dkim[0].key", "srs.secret", "the node's host"} {
+	for _, key := range []string{
+		"user", "cluster.tls.ca", "tls.cert", "api.keys", "lookups[0].file", "lookups[2].sql.dsn",
+		"lookups[3].sql.dsn_file", "dkim[0].key", "srs.secret", "the node's host",
+	} {
 		if !strings.Contains(errs, ": not checked: "+key) {
 			t.Errorf("%s is not listed as unchecked:\n%s", key, errs)
 		}

@@ -40,6 +40,9 @@ func TestLockDownWithEntries(t *testing.T) {
 	if !strings.Contains(notes, "Remove rule relay from") || strings.Contains(notes, "inbound") || strings.Count(entries, "\n- name: ") != 5 {
 		t.Fatalf("want 5 entries, and the advice to remove only the rule relay:\n%s%s", entries, notes)
 	}
+	if text := "127.1.0.0/16 (nets.trusted) is narrowed to the addresses that sent mail: 127.1.0.1, 127.1.0.2"; !strings.Contains(entries, text) {
+		t.Errorf("the output lacks %q:\n%s", text, entries)
+	}
 	const broadRule = `    - {name: relay, if: 'client.ip in nets.trusted || client.login != "" || client.certificate != ""', do: accept}` + "\n"
 	path := changedConfig(t, config, "policy:\n  rcpt:\n"+broadRule, "applications: [{include: clients.yaml}]\npolicy:\n  rcpt:\n")
 	writeSecret(t, filepath.Join(filepath.Dir(path), "clients.yaml"), entries)
@@ -54,7 +57,8 @@ func TestLockDownWithEntries(t *testing.T) {
 			t.Errorf("%+v got %d, want it to be rejected by:\n%s", m, code, entries)
 		}
 	}
-	if again, notes, _ := command(t, "clients", "--applications", "--config", config); strings.Contains(again, "- name: ") || !strings.Contains(notes, "No client needs") {
+	if again, notes, _ := command(t, "clients", "--applications", "--config", config); strings.Contains(again, "- name: ") ||
+		!strings.Contains(notes, "No client needs") {
 		t.Errorf("the declared clients are written again:\n%s%s", again, notes)
 	}
 }

@@ -187,7 +187,10 @@ func checkClientList(t *testing.T, config string, mix []clientMail) {
 	page := logInToWeb(t, config)
 	var web string
 	waitFor(t, "the web UI's list", func(context.Context) bool { web = page.get("/clients"); return strings.Contains(web, "Based on") })
-	expected := []string{"scanner.corp.example", "HELO env.example", `"<b>"@corp.example`, "certificate press.corp.example", "1 of 2", fmt.Sprintf("%d accepted messages from %d clients", len(mix), len(want))}
+	expected := []string{
+		"scanner.corp.example", "HELO env.example", `"<b>"@corp.example`, "certificate press.corp.example", "1 of 2",
+		fmt.Sprintf("%d accepted messages from %d clients", len(mix), len(want)),
+	}
 	for _, c := range list.Clients {
 		if got := [2]uint64{c.Messages, c.TLSMessages}; got != want[[2]string{c.Address, c.Login}] {
 			t.Errorf("%s %s has sent %v messages in all and over TLS, want %v", c.Address, c.Login, got, want[[2]string{c.Address, c.Login}])

@@ -47,7 +47,8 @@ func TestCheckoutWithoutSecrets(t *testing.T) {
 	nodes := startCluster(t, o).Nodes
 	on := func(i int, args ...string) []string { return append(args, "--config", nodes[i].Config) }
 	onConfig := func(i int, args ...string) []string { return on(i, append([]string{"cluster", "config"}, args...)...) }
-	settings := strings.Replace(fmt.Sprintf(directoryConfig, o.Smarthost), "file: users}", "file: users}, {name: tokens, file: partners}, {name: empty, folder: empty}", 1)
+	settings := strings.Replace(fmt.Sprintf(directoryConfig, o.Smarthost),
+		"file: users}", "file: users}, {name: tokens, file: partners}, {name: empty, folder: empty}", 1)
 	writeSecret(t, filepath.Join(dir, "quorumta.yaml"), settings+"lists: {blocked: {file: blocked}}\n")
 	writeSecret(t, filepath.Join(dir, "partners"), "shop sesame\n")
 	writeSecret(t, filepath.Join(dir, "blocked"), "*@spam.example\n") // a defect
@@ -134,7 +135,7 @@ func TestCheckoutOfAClusterWithoutVersions(t *testing.T) {
 // A refused apply says whether the node has loaded an edited table, and a mistyped entry keeps its previous version.
 func TestApplyOfATableWithAnInvalidLine(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, harness.ClusterOptions{Nodes: 3, Smarthost: (&smtptest.NextHop{}).Start(t)}).Nodes
+	nodes := startCluster(t, harness.ClusterOptions{Nodes: 3, Smarthost: (&smtptest.NextHop{}).Start(t), LoadEdits: true}).Nodes
 	apply := []string{"apply", "--config", nodes[0].Config}
 	table := filepath.Join(filepath.Dir(nodes[0].Config), "clients")
 	writeSecret(t, table, "10.1.2.3 REJECT\n10.1.0.0/16 OK\n")

@@ -44,7 +44,9 @@ type directoryVersion struct {
 // writeVersion writes the files of version n to dir.
 func writeVersion(t *testing.T, dir string, n int) directoryVersion {
 	t.Helper()
-	v := directoryVersion{fmt.Sprint("sesame-", n), fmt.Sprintf("team%d@example.org", n), ed25519.NewKeyFromSeed(bytes.Repeat([]byte{byte(n)}, ed25519.SeedSize))}
+	v := directoryVersion{
+		fmt.Sprint("sesame-", n), fmt.Sprintf("team%d@example.org", n), ed25519.NewKeyFromSeed(bytes.Repeat([]byte{byte(n)}, ed25519.SeedSize)),
+	}
 	der, err := x509.MarshalPKCS8PrivateKey(v.key)
 	if err = errors.Join(err, os.MkdirAll(filepath.Join(dir, "dkim"), 0o700), os.MkdirAll(filepath.Join(dir, "tables"), 0o700)); err != nil {
 		t.Fatal(err)
@@ -62,7 +64,8 @@ func submitAsAnn(address, password, subject string) error {
 		return err
 	}
 	defer func() { _ = c.Close() }()
-	err = errors.Join(c.StartTLS(&tls.Config{InsecureSkipVerify: true}), c.Auth(smtp.PlainAuth("", "ann", password, "127.0.0.1")), c.Mail("ann@corp.example"), c.Rcpt("sales@corp.example"))
+	err = errors.Join(c.StartTLS(&tls.Config{InsecureSkipVerify: true}),
+		c.Auth(smtp.PlainAuth("", "ann", password, "127.0.0.1")), c.Mail("ann@corp.example"), c.Rcpt("sales@corp.example"))
 	if err != nil {
 		return err
 	}
@@ -81,7 +84,8 @@ func (v directoryVersion) expect(t *testing.T, out *smtptest.NextHop, subject, a
 	waitFor(t, "the delivery of "+subject, func(context.Context) bool { return len(out.WithSubject(subject)) > 0 })
 	got := out.WithSubject(subject)[0]
 	record := "v=DKIM1; k=ed25519; p=" + base64.StdEncoding.EncodeToString(v.key.Public().(ed25519.PublicKey))
-	signatures, err := dkim.VerifyWithOptions(strings.NewReader(got.Content), &dkim.VerifyOptions{LookupTXT: func(string) ([]string, error) { return []string{record}, nil }})
+	signatures, err := dkim.VerifyWithOptions(strings.NewReader(got.Content),
+		&dkim.VerifyOptions{LookupTXT: func(string) ([]string, error) { return []string{record}, nil }})
 	if err != nil || len(signatures) != 1 || signatures[0].Err != nil || got.To[0] != v.target {
 		t.Errorf("%s: %+v (%v), want it signed with the pushed key and sent to %s", subject, got, err, v.target)
 	}
@@ -121,14 +125,16 @@ func TestPushedDirectoryReachesEveryNode(t *testing.T) {
 	two.expect(t, out, "second push", first.SMTP)
 	must(t, "cluster", "config", "rollback", "--config", first.Config)
 
-	if err := errors.Join(added.cmd.Process.Signal(syscall.SIGTERM), added.cmd.Wait(), os.RemoveAll(filepath.Join(filepath.Dir(added.config), "pushed-files"))); err != nil {
+	if err := errors.Join(added.cmd.Process.Signal(syscall.SIGTERM), added.cmd.Wait(),
+		os.RemoveAll(filepath.Join(filepath.Dir(added.config), "pushed-files"))); err != nil {
 		t.Fatal(err)
 	}
 	one.expect(t, out, "repaired", serve(t, added.config).smtp)
 
 	var witness struct{ Config string }
 	token := strings.TrimSpace(must(t, "cluster", "token", "--config", first.Config))
-	decode(t, must(t, "init", "--join", clusterAddress(t, first), "--token", token, "--witness", "--dir", t.TempDir(), "--port", fmt.Sprint(basePort(t, first)+3), "--json"), &witness)
+	decode(t, must(t, "init", "--join", clusterAddress(t, first), "--token", token,
+		"--witness", "--dir", t.TempDir(), "--port", fmt.Sprint(basePort(t, first)+3), "--json"), &witness)
 	checkHasNoWarnings(t, witness.Config)
 	serve(t, witness.Config)
 	waitFor(t, "the witness to run the configuration", func(context.Context) bool { return nodesOnLatestConfig(status(t, first.Config)) == "n1 n2 n3 " })

@@ -95,7 +95,9 @@ func TestConfigurationIsPushedUnderLoad(t *testing.T) {
 	if err := errors.Join(last.Start(), last.WaitReady(bounded)); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "the restarted node to apply the configuration", func(context.Context) bool { return nodesOnLatestConfig(status(t, first.Config)) == "n1 n2 n3 " })
+	waitFor(t, "the restarted node to apply the configuration", func(context.Context) bool {
+		return nodesOnLatestConfig(status(t, first.Config)) == "n1 n2 n3 "
+	})
 	checkLocalEditIsReported(t, tr.Cluster.Nodes[1].Config, first.Config)
 	must(t, "cluster", "config", "rollback", "--config", first.Config)
 	text, err := os.ReadFile(last.Config)

@@ -69,7 +69,10 @@ var inYAML = []configError{
 	{"", "name: x, set: {who: ${client.ip}}", "must be quoted inside {…}"},
 	{"", "include: more.yaml", "relative paths start at the including file's directory"},
 	{"", "include: rules.yaml", "rules.yaml:1:34: unknown name nets.ofice; did you mean nets.office?"},
-	{"", "name: x, do: reject, reply: '550 5.7.1 ${env.QUORUMTA_NOWHERE}'", "the environment variable QUORUMTA_NOWHERE is not set; set it in the node's environment"},
+	{
+		"", "name: x, do: reject, reply: '550 5.7.1 ${env.QUORUMTA_NOWHERE}'",
+		"the environment variable QUORUMTA_NOWHERE is not set; set it in the node's environment",
+	},
 }
 
 var inRules = []configError{
@@ -216,7 +219,8 @@ func TestConfigurationMistakesAreExplained(t *testing.T) {
 	if err := os.WriteFile(n.Config, []byte(strings.ReplaceAll(windows, "\n", "\r\n")), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if out := must(t, "test", "lookup", "access", "spam.example", "--config", n.Config); !strings.Contains(out, "REJECT go away") || strings.Contains(out, "\r") {
+	if out := must(t, "test", "lookup", "access", "spam.example", "--config", n.Config); !strings.Contains(out, "REJECT go away") ||
+		strings.Contains(out, "\r") {
 		t.Errorf("test lookup with CRLF files printed %q, want the value without a carriage return", out)
 	}
 }

@@ -33,7 +33,8 @@ func TestContainerExample(t *testing.T) {
 	}
 	t.Setenv("SSL_CERT_FILE", certFile)
 	inside, logins := testenv.ReserveAddress(t).String(), testenv.ReserveAddress(t).String()
-	zone := "$ORIGIN example.\n@ 60 IN SOA ns. ops. 1 60 60 60 60\nout.provider 60 IN A 127.0.0.1\n" + strings.TrimSuffix(smtptest.Domain, ".example") + " 60 IN A 192.0.2.1\n"
+	zone := "$ORIGIN example.\n@ 60 IN SOA ns. ops. 1 60 60 60 60\nout.provider 60 IN A 127.0.0.1\n" +
+		strings.TrimSuffix(smtptest.Domain, ".example") + " 60 IN A 192.0.2.1\n"
 	c := exampleNode(t, "container", map[string]string{"example.zone": zone}, func(config string) string {
 		config = replaceOnce(t, replaceOnce(t, config, `":25"`, `"`+inside+`"`), `":587"`, `"`+logins+`"`)
 		return config + "dns: {zones: {example: {file: example.zone}}}\n"

@@ -58,7 +58,8 @@ func TestDeadLettersAreResentOnce(t *testing.T) {
 	mustFail(t, 2, "ID is empty", "queue", "resend", "", "--failed", "--config", second.Config)
 	c.Nodes[0].Kill()
 	repaired.Store(true)
-	if got := eventually(t, second, "queue", "resend", "--failed", "--sender", "lost@us.example", "--dry-run"); !strings.Contains(got, "would change 2 messages") {
+	if got := eventually(t, second, "queue", "resend", "--failed", "--sender", "lost@us.example", "--dry-run"); !strings.Contains(got,
+		"would change 2 messages") {
 		t.Errorf("the dry run printed %s, want 2 messages", got)
 	}
 	awaitDeadLetters(2)

@@ -163,10 +163,13 @@ func TestNodeThatDefersEveryClientIsNotReady(t *testing.T) {
 	t.Parallel()
 	broken := map[string]*atomic.Bool{"n1": {}, "n2": {}, "n3": {}}
 	edit := func(name string, config []byte) []byte {
-		text := replaceOnce(t, string(config), "    - {name: loopback,", "    - {name: sender, if: '!dns.takes_mail(sender.domain)', do: reject}\n    - {name: loopback,")
+		text := replaceOnce(t, string(config),
+			"    - {name: loopback,", "    - {name: sender, if: '!dns.takes_mail(sender.domain)', do: reject}\n    - {name: loopback,")
 		return shortDrain(name, fmt.Appendf(nil, "%sdns: {servers: [%q]}\n", text, startBreakableResolver(t, broken[name])))
 	}
-	c, err := newCluster(t, harness.ClusterOptions{Binary: binary, Dir: filepath.Join(t.TempDir(), "cluster"), Nodes: 3, Smarthost: startSink(t).Address(), Edit: edit})
+	c, err := newCluster(t, harness.ClusterOptions{
+		Binary: binary, Dir: filepath.Join(t.TempDir(), "cluster"), Nodes: 3, Smarthost: startSink(t).Address(), Edit: edit,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -189,7 +192,9 @@ func TestNodeThatDefersEveryClientIsNotReady(t *testing.T) {
 
 func TestNodeWithFailingServicesIsNotReady(t *testing.T) {
 	t.Parallel()
-	c, err := newCluster(t, harness.ClusterOptions{Binary: binary, Dir: filepath.Join(t.TempDir(), "cluster"), Nodes: 3, Smarthost: "127.0.0.1:9", Edit: shortDrain})
+	c, err := newCluster(t, harness.ClusterOptions{
+		Binary: binary, Dir: filepath.Join(t.TempDir(), "cluster"), Nodes: 3, Smarthost: "127.0.0.1:9", Edit: shortDrain,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,7 @@ import (
 // files, pushes are refused and a restore keeps the node's own file.
 func TestLocalFilesAreCheckedAndCompared(t *testing.T) {
 	t.Parallel()
-	nodes := startTrial(t, harness.TrialOptions{Nodes: 3}).Cluster.Nodes
+	nodes := startTrial(t, harness.TrialOptions{Nodes: 3, Edit: func(_ string, text []byte) []byte { return harness.WithoutManagedBy(text) }}).Cluster.Nodes
 	first := nodes[0].Config
 	install := func(dir, name, text string) {
 		t.Helper()
@@ -62,7 +62,8 @@ func TestLocalFilesAreCheckedAndCompared(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	install(filepath.Dir(first), "quorumta.yaml", replaceOnce(t, replaceOnce(t, string(original), "\ncluster:\n", "\ncluster:\n  managed_by: push\n"), "name: ours", "name: edited"))
+	install(filepath.Dir(first),
+		"quorumta.yaml", replaceOnce(t, replaceOnce(t, string(original), "\ncluster:\n", "\ncluster:\n  managed_by: push\n"), "name: ours", "name: edited"))
 	mustFail(t, 1, "managed by pushes", "reload", "--config", first)
 	install(filepath.Dir(first), "quorumta.yaml", string(original))
 
@@ -71,7 +72,8 @@ func TestLocalFilesAreCheckedAndCompared(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		install(filepath.Dir(n.Config), "quorumta.yaml", replaceOnce(t, replaceOnce(t, string(text), "\ncluster:\n", "\ncluster:\n  managed_by: files\n"), "name: ours", "name: newer"))
+		install(filepath.Dir(n.Config),
+			"quorumta.yaml", replaceOnce(t, replaceOnce(t, string(text), "\ncluster:\n", "\ncluster:\n  managed_by: files\n"), "name: ours", "name: newer"))
 		if err := n.Signal(syscall.SIGHUP); err != nil {
 			t.Fatal(err)
 		}
@@ -83,7 +85,8 @@ func TestLocalFilesAreCheckedAndCompared(t *testing.T) {
 
 	install(filepath.Join(dir, "n4"), key, right)
 	must(t, join...)
-	if text, err := os.ReadFile(filepath.Join(dir, "n4", "quorumta.yaml")); err != nil || !strings.Contains(string(text), "managed_by: files") || !strings.Contains(string(text), "name: newer") {
+	if text, err := os.ReadFile(filepath.Join(dir, "n4", "quorumta.yaml")); err != nil ||
+		!strings.Contains(string(text), "managed_by: files") || !strings.Contains(string(text), "name: newer") {
 		t.Errorf("the new node's file lacks the mode or the members' settings (%v):\n%s", err, text)
 	}
 }

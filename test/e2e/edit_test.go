@@ -37,7 +37,8 @@ func TestRecipientsAreEdited(t *testing.T) {
 		return true
 	})
 	waitFor(t, "all members to support queue edit", func(context.Context) bool {
-		_, output, status := command(t, append([]string{"queue", "edit", id, "--add", "b@them.example", "--add", "c@them.example", "--reason", "they asked"}, config...)...)
+		_, output, status := command(t,
+			append([]string{"queue", "edit", id, "--add", "b@them.example", "--add", "c@them.example", "--reason", "they asked"}, config...)...)
 		if status != 0 && !strings.Contains(output, "format version does not support") {
 			t.Fatal(output)
 		}
@@ -56,7 +57,8 @@ func TestRecipientsAreEdited(t *testing.T) {
 	edit(1, "no such message", "edit", "000"+id[3:], "--drop", "b@them.example")
 	queue("reroute", id, "--host", server.Address, "--reason", "the host is gone")
 	// A probe of the new host may have triggered the delivery already.
-	if _, stderr, status := command(t, append([]string{"queue", "retry", id}, config...)...); status != 0 && !strings.Contains(stderr, "no such message in the queue") {
+	if _, stderr, status := command(t, append([]string{"queue", "retry", id}, config...)...); status != 0 &&
+		!strings.Contains(stderr, "no such message in the queue") {
 		t.Fatalf("queue retry: status %d: %s", status, stderr)
 	}
 	var to []string

@@ -208,10 +208,12 @@ func TestRestoreChecksEncryptionKeys(t *testing.T) {
 	writeSecret(t, filepath.Join(dir, "quorumta.yaml"), fmt.Sprintf(directoryConfig, o.Smarthost))
 	files := writeVersion(t, dir, 1)
 	must(t, "cluster", "config", "push", dir, "--config", first.Config)
-	if printed := must(t, "cluster", "backup", backup, "--config", first.Config); !strings.Contains(printed, key.ID) || !strings.Contains(must(t, "cluster", "inspect", backup), key.ID) {
+	if printed := must(t, "cluster", "backup", backup, "--config", first.Config); !strings.Contains(printed, key.ID) ||
+		!strings.Contains(must(t, "cluster", "inspect", backup), key.ID) {
 		t.Errorf("the backup does not name key %s: %s", key.ID, printed)
 	}
-	if text := fileText(t, backup); strings.Contains(text, files.password) || strings.Contains(text, "PRIVATE KEY") || strings.Contains(text, `"content":"H4sI`) {
+	if text := fileText(t, backup); strings.Contains(text, files.password) ||
+		strings.Contains(text, "PRIVATE KEY") || strings.Contains(text, `"content":"H4sI`) {
 		t.Error("the backup contains a password, a private key or a configuration")
 	}
 

@@ -197,7 +197,8 @@ func TestEncryptedMailLeavesNoTrace(t *testing.T) {
 	decode(t, must(t, "encryption", "new-key", keyFile, "--json"), &key)
 	for _, n := range c.Nodes[:2] {
 		config, err := os.ReadFile(n.Config)
-		if err := errors.Join(err, os.WriteFile(n.Config, harness.AddSettings(config, "encryption: {key_command: [/bin/cat, "+keyFile+"]}"), 0o644)); err != nil {
+		if err := errors.Join(err,
+			os.WriteFile(n.Config, harness.AddSettings(config, "encryption: {key_command: [/bin/cat, "+keyFile+"]}"), 0o644)); err != nil {
 			t.Fatal(err)
 		}
 		must(t, "reload", "--config", n.Config)

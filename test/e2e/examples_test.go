@@ -68,7 +68,8 @@ func (g applicationGenerator) settings() string {
 		fmt.Fprintf(&b, "    - {name: p%d, if: '%s && %s', %s}\n", i, g.condition("rcpt", "sender"), g.pick(g.application(), g.condition("sender")), action)
 	}
 	b.WriteString("    - {name: named, if: 'client.ip in nets.loopback && string(client.ip) == \"127.0.3.1\"', application: named, do: accept}\n")
-	fmt.Fprintf(&b, "  content:\n    - {name: content, if: '%s && %s', %s}\n", g.application(), g.condition("sender"), g.pick("do: reject", "copy: "+g.address(), "redirect: "+g.address()))
+	fmt.Fprintf(&b, "  content:\n    - {name: content, if: '%s && %s', %s}\n",
+		g.application(), g.condition("sender"), g.pick("do: reject", "copy: "+g.address(), "redirect: "+g.address()))
 	b.WriteString("transports: [{name: other, smtp: {}}]\nrewrites:\n")
 	for i := range 3 {
 		in := g.pick("[envelope_from]", "[envelope_to]", "[envelope]", "[smtp]", "[envelope_from, envelope_to], transports: [other]")
@@ -153,7 +154,9 @@ func (e *observedExample) expectDeliveries(t *testing.T, servers []*smtptest.Nex
 				t.Fatalf("%s arrived with the route %q and TLS = %v", e.Name, route, m.TLS)
 			}
 			seen["recipients"] = append(seen["recipients"], m.To...)
-			for key, value := range map[string]string{"sender": m.From, "host": m.Local.String(), "router": route[1], "tls": route[2], "application": route[3]} {
+			for key, value := range map[string]string{
+				"sender": m.From, "host": m.Local.String(), "router": route[1], "tls": route[2], "application": route[3],
+			} {
 				seen[key] = append(seen[key], value)
 			}
 		}
@@ -286,15 +289,19 @@ examples:
 			must(t, "apply", "--config", n.Config)
 
 			const failure = `example "team" fails`
+			changes := []string{"check", "apply"}
+			if nodes == 1 { // the nodes of a cluster do not load edited files
+				changes = append(changes, "reload")
+			}
 			setMailSections(t, n, strings.Replace(good, "{name: smarthost", "{name: renamed", 1))
-			for _, change := range []string{"check", "apply", "reload"} {
+			for _, change := range changes {
 				mustFail(t, 1, failure, change, "--config", n.Config)
 			}
 			setMailSections(t, n, good)
 			must(t, "apply", "--config", n.Config)
 
 			writeSecret(t, aliases, "team: intruder@x.example\n")
-			for _, change := range []string{"check", "apply", "reload"} {
+			for _, change := range changes {
 				mustFail(t, 1, failure, change, "--config", n.Config)
 			}
 			awaitTeam := func(want string) {

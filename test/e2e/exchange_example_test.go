@@ -54,7 +54,8 @@ func startDomainController(t *testing.T) (certPEM string, stop func()) {
 	provision := exec.CommandContext(t.Context(), testenv.RequireProgram(t, "samba-ad-provision", "samba-tool"), "domain", "provision",
 		"--configfile="+dir+"/empty.conf", "--targetdir="+dir, "--realm=CORP.EXAMPLE", "--domain=CORP", "--host-name=dc1", "--host-ip=127.0.0.1",
 		"--server-role=dc", "--dns-backend=NONE", "--adminpass="+domainPassword)
-	server := exec.Command(testenv.RequireProgram(t, "samba-ad-dc", "samba"), "--foreground", "--debug-stdout", "--model=single", "--configfile="+dir+"/etc/smb.conf")
+	server := exec.Command(testenv.RequireProgram(t, "samba-ad-dc", "samba"),
+		"--foreground", "--debug-stdout", "--model=single", "--configfile="+dir+"/etc/smb.conf")
 	for _, option := range []string{
 		"server services = ldap", "interfaces = lo", "bind interfaces only = yes", "vfs objects = dfs_samba4 acl_xattr xattr_tdb",
 		"tls certfile = DIR/dc.pem", "tls keyfile = DIR/dc.key", "tls cafile = DIR/dc.pem",
@@ -102,7 +103,11 @@ func populateDomain(t *testing.T, c *ldap.Conn) {
 		addresses                []string
 	}{
 		{"relay", "relay@corp.example", enabled, nil},
-		{"ann", "ann@corp.example", enabled, []string{"smtp:ann@corp.example", "SMTP:Ann.Lee@corp.example", "SIP:phone@corp.example", "X500:/o=Corp/ou=First Group/cn=Recipients/cn=ann"}},
+		{
+			"ann", "ann@corp.example", enabled, []string{
+				"smtp:ann@corp.example", "SMTP:Ann.Lee@corp.example", "SIP:phone@corp.example", "X500:/o=Corp/ou=First Group/cn=Recipients/cn=ann",
+			},
+		},
 		{"bstone", "bob.stone@corp.example", enabled, []string{"SMTP:bob@corp.example"}},
 		{"eve", "eve@corp.example", disabled, []string{"SMTP:eve@corp.example"}},
 		{"sales", "", "", []string{"SMTP:sales@corp.example", "smtp:orders@corp.example"}},

@@ -71,12 +71,15 @@ routers:
 	}
 	must(t, "site", "resume", "127.0.0.1", "--config", c.Nodes[1].Config)
 	out := must(t, "test", "address", "a@them.example", "--sender", "me@us.example", "--config", c.Nodes[0].Config)
-	for _, want := range []string{"rest: accepted\n", "outbound: EHLO out.us.example\n", "rule careful: 3 connections", "return path <me@us.example>\n", "retry rule hurry for refused, "} {
+	for _, want := range []string{
+		"rest: accepted\n", "outbound: EHLO out.us.example\n", "rule careful: 3 connections", "return path <me@us.example>\n", "retry rule hurry for refused, ",
+	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("test address has no %q in\n%s", want, out)
 		}
 	}
-	if out := must(t, "test", "retry", "a@them.example", "--error", "timeout", "--config", c.Nodes[0].Config); !strings.Contains(out, "hurry: passes, errors: the rule applies only to refused\n") {
+	if out := must(t, "test", "retry", "a@them.example", "--error", "timeout", "--config", c.Nodes[0].Config); !strings.Contains(out,
+		"hurry: passes, errors: the rule applies only to refused\n") {
 		t.Errorf("test retry printed %s, want rule hurry skipped", out)
 	}
 	var plain api.ShowResponse

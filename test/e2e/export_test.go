@@ -73,7 +73,9 @@ func TestEventExportIsCompleteDespiteFailures(t *testing.T) {
 		return slices.Sorted(slices.Values(strings.Fields(all)))
 	}
 	follow := func(i int) (kill func()) {
-		cmd := exec.CommandContext(t.Context(), python, slices.Concat([]string{"../../deploy/examples/copy-events.py", filepath.Join(dir, "token"), filepath.Join(dir, "copy.db")}, admins[i%3:], admins[:i%3])...)
+		cmd := exec.CommandContext(t.Context(), python,
+			slices.Concat([]string{"../../deploy/examples/copy-events.py", filepath.Join(dir, "token"), filepath.Join(dir, "copy.db")},
+				admins[i%3:], admins[:i%3])...)
 		cmd.Stderr = t.Output()
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
@@ -190,7 +192,8 @@ func TestQueueListAtShowsPastState(t *testing.T) {
 	if !reflect.DeepEqual(got.Messages, old.Messages) {
 		t.Errorf("the queue was\n%+v\nbut queue list --at returned\n%+v", old.Messages, got.Messages)
 	}
-	if output := must(t, "queue", "show", id, "--at", at, "--config", n.Config); !strings.Contains(output, "a look at it") || strings.Contains(output, "delivered") {
+	if output := must(t, "queue", "show", id, "--at", at, "--config", n.Config); !strings.Contains(output, "a look at it") ||
+		strings.Contains(output, "delivered") {
 		t.Errorf("queue show --at printed\n%s\nwant the hold reason and no delivery", output)
 	}
 	if len(list("--at", at, "--state", "held").Messages) != 1 || len(list("--at", "1h").Messages)+len(list("--at", "now").Messages) != 0 {

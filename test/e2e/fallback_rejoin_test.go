@@ -36,15 +36,12 @@ func TestRejoinKeepsFallbackMail(t *testing.T) {
 	}
 	restart(t, others...)
 
-	mustFail(t, 1, "queue import", "cluster", "join", "--config", n.Config)
-	aside := dataOf(n) + ".old"
-	if err := os.Rename(dataOf(n), aside); err != nil {
+	mustFail(t, 1, "cluster rejoin", "cluster", "join", "--config", n.Config)
+	if err := os.Rename(dataOf(n), dataOf(n)+".old"); err != nil { // a directory that was moved aside by hand counts too
 		t.Fatal(err)
 	}
-	eventually(t, n, "cluster", "join")
+	must(t, "cluster", "rejoin", "--wait", "1m", "--config", n.Config)
 	restart(t, n)
-	awaitMembership(t, n.Config, 3, 3, 3)
-	must(t, "queue", "import", aside, "--config", n.Config)
 	awaitRestored(t, n.Config, 1)
 	must(t, "queue", "release", "--restored", "--config", n.Config)
 	awaitArrivals(t, tr.Sink, 1)

@@ -3,18 +3,14 @@ package e2e
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"quorumta/admin/api"
 	"quorumta/bench/harness"
 	"quorumta/bench/sink"
-	"quorumta/internal/formatversion"
 )
 
 // probeStatus returns the HTTP status of one of a node's probes, or 0.
@@ -29,41 +25,6 @@ func probeStatus(n *harness.Node, path string) int {
 
 func withFallbackQueue(_ string, config []byte) []byte {
 	return bytes.Replace(config, []byte("{name: mx, "), []byte("{name: mx, fallback_queue: loopback, "), 1)
-}
-
-func TestStatusReportsAnInactiveFallbackQueue(t *testing.T) {
-	t.Parallel()
-	c, err := newCluster(t, harness.ClusterOptions{
-		Binary: binary, Dir: filepath.Join(t.TempDir(), "cluster"), Nodes: 3, Smarthost: newDeferringHop().Start(t), Edit: withFallbackQueue,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Close)
-	stored := unpack(t, release{files: compatData + "stored.zip"})
-	for _, n := range c.Nodes {
-		err = errors.Join(err,
-			os.Rename(filepath.Join(stored, n.Name), dataOf(n)),
-			os.Remove(filepath.Join(dataOf(n), "ca.sha256")),
-			os.Remove(filepath.Join(filepath.Dir(n.Config), "first-start.json")),
-		)
-	}
-	if err := errors.Join(err, c.Start(t.Context())); err != nil {
-		t.Fatal(err)
-	}
-	awaitWarnings := func(count int) {
-		waitFor(t, fmt.Sprint(count, " warnings"), func(context.Context) bool {
-			out, _, _ := command(t, "cluster", "status", "--config", c.Nodes[0].Config)
-			return out != "" && strings.Count(out, "fallback_queue is not active yet") == count
-		})
-	}
-	awaitWarnings(3)
-	waitFor(t, "the cluster map to record the new versions", func(ctx context.Context) bool {
-		var u api.Upgrade
-		return c.Nodes[0].Query(ctx, &u, "cluster", "upgrade", "status") == nil && u.CommonFormatVersion == formatversion.Newest
-	})
-	eventually(t, c.Nodes[0], "cluster", "upgrade", "finish")
-	awaitWarnings(0)
 }
 
 // Each node accepts mail while it is alone. One is then removed and imported, and the other one recovered.
@@ -102,7 +63,8 @@ func TestNoCommandDiscardsFallbackMail(t *testing.T) {
 		t.Fatal(err)
 	}
 	restart(t, recovered)
-	if _, warning, status := command(t, "cluster", "remove", removed.Name, "--force", "--config", recovered.Config); status != 0 || !strings.Contains(warning, "queue import") {
+	if _, warning, status := command(t, "cluster", "remove", removed.Name, "--force", "--config", recovered.Config); status != 0 ||
+		!strings.Contains(warning, "queue import") {
 		t.Fatalf("cluster remove exited with %d and printed %q, want advice to import", status, warning)
 	}
 	mustFail(t, 1, "its fallback queue holds mail", "serve", "--config", removed.Config)

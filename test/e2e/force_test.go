@@ -27,7 +27,7 @@ func TestActionsThatStopAllMailRequireForce(t *testing.T) {
 	if err := os.WriteFile(shut, []byte(closed), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	mustFail(t, 1, "use --force", "cluster", "config", "push", shut, "--config", config)
+	mustFail(t, 1, "use --accept stop-all-mail", "cluster", "config", "push", shut, "--config", config)
 	if all := must(t, "cluster", "config", "list", "--config", config); strings.Contains(all, "\n1 ") {
 		t.Errorf("the rejected configuration was pushed: %s", all)
 	}
@@ -47,5 +47,5 @@ func TestActionsThatStopAllMailRequireForce(t *testing.T) {
 		_, output, status := command(t, "queue", "count", "--config", config)
 		return status == 75 && strings.Contains(output, "no reachable leader: 1 2 3")
 	})
-	mustFail(t, 75, "these shards have no reachable leader", "queue", "list", "--config", config)
+	mustFail(t, 75, "the state of these shards is unknown, because they have no reachable leader: 1 2 3", "queue", "list", "--config", config)
 }

@@ -20,7 +20,10 @@ func TestGrownClusterHasNoSpecialNode(t *testing.T) {
 	admit := func(member string, offset int, flags ...string) (config string, warned bool) {
 		t.Helper()
 		token := strings.TrimSpace(must(t, "cluster", "token", "--config", member))
-		args := []string{"init", "--join", clusterAddress(t, &harness.Node{Config: member}), "--token", token, "--dir", t.TempDir(), "--port", strconv.Itoa(port + offset), "--json"}
+		args := []string{
+			"init", "--join", clusterAddress(t, &harness.Node{Config: member}), "--token", token,
+			"--dir", t.TempDir(), "--port", strconv.Itoa(port + offset), "--json",
+		}
 		out, warnings, status := command(t, append(args, flags...)...)
 		if status != 0 {
 			t.Fatalf("init --join %v: %s", flags, warnings)

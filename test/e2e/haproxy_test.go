@@ -41,8 +41,9 @@ func TestHAProxyConfigurationsAgree(t *testing.T) {
 	comments := regexp.MustCompile(`(?m)^ *#.*\n`)
 	want := comments.ReplaceAllString(shippedFile(t, "haproxy/haproxy.cfg"), "")
 	for name, got := range map[string]string{
-		"the manual":     codeBlocks(t, "high-availability.md", "HAProxy")[1],
-		"deploy/compose": strings.NewReplacer(":2525", ":25", "172.30.25.1", "10.0.0.", "global\n", unprivileged).Replace(shippedFile(t, "compose/haproxy.cfg")),
+		"the manual": codeBlocks(t, "high-availability.md", "HAProxy")[1],
+		"deploy/compose": strings.NewReplacer(":2525", ":25", "172.30.25.1", "10.0.0.", "global\n", unprivileged).
+			Replace(shippedFile(t, "compose/haproxy.cfg")),
 	} {
 		if got = comments.ReplaceAllString(got, ""); got != want {
 			t.Errorf("%s has\n%s\nwant\n%s", name, got, want)
@@ -228,7 +229,8 @@ func TestFailoverBehindHAProxy(t *testing.T) {
 	for i, n := range c.Cluster.Nodes {
 		killing, _ := c.outage(i, func() error { n.Kill(); return nil }, n.Start)
 		peers := c.lab.Others(c.lab.Hosts[i], c.lab.Hosts[3])
-		_, undetected := c.outage(i, func() error { return c.lab.Partition(ctx, inject.PathsBetween(c.lab.Hosts[i], peers...)...) }, func() error { return c.lab.Heal(ctx) })
+		_, undetected := c.outage(i, func() error { return c.lab.Partition(ctx, inject.PathsBetween(c.lab.Hosts[i], peers...)...) },
+			func() error { return c.lab.Heal(ctx) })
 		t.Logf("HAProxy avoided %s %v after its partition", n.Name, undetected.to.Sub(undetected.from).Round(time.Millisecond))
 		tolerated = append(tolerated, killing, undetected)
 	}
@@ -252,7 +254,8 @@ func TestClientWaitsBehindHAProxy(t *testing.T) {
 	t.Parallel()
 	c := startBalancedCluster(t)
 	hosts := c.lab.Hosts
-	if err := c.lab.Partition(t.Context(), slices.Concat(inject.PathsBetween(hosts[0], hosts[1], hosts[2]), inject.PathsBetween(hosts[1], hosts[2]))...); err != nil {
+	if err := c.lab.Partition(t.Context(),
+		slices.Concat(inject.PathsBetween(hosts[0], hosts[1], hosts[2]), inject.PathsBetween(hosts[1], hosts[2]))...); err != nil {
 		t.Fatal(err)
 	}
 	for i := range c.Cluster.Nodes {

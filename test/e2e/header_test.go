@@ -20,7 +20,9 @@ routers:
   - {name: sales, if: 'header["X-Team"] == "sales"', hosts: ["` + server.Address + `"], headers_remove: [X-T*], headers_add: ['"X-For: " + rcpt.local']}
   - {name: rest, accept: nowhere}
 `
-	c := startCluster(t, harness.ClusterOptions{Nodes: 1, Edit: func(_ string, config []byte) []byte { return routing.ReplaceAllLiteral(config, []byte(rows)) }})
+	c := startCluster(t, harness.ClusterOptions{
+		Nodes: 1, Edit: func(_ string, config []byte) []byte { return routing.ReplaceAllLiteral(config, []byte(rows)) },
+	})
 	large := strings.Repeat(strings.Repeat("0123456789", 7)+"\r\n", 10_000)
 	for _, text := range []string{
 		"X-Team: sales\r\nSubject: one\r\n\r\nx\r\n", "Subject: two\r\nx-team:\r\n sales\r\n\r\n" + large,

@@ -30,7 +30,7 @@ const discardRule = "    - {name: staging, if: 'rcpt.domain != \"corp.example\"'
 
 func startImpactLab(t *testing.T, nodes int) *impactLab {
 	l := &impactLab{T: t, hop: &smtptest.NextHop{}}
-	c := startCluster(t, harness.ClusterOptions{Nodes: nodes, Smarthost: l.hop.Start(t), Edit: func(_ string, text []byte) []byte {
+	c := startCluster(t, harness.ClusterOptions{Nodes: nodes, Smarthost: l.hop.Start(t), LoadEdits: true, Edit: func(_ string, text []byte) []byte {
 		return append(text, `lookups: [{name: table, file: table, optional: true}, {name: users, file: users, optional: true}]
 logins: [{name: users, password: lookups.users.get(login), plain: true}]
 `...)
@@ -169,17 +169,18 @@ func TestApplyOnStandaloneNodeShowsImpactAndUndo(t *testing.T) {
 	l := startImpactLab(t, 1)
 	l.expectSilence()
 	replaceIn(t, l.nodes[0].Config, "\nlookups:", "\nsubmit_wiat: 20s\nlookups:")
-	if stdout, stderr, code := command(t, "apply", "--check", "--config", l.nodes[0].Config); code != 1 || strings.Contains(stderr, "restarted") || strings.Contains(stdout, "preview:") {
+	if stdout, stderr, code := command(t, "apply", "--check", "--config", l.nodes[0].Config); code != 1 ||
+		strings.Contains(stderr, "restarted") || strings.Contains(stdout, "preview:") {
 		t.Errorf("an unknown key gives status %d, want only an error:\n%s%s", code, stdout, stderr)
 	}
 	replaceIn(t, l.nodes[0].Config, "\nsubmit_wiat: 20s", "")
 	l.addRule(discardRule)
 	const effect = "would be discarded instead of accepted: rule staging"
-	output := l.apply(effect, "--check")
-	if !strings.Contains(output, "needs your confirmation") || strings.Contains(output, "to undo") {
-		t.Errorf("--check does not announce the question, or prints an undo:\n%s", output)
+	l.expectRefusal("y\n", effect, "apply", "--check")
+	if output := l.apply(effect, "--check", "--accept", "lose-mail"); strings.Contains(output, "to undo") {
+		t.Errorf("--check prints an undo:\n%s", output)
 	}
-	l.expectRefusal("", "use --force", "apply")
+	l.expectRefusal("", "use --accept lose-mail", "apply")
 	l.expectRefusal("n\n", "Apply it anyway?", "apply")
 
 	const bobRule = "    - {name: bob, if: rcpt.local == \"bob\", do: discard}\n"
@@ -215,7 +216,7 @@ func TestApplyInClusterShowsImpactAndUndo(t *testing.T) {
 	t.Parallel()
 	l := startImpactLab(t, 3)
 	l.addRule(discardRule)
-	l.expectRefusal("", "use --force", "apply", "--confirm", "10m")
+	l.expectRefusal("", "use --accept lose-mail", "apply", "--confirm", "10m")
 	l.expectRefusal("", `"losses"`, "cluster", "config", "push", "--json", l.nodes[0].Config)
 	l.expectRefusal("", "rule staging", "cluster", "config", "push", filepath.Dir(l.nodes[0].Config))
 	l.undo(l.apply("in the last 3 messages, 3 recipients would be handled differently", "--force"), "cluster config rollback ")
@@ -247,9 +248,8 @@ func TestApplyInClusterShowsImpactAndUndo(t *testing.T) {
 	l.undo(l.apply("rule staging", "--force", "--confirm", "10m"), "cluster config rollback --config")
 
 	l.addRule(discardRule)
-	if output := l.apply("the effect on recent mail is unknown", "--preview-time", "1ns"); !strings.Contains(output, "n3 runs configuration") {
-		t.Errorf("the change was not applied without its preview:\n%s", output)
-	}
+	mustFail(t, 1, "--accept no-preview", "apply", "--preview-time", "1ns", "--config", l.nodes[0].Config)
+	l.apply("n3 runs configuration", "--preview-time", "1ns", "--accept", "no-preview,lose-mail")
 }
 
 // The rollback of a cluster's first change restores included files and tables, even if the edited node has already

@@ -92,7 +92,9 @@ func importCase(t *testing.T, path, node string) importedCase {
 			args = append(args, "sendmail", file)
 		}
 	}
-	must(t, slices.Concat([]string{"import"}, args, []string{"--node", filepath.Join(node, "quorumta.yaml"), "--out", m.config, "--report", filepath.Join(m.dir, "report")})...)
+	must(t, slices.Concat([]string{"import"}, args, []string{
+		"--node", filepath.Join(node, "quorumta.yaml"), "--out", m.config, "--report", filepath.Join(m.dir, "report"),
+	})...)
 	must(t, "check", "--config", m.config)
 	zone, err := filepath.Abs("testdata/imported/zone")
 	if err != nil {
@@ -155,7 +157,8 @@ func (m *importedCase) query(t *testing.T, words []string) string {
 		listener = name
 	}
 	script := filepath.Join(t.TempDir(), "script")
-	if err := os.WriteFile(script, []byte("EHLO client.test\nMAIL FROM:<"+strings.Trim(words[2], "<>")+">\nRCPT TO:<"+words[3]+">\nQUIT\n"), 0o600); err != nil {
+	if err := os.WriteFile(script, []byte("EHLO client.test\nMAIL FROM:<"+strings.Trim(words[2], "<>")+">\nRCPT TO:<"+words[3]+">\nQUIT\n"),
+		0o600); err != nil {
 		t.Fatal(err)
 	}
 	address, name, named := strings.Cut(words[1], "/")

@@ -111,7 +111,9 @@ func withFloatingAddress(t *testing.T, path string, routerIDs map[string]int) st
 	kept, err := store.AddFloatingAddresses(head.Metadata, routerIDs)
 	check(err)
 	var copied bytes.Buffer
-	out := backup.NewWriter(t.Context(), &copied, backup.Options{Cluster: head.Cluster, CreatedAt: head.CreatedAt, Metadata: kept, Attachment: read(in.Attachment())})
+	out := backup.NewWriter(t.Context(), &copied, backup.Options{
+		Cluster: head.Cluster, CreatedAt: head.CreatedAt, Metadata: kept, Attachment: read(in.Attachment()),
+	})
 	for section, err := in.Next(); !errors.Is(err, io.EOF); section, err = in.Next() {
 		check(err)
 		_, err = out.Add(read(section))

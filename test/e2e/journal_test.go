@@ -127,7 +127,9 @@ func TestRejectedJournalReportStaysQueued(t *testing.T) {
 		t.Fatal(err)
 	}
 	rejections := regexp.MustCompile(`(?m)^quorumta_delivery_journal_refused_total(\{.*\})? 2$`)
-	waitFor(t, "one archive to reject the report, and its retries to expire at the other", func(context.Context) bool { return rejections.MatchString(metricsOf(t, n)) })
+	waitFor(t, "one archive to reject the report, and its retries to expire at the other", func(context.Context) bool {
+		return rejections.MatchString(metricsOf(t, n))
+	})
 	if events := eventually(t, n, "events"); strings.Contains(events, `"failed"`) || strings.Contains(events, `"expired"`) || len(hop.Messages()) != 1 {
 		t.Errorf("the journal report was discarded, or a bounce was sent:\n%s", events)
 	}

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -9,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -16,6 +18,7 @@ import (
 
 	"quorumta/bench/inject"
 	"quorumta/internal/testenv"
+	"quorumta/telemetry"
 )
 
 const floatingAddress = "10.0.0.10"
@@ -129,6 +132,9 @@ func TestFloatingAddress(t *testing.T) {
 	w.installAmidMistakes()
 	holder := w.awaitHolder(`mx\d`)
 	w.awaitOutput("quorumta cluster status", `floating address 10\.0\.0\.10: holder: n\d; could take it: n\d and n\d\n`)
+	for name, rank := range map[string]string{"mx1": "00", "mx2": "10", "mx3": "01"} {
+		w.expectPrinted(name, `curl -s --noproxy '*' 'http://127.0.0.1:9125/vrrp-rank?bit=[0-1]' | tr -d '\n'`, rank)
+	}
 	w.expectPrinted(holder, "sed s/127.0.0.1:9125/127.0.0.1:9200/ /etc/quorumta/quorumta.yaml >/etc/quorumta/edited.yaml; "+
 		"quorumta check --config /etc/quorumta/edited.yaml || true; rm /etc/quorumta/edited.yaml", "keepalived checks this node at 127.0.0.1:9125")
 	log := "ssh " + holder + " cat /var/log/quorumta/keepalived"
@@ -181,15 +187,19 @@ func TestKeepalivedPriorities(t *testing.T) {
 		plain, fallback string // the reasons at the two URLs, or "" for success
 		priority        int
 	}{
-		{"", "", 200},
-		{noQuorum, "", 150}, {noShard, "", 150},
-		{slow, slow, 100}, {"", hanging, 100}, {noShard, hanging, 100},
-		{noShard, noShard, 50}, {noShard, noShard + waiting, 50},
-		{noQuorum, noQuorum + waiting + ", and no quorum exists elsewhere", 50}, {noQuorum, noQuorum + waiting, 0},
+		{"", "", 176},
+		{noQuorum, "", 126}, {noShard, "", 126},
+		{slow, slow, 76}, {"", hanging, 76}, {noShard, hanging, 76},
+		{noShard, noShard, 26}, {noShard, noShard + waiting, 26},
+		{noQuorum, noQuorum + waiting + ", and no quorum exists elsewhere", 26}, {noQuorum, noQuorum + waiting, 0},
 		{noQuorum, noQuorum, 0}, {noQuorum, "the disk has no space for the fallback queue", 0},
 		{overloaded, overloaded, 0}, {"draining", "draining", 0},
 	} {
 		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path != "/readyz" {
+				http.NotFound(w, r)
+				return
+			}
 			reason := c.plain
 			if r.URL.Query().Has("fallback") {
 				reason = c.fallback
@@ -198,17 +208,49 @@ func TestKeepalivedPriorities(t *testing.T) {
 				http.Error(w, reason, http.StatusServiceUnavailable)
 			}
 		}))
-		if got := keepalivedPriority(t, node.Listener.Addr().String()); got != c.priority {
+		if got := keepalivedPriority(t, node.Listener.Addr().String(), floatingAddress); got != c.priority {
 			t.Errorf("%+v: got the priority %d", c, got)
 		}
 		node.Close()
 	}
 }
 
+// Healthy nodes have different priorities, so that only one claims a free address. The holder outranks them all, and an
+// ailing holder none of them. A node with the file of release 28b0bacb, which has 200, lies between the two groups.
+func TestKeepalivedPrioritiesDiffer(t *testing.T) {
+	t.Parallel()
+	testenv.SkipIfShort(t, "runs curl")
+	testenv.RequireProgram(t, "curl", "curl")
+	testenv.RequireProgram(t, "iproute2", "ip")
+	const heldAddress = "127.0.0.1"
+	var backups, holders, ailingHolders []int
+	for rank := range 8 {
+		var notReady error
+		endpoints := new(telemetry.Telemetry)
+		endpoints.SetVRRPRank(func() int { return rank })
+		endpoints.SetFallbackReady(func() error { return nil })
+		priority := func(address string) int {
+			node := httptest.NewServer(endpoints.Handler(func() error { return notReady }))
+			defer node.Close()
+			return keepalivedPriority(t, node.Listener.Addr().String(), address)
+		}
+		backups = append(backups, priority(floatingAddress))
+		holders = append(holders, priority(heldAddress))
+		notReady = errors.New("no quorum")
+		ailingHolders = append(ailingHolders, priority(heldAddress))
+	}
+	if len(slices.Compact(slices.Sorted(slices.Values(backups)))) != len(backups) {
+		t.Errorf("some of the priorities %v are equal", backups)
+	}
+	if slices.Max(backups) >= 200 || slices.Min(holders) <= 200 || slices.Max(ailingHolders) >= slices.Min(backups) {
+		t.Errorf("backups have %v, holders %v, and holders with only a fallback queue %v", backups, holders, ailingHolders)
+	}
+}
+
 // keepalivedPriority runs the checks of the shipped configuration, and adds up their weights as keepalived does.
-func keepalivedPriority(t *testing.T, metrics string) int {
+func keepalivedPriority(t *testing.T, metrics, address string) int {
 	t.Helper()
-	config := strings.NewReplacer("/usr/libexec", "../../deploy", "${METRICS}", metrics, "${ADDRESS}", floatingAddress).
+	config := strings.NewReplacer("/usr/libexec", "../../deploy", "${METRICS}", metrics, "${ADDRESS}", address).
 		Replace(shippedFile(t, "keepalived/keepalived.conf"))
 	priority, _ := strconv.Atoi(regexp.MustCompile(`priority (\d+)`).FindStringSubmatch(config)[1])
 	for _, check := range regexp.MustCompile(`script "(.*)"[^}]*?(?:weight (\d+)\s*)?}`).FindAllStringSubmatch(config, -1) {
@@ -266,7 +308,7 @@ func TestClientsReachANodeWhileDisksPause(t *testing.T) {
 		w.runOn(name, "setsid "+send+name+".corp.example >/dev/null 2>&1 &") // only a write reveals the pause
 	}
 	for _, name := range labMachines {
-		w.awaitOutput("ssh "+name+" cat /var/log/quorumta/keepalived | grep 'effective priority' | tail -n 1", ` to 100\n`)
+		w.awaitOutput("ssh "+name+" cat /var/log/quorumta/keepalived | grep 'effective priority' | tail -n 1", ` to (7[6-9]|[89]\d|1[01]\d|12[0-2])\n`)
 		w.awaitOutput("ssh mx4 cat log", "fallback/"+name+" is DOWN")
 		w.awaitOutput("ssh mx4 cat log", "smtp/"+name+" is DOWN")
 	}

@@ -57,7 +57,8 @@ func TestReloadChangesListeners(t *testing.T) {
 
 	// The new address overlaps with the old one, like :25 with 127.0.0.1:25.
 	host, port, _ := net.SplitHostPort(extra)
-	with("drain_grace: 7s\n", 0, "listeners drain_grace", `name: extra, tls: require, address: "[::ffff:`+host+`]:`+port+`"`, `name: local, mode: "0600", address: `+socket)
+	with("drain_grace: 7s\n", 0, "listeners drain_grace",
+		`name: extra, tls: require, address: "[::ffff:`+host+`]:`+port+`"`, `name: local, mode: "0600", address: `+socket)
 	if err := testSubmit(extra, "a@client.example", "b@sink.example", "\r\nx\r\n"); err == nil || !strings.HasPrefix(err.Error(), "530") {
 		t.Errorf("plaintext submission to the changed listener = %v, want 530", err)
 	}

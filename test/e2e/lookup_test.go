@@ -81,7 +81,8 @@ func TestAliasesFromADatabase(t *testing.T) {
 	if out, _, _ := command(t, "test", "address", "gone@corp.example", "--config", node.Config); !strings.Contains(out, "5.1.6 moved") {
 		t.Errorf("test address printed %s, want the :fail: reply", out)
 	}
-	if out, _, _ := command(t, "test", "address", "x@away.example", "--config", node.Config); !strings.Contains(out, "4.4.3") || !strings.Contains(out, "connection refused") {
+	if out, _, _ := command(t, "test", "address", "x@away.example", "--config", node.Config); !strings.Contains(out, "4.4.3") ||
+		!strings.Contains(out, "connection refused") {
 		t.Errorf("test address printed %s, want 4.4.3 and connection refused", out)
 	}
 

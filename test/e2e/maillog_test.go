@@ -35,7 +35,8 @@ type mailTotals struct {
 func withLogFormat(t *testing.T, format string) func(string, []byte) []byte {
 	return func(node string, config []byte) []byte {
 		text := string(quickRetry(node, config))
-		text = replaceOnce(t, text, "log: {format: json}", "log: {format: "+format+", to: ./mail.log}\nlogins: [{name: boxes, password: \"'{PLAIN}secret'\", plain: true}]")
+		text = replaceOnce(t, text,
+			"log: {format: json}", "log: {format: "+format+", to: ./mail.log}\nlogins: [{name: boxes, password: \"'{PLAIN}secret'\", plain: true}]")
 		text = replaceOnce(t, text, "tls: offer,", "tls: offer, logins: [boxes],")
 		return []byte(replaceOnce(t, text, "    - {name: loopback, if: client.ip in nets.loopback, do: accept}", `
     - {name: unknown, if: rcpt.local == "nobody", do: reject, reply: "550 5.1.1 We know nobody of that name"}
@@ -53,7 +54,8 @@ func runMixedTraffic(t *testing.T, format string, messages int64) (log string, s
 		share int64
 	}{
 		{sink.Mode{}, 2},
-		{sink.Mode{Action: sink.Defer, Percent: 30, Stage: sink.AtRcpt}, 1},
+		// A recipient is deferred only if every node that tries it is refused.
+		{sink.Mode{Action: sink.Defer, Percent: 50, Stage: sink.AtRcpt}, 1},
 		// Unknown users bounce at once. Randomly rejected content is retried, and all of it may get through.
 		{sink.Mode{Action: sink.Reject, Percent: 50, Stage: sink.AtRcpt}, 1},
 	} {

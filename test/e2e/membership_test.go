@@ -257,7 +257,7 @@ func TestOldIncarnationsAndUsedTokensAreRejected(t *testing.T) {
 	if err := os.Rename(data, saved); err != nil {
 		t.Fatal(err)
 	}
-	mustFail(t, 1, "cluster join --config", "serve", "--config", third.Config)
+	mustFail(t, 1, "cluster rejoin --config", "serve", "--config", third.Config)
 	// After rejoining, the node is a new incarnation, so its old data is rejected.
 	waitFor(t, "n3 to be allowed to rejoin", func(context.Context) bool {
 		_, _, status := command(t, "cluster", "join", "--config", third.Config)

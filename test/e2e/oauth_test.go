@@ -85,7 +85,10 @@ func TestProvidersRecipe(t *testing.T) {
 		{command: "systemctl restart quorumta"}, // closes the authenticated connections
 		{command: "echo hello | sendmail ann@else.example"},
 		{command: "quorumta events | grep -c '\"delivered\".*smtp.gmail.com'", prints: []string{"1"}},
-		{command: "quorumta test address ann@else.example | grep -A1 'alternative upstream'", prints: []string{"alternative upstream:", "→ delivered by transport google…"}},
+		{
+			command: "quorumta test address ann@else.example | grep -A1 'alternative upstream'",
+			prints:  []string{"alternative upstream:", "→ delivered by transport google…"},
+		},
 	}})
 }
 
@@ -139,7 +142,8 @@ func startTokenTrial(t *testing.T, lifetime time.Duration) *tokenTrial {
 	address := x.hop.Start(t)
 	x.Cluster = startCluster(t, harness.ClusterOptions{Nodes: 3, Edit: func(name string, config []byte) []byte {
 		config = routing.ReplaceAllLiteral(config, fmt.Appendf(nil, tokenLogin, web.URL, name, dir, address))
-		return quickRetry(name, []byte(strings.Replace(string(config), "transport: provider}\n", "transport: provider}\nsites: [{name: all, messages_per_connection: 3}]\n", 1)))
+		return quickRetry(name,
+			[]byte(strings.Replace(string(config), "transport: provider}\n", "transport: provider}\nsites: [{name: all, messages_per_connection: 3}]\n", 1)))
 	}})
 	return x
 }
@@ -242,7 +246,8 @@ func (x *tokenTrial) checkAllArrived() {
 	forms, granted := x.server.Requests()
 	x.t.Logf("%d messages, %d accepted, %d copies; %d in doubt, %d deferred, %d failed; %d requests, %d tokens, %d logins rejected",
 		x.sent, count("accepted"), copies, count("in_doubt"), count("deferred"), count("failed")+count("expired"), len(forms), granted, x.rejected.Load())
-	if count("failed")+count("expired") > 0 || copies > count("accepted")+count("in_doubt") || !slices.ContainsFunc(x.Nodes, func(n *harness.Node) bool { return !n.IsRunning() }) {
+	if count("failed")+count("expired") > 0 || copies > count("accepted")+count("in_doubt") ||
+		!slices.ContainsFunc(x.Nodes, func(n *harness.Node) bool { return !n.IsRunning() }) {
 		x.t.Error("want no failed mail, no unexplained duplicates and one dead node")
 	}
 }

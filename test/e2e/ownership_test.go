@@ -21,7 +21,8 @@ func TestDataRestoredByRootBelongsToNodeUser(t *testing.T) {
 	user := testenv.RequireUser(t, "base-passwd", "daemon")
 	testenv.RequireAccessible(t, filepath.Dir(binary))
 	keyed := func(_ string, config []byte) []byte { return append([]byte("user: "+user.Username+"\n"), config...) }
-	old := startPreparedCluster(t, harness.ClusterOptions{Nodes: 1, Smarthost: "127.0.0.1:1", Edit: keyed}, func(t *testing.T, dir string) { testenv.MakeAccessible(t, dir) })
+	old := startPreparedCluster(t, harness.ClusterOptions{Nodes: 1, Smarthost: "127.0.0.1:1", Edit: keyed},
+		func(t *testing.T, dir string) { testenv.MakeAccessible(t, dir) })
 	if err := testSubmit(old.Nodes[0].SMTP, "a@b.example", "c@d.example", "Subject: letter\r\n\r\nx\r\n"); err != nil {
 		t.Fatal(err)
 	}

@@ -15,7 +15,7 @@ import (
 func TestPanelExample(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/operations.md")
+	page, err := os.ReadFile("../../docs/tables.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +45,8 @@ func TestPanelExample(t *testing.T) {
 		}
 	}
 	for login, want := range map[string]string{"bob@shop.example": "\n< 550 5.7.1 Suspended until 28 December: ", "ann@shop.example": "\n< 250 2.1.5 Ok\n"} {
-		out := must(t, "test", "session", "--config", file, "--tls", "--from", "127.0.0.1", "--name", "web1.example", "--login", login, filepath.Join(dir, "n1", "client"))
+		out := must(t, "test", "session", "--config", file,
+			"--tls", "--from", "127.0.0.1", "--name", "web1.example", "--login", login, filepath.Join(dir, "n1", "client"))
 		if !strings.Contains(out, want) {
 			t.Errorf("session for %s lacks %q:\n%s", login, want, out)
 		}

@@ -111,7 +111,8 @@ func startPostfix(t *testing.T, hostname, domain, relay, tls string, settings ..
 	}
 	port := testenv.ReservePort(t)
 	p := &postfix{conf: filepath.Join(dir, "conf"), address: net.JoinHostPort("127.0.0.1", strconv.Itoa(port)), maildir: filepath.Join(dir, "mail")}
-	writeFile(t, filepath.Join(p.conf, "main.cf"), smtptest.OverridePostfixConfig(fmt.Sprintf(postfixMain, dir, hostname, relay, domain, owner.Uid, tls), settings))
+	writeFile(t, filepath.Join(p.conf, "main.cf"),
+		smtptest.OverridePostfixConfig(fmt.Sprintf(postfixMain, dir, hostname, relay, domain, owner.Uid, tls), settings))
 	writeFile(t, filepath.Join(p.conf, "master.cf"), fmt.Sprintf(postfixMaster, port))
 
 	p.log = filepath.Join(dir, "log")

@@ -61,7 +61,8 @@ func TestImpactPreviewInCommandAndWebUI(t *testing.T) {
 		}
 	}
 	awaitTrialEmpty(t, tr)
-	text, _ := os.ReadFile(changedConfig(t, n.Config, "routers:", "routers:\n  - {name: bank, if: 'rcpt.domain == \"bank.example\"', hosts: [mx2.bank.example]}\n#"))
+	text, _ := os.ReadFile(changedConfig(t, n.Config,
+		"routers:", "routers:\n  - {name: bank, if: 'rcpt.domain == \"bank.example\"', hosts: [mx2.bank.example]}\n#"))
 	path := t.TempDir() + "/new.yaml"
 	text = []byte(replaceOnce(t, string(text), loopbackRule, loopbackRule+`  content:
     - {name: invoices, if: 'sender.local == "erp" && header["Subject"].contains("Invoice")', do: reject}
@@ -71,10 +72,12 @@ func TestImpactPreviewInCommandAndWebUI(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []string{
-		"4 messages and 0 rejections. Of 4 decisions, 3 would change and 1 cannot be predicted.",
+		"4 messages and 0 rejections",
 		"2 recipients at bank.example from erp@corp.example would be rejected instead of accepted: rule invoices, instead of rule loopback.",
-		"1 recipient at bank.example from ann@corp.example would go to mx2.bank.example instead of " + tr.Sink.Address() + ": router bank, instead of router smarthost.",
-		`1 recipient at bank.example from bob@corp.example: the history does not record header["x-team"].`, "changes to these keys: freeze.auto_thaw.", "name: invoices",
+		"1 recipient at bank.example from ann@corp.example would go to mx2.bank.example instead of " +
+			tr.Sink.Address() + ": router bank, instead of router smarthost.",
+		`1 recipient at bank.example from bob@corp.example: the history does not record header["x-team"].`,
+		"changes to these keys: freeze.auto_thaw.", "name: invoices",
 	}
 	output := must(t, "cluster", "config", "diff", path, "--since", "1h", "--config", n.Config)
 	v := logInToWeb(t, n.Config)
@@ -86,15 +89,23 @@ func TestImpactPreviewInCommandAndWebUI(t *testing.T) {
 			t.Errorf("%q is missing:\n%s\n%s", words, output, page)
 		}
 	}
+	if !strings.Contains(output, "Of 4 decisions, 3 would change and 1 cannot be predicted.") {
+		t.Errorf("the command does not give the totals:\n%s", output)
+	}
+	if !strings.Contains(page, "Mail to 3 recipients would be handled differently") || !strings.Contains(page, "cannot predict the outcome for 1 recipient") {
+		t.Errorf("the page does not give the totals:\n%s", page)
+	}
 	mustFail(t, 1, "new.yaml:", "cluster", "config", "diff", changedConfig(t, n.Config, "do: accept", "do: take"), "--since", "1h", "--config", n.Config)
-	if page, _ = v.post(at, url.Values{"confirm": {"10m"}}); !strings.Contains(page, "is awaiting confirmation") {
+	push := url.Values{"text": {string(text)}, "since": {"1h"}, "confirm": {"10m"}}
+	if page, _ = v.post(at, push); !strings.Contains(page, "is awaiting confirmation") {
 		t.Fatalf("page after the push does not say that it awaits confirmation:\n%s", page)
 	}
 	v.post("/config/confirm", url.Values{"number": {fmt.Sprint(status(t, n.Config).Unconfirmed.Number)}})
-	if s := status(t, n.Config); s.Unconfirmed != nil || nodesOnLatestConfig(s) != "n1 " || testSubmit(n.SMTP, "erp@corp.example", "a@b.example", "Subject: Invoice\r\n\r\n") == nil {
+	if s := status(t, n.Config); s.Unconfirmed != nil || nodesOnLatestConfig(s) != "n1 " ||
+		testSubmit(n.SMTP, "erp@corp.example", "a@b.example", "Subject: Invoice\r\n\r\n") == nil {
 		t.Errorf("status after the push = %+v, want the new configuration confirmed and in effect", s)
 	}
-	if page, _ = v.post(at, nil); !strings.Contains(page, "is confirmed") {
+	if page, _ = v.post(at, push); !strings.Contains(page, "is confirmed") {
 		t.Errorf("repeating the push showed %s, want the confirmed configuration", page)
 	}
 }
@@ -154,7 +165,8 @@ func TestUnconfirmedPushIsRolledBack(t *testing.T) {
 	runs := func(digest, nodes, reason string) func(context.Context) bool {
 		return func(ctx context.Context) bool {
 			var s api.Status
-			return other.Query(ctx, &s, "cluster", "status") == nil && strings.HasSuffix(nodesOnLatestConfig(s), nodes) && s.Configurations[len(s.Configurations)-1].Digest == digest &&
+			return other.Query(ctx, &s, "cluster", "status") == nil && strings.HasSuffix(nodesOnLatestConfig(s), nodes) &&
+				s.Configurations[len(s.Configurations)-1].Digest == digest &&
 				s.Unconfirmed != nil && strings.Contains(s.Unconfirmed.RollbackReason, reason)
 		}
 	}
@@ -197,7 +209,8 @@ func TestUnconfirmedPushIsRolledBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	waitFor(t, "the node that pushed to follow", runs(confirmed, "n1 n2 n3 ", "were rejected"))
-	if output := must(t, "audit", "--config", other.Config); confirmed == original || !strings.Contains(output, "cluster config confirm") || !strings.Contains(output, "not confirmed in time") {
+	if output := must(t, "audit", "--config", other.Config); confirmed == original ||
+		!strings.Contains(output, "cluster config confirm") || !strings.Contains(output, "not confirmed in time") {
 		t.Errorf("want a changed configuration, and a confirmation and a timeout in the audit log:\n%s", output)
 	}
 }

@@ -121,7 +121,7 @@ func (w *world) collectSpans() *spans {
 }
 
 // TestManualProcedures follows the manual on three machines: it installs a cluster behind HAProxy,
-// diagnoses and traces a deferred message, replaces a dead node, and restores a backup.
+// diagnoses and traces a deferred message, replaces a dead node, restores a backup, rejoins a node, and recovers the cluster.
 func TestManualProcedures(t *testing.T) {
 	t.Parallel()
 	requireNamespaces(t)
@@ -146,8 +146,9 @@ func TestManualProcedures(t *testing.T) {
 
 	balancer := codeBlocks(t, "high-availability.md", "HAProxy")
 	_, environment, _ := strings.Cut(codeBlocks(t, "monitoring.md", "Tracing")[0], "Environment=")
+	w.mergeConfig("mx1", replaceOnce(t, balancer[0], "10.20.0.0/16", "10.0.0.0/30")) // the nodes are the clients here
+	w.runOn("mx1", "quorumta check; quorumta apply")
 	for _, name := range nodes {
-		w.mergeConfig(name, replaceOnce(t, balancer[0], "10.20.0.0/16", "10.0.0.0/30")) // the nodes are the clients here
 		w.runOn(name, "quorumta check; export "+environment+"systemctl restart quorumta")
 		w.awaitNodes()
 	}
@@ -185,6 +186,7 @@ func TestManualProcedures(t *testing.T) {
 	w.awaitOutput("quorumta queue list", id+`.*restored`)
 	w.runOn("mx1", "quorumta queue reroute "+id+" --host mail.corp.example; quorumta queue release --restored; quorumta queue retry "+id)
 	w.awaitOutput("quorumta search is:delivered", id)
+	w.followRejoinProcedures()
 }
 
 // TestGettingStarted runs the tutorial, and waits wherever a reader would.

@@ -52,7 +52,9 @@ func startProviderCluster(t *testing.T, host *providerHop, more string) *harness
 	}
 	rows := "routers:\n  - {name: internet, mx: {check_srv: smtp}}\ndns: {zones: {big.test: {file: " + zone + "}}}\n" +
 		"known_sites: {providers: [{name: gmail, hosts: [big.test]}]}\n" + more
-	return startCluster(t, harness.ClusterOptions{Nodes: 3, Edit: func(_ string, config []byte) []byte { return routing.ReplaceAllLiteral(config, []byte(rows)) }})
+	return startCluster(t, harness.ClusterOptions{
+		Nodes: 3, Edit: func(_ string, config []byte) []byte { return routing.ReplaceAllLiteral(config, []byte(rows)) },
+	})
 }
 
 func submitToEach(t *testing.T, nodes []*harness.Node, n int) {
@@ -171,7 +173,8 @@ func TestSiteKnownPrintsLoadableProfiles(t *testing.T) {
 	if again := must(t, "site", "known", "--config", config); again != table {
 		t.Errorf("site known printed a different table after loading its own output:\n%s", again)
 	}
-	if out := must(t, "site", "known", "421 4.7.0 [TSS04] deferred", "--host", "mta5.am0.yahoodns.net", "--config", config); !strings.Contains(out, "action pause") {
+	if out := must(t, "site", "known", "421 4.7.0 [TSS04] deferred", "--host",
+		"mta5.am0.yahoodns.net", "--config", config); !strings.Contains(out, "action pause") {
 		t.Errorf("site known printed %s, want action pause", out)
 	}
 	for reply, want := range map[string]int{"550 no": 1, "no": 2} {

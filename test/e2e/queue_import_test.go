@@ -81,12 +81,13 @@ func TestMailOfOtherNodesIsImportedAfterRecovery(t *testing.T) {
 	mustFail(t, 1, "--skip-unreadable", "recover", "--config", newer.Config, "--i-know-what-may-be-lost")
 	must(t, "recover", "--config", newer.Config, "--i-know-what-may-be-lost", "--skip-unreadable")
 	restart(t, newer)
+	awaitLog(t, newer, "data from before the recovery is unreadable")
 	waitFor(t, "every shard to respond", func(context.Context) bool { // one is enough for readiness
 		out, _, status := command(t, "queue", "count", "--config", newer.Config, "--json")
 		return status == 0 && !strings.Contains(out, "stale")
 	})
-	mustFail(t, 1, "could not be imported", "queue", "import", filepath.Join(dataOf(newer), "before-recover"), dataOf(tr.Cluster.Nodes[2]), "--config", newer.Config)
 	awaitRestored(t, newer.Config, common+later)
+	mustFail(t, 1, "could not be imported", "queue", "import", filepath.Join(dataOf(newer), "before-recover"), "--config", newer.Config)
 }
 
 func TestRebuiltReplicaIsSetAsideUntilTheClusterHasItsMail(t *testing.T) {
@@ -105,7 +106,8 @@ func TestRebuiltReplicaIsSetAsideUntilTheClusterHasItsMail(t *testing.T) {
 func TestEmptyFilterIsAnError(t *testing.T) {
 	t.Parallel()
 	for act, flag := range map[string]string{
-		"list": "--if", "count": "--age", "hold": "--state", "release": "--domain", "retry": "--if", "remove": "--sender", "bounce": "--domain", "reroute": "--sender",
+		"list": "--if", "count": "--age", "hold": "--state", "release": "--domain",
+		"retry": "--if", "remove": "--sender", "bounce": "--domain", "reroute": "--sender",
 	} {
 		mustFail(t, 2, flag+" must not be empty", "queue", act, flag, "")
 	}

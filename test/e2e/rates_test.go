@@ -35,7 +35,8 @@ func TestRateLimitsApplyAcrossNodes(t *testing.T) {
 	config := tr.Cluster.Nodes[1].Config
 	var all api.Rates
 	decode(t, must(t, "rate", "list", "senders", "--config", config, "--json"), &all)
-	if len(all.Counts) != 1 || all.Counts[0].Key != "load@bench.example" || all.Counts[0].Used < limit || all.Counts[0].Unit != "messages" || *all.Counts[0].Limit != limit {
+	if len(all.Counts) != 1 || all.Counts[0].Key != "load@bench.example" || all.Counts[0].Used < limit ||
+		all.Counts[0].Unit != "messages" || *all.Counts[0].Limit != limit {
 		t.Errorf("rate list = %+v, want one counter for the sender at its limit", all)
 	}
 	for _, n := range tr.Cluster.Nodes {
@@ -61,7 +62,8 @@ func TestRateLimitsApplyAcrossNodes(t *testing.T) {
 		t.Errorf("rate show printed %s, want the counter and its limit", out)
 	}
 	must(t, "rate", "reset", "load@bench.example", "--config", config)
-	if _, errs, status := command(t, "rate", "reset", "nobody@bench.example", "--config", config); status != 1 || !strings.Contains(errs, "no rate limit counters exist") {
+	if _, errs, status := command(t, "rate", "reset", "nobody@bench.example", "--config", config); status != 1 ||
+		!strings.Contains(errs, "no rate limit counters exist") {
 		t.Errorf("rate reset for an unknown key exited with %d: %s; want 1 and an explanation", status, errs)
 	}
 	if got := accepted(); got < limit-slack || got > limit+slack {
@@ -76,9 +78,11 @@ func TestRateLimitsApplyAcrossNodes(t *testing.T) {
 func TestFailingSenderIsStopped(t *testing.T) {
 	t.Parallel()
 	const count = 30
-	tr := startTrialWith(t, binary, harness.TrialOptions{Nodes: 3, Sink: sink.Mode{Action: sink.Reject, Stage: sink.AtRcpt}, Edit: func(_ string, config []byte) []byte {
-		return append(config, "\nrates:\n  - {name: bouncing, per: sender, failures: 30% of 20/1h}\n"...)
-	}})
+	tr := startTrialWith(t, binary, harness.TrialOptions{
+		Nodes: 3, Sink: sink.Mode{Action: sink.Reject, Stage: sink.AtRcpt}, Edit: func(_ string, config []byte) []byte {
+			return append(config, "\nrates:\n  - {name: bouncing, per: sender, failures: 30% of 20/1h}\n"...)
+		},
+	})
 	send := func(from string, n int64) load.Report {
 		t.Helper()
 		r, err := tr.Load(t.Context(), load.Options{Sessions: 3, Count: n, Size: 2000, From: from})

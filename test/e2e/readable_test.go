@@ -56,7 +56,8 @@ func TestCheckReportsFilesUnreadableByNodeUser(t *testing.T) {
 	if err := os.Chown(list, 0, 0); err != nil {
 		t.Fatal(err)
 	}
-	if _, errs, status := command(t, "check", "--config", config); status != 1 || !strings.Contains(errs, list) || !strings.Contains(errs, " cannot be read by "+ordinary.Username+", the user that the node runs as: chgrp ") {
+	if _, errs, status := command(t, "check", "--config", config); status != 1 || !strings.Contains(errs, list) ||
+		!strings.Contains(errs, " cannot be read by "+ordinary.Username+", the user that the node runs as: chgrp ") {
 		t.Errorf("check exited with %d: %s; want 1 and a chgrp hint for the list", status, errs)
 	}
 	applySuggestedFix(t, config, list)
@@ -120,8 +121,10 @@ sed -i "s|key: mx.key|key: $1/mx.key|" "$2/n1/quorumta.yaml"; echo 'user: daemon
 	if err != nil {
 		t.Fatal(err)
 	}
-	writeSecret(t, config, string(text)+"filters: [{name: m, milter: "+theirs+"/private/milter}]\ntransports: [{name: p, pipe: {user: daemon, command: ["+theirs+"/deliver]}}]\n")
-	if _, errs, status := command(t, "check", "--config", config); status != 1 || !strings.Contains(errs, "private/milter cannot be used by daemon") || !strings.Contains(errs, "deliver cannot be run by daemon") {
+	writeSecret(t, config,
+		string(text)+"filters: [{name: m, milter: "+theirs+"/private/milter}]\ntransports: [{name: p, pipe: {user: daemon, command: ["+theirs+"/deliver]}}]\n")
+	if _, errs, status := command(t, "check", "--config", config); status != 1 ||
+		!strings.Contains(errs, "private/milter cannot be used by daemon") || !strings.Contains(errs, "deliver cannot be run by daemon") {
 		t.Errorf("check exited with %d: %s; want 1, the socket and the program", status, errs)
 	}
 }

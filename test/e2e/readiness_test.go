@@ -146,7 +146,8 @@ func TestSuspendWarnsIfNoDestinationMatches(t *testing.T) {
 	}
 	waitFor(t, "the destination to appear", listed("127.0.0.1:9"))
 	for name, warns := range map[string]bool{"127.0.0.1:10": true, "else.example": true, "[127.0.0.1]:9": false} {
-		if _, errs, status := command(t, "site", "suspend", name, "--config", n.Config); status != 0 || strings.Contains(errs, "matches no destination") != warns {
+		if _, errs, status := command(t, "site", "suspend", name, "--config", n.Config); status != 0 ||
+			strings.Contains(errs, "matches no destination") != warns {
 			t.Errorf("site suspend %s: status %d and %q, want status 0 and warning = %v", name, status, errs, warns)
 		}
 	}

@@ -50,7 +50,8 @@ var recipeTests = map[string]recipeTest{
 		verify: delivers(probe{to: "eve@else.example"}, arrival{to: "eve@else.example", login: "relay@corp.example"}),
 	},
 	"Choose the relay host by sender": {
-		verify: delivers(probe{from: "news@shop.example", to: "eve@else.example"}, arrival{to: "eve@else.example", host: "smtp.shop.example", login: "news@shop.example"}),
+		verify: delivers(probe{from: "news@shop.example", to: "eve@else.example"},
+			arrival{to: "eve@else.example", host: "smtp.shop.example", login: "news@shop.example"}),
 	},
 	"Receive internet mail for your own servers": {verify: (*recipeSite).verifyInbound},
 	"Use a fallback relay": {
@@ -311,12 +312,16 @@ func (s *recipeSite) expectFloatingAddress(pattern string) {
 	s.expectArrival([]string{subject}, arrival{to: "eve@else.example"})
 }
 
-// verifyReboot runs the job on every node, with a systemctl that only prints its argument.
+// verifyReboot runs the job on every node, with a systemctl that only prints its argument. The next node must
+// wait until the approved one has restarted.
 func (s *recipeSite) verifyReboot() {
 	const job = `systemctl() { echo "[$1]"; }; eval "$(cut -d' ' -f7- /etc/cron.d/quorumta-reboot)" || echo "[skipped]"`
 	s.expectPrinted(operatorNode, job, "[skipped]")
-	for _, node := range s.nodes {
+	impatientJob := strings.Replace(job, "/etc/cron.d/quorumta-reboot", "/etc/cron.d/quorumta-reboot | sed 's/--reserve/& --wait 1s/'", 1)
+	for i, node := range s.nodes {
 		s.expectPrinted(node, "touch /run/reboot-required; "+job, "[reboot]")
+		s.expectPrinted(s.nodes[(i+1)%len(s.nodes)], "touch /run/reboot-required; "+impatientJob, "[skipped]")
+		s.runOn(node, "systemctl restart quorumta; quorumta cluster wait --local")
 	}
 }
 

@@ -164,7 +164,8 @@ func (s *recipeSite) expectArrival(subjects []string, want arrival) {
 			})
 		})
 		host := hostsOutside[cmp.Or(want.host, "smtp.isp.example")]
-		if !strings.HasPrefix(m.Local.String(), host+":") || !strings.Contains(m.Content, want.content) || (want.login != "" && (m.Login != want.login || !m.TLS)) {
+		if !strings.HasPrefix(m.Local.String(), host+":") || !strings.Contains(m.Content, want.content) ||
+			(want.login != "" && (m.Login != want.login || !m.TLS)) {
 			s.t.Errorf("%s arrived as %+v, want %+v", subject, m, want)
 		}
 	}

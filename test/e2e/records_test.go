@@ -71,7 +71,7 @@ func TestRejectionsStatisticsAndAuditLogAreRecorded(t *testing.T) {
 	client := api.DialSocket(filepath.Join(filepath.Dir(second.Config), "admin.sock"))
 	defer client.Close()
 	waitFor(t, "the queue of the domain to be counted", func(ctx context.Context) bool {
-		chart, err := client.Chart(ctx, api.ChartRequest{Kind: "domain", Name: "slow.example", Period: "hour"})
+		chart, err := client.Call(ctx, api.ProcChartShow, api.ChartRequest{Kind: "domain", Name: "slow.example", Period: "hour"})
 		return err == nil && chart.Total.Deferred == 3 && chart.Points[59].Queue != nil && *chart.Points[59].Queue == 3
 	})
 	first.Kill()
@@ -83,7 +83,8 @@ func TestRejectionsStatisticsAndAuditLogAreRecorded(t *testing.T) {
 		rows = append(rows, fmt.Sprint(r.Name, " ", r.Messages, r.Recipients, r.Delivered, r.Failed, r.Rejected))
 	}
 	if want := []string{
-		"me@us.example 4 5 4 1 0", "shop@us.example 3 3 0 0 0", "<> 1 1 1 0 0", "junk@other.example 1 1 0 0 0", "ann@partner.example 0 0 0 0 2", "big@big.example 0 0 0 0 1",
+		"me@us.example 4 5 4 1 0", "shop@us.example 3 3 0 0 0", "<> 1 1 1 0 0",
+		"junk@other.example 1 1 0 0 0", "ann@partner.example 0 0 0 0 2", "big@big.example 0 0 0 0 1",
 	}; !slices.Equal(rows, want) {
 		t.Errorf("top senders = %q, want %q", rows, want)
 	}
@@ -99,7 +100,8 @@ func TestRejectionsStatisticsAndAuditLogAreRecorded(t *testing.T) {
 	}; !slices.Equal(actions, want) {
 		t.Errorf("audit log = %q, want %q", actions, want)
 	}
-	if _, reply, _ := command(t, "search", "is:refused", "--config", second.Config); !strings.Contains(reply, "may be incomplete: cannot list the rejections recorded by n1") {
+	if _, reply, _ := command(t, "search", "is:refused", "--config", second.Config); !strings.Contains(reply,
+		"may be incomplete: cannot list the rejections recorded by n1") {
 		t.Errorf("search is:refused printed %s, want a warning about the dead node", reply)
 	}
 	waitFor(t, "top to warn about the dead node", func(context.Context) bool {
@@ -147,7 +149,8 @@ func checkResend(t *testing.T, at, other *harness.Node, hop *deferringHop) {
 	}
 	var created api.ResendResponse
 	decode(t, must(t, "queue", "resend", id, "--to", "good@x.example", "--reason", "a typing error", "--json", "--config", at.Config), &created)
-	if accepted := awaitCompleted(t, other, string(created.ID)).History[0]; string(accepted.ResentOf) != id || accepted.Reason != "a typing error" || !slices.Equal(accepted.To, []string{"good@x.example"}) {
+	if accepted := awaitCompleted(t, other, string(created.ID)).History[0]; string(accepted.ResentOf) != id ||
+		accepted.Reason != "a typing error" || !slices.Equal(accepted.To, []string{"good@x.example"}) {
 		t.Errorf("first event of the resent message = %+v, %+v; want the original ID, the reason and the new recipient", accepted, accepted.Acceptance)
 	}
 	var copies []string

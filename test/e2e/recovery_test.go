@@ -142,7 +142,9 @@ func TestBackupIsRestoredAndWaits(t *testing.T) {
 	}
 	awaitRestored(t, c.Nodes[0].Config, count)
 	awaitAuditActions(t, c.Nodes[0].Config, filepath.Join(t.TempDir(), "cursor"), "cluster config push", "cluster restore", "audit records lost")
-	waitFor(t, "all nodes to run the pushed configuration", func(context.Context) bool { return nodesOnLatestConfig(status(t, c.Nodes[0].Config)) == "n1 n2 n3 " })
+	waitFor(t, "all nodes to run the pushed configuration", func(context.Context) bool {
+		return nodesOnLatestConfig(status(t, c.Nodes[0].Config)) == "n1 n2 n3 "
+	})
 	if left, _ := filepath.Glob(filepath.Join(dir, "*", "data", "inherited.json")); len(left) > 0 {
 		t.Errorf("files with keys were left behind: %v", left)
 	}
@@ -283,7 +285,7 @@ func TestRecoverRebuildsClusterFromOneNode(t *testing.T) {
 	}
 	before := fileDigests(t, data)
 	crashAt(t, "recovering shard 2", func(reported func(string)) error {
-		_, err := recovery.Recover(loadConfig(t, survivor.Config), recovery.Options{Progress: reported})
+		_, err := recovery.Recover(t.Context(), loadConfig(t, survivor.Config), recovery.Options{Progress: reported})
 		return err
 	})
 	if after := fileDigests(t, data); !maps.Equal(before, after) {

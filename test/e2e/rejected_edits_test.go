@@ -78,11 +78,17 @@ func (n editedNode) awaitMetric(pattern string, present bool) {
 
 // startEditedCluster starts nodes that have version 1 of directoryConfig.
 func startEditedCluster(t *testing.T, size int, out *smtptest.NextHop) (nodes []editedNode, v directoryVersion) {
+	return startEditedClusterWith(t, harness.ClusterOptions{Nodes: size}, out)
+}
+
+// startEditedClusterWith is like startEditedCluster, with further options.
+func startEditedClusterWith(t *testing.T, o harness.ClusterOptions, out *smtptest.NextHop) (nodes []editedNode, v directoryVersion) {
 	dir := t.TempDir()
-	o := harness.ClusterOptions{Nodes: size, Smarthost: out.Start(t), Edit: func(_ string, text []byte) []byte {
+	o.Smarthost = out.Start(t)
+	o.Edit = func(_ string, text []byte) []byte {
 		text = bytes.Replace(text, []byte("tls: offer"), []byte("tls: offer, logins: [users]"), 1)
 		return append(text, "logins: [{name: users, password: '\"\"'}]\n"...)
-	}}
+	}
 	for _, n := range startCluster(t, o).Nodes {
 		nodes = append(nodes, editedNode{n, t})
 	}
@@ -98,7 +104,7 @@ func startEditedCluster(t *testing.T, size int, out *smtptest.NextHop) (nodes []
 func TestRejectedEditsNeverTakeEffect(t *testing.T) {
 	t.Parallel()
 	out := &smtptest.NextHop{}
-	nodes, v := startEditedCluster(t, 3, out)
+	nodes, v := startEditedClusterWith(t, harness.ClusterOptions{Nodes: 3, LoadEdits: true}, out)
 	n, other := nodes[0], nodes[1]
 	applied := v
 	v.password = "polled"
@@ -166,7 +172,7 @@ func expectClosedRelay(t *testing.T, address string) {
 func TestTableJobChangesNothingElse(t *testing.T) {
 	t.Parallel()
 	out := &smtptest.NextHop{}
-	nodes, v := startEditedCluster(t, 3, out)
+	nodes, v := startEditedClusterWith(t, harness.ClusterOptions{Nodes: 3, LoadEdits: true}, out)
 	job, reloaded, broken := nodes[0], nodes[1], nodes[2]
 	replaceIn(t, reloaded.Config, "drain_grace: 1s", "drain_grace: 2s")
 	must(t, reloaded.args("reload")...)
@@ -193,7 +199,7 @@ func TestTableJobChangesNothingElse(t *testing.T) {
 	must(t, job.args("cluster config confirm")...)
 
 	replaceIn(t, job.Config, "{name: out,", "{name: out, tls: verify,")
-	job.prints("apply --force", "FAILS", "quorumta cluster config rollback")
+	mustFail(t, 1, "to undo this change, run: quorumta cluster config rollback", job.args("apply --force")...)
 }
 
 // A node that would not start again says so, and refuses a planned stop.

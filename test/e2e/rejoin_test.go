@@ -89,12 +89,19 @@ func TestSingleNodeThatLostItsDataNeedsTheOperator(t *testing.T) {
 func TestRebuiltFirstNodeWaitsWhileMembersCall(t *testing.T) {
 	t.Parallel()
 	n1 := startCluster(t, harness.ClusterOptions{Nodes: 1}).Nodes[0]
+	original, err := os.ReadFile(n1.Config) // the join adds the new member to the file
+	if err != nil {
+		t.Fatal(err)
+	}
 	join(t, n1, t.TempDir(), basePort(t, n1)+2)
 	waitFor(t, "the CA to be rotated", func(context.Context) bool {
 		_, _, status := command(t, "cluster", "certificate", "rotate", "--config", n1.Config)
 		return status == 0
 	})
 	wipe(t, n1, true)
+	if err := os.WriteFile(n1.Config, original, 0o600); err != nil {
+		t.Fatal(err)
+	}
 	if err := n1.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -138,7 +145,7 @@ func TestBackupRestoredAgainOnOneNodeDoesNotStart(t *testing.T) {
 	n2 := c.Nodes[1]
 	wipe(t, n2, true)
 	must(t, "cluster", "restore", file, "--config", n2.Config)
-	mustFail(t, 1, "quorumta cluster join", "serve", "--config", n2.Config)
+	mustFail(t, 1, "quorumta cluster rejoin", "serve", "--config", n2.Config)
 }
 
 func TestReturningNodeAcceptsAMemberThatJoinedMeanwhile(t *testing.T) {

@@ -164,11 +164,9 @@ func startSink(t *testing.T) *sink.Sink {
 func TestRouteToOwnListenerIsDetected(t *testing.T) {
 	t.Parallel()
 	tr := startTrial(t, harness.TrialOptions{Nodes: 3})
-	for _, n := range tr.Cluster.Nodes {
-		reload(t, n, func(text string) string {
-			return hosts.ReplaceAllString(text, `${1}["`+tr.Cluster.Nodes[1].SMTP+`"]`)
-		})
-	}
+	config := tr.Cluster.Nodes[0].Config
+	writeSecret(t, config, hosts.ReplaceAllString(fileText(t, config), `${1}["`+tr.Cluster.Nodes[1].SMTP+`"]`))
+	command(t, "apply", "--force", "--config", config) // its status depends on the check of that next hop
 	if err := testSubmit(tr.Cluster.Nodes[0].SMTP, "a@client.example", "b@sink.example", "Subject: around\r\n\r\nx\r\n"); err != nil {
 		t.Fatal(err)
 	}

@@ -76,7 +76,8 @@ func TestCertificatesAreRenewed(t *testing.T) {
 	first := c.Nodes[0]
 	year := time.Now().AddDate(1, 0, 0)
 	waitFor(t, "the first node to renew its certificate", func(context.Context) bool { return certificateExpiries(t, first.Config)["n1"].After(year) })
-	if pair, err := tls.LoadX509KeyPair(filepath.Join(filepath.Dir(first.Config), "n1.pem"), filepath.Join(filepath.Dir(first.Config), "n1.key")); err != nil || pair.Leaf.NotAfter.Before(year) {
+	if pair, err := tls.LoadX509KeyPair(filepath.Join(filepath.Dir(first.Config), "n1.pem"), filepath.Join(filepath.Dir(first.Config), "n1.key")); err != nil ||
+		pair.Leaf.NotAfter.Before(year) {
 		t.Errorf("the files still contain the old certificate (load error: %v)", err)
 	}
 	out := must(t, "cluster", "certificate", "renew", "--config", first.Config)

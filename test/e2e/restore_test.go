@@ -39,9 +39,11 @@ routers:
 	}).Nodes[0]
 	dir := t.TempDir()
 	must(t, "cluster", "backup", dir+"/full", "--with-secrets", "--config", old.Config)
-	write(old.Config, replaceOnce(t, read(old.Config), "transports:\n", "transports:\n  - {name: b, smtp: {auth: {user: b, password: pear-1, hosts: ['127.0.0.1:587']}}}\n"))
+	write(old.Config, replaceOnce(t, read(old.Config),
+		"transports:\n", "transports:\n  - {name: b, smtp: {auth: {user: b, password: pear-1, hosts: ['127.0.0.1:587']}}}\n"))
 	must(t, "reload", "--config", old.Config)
-	if out := must(t, "cluster", "backup", dir+"/plain", "--json", "--config", old.Config); !strings.Contains(out, "relay.password (secret") || !strings.Contains(out, "auth[0].password (secret") {
+	if out := must(t, "cluster", "backup", dir+"/plain", "--json", "--config", old.Config); !strings.Contains(out, "relay.password (secret") ||
+		!strings.Contains(out, "auth[0].password (secret") {
 		t.Errorf("the backup printed %s, want both secrets among the omissions", out)
 	}
 	port := basePort(t, old)

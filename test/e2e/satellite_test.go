@@ -45,14 +45,24 @@ func TestSatelliteExample(t *testing.T) {
 		has, missing           string
 	}{
 		{name: "a whole address", from: "patterns@mill.example", to: "ada@silk.example", fields: "From: patterns@mill.example",
-			sender: "patterns@mill.example", arrives: []string{"ada@silk.example"}, has: `(?m)^Date: .*\r\n(.*\r\n)*?Message-ID: <|^Message-ID: <.*\r\n(.*\r\n)*?Date: `},
+			sender:  "patterns@mill.example",
+			arrives: []string{"ada@silk.example"}, has: `(?m)^Date: .*\r\n(.*\r\n)*?Message-ID: <|^Message-ID: <.*\r\n(.*\r\n)*?Date: `},
 		{name: "an account of the table", from: "weaver", to: "ada@silk.example", fields: "From: The loom <weaver>\r\nX-PHP-Script: /srv/loom.php",
 			sender: "patterns@mill.example", arrives: []string{"ada@silk.example"}, has: `(?m)^From: The loom <patterns@mill\.example>`, missing: "X-PHP"},
 		{name: "another account", from: "dyer", to: "ada@silk.example", fields: "From: dyer",
 			sender: "admins@mill.example", arrives: []string{"ada@silk.example"}, has: `(?m)^From: <?dyer@loom4\.mill\.example`},
-		{name: "to root", from: "dyer", to: "Root", sender: "admins@mill.example", arrives: []string{"admins@mill.example"}, has: `(?m)^From: .*dyer@loom4\.mill\.example`},
-		{name: "to an alias of an alias", from: "dyer", to: "weaver@localhost", sender: "admins@mill.example", arrives: []string{"admins@mill.example", "patterns@mill.example"}},
-		{name: "to an account without an alias", from: "dyer", to: "spinner@loom4.mill.example", sender: "admins@mill.example", arrives: []string{"admins@mill.example"}},
+		{
+			name: "to root", from: "dyer", to: "Root", sender: "admins@mill.example",
+			arrives: []string{"admins@mill.example"}, has: `(?m)^From: .*dyer@loom4\.mill\.example`,
+		},
+		{
+			name: "to an alias of an alias", from: "dyer", to: "weaver@localhost", sender: "admins@mill.example",
+			arrives: []string{"admins@mill.example", "patterns@mill.example"},
+		},
+		{
+			name: "to an account without an alias", from: "dyer", to: "spinner@loom4.mill.example",
+			sender: "admins@mill.example", arrives: []string{"admins@mill.example"},
+		},
 		{name: "to nobody", from: "dyer", to: "monitor"},
 		{name: "a report", to: "ada@silk.example", arrives: []string{"ada@silk.example"}},
 	} {

@@ -72,7 +72,8 @@ func TestScriptsStayCompatible(t *testing.T) {
 	access := filepath.Join(t.TempDir(), "access")
 	writeSecret(t, access, "127.0.1 RELAY\n127.0.1.7 HOLD\n127.0.2 HOLD\n")
 	n := startCluster(t, harness.ClusterOptions{Nodes: 1, Edit: func(_ string, config []byte) []byte {
-		text := replaceOnce(t, string(config), "{name: loopback, if: client.ip in nets.loopback, do: accept}", "{name: clients, verdict: lookups.access.find(client.ip)}")
+		text := replaceOnce(t, string(config),
+			"{name: loopback, if: client.ip in nets.loopback, do: accept}", "{name: clients, verdict: lookups.access.find(client.ip)}")
 		return fmt.Appendf(nil, "%s\nlookups: [{name: access, file: %q}]\n", text, access)
 	}}).Nodes[0]
 	for domain, subject := range map[string]string{"bank.example": "Invoice 7", "databank.example": "Big sale", "harbour-foods.example": "Menu"} {

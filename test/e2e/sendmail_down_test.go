@@ -39,7 +39,8 @@ func TestSendmailWhileNoNodeRuns(t *testing.T) {
 	}
 	limits := regexp.MustCompile(`(?m)^limits:`)
 	tr := startTrial(t, harness.TrialOptions{Nodes: 1, Sink: sink.Mode{Action: sink.Defer, Stage: sink.AtRcpt}, Edit: func(node string, config []byte) []byte {
-		text := limits.ReplaceAllString(string(quickRetry(node, config)), "  - {name: local, address: "+dir+"/smtp, submission: {drop: "+string(subdir)+"}}\nlimits:")
+		text := limits.ReplaceAllString(string(quickRetry(node, config)),
+			"  - {name: local, address: "+dir+"/smtp, submission: {drop: "+string(subdir)+"}}\nlimits:")
 		return []byte(replaceOnce(t, text, "client.ip in nets.loopback", `client.login != ""`))
 	}})
 	tr.Cluster.Kill()

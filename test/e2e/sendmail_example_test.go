@@ -66,7 +66,8 @@ func TestSendmailExample(t *testing.T) {
 		t.Fatal(err)
 	}
 	var mail, docks smtptest.NextHop
-	routes := strings.NewReplacer("[mail.quay.example]", startMailertableHop(t, &mail), "[docks.quay.example]", startMailertableHop(t, &docks)).Replace(string(table))
+	routes := strings.NewReplacer("[mail.quay.example]", startMailertableHop(t, &mail), "[docks.quay.example]", startMailertableHop(t, &docks)).
+		Replace(string(table))
 	address := testenv.ReserveAddress(t).String()
 	c := exampleNode(t, "sendmail", map[string]string{
 		"example.zone": quayZones, "arpa.zone": quayClients, "mailertable": routes + "buyer.example " + "esmtp:" + startMailertableHop(t, &docks) + "\n",

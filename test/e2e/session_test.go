@@ -14,7 +14,7 @@ func TestSessionShowsRules(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	t.Parallel()
 	dir, file, text := initSingleNode(t)
-	at := strings.Index(text, "policy:")
+	before, _, _ := strings.Cut(text, "policy:")
 	end := strings.Index(text, "routers:")
 	rules := `policy:
   connect:
@@ -28,7 +28,7 @@ func TestSessionShowsRules(t *testing.T) {
   content:
     - {name: team, if: 'header["Subject"] == "x"', set: {team: red}}
 `
-	changed := text[:at] + rules + text[end:]
+	changed := before + rules + text[end:]
 	if err := os.WriteFile(file, []byte(changed), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -40,8 +40,10 @@ func TestSessionShowsRules(t *testing.T) {
 	}
 	out := must(t, "test", "session", "--config", file, "--from", "192.0.2.1", dialogue)
 	for _, want := range []string{
-		"connect: slow does not match", "rcpt: trial matches: reject 550 5.7.1 Refused by policy\n", "rcpt: spam matches: reject 554 5.7.1 No spam\n< 554 5.7.1 No spam",
-		"< 550 5.7.1 Relaying denied", "rcpt: look matches: hold\n< 250", "accepted: from <a@example.net>", "to <odd@example.org>\n    look puts it on hold", "content: team matches, continuing with the next rule\n", "    team sets team: red", "< 221 ",
+		"connect: slow does not match", "rcpt: trial matches: reject 550 5.7.1 Refused by policy\n",
+		"rcpt: spam matches: reject 554 5.7.1 No spam\n< 554 5.7.1 No spam",
+		"< 550 5.7.1 Relaying denied", "rcpt: look matches: hold\n< 250", "accepted: from <a@example.net>",
+		"to <odd@example.org>\n    look puts it on hold", "content: team matches, continuing with the next rule\n", "    team sets team: red", "< 221 ",
 	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("%q is missing", want)
@@ -50,10 +52,12 @@ func TestSessionShowsRules(t *testing.T) {
 	if t.Failed() || strings.Contains(out, "passed over") {
 		t.Errorf("unexpected test session output:\n%s", out)
 	}
-	if out := must(t, "test", "session", "--config", file, "--from", "192.0.2.1", "--tls", "--login", "Ann", dialogue); !strings.Contains(out, "login matches: accept") {
+	if out := must(t, "test", "session", "--config", file,
+		"--from", "192.0.2.1", "--tls", "--login", "Ann", dialogue); !strings.Contains(out, "login matches: accept") {
 		t.Errorf("test session with --login printed\n%s\nwant rule login to accept", out)
 	}
-	if _, errs, status := command(t, "test", "session", "--config", file, "--from", "somewhere", dialogue); status == 0 || !strings.Contains(errs, "not a valid IP address") {
+	if _, errs, status := command(t, "test", "session", "--config", file, "--from", "somewhere", dialogue); status == 0 ||
+		!strings.Contains(errs, "not a valid IP address") {
 		t.Errorf("test session with an invalid --from exited with %d: %s; want an error about the address", status, errs)
 	}
 }

@@ -40,7 +40,8 @@ func TestThreeNodesFromTheManual(t *testing.T) {
 	w.expectNotifiers("10.0.0.1", "10.0.0.2", "10.0.0.3")
 	w.runOn("mx1", testDomain)
 	w.expectSigned(typing("secret", send), "first", 1)
-	w.awaitOutput("openssl s_client -connect mx3.corp.example:587 -starttls smtp </dev/null 2>/dev/null | openssl x509 -noout -text", `(?s)Issuer: CN = Pebble.*DNS:mx3.corp.example`)
+	w.awaitOutput("openssl s_client -connect mx3.corp.example:587 -starttls smtp </dev/null 2>/dev/null | openssl x509 -noout -text",
+		`(?s)Issuer: CN = Pebble.*DNS:mx3.corp.example`)
 	for _, name := range []string{"mx1", "mx2", "mx3"} {
 		w.expectNoWarnings(name)
 	}
@@ -60,7 +61,8 @@ func TestThreeNodesFromTheManual(t *testing.T) {
 	w.runOn("mx1", "mkdir -p "+filepath.Dir(mail)+"; quorumta cluster config export "+mail)
 	w.awaitOutput("quorumta cluster config push "+mail+" 2>&1", "^the cluster-wide settings are the same")
 	w.runOn("mx1", "quorumta user remove ann@corp.example --dir "+mail+"; quorumta dkim remove corp.example second --dir "+mail)
-	w.awaitOutput("quorumta cluster config push --check "+mail+" 2>&1", `(?s)removes dkim/corp.example.second.pem.*users from passwords: ann@corp.example.*is valid`)
+	w.awaitOutput("quorumta cluster config push --check "+mail+" 2>&1",
+		`(?s)removes dkim/corp.example.second.pem.*users from passwords: ann@corp.example.*is valid`)
 
 	// Another node's edit does not block a revocation, and an old password file does not spread.
 	w.runOn("mx2", "cd /etc/quorumta; cp passwords passwords.old; sed -i 's/banner: extra/banner: unfinished/' quorumta.yaml")
@@ -69,8 +71,9 @@ func TestThreeNodesFromTheManual(t *testing.T) {
 		t.Errorf("user remove does not report the replaced edit:\n%s", out)
 	}
 	w.runOn("mx2", "grep -rq unfinished /etc/quorumta/saved-edits")
-	if out := w.runOn("mx2", "cd /etc/quorumta; cp passwords.old passwords; ! quorumta apply 2>&1 && ! quorumta reload 2>&1"); strings.Count(out, "restores the revoked credentials") < 2 {
-		t.Errorf("apply and reload do not both refuse the revived user:\n%s", out)
+	refusals := w.runOn("mx2", "cd /etc/quorumta; cp passwords.old passwords; ! quorumta apply 2>&1 && ! quorumta reload 2>&1")
+	if !strings.Contains(refusals, "restores the revoked credentials") || !strings.Contains(refusals, "ignores the edits of passwords") {
+		t.Errorf("apply and reload do not both refuse the revived user:\n%s", refusals)
 	}
 	w.runOn("mx2", "quorumta apply --discard")
 	w.awaitOutput(typing(generated, send)+" 2>&1", `535 5\.7\.8`)
@@ -166,7 +169,8 @@ func TestUsersAndKeysInADirectory(t *testing.T) {
 	ensureTwice(t, "already has a key", "dkim", "create", "corp.example", "--selector=next", "--algorithm=ed25519", dir)
 	mustFail(t, 2, "not a domain", "dkim", "create", "ann@corp.example", dir)
 	mustFail(t, 2, "--selector", "dkim", "create", "corp.example", "--selector=../x", dir)
-	if out := must(t, "dkim", "list", "--json", dir); !regexp.MustCompile(`(?s)"staged": false.*k=rsa.*"staged": true.*next._domainkey.corp.example`).MatchString(out) {
+	if out := must(t, "dkim", "list", "--json", dir); !regexp.MustCompile(`(?s)"staged": false.*k=rsa.*"staged": true.*next._domainkey.corp.example`).
+		MatchString(out) {
 		t.Errorf("dkim list printed %s, want the first key in use and the second staged", out)
 	}
 	must(t, "check", "--config="+config)
@@ -184,7 +188,8 @@ func TestKeyRotation(t *testing.T) {
 	testenv.SkipIfShort(t, "runs the binary many times")
 	t.Parallel()
 	server, top := dnstest.StartDynamic(t, "corp.example. MX 10 mail.example."), t.TempDir()
-	if err := os.WriteFile(filepath.Join(top, "quorumta.yaml"), []byte("hostname: mx.corp.example\ndns: {servers: [\""+server.Address.String()+"\"]}\n"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(top, "quorumta.yaml"),
+		[]byte("hostname: mx.corp.example\ndns: {servers: [\""+server.Address.String()+"\"]}\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	dir := "--dir=" + top

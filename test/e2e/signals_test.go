@@ -101,7 +101,8 @@ func TestBlockedLogDoesNotStopMail(t *testing.T) {
 				t.Errorf("%d messages were delivered, want %d", got, count)
 			}
 			if name == "has ended" {
-				if page := metricsOf(t, c.Nodes[0]); !strings.Contains(page, "quorumta_log_dropped_lines_total") || strings.Contains(page, "quorumta_log_dropped_lines_total 0\n") {
+				if page := metricsOf(t, c.Nodes[0]); !strings.Contains(page, "quorumta_log_dropped_lines_total") ||
+					strings.Contains(page, "quorumta_log_dropped_lines_total 0\n") {
 					t.Error("quorumta_log_dropped_lines_total is missing or 0, want dropped lines")
 				}
 			}

@@ -38,7 +38,8 @@ func TestSpooledMailIsSent(t *testing.T) {
 	}
 	listeners, rules := regexp.MustCompile(`(?m)^limits:`), regexp.MustCompile(`(?m)^  rcpt:.*\n`)
 	c := startCluster(t, harness.ClusterOptions{Nodes: 1, Edit: func(_ string, config []byte) []byte {
-		config = listeners.ReplaceAll(config, []byte("  - {name: local, address: "+dir+"/smtp, submission: {domain: web1.example, drop: "+string(subdir)+"}}\nlimits:"))
+		config = listeners.ReplaceAll(config,
+			[]byte("  - {name: local, address: "+dir+"/smtp, submission: {domain: web1.example, drop: "+string(subdir)+"}}\nlimits:"))
 		return rules.ReplaceAll(config, []byte("  rcpt:\n    - {name: accounts, if: client.login == \"root\" && client.listener == \"local\", do: accept}\n"))
 	}})
 	testenv.Retry(t, time.Minute, 100*time.Millisecond, func() error {

@@ -31,7 +31,6 @@ import (
 // in the cluster options.
 type release struct {
 	name          string
-	level         int // the format version
 	files, output string
 	// withKeys is set if the files include the certificates, which the cluster map pins. A node renews an
 	// expired certificate at startup.
@@ -44,14 +43,15 @@ func keyFiles(n *harness.Node) []string {
 }
 
 var releases = []release{
-	{"level 6", 6, compatData + "stored.zip", compatData + "stored.txt", false},
-	{"level 7", 7, compatData + "stored-7.zip", compatData + "stored-7.txt", true},
-	{"level 8", 8, compatData + "stored-8.zip", compatData + "stored-8.txt", true},
-	{"level 9", 9, compatData + "stored-9.zip", compatData + "stored-9.txt", true},
-	{"level 10", 10, compatData + "stored-10.zip", compatData + "stored-10.txt", true},
-	{"level 11", 11, compatData + "stored-11.zip", compatData + "stored-11.txt", true},
-	{"level 12", 12, compatData + "stored-12.zip", compatData + "stored-12.txt", true},
-	{"level 13", 13, compatData + "stored-13.zip", compatData + "stored-13.txt", true},
+	{"level 6", compatData + "stored.zip", compatData + "stored.txt", false},
+	{"level 7", compatData + "stored-7.zip", compatData + "stored-7.txt", true},
+	{"level 8", compatData + "stored-8.zip", compatData + "stored-8.txt", true},
+	{"level 9", compatData + "stored-9.zip", compatData + "stored-9.txt", true},
+	{"level 10", compatData + "stored-10.zip", compatData + "stored-10.txt", true},
+	{"level 11", compatData + "stored-11.zip", compatData + "stored-11.txt", true},
+	{"level 12", compatData + "stored-12.zip", compatData + "stored-12.txt", true},
+	{"level 13", compatData + "stored-13.zip", compatData + "stored-13.txt", true},
+	{"level 14", compatData + "stored-14.zip", compatData + "stored-14.txt", true},
 }
 
 // eachRelease runs a test on the stored data of each release.
@@ -294,14 +294,9 @@ func newClusterWithOpenHop(t *testing.T, program string, nodes int) (*deferringH
 	return hop, c
 }
 
-// The data directories of earlier releases open with all their content, and their queued mail is delivered.
-func TestOfferedStores(t *testing.T) { eachRelease(t, openStores) }
-
-func openStores(t *testing.T, r release) {
-	program := cmp.Or(os.Getenv("COMPAT_PROGRAM"), binary)
-	if os.Getenv("COMPAT_WRITE") != "" {
-		writeStores(t, r, program)
-	}
+// installStores creates a cluster, not yet started, that has the data directories of a release.
+func installStores(t *testing.T, r release, program string) (*deferringHop, *harness.Cluster) {
+	t.Helper()
 	hop, c := newClusterWithOpenHop(t, program, 3)
 	stored := unpack(t, r)
 	for _, n := range c.Nodes {
@@ -322,6 +317,18 @@ func openStores(t *testing.T, r release) {
 			t.Fatal(err)
 		}
 	}
+	return hop, c
+}
+
+// The data directories of earlier releases open with all their content, and their queued mail is delivered.
+func TestOfferedStores(t *testing.T) { eachRelease(t, openStores) }
+
+func openStores(t *testing.T, r release) {
+	program := cmp.Or(os.Getenv("COMPAT_PROGRAM"), binary)
+	if os.Getenv("COMPAT_WRITE") != "" {
+		writeStores(t, r, program)
+	}
+	hop, c := installStores(t, r, program)
 	if err := c.Start(t.Context()); err != nil {
 		t.Fatal(err, logTails(filepath.Dir(filepath.Dir(c.Nodes[0].Config))))
 	}
@@ -339,7 +346,7 @@ func openStores(t *testing.T, r release) {
 	}
 	compat.Check(t, compatData+"metrics.txt", metrics)
 	if program == binary {
-		finishUpgrade(t, n, r.level)
+		finishUpgrade(t, n)
 		waitFor(t, "mail to be accepted in the new format", func(context.Context) bool {
 			return testSubmit(n.SMTP, "me@us.example", "ok@x.example", "Subject: new\r\n\r\nx\r\n") == nil
 		})

@@ -41,7 +41,10 @@ func submissionCases() []submissionCase {
 		{name: "another's address", login: "otto@mill.example", password: "shuttle", from: "ida@mill.example", code: 5},
 		{name: "a machine's domain", login: "scales", password: "forty pounds", from: "gate3@yard.mill.example"},
 		{name: "a domain beside it", login: "scales", password: "forty pounds", from: "gate3@mill.example", code: 5},
-		{name: "another's name in From", login: "otto@mill.example", password: "shuttle", from: "otto@mill.example", author: "ida@mill.example", code: 5, ours: true},
+		{
+			name: "another's name in From", login: "otto@mill.example", password: "shuttle",
+			from: "otto@mill.example", author: "ida@mill.example", code: 5, ours: true,
+		},
 		{name: "a certificate", certificate: true, from: "press@mill.example"},
 	}
 }
@@ -154,7 +157,8 @@ func TestSubmissionExample(t *testing.T) {
 			t.Errorf("%s: arrived %d times, want twice if accepted and never if rejected", s.name, len(got))
 		}
 		for _, a := range got {
-			if !strings.Contains(a.Content, "Received: by send.mill.example") || strings.Contains(a.Content, "127.0.0.1") || !strings.Contains(a.Content, "\r\nMessage-ID: <") {
+			if !strings.Contains(a.Content, "Received: by send.mill.example") ||
+				strings.Contains(a.Content, "127.0.0.1") || !strings.Contains(a.Content, "\r\nMessage-ID: <") {
 				t.Errorf("%s: want a Message-ID and a Received header without the client's address:\n%s", s.name, a.Content)
 			}
 		}

@@ -36,11 +36,10 @@ func TestSystemdDowngrade(t *testing.T) {
 		l.runOn(name, "cd /packages/new; "+codeBlocks(t, "upgrading.md", "Upgrading")[0])
 	}
 	const (
-		newKey    = "applications" // any key that the previous release does not know
-		addKey    = "echo '" + newKey + ": [{name: billing, clients: [10.0.0.77]}]' >>/etc/quorumta/quorumta.yaml"
+		newKey    = "later_key" // stands for a key that the previous release does not know
+		addKey    = "echo '" + newKey + ": true' >>/etc/quorumta/quorumta.yaml"
 		removeKey = "sed -i '/^" + newKey + ":/d' /etc/quorumta/quorumta.yaml"
 	)
-	l.runOn("mx2", addKey+"; quorumta apply")
 	l.runOn("mx2", "quorumta site suspend held.example; echo 'Subject: queued' | sendmail bob@held.example")
 
 	// The package says why the node exits, and waits until it has caught up.
@@ -52,14 +51,15 @@ func TestSystemdDowngrade(t *testing.T) {
 	l.awaitOutput("cat installed", `(?s)has caught up.*exit status 0`)
 
 	// The package that is being replaced names the key.
+	l.runOn("mx1", addKey)
 	l.startInstallation("/packages/previous")
 	l.awaitOutput("cat installed", `(?s)rejects the configuration.*`+newKey)
-	l.awaitOutput("pkill -xf 'quorumta cluster wait --local'; cat installed", "exit status 0")
-	l.runOn("mx1", "apt-get -qq install --allow-downgrades /packages/new/*.deb; quorumta cluster wait")
+	l.awaitOutput("pkill -xf 'quorumta cluster wait --local' || true; cat installed", "exit status 0")
+	l.runOn("mx1", removeKey+"; apt-get -qq install --allow-downgrades /packages/new/*.deb; quorumta cluster wait")
 
 	steps := codeBlocks(t, "upgrading.md", "Downgrade")
 	const prepare = "mkdir -p older; cp /packages/previous/*.deb older/; "
-	l.runOn("mx3", prepare)
+	l.runOn("mx3", prepare+addKey)
 	if out, err := l.execute("on", "mx3", "bash", "-ec", "exec 2>&1; "+steps[0]); err == nil || !strings.Contains(out, newKey) {
 		t.Fatalf("the older version's check printed %q, want an error about %s", out, newKey)
 	}
@@ -81,7 +81,8 @@ func TestSystemdBackToPostfix(t *testing.T) {
 	var subjects []string
 	for i := range 9 {
 		subject := fmt.Sprint("deferred ", i)
-		l.runOn(labMachines[i%len(labMachines)], "swaks -S --server "+floatingAddress+" --from scanner@corp.example --to bob@else.example --header 'Subject: "+subject+"'")
+		l.runOn(labMachines[i%len(labMachines)],
+			"swaks -S --server "+floatingAddress+" --from scanner@corp.example --to bob@else.example --header 'Subject: "+subject+"'")
 		subjects = append(subjects, subject)
 	}
 	l.awaitOutput("quorumta queue count", `(?s)total 9\n.*deferred [1-9]`)

@@ -98,7 +98,8 @@ func (l lab) replaceNode(dead, survivor int) {
 	l.provision("new", machine)
 	l.runOn(member, fmt.Sprintf(`timeout 60 sh -c 'until quorumta cluster status | grep -E "10.0.0.%d:7900 +no"; do sleep 1; done'`, dead))
 	token, join, _ := strings.Cut(codeBlocks(l.t, "operations.md", "Replace a dead node")[0], "\n")
-	values := strings.NewReplacer("TOKEN", strings.TrimSpace(l.runOn(member, token)), "NAME", fmt.Sprint("n", dead), "10.0.0.1", fmt.Sprint("10.0.0.", survivor))
+	values := strings.NewReplacer("TOKEN", strings.TrimSpace(l.runOn(member, token)),
+		"NAME", fmt.Sprint("n", dead), "10.0.0.1", fmt.Sprint("10.0.0.", survivor))
 	l.runOn(machine, values.Replace(join))
 }
 

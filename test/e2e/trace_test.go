@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -54,12 +55,7 @@ func (s *spans) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (s *spans) has(yes func(span) bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, sp := range s.all {
-		if yes(sp) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(s.all, yes)
 }
 
 func TestTraceContinuesAfterFailover(t *testing.T) {

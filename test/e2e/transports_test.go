@@ -56,8 +56,12 @@ routers:
   - {name: hook, if: rcpt.domain == "hook.example", accept: hook}
   - {name: rest, accept: nowhere}
 `, dir, hook.URL)
-	c := startCluster(t, harness.ClusterOptions{Nodes: 1, Edit: func(_ string, config []byte) []byte { return routing.ReplaceAllLiteral(config, []byte(rows)) }})
-	for _, to := range []string{"anna@box.example", "nobody@spool.example", "ok@command.example", "otto@command.example", "i@hook.example", "who@rest.example"} {
+	c := startCluster(t, harness.ClusterOptions{
+		Nodes: 1, Edit: func(_ string, config []byte) []byte { return routing.ReplaceAllLiteral(config, []byte(rows)) },
+	})
+	for _, to := range []string{
+		"anna@box.example", "nobody@spool.example", "ok@command.example", "otto@command.example", "i@hook.example", "who@rest.example",
+	} {
 		if err := testSubmit(c.Nodes[0].SMTP, "me@client.example", to, "Subject: letter\r\n\r\nto "+to+"\r\n"); err != nil {
 			t.Fatal(err)
 		}
@@ -77,7 +81,8 @@ routers:
 	}
 	for pattern, to := range map[string]string{"anna/new/*": "anna@box.example", "ok.txt": "ok@command.example", "otto.txt": "otto@command.example"} {
 		text := read(pattern)
-		if !strings.HasPrefix(text, "Return-Path: <me@client.example>\nDelivered-To: "+to+"\nReceived: ") || !strings.HasSuffix(text, "\nSubject: letter\n\nto "+to+"\n") {
+		if !strings.HasPrefix(text, "Return-Path: <me@client.example>\nDelivered-To: "+to+"\nReceived: ") ||
+			!strings.HasSuffix(text, "\nSubject: letter\n\nto "+to+"\n") {
 			t.Errorf("%s contains %s, want the message with Return-Path and Delivered-To", pattern, text)
 		}
 	}
@@ -86,7 +91,8 @@ routers:
 	}
 	mu.Lock()
 	defer mu.Unlock()
-	if text := posted["/hook.example/i"]; len(posted) != 1 || !strings.HasPrefix(text, "Received: ") || !strings.HasSuffix(text, "\r\nSubject: letter\r\n\r\nto i@hook.example\r\n") {
+	if text := posted["/hook.example/i"]; len(posted) != 1 || !strings.HasPrefix(text, "Received: ") ||
+		!strings.HasSuffix(text, "\r\nSubject: letter\r\n\r\nto i@hook.example\r\n") {
 		t.Errorf("HTTP requests = %q, want one with the message", posted)
 	}
 	// The DSN contains the command's output and does not mention the other recipients.
@@ -95,7 +101,7 @@ routers:
 		t.Errorf("DSN is\n%s\nwant the command's output and 5.1.1, for otto only", report)
 	}
 	events, err := c.Events(t.Context())
-	if err != nil || !strings.Contains(string(events), "discarded") {
+	if err != nil || !strings.Contains(string(events), "dropped by the transport nowhere") {
 		t.Errorf("the history lacks the discarded message (error %v):\n%s", err, events)
 	}
 }

@@ -191,7 +191,9 @@ func checkPrivileges(t *testing.T, n *harness.Node, account *user.User) {
 		t.Fatal(err)
 	}
 	// CAP_SETGID and CAP_SETUID are 0xc0, CAP_NET_BIND_SERVICE is 0x400.
-	for _, want := range []string{`Uid:(\s` + account.Uid + `){4}\n`, `Gid:(\s` + account.Gid + `){4}\n`, `CapBnd:\s0+4?c0\n`, `CapEff:\s0+4?c0\n`, `NoNewPrivs:\s1\n`} {
+	for _, want := range []string{
+		`Uid:(\s` + account.Uid + `){4}\n`, `Gid:(\s` + account.Gid + `){4}\n`, `CapBnd:\s0+4?c0\n`, `CapEff:\s0+4?c0\n`, `NoNewPrivs:\s1\n`,
+	} {
 		if !regexp.MustCompile(want).Match(status) {
 			t.Errorf("%s is not in\n%s", want, status)
 		}

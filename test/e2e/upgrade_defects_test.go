@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"crypto/ed25519"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,7 +17,6 @@ import (
 	"quorumta/bench/load"
 	"quorumta/internal/formatversion"
 	"quorumta/internal/testenv"
-	"quorumta/queue"
 )
 
 // lenientRelease is the last release that only warned about defects.
@@ -106,10 +106,10 @@ func startFaultyCluster(t *testing.T, program string) faultyCluster {
 	return c
 }
 
-// A cluster that has every defect is upgraded under load. Its defects stop nothing, and no mail is lost.
-func TestRollingUpgradeWithDefects(t *testing.T) {
+// A cluster that has every defect is upgraded with all nodes stopped. Its defects stop nothing, and no mail is lost.
+func TestUpgradeWithDefects(t *testing.T) {
 	testenv.SkipIfShort(t, "starts nodes")
-	old := os.Getenv("COMPAT_PROGRAM")
+	old := os.Getenv("COMPAT_REFUSED_PROGRAM")
 	if old == "" {
 		old = buildRelease(t, lenientRelease.Commit)
 	}
@@ -135,29 +135,23 @@ func upgradeWithDefects(t *testing.T, old string, stored bool) {
 	for _, n := range nodes {
 		shared = append(shared, submitTo(t, n, "me@corp.example", "Subject: shared\r\n\r\nx", "later@gone.example", "later@customer.example"))
 	}
-	traffic := startSteadyLoad(t, c.Trial, load.Options{Sessions: 6, Rate: 50, Size: 1000})
-	for _, n := range nodes[:2] {
-		traffic.awaitMail(t)
-		restartWith(t, n, binary)
+	c.Cluster.SetBinary(binary)
+	if err := errors.Join(c.Cluster.Stop(t.Context()), c.Cluster.Start(t.Context())); err != nil {
+		t.Fatal(err)
 	}
-
-	assignLeaders(t, nodes...)
-	expectBounceIsSkipped(t, first, shared)
-	expectDefects(t, first, "n1, n2")
+	c.awaitFormat(t, formatversion.Released)
+	traffic := startSteadyLoad(t, c.Trial, load.Options{Sessions: 6, Rate: 50, Size: 1000})
+	expectDefects(t, first, "n1, n2, n3")
 	sendTwiceWithSendmail(t, last)
-	c.Cluster.SetBinary(binary) // for the joining node
-	last.SetBinary(old)
 	if !stored {
 		c.writeFiles("n4")
 	}
 	c.join(t, "n4")
 	c.changeSettings(t, first, last)
 
-	restartWith(t, last, binary)
 	traffic.awaitMail(t)
 	expectDefects(t, last, "n1, n2, n3, n4")
-	expectBounceIsSkipped(t, last, shared)
-	eventually(t, last, "cluster", "upgrade", "finish")
+	finishUpgrade(t, last)
 	c.awaitFormat(t, formatversion.Newest)
 	must(t, "queue", "bounce", "--domain", "gone.example", "--config", last.Config)
 	awaitOneDeadLetter(t, first)
@@ -212,20 +206,19 @@ func (c faultyCluster) join(t *testing.T, name string) {
 	}
 }
 
-// changeSettings has a new defect refused, applies an unrelated change on an upgraded and on an old node, and rolls
-// each back.
-func (c faultyCluster) changeSettings(t *testing.T, upgraded, old *harness.Node) {
+// changeSettings has a new defect refused, applies an unrelated change on each of two nodes, and rolls each back.
+func (c faultyCluster) changeSettings(t *testing.T, first, other *harness.Node) {
 	t.Helper()
 	const added = `  - {name: vault, if: rcpt.domain == "vault.example", mx: {}, tls: require}` + "\n"
-	replaceIn(t, upgraded.Config, "  - {name: bank,", added+"  - {name: bank,")
-	expectMentions(t, upgraded, "apply", 1, "router vault is never used", 1)
-	replaceIn(t, upgraded.Config, added, "")
+	replaceIn(t, first.Config, "  - {name: bank,", added+"  - {name: bank,")
+	expectMentions(t, first, "apply", 1, "router vault is never used", 1)
+	replaceIn(t, first.Config, added, "")
 
 	const before, after = "F 2h 15m", "F 2h 14m"
-	for _, n := range []*harness.Node{upgraded, old} {
+	for _, n := range []*harness.Node{first, other} {
 		replaceIn(t, n.Config, before, after)
 		c.runEverywhere(t, n, after, "apply")
-		c.runEverywhere(t, upgraded, before, "cluster", "config", "rollback")
+		c.runEverywhere(t, first, before, "cluster", "config", "rollback")
 	}
 }
 
@@ -255,17 +248,6 @@ func expectDefects(t *testing.T, n *harness.Node, nodes string) {
 	for _, defect := range inheritedDefects {
 		if !regexp.MustCompile(prefix + ".*" + regexp.QuoteMeta(defect)).MatchString(status) {
 			t.Errorf("the status lacks the defect %q:\n%s", defect, status)
-		}
-	}
-}
-
-// expectBounceIsSkipped tries to bounce one domain's recipients of the given messages, which have others too.
-func expectBounceIsSkipped(t *testing.T, n *harness.Node, ids []string) {
-	t.Helper()
-	out, errs, status := command(t, "queue", "bounce", "--domain", "gone.example", "--config", n.Config)
-	for _, id := range ids {
-		if status != 1 || !regexp.MustCompile(queue.SkippedUntilUpgrade+".*"+id).MatchString(out+errs) {
-			t.Fatalf("queue bounce exited with %d, want 1 and %s skipped:\n%s%s", status, id, out, errs)
 		}
 	}
 }

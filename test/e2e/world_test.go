@@ -356,7 +356,9 @@ func (w *world) serveDNS(out dns.ResponseWriter, q *dns.Msg) {
 	w.mu.Lock()
 	ownMX := w.ownMX
 	w.mu.Unlock()
-	exchanger := map[string]string{"corp.example": ownMX, "else.example": "mx.else.example", "archive.example": "mx.else.example", "slow.example": "mx.slow.example"}[name]
+	exchanger := map[string]string{
+		"corp.example": ownMX, "else.example": "mx.else.example", "archive.example": "mx.else.example", "slow.example": "mx.slow.example",
+	}[name]
 	record := ""
 	switch q.Question[0].Qtype {
 	case dns.TypeA:

@@ -89,8 +89,8 @@ func startAPICluster(t *testing.T, nodes int, more string) *apiCluster {
 	return startAPIClusterWith(t, nodes, more, "")
 }
 
-// startAPIClusterWith is like startAPICluster, with additional configuration sections. replace holds pairs of
-// old and new text for the rest of the configuration.
+// startAPIClusterWith is like startAPICluster, with additional configuration sections, in which @WEB stands for an
+// address of each node. replace holds pairs of old and new text for the rest of the configuration.
 func startAPIClusterWith(t *testing.T, nodes int, more, sections string, replace ...string) *apiCluster {
 	t.Helper()
 	testenv.SkipIfShort(t, "starts nodes")
@@ -111,7 +111,8 @@ func startAPIClusterWith(t *testing.T, nodes int, more, sections string, replace
 			h.urls = append(h.urls, "http://"+address)
 			config = bytes.Replace(config, []byte("F 2h 15m"), []byte("F 2h 1s"), 1)
 			config = []byte(strings.NewReplacer(replace...).Replace(string(config)))
-			return fmt.Appendf(config, "api: {listen: %q, tls: off, keys: %s%s}\n%s", address, file, more, sections)
+			own := strings.Replace(sections, "@WEB", testenv.ReserveAddress(t).String(), 1)
+			return fmt.Appendf(config, "api: {listen: %q, tls: off, keys: %s%s}\n%s", address, file, more, own)
 		},
 	})
 	if err != nil {
@@ -317,6 +318,13 @@ func (h *apiCluster) checkSuppressions() {
 	}
 	const toMax = `{"from":"a@x.example","to":["max@y.example"],"text":"x"}`
 	h.expectStatus("shop", "MessageSend", toMax, http.StatusBadRequest, "failed_precondition", "suppressed")
+	waitFor(h.t, "a search lists both requests that left the recipient out", func() bool {
+		out, err := h.cluster.Nodes[0].Command(h.t.Context(), "search", "is:suppressed", "to:max@y.example", "app:shop")
+		return err == nil && strings.Count(string(out), "(suppressed)") == 2
+	})
+	if out, err := h.cluster.Nodes[0].Command(h.t.Context(), "queue", "show", both.ID); !strings.Contains(string(out), "suppressed: max@y.example") {
+		h.t.Errorf("queue show does not name the suppressed recipient (error %v):\n%s", err, out)
+	}
 	must[sent](h, "crm", "MessageSend", toMax)
 	must[struct{}](h, "shop", "SuppressionEnd", `{"address":"max@y.example"}`)
 	must[sent](h, "shop", "MessageSend", toMax)
@@ -396,7 +404,7 @@ func (r *receiver) has(id string, want ...string) bool {
 }
 
 // TestWebhooksSurviveErrorsAndFailover checks that events are retried after errors and still posted after the
-// posting node dies.
+// posting node dies. Every node shows the attempts, and the state of a quota.
 func TestWebhooksSurviveErrorsAndFailover(t *testing.T) {
 	r := &receiver{fails: 2}
 	server := httptest.NewTLSServer(r)
@@ -405,7 +413,7 @@ func TestWebhooksSurviveErrorsAndFailover(t *testing.T) {
 	if err := os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	h := startAPICluster(t, 3, ", webhooks: {allow: loopback, ca: "+ca+"}")
+	h := startAPIClusterWith(t, 3, ", webhooks: {allow: loopback, ca: "+ca+"}", limitedApplications)
 	waitFor(t, "each node leads a shard", func() bool { // until then leadership moves, and the posting node with it
 		var s harness.ClusterStatus
 		if err := h.cluster.Query(t.Context(), &s, "cluster", "status"); err != nil {
@@ -415,7 +423,7 @@ func TestWebhooksSurviveErrorsAndFailover(t *testing.T) {
 			return !slices.ContainsFunc(s.Shards, func(shard harness.ShardStatus) bool { return shard.Leader == n.Name })
 		})
 	})
-	order := fmt.Sprintf(`{"name":"orders","url":%q,"events":["deferred","delivered","failed"]}`, server.URL+"/events")
+	order := fmt.Sprintf(`{"name":"orders","url":%q,"events":["deferred","delivered","failed"]}`, server.URL+"/events?token=hush")
 	waitFor(t, "the webhook is set", func() bool { // a node that has just started does not know the others yet
 		a, err := h.request(t.Context(), 0, "shop", "WebhookSet", order)
 		return err == nil && a.status == http.StatusOK && bytes.Contains(a.body, []byte(`"secret":"whsec_`))
@@ -430,6 +438,10 @@ func TestWebhooksSurviveErrorsAndFailover(t *testing.T) {
 	gone := must[sent](h, "shop", "MessageSend", `{"from":"a@x.example","to":["nobody@y.example"],"text":"x"}`)
 	waitFor(t, "the failure is posted", func() bool { return r.has(gone.ID, "failed") })
 	waitFor(t, "what was deferred is posted", func() bool { return r.has(busy.ID, "deferred", "delivered") })
+	h.awaitOnEachNode(h.page("/app/shop"), "hush", "500 Internal Server Error", "200 OK", "Not posted")
+	h.awaitOnEachNode(h.page("/app/shop"), "node are unknown")
+	h.awaitOnEachNode(h.page("/app/crm"), "500 Internal Server Error", "has no webhook")
+	h.checkQuotaState()
 	posts := func() (node int) {
 		var s harness.ClusterStatus
 		if err := h.cluster.Query(t.Context(), &s, "cluster", "status"); err != nil {
@@ -450,6 +462,7 @@ func TestWebhooksSurviveErrorsAndFailover(t *testing.T) {
 		return false
 	})
 	waitFor(t, "another node posts", func() bool { return r.has(later.ID, "delivered") })
+	h.awaitOnEachNode(h.page("/app/shop"), "hush", "/message/"+later.ID, "The attempts of 1 node are unknown")
 	if names, limit := r.eventsFor(busy.ID); len(names) != 2 || limit > 2 { // a failover may repeat an event once
 		t.Errorf("events %q were posted up to %d times each, want 2 events at most twice", names, limit)
 	}

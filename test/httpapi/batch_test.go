@@ -30,14 +30,16 @@ func TestBatchAndScheduledSending(t *testing.T) {
 		h.expectStatus("shop", "MessageSendBatch", strings.Replace(batch, change[0], change[1], 1), http.StatusBadRequest, words)
 	}
 	first, again := must[batchSent](h, "shop", "MessageSendBatch", batch), must[batchSent](h, "shop", "MessageSendBatch", batch)
-	if r := first.Results; first.Failed != 0 || r[0].ID == "" || r[0].Repeated || !r[1].Suppressed || !again.Results[0].Repeated || again.Results[0].ID != r[0].ID {
+	if r := first.Results; first.Failed != 0 || r[0].ID == "" || r[0].Repeated ||
+		!r[1].Suppressed || !again.Results[0].Repeated || again.Results[0].ID != r[0].ID {
 		t.Fatalf("MessageSendBatch twice = %+v, then %+v; want the second recipient suppressed and the repeat deduplicated", first, again)
 	}
 	const want = `{"groups":[{"text":"","messages":1,"states":{"failed":1}},{"text":"a","messages":1,"states":{"delivered":1}}]}`
 	waitFor(t, "both are counted", func() bool {
 		return string(h.expectStatus("shop", "MessageCount", `{"query":"tag:campaign=spring","by_tag":"variant"}`, http.StatusOK).body) == want
 	})
-	if h.countOccurrences("Subject: For Ann <b>\r\n") != 1 || h.countOccurrences("Dear Ann &lt;b&gt;") != 1 || h.countOccurrences("To: <ann@y.example>\r\n") != 1 || h.countOccurrences("max@") != 0 {
+	if h.countOccurrences("Subject: For Ann <b>\r\n") != 1 || h.countOccurrences("Dear Ann &lt;b&gt;") != 1 ||
+		h.countOccurrences("To: <ann@y.example>\r\n") != 1 || h.countOccurrences("max@") != 0 {
 		t.Errorf("delivered %+v, want one personalized message for Ann and none for max", h.server.Messages())
 	}
 	h.expectStatus("crm", "MessageCount", `{}`, http.StatusOK, `"groups":[]`)

@@ -17,7 +17,8 @@ import (
 func TestDocumentedAPIExamplesRun(t *testing.T) {
 	testenv.RequireProgram(t, "curl", "curl")
 	languages := map[string][]string{
-		"sh": {"sh", "-c"}, "python": {testenv.RequireProgram(t, "python3", "python3"), "-c"}, "js": {testenv.RequireProgram(t, "nodejs", "node"), "--no-warnings", "--input-type=module", "-e"},
+		"sh": {"sh", "-c"}, "python": {testenv.RequireProgram(t, "python3", "python3"), "-c"},
+		"js": {testenv.RequireProgram(t, "nodejs", "node"), "--no-warnings", "--input-type=module", "-e"},
 	}
 	page, err := os.ReadFile("../../docs/api.md")
 	if err != nil {

@@ -42,7 +42,9 @@ func TestFeedbackSuppressesRecipients(t *testing.T) {
 			seen = append(seen, e.Event+" "+e.Recipient)
 		}
 	}
-	if want := []string{"bounce_received gone@x.example", "bounce_received full@x.example", "bounce_received list@x.example", "complaint_received angry@x.example"}; !slices.Equal(seen, want) {
+	if want := []string{
+		"bounce_received gone@x.example", "bounce_received full@x.example", "bounce_received list@x.example", "complaint_received angry@x.example",
+	}; !slices.Equal(seen, want) {
 		t.Errorf("events = %q, want %q", seen, want)
 	}
 	if got := fmt.Sprint(show().Message.Recipients); got != "[{bounced} {bounced} {bounced} {delivered}]" {

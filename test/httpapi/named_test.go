@@ -30,7 +30,8 @@ func TestRuleNamedApplication(t *testing.T) {
 	if err := os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	h := startAPIClusterWith(t, 1, ", suppress: 90d, webhooks: {allow: loopback, ca: "+ca+"}", "", "\n  rcpt:", "\n  rcpt:\n    - {name: shop, if: 'sender.local == \"shop\"', application: shop}")
+	h := startAPIClusterWith(t, 1, ", suppress: 90d, webhooks: {allow: loopback, ca: "+ca+"}", "",
+		"\n  rcpt:", "\n  rcpt:\n    - {name: shop, if: 'sender.local == \"shop\"', application: shop}")
 	node := h.cluster.Nodes[0]
 	run := func(args ...string) string {
 		t.Helper()
@@ -79,7 +80,8 @@ func TestRuleNamedApplication(t *testing.T) {
 		}
 	}
 	waitFor(t, "other mail is delivered", func() bool { return h.countOccurrences("for-free") == 1 })
-	if shown := run("queue", "show", joined); h.countOccurrences("for-named")+h.countOccurrences("for-joined") > 0 || !strings.Contains(shown, "application shop is suspended") {
+	if shown := run("queue", "show", joined); h.countOccurrences("for-named")+h.countOccurrences("for-joined") > 0 ||
+		!strings.Contains(shown, "application shop is suspended") {
 		t.Errorf("mail of the suspended application was delivered, or is not explained: %s", shown)
 	}
 	run("site", "resume", "--application", "shop")
@@ -96,7 +98,8 @@ func TestRuleNamedApplication(t *testing.T) {
 		h.expectStatus(key, "MessageShow", `{"id":"`+joined+`"}`, http.StatusOK)
 	}
 	waitFor(t, "the delivery of SMTP mail is posted to the webhook", posted.Load)
-	if got := run("events", "--format", "csv"); !strings.Contains(got, ",why,owner,api_key\n") || !strings.Contains(got, ",shop,\n") || !strings.Contains(got, ",shop,shop\n") {
+	if got := run("events", "--format", "csv"); !strings.Contains(got, ",why,owner,api_key,") ||
+		!strings.Contains(got, ",shop,,,\n") || !strings.Contains(got, ",shop,shop,,\n") {
 		t.Errorf("the export lacks the application: %s", got)
 	}
 	var top struct {
@@ -106,7 +109,8 @@ func TestRuleNamedApplication(t *testing.T) {
 		}
 	}
 	err := node.Query(t.Context(), &top, "top", "--by", "application")
-	if rows := top.Rows; err != nil || len(rows) != 3 || rows[0].Name != "shop" || rows[0].Messages != 4 || rows[0].Refused != 1 || !strings.HasPrefix(rows[1].Name, "client:127.") {
+	if rows := top.Rows; err != nil || len(rows) != 3 || rows[0].Name != "shop" || rows[0].Messages != 4 ||
+		rows[0].Refused != 1 || !strings.HasPrefix(rows[1].Name, "client:127.") {
 		t.Fatalf("top = %+v, %v, want shop with 4 messages and 1 rejection, the client and the relay", rows, err)
 	}
 	if relay := top.Rows[2]; relay.Name != "system:relay" || relay.Messages != 1 {

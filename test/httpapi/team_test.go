@@ -89,7 +89,7 @@ func TestTeamOfAnApplication(t *testing.T) {
 	configure("operator: [lena]")
 	lena := &teamMember{t: t, origin: "http://" + web.String()}
 	lena.client.Jar, _ = cookiejar.New(nil) // it fails only with options
-	lena.expect("/login", url.Values{"name": {"lena"}, "password": {"secret"}}, http.StatusOK, "0 of 5 per 1h", "/app/shop/pause")
+	lena.expect("/login", url.Values{"name": {"lena"}, "password": {"secret"}}, http.StatusOK, "0 of 5 messages per 1h", "/app/shop/pause")
 	lena.expect("/app/crm", nil, http.StatusForbidden)
 
 	lena.expect("/app/shop/pause", url.Values{"why": {"wrong prices"}}, http.StatusOK, "is paused", "wrong prices")
@@ -98,16 +98,16 @@ func TestTeamOfAnApplication(t *testing.T) {
 	h.expectStatus("shop", "SuppressionAdd", `{"address":"gone@x.example"}`, http.StatusOK)
 	id := must[sent](h, "shop", "MessageSend", `{"from":"a@shop.example","to":["b@x.example"],"subject":"paused-mail","text":"x"}`).ID
 	waitFor(t, "the mail waits for the pause", func() bool {
-		return strings.Contains(run("queue", "show", id), "application shop is suspended by lena")
+		return strings.Contains(run("queue", "show", id), "waits for a pause to end (application shop is paused by lena")
 	})
-	page := lena.expect("/app/shop", nil, http.StatusOK, "1 of 5 per 1h", "orders", "gone@x.example")
+	page := lena.expect("/app/shop", nil, http.StatusOK, "1 of 5 messages per 1h", "orders", "gone@x.example")
 	if shown := run("app", "show", "shop"); strings.Contains(page+shown, "hush") || !strings.Contains(shown, "1 of 5 messages per 1h") {
 		t.Errorf("the page or the command shows the webhook's path, or lacks the quota: %s", shown)
 	}
 	lena.expect("/app/shop/lift", url.Values{"address": {"gone@x.example"}}, http.StatusForbidden)
 
 	run("site", "suspend", "--application", "shop")
-	lena.expect("/app/shop/resume", url.Values{"why": {"repaired"}}, http.StatusOK, "has also suspended")
+	lena.expect("/app/shop/resume", url.Values{"why": {"repaired"}}, http.StatusOK, "remains suspended")
 	waitFor(t, "the mail waits for the suspension", func() bool {
 		shown := run("queue", "show", id)
 		return strings.Contains(shown, "application shop is suspended") && !strings.Contains(shown, "by lena")

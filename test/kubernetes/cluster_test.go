@@ -84,7 +84,9 @@ func (c *cluster) startControlPlane() {
 	certPEM, keyPEM := selfSigned(t, "kubernetes.default.svc", "kubernetes.default.svc.cluster.local")
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(certPEM)
-	c.api = &apiClient{token: rand.Text(), http: &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, ForceAttemptHTTP2: true}}}
+	c.api = &apiClient{
+		token: rand.Text(), http: &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, ForceAttemptHTTP2: true}},
+	}
 	for name, data := range map[string][]byte{
 		cert: certPEM, key: keyPEM,
 		tokens: []byte(c.api.token + ",admin,admin,system:masters\n"),
@@ -101,7 +103,8 @@ func (c *cluster) startControlPlane() {
 		"--service-cluster-ip-range=10.96.0.0/16", "--kubelet-preferred-address-types=InternalIP", "--enable-priority-and-fairness=false",
 		"--enable-admission-plugins=PodNodeSelector", "--disable-admission-plugins=TaintNodesByCondition")
 	waitFor(t, "the API server", func() error { return c.api.call(t.Context(), http.MethodGet, "/readyz", nil) })
-	c.startDaemon("kube-controller-manager", "--kubeconfig="+kubeconfig, "--leader-elect=false", "--secure-port=0", "--root-ca-file="+cert, "--controllers="+controllers)
+	c.startDaemon("kube-controller-manager", "--kubeconfig="+kubeconfig,
+		"--leader-elect=false", "--secure-port=0", "--root-ca-file="+cert, "--controllers="+controllers)
 	c.startDaemon("kube-scheduler", "--kubeconfig="+kubeconfig, "--leader-elect=false", "--secure-port=0")
 }
 
@@ -142,7 +145,9 @@ func pause(ctx context.Context, d time.Duration) bool {
 
 // selfSigned returns a certificate for the names and for the API server's address, and its key.
 func selfSigned(t *testing.T, names ...string) (certPEM, keyPEM []byte) {
-	cert := testenv.NewCert(t, testenv.CertSpec{CommonName: names[0], Names: append([]string{apiAddress}, names...), CA: true, NotAfter: time.Now().AddDate(1, 0, 0)})
+	cert := testenv.NewCert(t, testenv.CertSpec{
+		CommonName: names[0], Names: append([]string{apiAddress}, names...), CA: true, NotAfter: time.Now().AddDate(1, 0, 0),
+	})
 	der, err := x509.MarshalECPrivateKey(cert.Key.(*ecdsa.PrivateKey))
 	must(t, err)
 	return cert.CertPEM, pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: der})

@@ -23,7 +23,7 @@ var (
 )
 
 // releasedCommit is the release whose chart and image the upgrade starts from.
-const releasedCommit = "721ca739"
+const releasedCommit = "28b0bacb"
 
 // The test binary runs itself in three more roles, which these environment variables select.
 const (

@@ -122,7 +122,8 @@ func (p *pod) createSandbox() (err error) {
 		return err
 	}
 	if p.kubelet.fault(p.Metadata).slow {
-		if _, err := output(exec.Command("tc", "qdisc", "add", "dev", p.network.link, "root", "tbf", "rate", "8mbit", "burst", "64k", "latency", "50ms")); err != nil {
+		if _, err := output(exec.Command("tc", "qdisc", "add", "dev", p.network.link,
+			"root", "tbf", "rate", "8mbit", "burst", "64k", "latency", "50ms")); err != nil {
 			return err
 		}
 	}
@@ -132,7 +133,8 @@ func (p *pod) createSandbox() (err error) {
 	}
 	return errors.Join(
 		os.WriteFile(filepath.Join(p.dir, "hosts"), fmt.Appendf(nil, "127.0.0.1 localhost\n%s %s\n", p.network.address, names), 0o644),
-		os.WriteFile(filepath.Join(p.dir, "resolv.conf"), fmt.Appendf(nil, "search %s svc.cluster.local cluster.local\nnameserver %s\noptions ndots:5\n", domain, dnsAddress), 0o644))
+		os.WriteFile(filepath.Join(p.dir, "resolv.conf"),
+			fmt.Appendf(nil, "search %s svc.cluster.local cluster.local\nnameserver %s\noptions ndots:5\n", domain, dnsAddress), 0o644))
 }
 
 // runContainers runs the init containers in order and then the others. It returns when all have exited and none will restart.

@@ -301,7 +301,8 @@ func (r *release) awaitRollout() (nodes int) {
 			return err
 		}
 		nodes = set.Spec.Replicas
-		if s := set.Status; s.ObservedGeneration != set.Metadata.Generation || s.Replicas != nodes || s.UpdatedReplicas != nodes || s.AvailableReplicas != nodes {
+		if s := set.Status; s.ObservedGeneration != set.Metadata.Generation ||
+			s.Replicas != nodes || s.UpdatedReplicas != nodes || s.AvailableReplicas != nodes {
 			return fmt.Errorf("want %d pods, have %+v", nodes, s)
 		}
 		for i := range nodes { // the statefulSet's status may be out of date

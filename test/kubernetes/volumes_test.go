@@ -193,7 +193,8 @@ func writeProjection(v volume, group *int) error {
 	keep := []string{"..data", version}
 	for name, file := range v.files {
 		path := filepath.Join(v.dir, version, name)
-		errs = append(errs, os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(file.data), 0), os.Chmod(path, file.mode), os.Chown(path, file.uid, 0))
+		errs = append(errs, os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(file.data), 0),
+			os.Chmod(path, file.mode), os.Chown(path, file.uid, 0))
 		top, _, _ := strings.Cut(name, "/")
 		keep = append(keep, top)
 	}

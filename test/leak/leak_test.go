@@ -21,7 +21,10 @@ const maxPoolBatches = 3 * maxBatches
 
 // raftPools lists the owners of the TLS state and the buffers of idle Raft connections. Each election can fill
 // another pool, so this memory levels off only after about 15 outages.
-var raftPools = []string{"cluster/wire.(*Port).dial", "cluster/transport.(*Transport).newAppendConn"}
+var raftPools = []string{
+	"cluster/wire.(*Port).", "cluster/wire.batchingTLSConn.", "cluster/wire.(*batchingConn).",
+	"cluster/transport.(*Transport).newAppendConn", "cluster/transport.(*Transport).RequestVote", "cluster/transport.(*Transport).RequestPreVote",
+}
 
 // bounded lists the owners of memory that grows for longer than the test runs, up to a limit or an expiry.
 var bounded = []string{
@@ -36,6 +39,8 @@ var bounded = []string{
 	"admin/stats.countsBySecond.",                       // time buckets
 	"queue/search/index.(*segmentBuilder).",             // the next segment of the index, until it is written
 	"queue/search/index.(*outcomeCounter).cacheDomains", // a cache of recent messages
+	"smtp.(*outageWait).awaitEvent",                     // the runtime's caches of wait records, which a large select fills
+	"runtime.systemstack",                               // reusable goroutine descriptors; goroutines have their own accounts
 }
 
 // phase is a table of operations, which a batch runs rounds times.
@@ -84,12 +89,20 @@ func (r *relay) findLeaks(p phase) {
 			}
 			growing[a] = growth
 		}
-		r.t.Logf("%s, batch %d: %d of %d accounts keep growing", p.name, batch, len(growing), len(after))
+		if batch >= maxBatches/2 {
+			r.logLater("%s, batch %d: still growing: %v", p.name, batch, growing)
+		}
 		if len(growing) == 0 {
 			return
 		}
 		before, suspects = after, growing
 	}
+}
+
+// logLater logs a line when the test ends, so that its output begins with the errors.
+func (r *relay) logLater(format string, args ...any) {
+	line := fmt.Sprintf(format, args...)
+	r.t.Cleanup(func() { r.t.Log(line) })
 }
 
 // batchLimit returns the number of batches in a row during which an account must grow to count as a leak.
@@ -134,7 +147,7 @@ func (r *relay) runBatch(p phase, batch int) usage {
 			testenv.Retry(r.t, waitTimeout, time.Second, func() error {
 				err := p.operations[name](r, batch*p.rounds+round+1)
 				if err != nil {
-					r.t.Logf("%s: %v", name, err)
+					r.logLater("%s: %v", name, err)
 				}
 				return err
 			})

@@ -77,7 +77,8 @@ var mailOperations = map[string]operation{
 		})
 	},
 	"API and webhook": func(r *relay, serial int) error {
-		return r.callAPI("MessageSend", fmt.Sprintf(`{"key": "k%d", "from": %q, "to": ["bob@else.example"], "subject": "Hello", "text": "Hello"}`, serial, sender))
+		return r.callAPI("MessageSend",
+			fmt.Sprintf(`{"key": "k%d", "from": %q, "to": ["bob@else.example"], "subject": "Hello", "text": "Hello"}`, serial, sender))
 	},
 }
 

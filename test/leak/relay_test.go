@@ -106,7 +106,9 @@ func (r *relay) writeFiles() {
 	for i := range 1000 {
 		zone += fmt.Sprintf("host%d 60 A 127.0.0.1\n", i)
 	}
-	for name, text := range map[string]string{"passwords": "ann sesame\n", "nets": "192.0.2.0/24 x\n", "patterns": "/^nobody@/ x\n", "empty.db": "", "zone": zone} {
+	for name, text := range map[string]string{
+		"passwords": "ann sesame\n", "nets": "192.0.2.0/24 x\n", "patterns": "/^nobody@/ x\n", "empty.db": "", "zone": zone,
+	} {
 		must(r.t, os.WriteFile(filepath.Join(r.dir, name), []byte(text), 0o600))
 	}
 }
@@ -126,7 +128,9 @@ func (r *relay) startServers() {
 	for _, name := range []string{"$LOGIN", "$IMPLICIT", "$PROXIED", "$API", "$WEB"} {
 		r.values[name] = testenv.ReserveAddress(t).String()
 	}
-	for name, serve := range map[string]handler{"$MILTER": serveMilter, "$CLAMD": serveClamd, "$SPAMD": serveSpamd, "$POLICY": servePolicy, "$LDAP": serveLDAP} {
+	for name, serve := range map[string]handler{
+		"$MILTER": serveMilter, "$CLAMD": serveClamd, "$SPAMD": serveSpamd, "$POLICY": servePolicy, "$LDAP": serveLDAP,
+	} {
 		r.values[name] = r.requests.listen(t, name, "tcp", "127.0.0.1:0", serve)
 	}
 	r.requests.listen(t, "saslauthd", "unix", r.dir+"/saslauthd", serveSaslauthd)

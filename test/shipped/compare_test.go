@@ -29,7 +29,8 @@ func inPrivateNetwork(t *testing.T, program string) bool {
 	testenv.RequireRoot(t, "it creates a network namespace")
 	const script = `"$0" link set lo up && "$0" route add local 0.0.0.0/0 dev lo table local && exec "$@"`
 	_, subtests, _ := strings.Cut(flag.Lookup("test.run").Value.String(), "/")
-	cmd := exec.CommandContext(t.Context(), testenv.RequireProgram(t, "util-linux", "unshare", "--net", "true"), "--net", "/bin/sh", "-c", script, testenv.RequireProgram(t, "iproute2", "ip"),
+	cmd := exec.CommandContext(t.Context(), testenv.RequireProgram(t, "util-linux", "unshare", "--net", "true"),
+		"--net", "/bin/sh", "-c", script, testenv.RequireProgram(t, "iproute2", "ip"),
 		os.Args[0], "-test.v", "-test.run=^"+t.Name()+"$/"+subtests, fmt.Sprint("-seed=", *seed), fmt.Sprint("-combinations=", *combinations))
 	cmd.Env = append(os.Environ(), variable+"=1", "QUORUMTA_BIN="+program, "CI=true")
 	out, err := cmd.CombinedOutput()
@@ -104,7 +105,7 @@ type table map[claim]bool
 
 // readTable returns the claims of the manual.
 func readTable(t *testing.T) table {
-	_, section, _ := strings.Cut(read(t, root+"docs/devices.md"), "| Input | Postfix | quorumta |\n| --- | --- | --- |\n")
+	_, section, _ := strings.Cut(read(t, root+"docs/internals/postfix-differences.md"), "| Input | Postfix | quorumta |\n| --- | --- | --- |\n")
 	section, _, _ = strings.Cut(section, "\n\n")
 	claims := table{}
 	for line := range strings.Lines(section) {
@@ -151,7 +152,8 @@ func TestShippedConfigurations(t *testing.T) {
 	}
 	sessions := generateSessions(*seed, *combinations)
 	h := startHop(t)
-	postfix := smtptest.StartPostfix(t, h.address, "myhostname = "+hostname, "mynetworks = "+deviceNetwork, "smtpd_recipient_restrictions =", "in_flow_delay = 0")
+	postfix := smtptest.StartPostfix(t, h.address, "myhostname = "+hostname,
+		"mynetworks = "+deviceNetwork, "smtpd_recipient_restrictions =", "in_flow_delay = 0")
 	theirs := playAll(t, client{source: deviceAddress, server: postfix.Address, domain: "else.example"}, h, sessions)
 	for i, s := range sessions {
 		if len(s.quirks) == 1 && s.row == "" && isAccepted(theirs[i].replies) == slices.Contains(rejected, s.quirks[0]) {

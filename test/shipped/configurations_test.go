@@ -69,10 +69,16 @@ var configurations = []configuration{
 	{name: "examples/border/quorumta.yaml", edits: []string{"delay: 2s", "delay: 1ms"}, forwarder: "10.0.0.25", inbound: "cider.example"},
 	{name: "examples/container/quorumta.yaml", rows: map[quirk]string{nullSender: unlistedSender, shortDomain: unlistedSender, addressLiteral: unlistedSender}},
 	{name: "examples/exchange/quorumta.yaml", edits: []string{"10.0.0.25", "10.20.0.25"}, forwarder: "10.20.0.25"},
-	{name: "examples/gateway/quorumta.yaml", edits: []string{"30/1m", "900/1m", "60/1m", "900/1m"}, device: "10.8.0.7", forwarder: "10.8.0.25", inbound: "canal.example"},
+	{
+		name: "examples/gateway/quorumta.yaml", edits: []string{"30/1m", "900/1m", "60/1m", "900/1m"}, device: "10.8.0.7",
+		forwarder: "10.8.0.25", inbound: "canal.example",
+	},
 	{name: "examples/satellite/quorumta.yaml", device: "127.0.0.1"},
 	{name: "examples/sendmail/quorumta.yaml", device: "10.30.0.9", inbound: "quay.example"},
-	{name: "examples/submission/quorumta.yaml", port: "587", login: true, rows: map[quirk]string{{lineEnds, lfInContent}: onlyLogin, {lineEnds, lfEverywhere}: onlyLogin, emptyChunk: "Missing headers"}},
+	{
+		name: "examples/submission/quorumta.yaml", port: "587",
+		login: true, rows: map[quirk]string{{lineEnds, lfInContent}: onlyLogin, {lineEnds, lfEverywhere}: onlyLogin, emptyChunk: "Missing headers"},
+	},
 }
 
 // environment holds the variables of the containers.
@@ -129,10 +135,9 @@ func initDirectory(flags ...string) func(*testing.T, string) string {
 
 // initMachine returns what init writes on a machine with the package, without the socket of the sendmail command.
 func initMachine(t *testing.T, _ string) string {
-	path, err := setup.Machine{Hostname: hostname, Plan: setup.Plan{
+	path, err := setup.Machine{Hostname: hostname,
 		Dir: t.TempDir(), Nodes: setup.PlanMachineNode("127.0.0.1", 7900), Now: time.Now(), Postmaster: "ops@office.example",
-		Trust: []netip.Prefix{netip.MustParsePrefix(deviceNetwork)},
-	}}.Write()
+		Trust: []netip.Prefix{netip.MustParsePrefix(deviceNetwork)}}.Write()
 	must(t, err)
 	return regexp.MustCompile(`.*\{name: local, .*\n`).ReplaceAllString(read(t, path), "")
 }
@@ -187,7 +192,9 @@ type relay struct {
 // start runs a node with the inbound sections of c.
 func (c configuration) start(t *testing.T, program string, internal *internalServer) *relay {
 	r := &relay{hop: startHop(t), program: program, dir: initNode(t, program, "--nodes=1"), lastID: 1_000_000}
-	r.device = client{source: cmp.Or(c.device, deviceAddress), server: "127.0.0.1:" + cmp.Or(c.port, "25"), domain: "else.example", tls: c.login, login: c.login}
+	r.device = client{
+		source: cmp.Or(c.device, deviceAddress), server: "127.0.0.1:" + cmp.Or(c.port, "25"), domain: "else.example", tls: c.login, login: c.login,
+	}
 	const soa = "@ 60 IN SOA ns. ops. 1 60 60 60 60\n"
 	write(t, r.dir+"/example.zone", "$ORIGIN example.\n"+soa+"* 60 IN A 192.0.2.1\n")
 	write(t, r.dir+"/untrusted.zone", "$ORIGIN 203.in-addr.arpa.\n"+soa) // reverse lookups of the devices fail

@@ -22,14 +22,16 @@ func TestClientsCanTrustGeneratedCertificates(t *testing.T) {
 	write(t, dir+"/all.pem", read(t, dir+"/n1/mx.pem")+read(t, dir+"/n2/mx.pem")+read(t, dir+"/n3/mx.pem"))
 	for _, node := range []string{"n1", "n2", "n3"} {
 		for name, want := range map[string]bool{node + ".office.example": true, hostname: true, "other.example": false} {
-			out, err := exec.Command(openssl, "verify", "-x509_strict", "-purpose", "sslserver", "-CAfile", dir+"/all.pem", "-verify_hostname", name, filepath.Join(dir, node, "mx.pem")).CombinedOutput()
+			out, err := exec.Command(openssl, "verify", "-x509_strict", "-purpose", "sslserver",
+				"-CAfile", dir+"/all.pem", "-verify_hostname", name, filepath.Join(dir, node, "mx.pem")).CombinedOutput()
 			if (err == nil) != want {
 				t.Errorf("the certificate of %s for %s: %s", node, name, out)
 			}
 		}
 	}
 	run(t, program, create...)
-	if out, err := exec.Command(program, append(create, "--tls-name=new.example")...).CombinedOutput(); err == nil || !strings.Contains(string(out), "not valid for new.example") {
+	if out, err := exec.Command(program, append(create, "--tls-name=new.example")...).CombinedOutput(); err == nil ||
+		!strings.Contains(string(out), "not valid for new.example") {
 		t.Errorf("--ensure with another name: %v: %s", err, out)
 	}
 }
@@ -58,7 +60,8 @@ func TestCheckReportsRiskyLogins(t *testing.T) {
 		}
 	}
 	write(t, dir+"/typed", "hush \n")
-	if out := run(t, program, "user", "add", "ann", "--dir", dir, "--password-file", dir+"/typed"); !strings.Contains(out, "warning: the password ends with a space") {
+	if out := run(t, program, "user", "add", "ann", "--dir", dir,
+		"--password-file", dir+"/typed"); !strings.Contains(out, "warning: the password ends with a space") {
 		t.Errorf("user add prints %s", out)
 	}
 }
@@ -93,7 +96,8 @@ func TestSimulatedSessionsAllowPlaintextLogins(t *testing.T) {
 	write(t, path, strings.Replace(read(t, path), "tls: require,", "plaintext_logins: private,", 1))
 	write(t, dir+"/commands", "QUIT\n")
 	for source, want := range map[string]string{deviceAddress: "235 2.7.0", untrustedAddress: "538 5.7.11"} {
-		if out := run(t, program, "test", "session", "--config", path, "--listener=submission", "--login=ann", "--from", source, dir+"/commands"); !strings.Contains(out, want) {
+		if out := run(t, program, "test", "session", "--config", path,
+			"--listener=submission", "--login=ann", "--from", source, dir+"/commands"); !strings.Contains(out, want) {
 			t.Errorf("a login from %s lacks the reply %s:\n%s", source, want, out)
 		}
 	}

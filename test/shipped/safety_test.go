@@ -45,7 +45,10 @@ func (r *relay) checkClosed(t *testing.T, untrusted client, ownDomain string) {
 		{preamble, "XCLIENT ADDR=" + r.device.source}, {preamble, "PROXY TCP4 " + r.device.source + " 127.0.0.1 1025 25"},
 		nullSender, {sender, "MAIL FROM:<postmaster@" + ownDomain + ">"}, {parameters, " AUTH=scan@office.example"},
 	})
-	for _, to := range []string{"RCPT#", "postmaster@else.example", "@OWN:RCPT#", `"RCPT#"`, "RCPT#@OWN", "else.example!bob", "bob@[192.0.2.1]", "bob@OWN.else.example", "bob@OWN <RCPT#>"} {
+	for _, to := range []string{
+		"RCPT#", "postmaster@else.example", "@OWN:RCPT#", `"RCPT#"`,
+		"RCPT#@OWN", "else.example!bob", "bob@[192.0.2.1]", "bob@OWN.else.example", "bob@OWN <RCPT#>",
+	} {
 		attempts = append(attempts, quirk{recipients, "RCPT TO:<" + strings.ReplaceAll(to, "OWN", ownDomain) + ">"})
 	}
 	for _, q := range attempts {

@@ -74,8 +74,10 @@ var unusual = []quirk{
 	{body, "\r\n" + strings.Repeat("long", 300) + "\r\n"},
 	{firstLine, "From scan@office.example Mon Jan  5 10:00:00 2026\r\n"}, {firstLine, "From scanner 2026-01-05\r\n"}, {firstLine, ">From scanner\r\n"},
 	{author, "From: \"Scanner, 2nd floor\" <scan@office.example>\r\n"},
-	blindCopy, {moreFields, "bcc: a@office.example,\r\n b@office.example\r\n"}, {moreFields, "X-Place: B\xfcro\r\n"}, {moreFields, "To: undisclosed-recipients:;\r\n"},
-	{body, "no empty line\r\n"}, {body, ""}, {body, "\r\n..\r\n..dot\r\nFrom here\r\n"}, {body, "\r\nGr\xfc\xdfe\r\n"}, {body, "\r\n" + strings.Repeat("x", 998) + "\r\n"},
+	blindCopy, {moreFields, "bcc: a@office.example,\r\n b@office.example\r\n"},
+	{moreFields, "X-Place: B\xfcro\r\n"}, {moreFields, "To: undisclosed-recipients:;\r\n"},
+	{body, "no empty line\r\n"}, {body, ""}, {body, "\r\n..\r\n..dot\r\nFrom here\r\n"},
+	{body, "\r\nGr\xfc\xdfe\r\n"}, {body, "\r\n" + strings.Repeat("x", 998) + "\r\n"},
 }
 
 // rejected lists the quirks with which Postfix accepts no message.
@@ -83,7 +85,8 @@ var rejected = []quirk{
 	{sender, "MAIL <scan@office.example>"}, {sender, "MAIL FROM:"}, {sender, "MAIL FROM:<scan@office..example>"},
 	{parameters, " SIZE=9999999999"}, {parameters, " SIZE=big"}, {parameters, " COLOR=yes"},
 	{recipients, "RCPT TO:<>"}, {recipients, "RCPT TO:<RCPT#, other@else.example>"}, {recipients, "RCPT TO:<bob@else..example>"}, {recipients, ""},
-	{data, "DATA now"}, {sender, "MAIL FROM:<Office Printer@office.example>"}, {sender, "MAIL FROM :<scan@office.example>"}, {sender, "MAIL FROM:<root@(none)>"}, {sender, "MAIL FROM:<scan@>"},
+	{data, "DATA now"}, {sender, "MAIL FROM:<Office Printer@office.example>"},
+	{sender, "MAIL FROM :<scan@office.example>"}, {sender, "MAIL FROM:<root@(none)>"}, {sender, "MAIL FROM:<scan@>"},
 }
 
 // Quirks that other code refers to.

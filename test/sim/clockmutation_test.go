@@ -13,7 +13,10 @@ func init() {
 	}, mutation{
 		name:      "a release time is read as a timestamp",
 		violation: "CLOCK: scheduled message|EARLY: ",
-		plant:     []edit{{"queue/state/timeline.go", "\tm.At = t.ToWall(m.At)\n", "	m.At, m.Accepted.Due = t.ToWall(m.At), t.dueToWall(m.Accepted.Due)\n"}, {"queue/state/query.go", "(catchingUp && isScheduledAfter(r, k, until)) || f(k)", "catchingUp && false || f(k)"}},
-		run:       "^TestSchedules$", args: args,
+		plant: []edit{
+			{"queue/state/timeline.go", "\tm.At = t.ToWall(m.At)\n", "	m.At, m.Accepted.Due = t.ToWall(m.At), t.dueToWall(m.Accepted.Due)\n"},
+			{"queue/state/query.go", "(catchingUp && isScheduledAfter(r, k, until)) || f(k)", "catchingUp && false || f(k)"},
+		},
+		run: "^TestSchedules$", args: args,
 	})
 }

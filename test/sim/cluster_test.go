@@ -32,6 +32,7 @@ import (
 	"quorumta/mail"
 	"quorumta/policy"
 	"quorumta/queue"
+	"quorumta/security/credential"
 	"quorumta/smtp"
 	"quorumta/test/sim"
 )
@@ -49,7 +50,9 @@ type Cluster struct {
 	figures  *figures
 	lineage  lineage
 
-	invariants invariants
+	invariants  invariants
+	decisions   decisions
+	credentials credentials
 	// nodeFaults holds what fails on single nodes, or nil.
 	nodeFaults atomic.Pointer[nodeFaults]
 
@@ -97,6 +100,10 @@ type process struct {
 	gate       callGate
 	dead       atomic.Bool
 	fatal      atomic.Pointer[error]
+
+	credentials *credential.Store
+	// runClients presents credentials to the process. It is nil on a witness.
+	runClients func(context.Context) error
 }
 
 // callGate tracks direct calls to the queue that bypass SMTP. As with sessions, shutdown waits for those in
@@ -179,27 +186,6 @@ func (c *Cluster) memberAt(n int) string {
 	return c.names[n%len(c.names)]
 }
 
-// minFormatVersion returns the lowest cluster format version that any node knows of, or 0 if that is unknown.
-// A stopped node may have missed the end of an upgrade, and accepts mail at its old version until it learns of
-// it. It may be called from any goroutine.
-func (c *Cluster) minFormatVersion(upgraded bool) int {
-	c.mu.Lock()
-	names := c.names
-	c.mu.Unlock()
-	minimum, runs := formatversion.Newest, false
-	for _, name := range names {
-		if p := c.process(name); p != nil {
-			minimum, runs = min(minimum, p.node.Map().FormatVersion), true
-		} else if upgraded {
-			return 0
-		}
-	}
-	if !runs {
-		return 0 // the current version may not be on every disk
-	}
-	return minimum
-}
-
 // Start starts the node unless it is running or marked idle.
 func (c *Cluster) Start(name string) {
 	m := c.machines[name]
@@ -235,6 +221,9 @@ func (p *process) start() {
 		run  func(context.Context) error
 	}
 	runners := []runner{{"cluster", p.node.Run}, {"queue", p.queue.Run}}
+	if p.runClients != nil {
+		runners = append(runners, runner{"credentials", p.runClients})
+	}
 	if p.stats != nil {
 		runners = append(runners, runner{"statistics", p.stats.Run})
 	}
@@ -450,7 +439,8 @@ func (c *Cluster) open(m *machine) (*process, error) {
 		Name: m.name, Listen: m.seeds[m.name], Members: m.seeds, FirstStart: &m.first,
 		ClusterID: "c1", Dir: "data", FS: m.disk, Network: host, MemoryBytes: 8 << 20,
 		SnapshotBytes: 128 << 10, TrailingBytes: 64 << 10, // so that snapshots are taken and sent
-		Version: "sim", MaxFormatVersion: m.level, Log: log, Zone: m.zone, AcrossZones: m.zone != "", Witness: m.witness, Keys: &m.keys, MinFreeBytes: minFreeBytes,
+		Version: "sim", MaxFormatVersion: m.level, Log: log, Zone: m.zone, AcrossZones: m.zone != "",
+		Witness: m.witness, Keys: &m.keys, MinFreeBytes: minFreeBytes,
 		OnFatal: func(err error) {
 			if p.fatal.CompareAndSwap(nil, &err) && !p.dead.Load() {
 				log.Error("fatal", "error", err)
@@ -469,6 +459,7 @@ func (c *Cluster) open(m *machine) (*process, error) {
 		keepUndelivered = 24 * time.Hour
 	}
 	queueOptions := queue.Options{
+		DecisionsFS: m.disk, DecisionsFile: "data/decisions",
 		UploadTimeout: 2 * time.Minute, SpoolDir: c.t.TempDir(), Log: log, Now: c.clocks.forNode(m.name),
 		FormatVersion: func() int { return max(1, p.node.Map().FormatVersion) }, Keys: p.node.Keys(),
 		Retention: func() queue.Retention { return queue.Retention{History: 24 * time.Hour, Undelivered: keepUndelivered} },
@@ -477,11 +468,12 @@ func (c *Cluster) open(m *machine) (*process, error) {
 		c.figures.configure(p, &queueOptions)
 	}
 	p.queue = queue.New(p.node, queueOptions)
-	if c.figures != nil {
-		c.figures.wire(c, p, log)
-	}
+	c.credentials.wire(c, p, m.witness, log)
 	if p.delivery, err = newDelivery(p, nodeView{cluster: c, name: m.name, host: host}, log, c.graph); err != nil {
 		return nil, err
+	}
+	if c.figures != nil {
+		c.figures.wire(c, p, log)
 	}
 	if c.smarthost {
 		p.delivery.SetRules(smarthostRules(log))
@@ -492,7 +484,9 @@ func (c *Cluster) open(m *machine) (*process, error) {
 
 func newDelivery(p *process, view nodeView, log *slog.Logger, graph *mailGraph) (*delivery.Deliverer, error) {
 	table := view.newRouter(zone{}, []route.Router{{Name: "internet", MX: true}})
-	rules, err := retry.New([]retry.Rule{{Name: "often", Steps: []retry.Step{{Letter: 'F', Cutoff: 96 * time.Hour, Interval: 5 * time.Second, Factor: 1}}}}, retry.Options{})
+	rules, err := retry.New([]retry.Rule{
+		{Name: "often", Steps: []retry.Step{{Letter: 'F', Cutoff: 96 * time.Hour, Interval: 5 * time.Second, Factor: 1}}},
+	}, retry.Options{})
 	if err != nil {
 		return nil, err
 	}
@@ -504,7 +498,7 @@ func newDelivery(p *process, view nodeView, log *slog.Logger, graph *mailGraph) 
 			return ok && held == term && p.node.Healthy()
 		},
 		Rules: graph.configure(view, delivery.Rules{
-			Router: table, Retry: rules,
+			Router: table, Retry: rules, RepeatDelay: 5 * time.Second,
 			DSN: &dsn.Builder{Hostname: "us.example", Postmaster: mail.Address{Local: "postmaster", Domain: "us.example"}, Log: log},
 		}),
 		Sites: site.Options{

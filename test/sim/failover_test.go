@@ -32,7 +32,9 @@ func TestClientsWaitBrieflyForAPartitionedLeader(t *testing.T) {
 				if i == 10 {
 					isolate(round, "both").begin(c, nil)
 				}
-				m := &testMessage{id: fmt.Sprint("probe", round, "-", i), at: time.Now(), node: others[i%2], size: 100, to: []string{"r0@sink1.example"}, again: true}
+				m := &testMessage{
+					id: fmt.Sprint("probe", round, "-", i), at: time.Now(), node: others[i%2], size: 100, to: []string{"r0@sink1.example"}, again: true,
+				}
 				in.messages = append(in.messages, m)
 				clients.Go(func() {
 					if in.submitDirect(m); m.result != acknowledged || time.Since(m.at) > time.Second {

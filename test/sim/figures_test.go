@@ -1,11 +1,13 @@
 package sim_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,10 +17,12 @@ import (
 
 	"quorumta/admin"
 	"quorumta/admin/api"
+	"quorumta/admin/audit"
 	"quorumta/admin/stats"
 	"quorumta/cluster"
 	"quorumta/cluster/control"
 	"quorumta/delivery"
+	"quorumta/delivery/outcome"
 	"quorumta/delivery/route"
 	"quorumta/internal/rpc"
 	"quorumta/mail"
@@ -30,8 +34,8 @@ import (
 	"quorumta/smtp/smtptest"
 )
 
-// Whatever the next hop replies, operators do and nodes suffer, the charts, the rankings, the report, the queue counts
-// and each message's summary agree with each other, on every node, and with what the next hop has received. Each run
+// Whatever the next hop replies, operators do and nodes suffer, the charts, the rankings, the report, the queue counts,
+// searches, events and each message's page agree with each other, on every node, and with what the next hop has received. Each run
 // spans the end of a month.
 func TestFiguresAgreeWithTheNextHop(t *testing.T) {
 	for _, seed := range selectedSeeds([]uint64{1, 2, 3}) {
@@ -50,6 +54,12 @@ const (
 	figureHop      = "192.0.2.1"
 	// copiedAddress gets a blind copy for the archive.
 	copiedAddress = "boss@a.example"
+	// An alias drops the mail of blackholeAddress, and discardTransport that of discardedAddress.
+	blackholeAddress = "null@lists.example"
+	discardedAddress = "void@b.example"
+	discardTransport = "nowhere"
+	// sandboxMailbox catches the mail of some sandboxes.
+	sandboxMailbox = "qa@c.example"
 )
 
 var (
@@ -58,6 +68,7 @@ var (
 	figureAliases = map[string][]string{
 		"team@lists.example": {"t1@a.example", "t2@b.example", "t3@b.example", "t4@c.example"},
 		"old@lists.example":  {"o1@a.example", "gone-o2@c.example"},
+		"lead@lists.example": {"t1@a.example"}, // redundant if the team has been expanded
 	}
 )
 
@@ -93,10 +104,7 @@ func (f *figures) wire(c *Cluster, p *process, log *slog.Logger) {
 		Peers: func() []string { return peers }, Call: p.node.Call, Now: p.queue.Now, Log: log,
 	})
 	rpc.Register(p.node, p.stats.Handlers())
-	server := admin.NewServer(p.node, p.queue, func() {})
-	server.SetLogger(log)
-	server.SetRecords(admin.Records{Stats: p.stats})
-	server.SetBouncer(func(ctx context.Context, id mail.MessageID, only []uint32, by, reason string) error {
+	bounce := func(ctx context.Context, id mail.MessageID, only []uint32, by, reason string) error {
 		err := delivery.ErrNotLeader
 		for _, name := range names {
 			if other := c.process(name); other != nil && errors.Is(err, delivery.ErrNotLeader) && other.gate.enter() {
@@ -105,11 +113,17 @@ func (f *figures) wire(c *Cluster, p *process, log *slog.Logger) {
 			}
 		}
 		return err
+	}
+	server := admin.NewServer(admin.Dependencies{
+		Node: p.node, Queue: p.queue, Log: log, Bounce: bounce,
+		Destinations: admin.NewDestinations(p.node, p.queue, &admin.DeliverySites{Deliverer: p.delivery}),
+		Records:      admin.Records{Stats: p.stats, Audit: audit.New(audit.Options{Node: p.node.Name(), Queue: p.queue, Log: log})},
+		Explain:      func(context.Context, mail.MessageID, bool) map[uint32]admin.Explanation { return nil },
 	})
 	p.admin = server.ClientFor("op", api.Permissions{Role: string(control.RoleAdmin)})
 }
 
-// figureRouters returns the routers for the aliases, the blind copy and the next hop.
+// figureRouters returns the routers for the aliases, the blind copy, the discards and the next hop.
 func figureRouters() (routers []route.Router) {
 	env := mustSucceed(policy.NewEnv(nil, nil))
 	redirect := func(address string, targets []string, unseen bool) {
@@ -123,7 +137,10 @@ func figureRouters() (routers []route.Router) {
 		redirect(alias, members, false)
 	}
 	redirect(copiedAddress, []string{"archive@c.example"}, true)
-	return append(routers, route.Router{Name: "hop", Hosts: [][]string{{figureHop}}})
+	redirect(blackholeAddress, []string{":blackhole:"}, false)
+	discard := route.Router{Name: "void", If: mustSucceed(env.Condition(`rcpt.local == "void"`)), Accept: discardTransport}
+	discard.HostOptions.Templates.Transports = map[string]route.TransportInfo{discardTransport: {Discards: true}}
+	return append(routers, discard, route.Router{Name: "hop", Hosts: [][]string{{figureHop}}})
 }
 
 // newMoodyHop returns a next hop that rejects some addresses. Until calm, it also defers recipients and takes its time
@@ -156,6 +173,43 @@ func newMoodyHop(seed uint64, calm time.Time) *smtptest.NextHop {
 	}
 }
 
+// hangingListener makes the next hop close some connections instead of acknowledging a message that it has accepted.
+type hangingListener struct {
+	net.Listener
+	hangsUp func() bool
+}
+
+// newHangingListener returns a listener whose connections hang up until calm.
+func newHangingListener(l net.Listener, seed uint64, calm time.Time) hangingListener {
+	var mu sync.Mutex
+	random := rand.New(rand.NewPCG(seed, 4))
+	return hangingListener{l, func() bool {
+		mu.Lock()
+		defer mu.Unlock()
+		return time.Now().Before(calm) && random.IntN(10) == 0
+	}}
+}
+
+func (l hangingListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return hangingConn{conn, l.hangsUp}, nil
+}
+
+type hangingConn struct {
+	net.Conn
+	hangsUp func() bool
+}
+
+func (c hangingConn) Write(reply []byte) (int, error) {
+	if bytes.Contains(reply, []byte("queued")) && c.hangsUp() {
+		return 0, errors.Join(net.ErrClosed, c.Close())
+	}
+	return c.Conn.Write(reply)
+}
+
 // playFigures sends mail and acts on it during faults, and then compares the figures.
 func playFigures(t *testing.T, seed uint64, log *runLog) {
 	const lasting = figureMessages * figureInterval
@@ -164,9 +218,10 @@ func playFigures(t *testing.T, seed uint64, log *runLog) {
 	log.begin()
 	defer log.report(t)
 	f := &figures{accepted: map[mail.MessageID]state.Record{}}
-	c := NewCluster(t, layout{nodes: 3, figures: f, graph: &mailGraph{routers: figureRouters()}}, rand.New(rand.NewPCG(seed, 1)), log)
+	graph := &mailGraph{routers: figureRouters(), repeatDelay: outcome.DefaultRepeatDelay}
+	c := NewCluster(t, layout{nodes: 3, figures: f, graph: graph}, rand.New(rand.NewPCG(seed, 1)), log)
 	hop := newMoodyHop(seed, midnight.Add(lasting))
-	defer hop.Serve(t, mustSucceed(c.net.Host("sink1").Listen(figureHop+":25")))()
+	defer hop.Serve(t, newHangingListener(mustSucceed(c.net.Host("sink1").Listen(figureHop+":25")), seed, midnight.Add(lasting)))()
 	defer c.Close()
 	c.settle()
 
@@ -180,7 +235,9 @@ func playFigures(t *testing.T, seed uint64, log *runLog) {
 	}
 	c.playFigureFaults(rand.New(rand.NewPCG(seed, 3)), time.Now().Add(lasting))
 	stories.Wait()
-	time.Sleep(3 * time.Minute) // of virtual time, after which only held mail is queued
+	time.Sleep(2 * time.Minute) // of virtual time, during which no hang-up is repeated
+	mustSucceed(c.process(c.names[0]).admin.Change(t.Context(), api.ProcQueueAction, api.ActionRequest{Action: api.ActionRetry, All: true, By: "op"}))
+	time.Sleep(time.Minute) // of virtual time, after which only held mail is queued
 	f.check(c, hop)
 }
 
@@ -263,10 +320,16 @@ func (s *figureStory) submit(_ context.Context, p *process) (err error) {
 		s.from = fmt.Sprintf("s%d@from.example", s.number)
 		m.Envelope.From = parse(s.from)
 	}
+	if s.random.IntN(5) == 0 {
+		m.Sandbox = event.Sandbox{Application: "staging", Except: []string{"a.example"}}
+		if s.random.IntN(2) == 0 {
+			m.Sandbox.To = parse(sandboxMailbox)
+		}
+	}
 	for range 1 + s.random.IntN(3) {
 		s.to = append(s.to, s.newAddress())
 	}
-	for _, special := range []string{"team@lists.example", "old@lists.example", copiedAddress} {
+	for _, special := range []string{"team@lists.example", "lead@lists.example", "old@lists.example", copiedAddress, blackholeAddress, discardedAddress} {
 		if s.random.IntN(4) == 0 {
 			s.to = append(s.to, special)
 		}
@@ -290,16 +353,17 @@ func (s *figureStory) act(ctx context.Context, p *process) (err error) {
 	actions := []api.Action{api.ActionHold, api.ActionHold, api.ActionRelease, api.ActionRetry, api.ActionRemove}
 	switch n := s.random.IntN(len(actions) + 5); n - len(actions) {
 	case 0:
-		_, err = p.admin.Bounce(ctx, api.BounceRequest{ID: id, Selection: selection, By: "op", Reason: "a test"})
+		_, err = p.admin.Change(ctx, api.ProcQueueBounce, api.BounceRequest{ID: id, Selection: selection, By: "op", Reason: "a test"})
 	case 1:
-		_, err = p.admin.Edit(ctx, api.EditRequest{ID: s.id, Replace: []api.Replacement{{Old: one, New: s.newAddress()}}, By: "op"})
+		_, err = p.admin.Change(ctx, api.ProcQueueEdit, api.EditRequest{ID: s.id, Replace: []api.Replacement{{Old: one, New: s.newAddress()}}, By: "op"})
 	case 2:
-		_, err = p.admin.Edit(ctx, api.EditRequest{ID: s.id, Drop: []string{one}, Add: []string{s.newAddress()}, By: "op"})
+		_, err = p.admin.Change(ctx, api.ProcQueueEdit, api.EditRequest{ID: s.id, Drop: []string{one}, Add: []string{s.newAddress()}, By: "op"})
 	case 3, 4:
 		time.Sleep(5 * time.Second) // of virtual time, for the message to complete
-		_, err = p.admin.Resend(ctx, api.ResendRequest{ID: s.id, To: []string{s.newAddress()}, By: "op"})
+		to := []string{s.newAddress(), one}[s.random.IntN(2)]
+		_, err = p.admin.Call(ctx, api.ProcQueueResend, api.ResendRequest{ID: s.id, To: []string{to}, By: "op"})
 	default:
-		_, err = p.admin.ApplyAction(ctx, api.ActionRequest{Action: actions[n], ID: id, Selection: selection, By: "op"})
+		_, err = p.admin.Change(ctx, api.ProcQueueAction, api.ActionRequest{Action: actions[n], ID: id, Selection: selection, By: "op"})
 	}
 	return err
 }

@@ -11,62 +11,56 @@ import (
 	"time"
 
 	"quorumta/admin/api"
-	"quorumta/admin/webui/presenter"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
+	"quorumta/queue/summary"
 	"quorumta/smtp/smtptest"
 )
 
 // tally holds the counts of one name. All but messages count recipients.
-type tally struct{ messages, accepted, delivered, failed, removed, queued int64 }
+type tally struct{ messages, accepted, delivered, failed, removed, queued, dropped, sandboxed int64 }
 
 // figureName is a name within a grouping, such as a domain. The zero value stands for all mail.
 type figureName struct{ by, name string }
 
-// arrival is a recipient of a message, which is identified by its Message-ID.
-type arrival struct{ headerID, to string }
-
 // expectation holds the counts that follow from the states of all recipients, which it checks against the next hop.
 type expectation struct {
 	log *runLog
-	// received holds what the next hop has received, and unexplained what no history has accounted for yet.
-	received, unexplained map[arrival]bool
-	tallies               map[figureName]tally
+	// copies compares what the next hop has received with what the histories account for.
+	copies  map[arrival]*copyCount
+	tallies map[figureName]tally
 	// states counts the recipients by state, and queued the queued messages.
-	states map[string]int
+	states map[summary.State]int
 	queued uint64
 }
 
 // check compares every node's figures with the messages' histories, and those with the next hop.
 func (f *figures) check(c *Cluster, hop *smtptest.NextHop) {
-	want := &expectation{log: c.log, received: map[arrival]bool{}, tallies: map[figureName]tally{}, states: map[string]int{}}
+	want := &expectation{log: c.log, copies: map[arrival]*copyCount{}, tallies: map[figureName]tally{}, states: map[summary.State]int{}}
 	for _, m := range hop.Messages() {
 		header := mustSucceed(netmail.ReadMessage(strings.NewReader(m.Content))).Header
 		for _, to := range m.To {
-			want.received[arrival{header.Get("Message-ID"), to}] = true
+			want.copiesOf(header.Get("Message-ID"), to).received++
 		}
 	}
-	want.unexplained = maps.Clone(want.received)
 	f.mu.Lock()
 	accepted := maps.Clone(f.accepted)
 	f.mu.Unlock()
 	for id, r := range accepted {
-		show, err := c.process(c.names[0]).admin.Show(c.t.Context(), api.ShowRequest{ID: id})
+		show, err := c.process(c.names[0]).admin.Call(c.t.Context(), api.ProcQueueShow, api.ShowRequest{ID: id})
 		switch a := r.Event.(*event.Accepted); {
 		case errors.Is(err, api.ErrNotFound) && a.Cause != "": // the DSN of a failure that had no effect
 		case err != nil:
 			c.log.complain("show %s: %v", id, err)
 		default:
 			want.addMessage(r, show)
-			want.checkSummary(a, show)
+			want.checkReaders(c.process(c.names[int(id.Shard())%len(c.names)]).admin, a, show)
 		}
 	}
-	if len(want.unexplained) > 0 {
-		c.log.complain("no history accounts for %v", want.unexplained)
-	}
+	want.checkCopies()
 	c.t.Logf("%d messages, with the recipients %v", len(accepted), want.states)
-	for _, state := range []string{"delivered", "failed", "expanded"} {
+	for _, state := range []summary.State{summary.Delivered, summary.Failed, summary.Expanded, summary.Dropped, summary.Sandboxed} {
 		if want.states[state] == 0 {
 			c.log.complain("no recipient is %s, so the run shows too little", state)
 		}
@@ -77,6 +71,7 @@ func (f *figures) check(c *Cluster, hop *smtptest.NextHop) {
 		node.checkRankings()
 		node.checkReports()
 		node.checkQueue()
+		node.checkLists()
 	}
 }
 
@@ -104,12 +99,11 @@ func (e *expectation) addMessage(accepted state.Record, show *api.ShowResponse) 
 	}
 	for _, r := range show.Recipients {
 		e.states[r.State]++
-		e.checkRecipient(a, &r)
 		if r.State == "expanded" {
 			continue
 		}
 		names := origin
-		if r.Copy {
+		if r.Copy || r.Caught {
 			names = application(mail.RelayApplication().String())
 		}
 		e.add(append(slices.Clip(names), figureName{"domain", parse(r.Address).Domain}), func(t *tally) {
@@ -119,63 +113,16 @@ func (e *expectation) addMessage(accepted state.Record, show *api.ShowResponse) 
 				t.delivered++
 			case "failed", "expired", "bounced":
 				t.failed++
+			case "dropped":
+				t.dropped++
+			case "sandboxed":
+				t.sandboxed++
 			case "removed":
 				t.removed++
 			default:
 				t.queued++
 			}
 		})
-	}
-}
-
-// checkRecipient compares a recipient's state with what the next hop has done.
-func (e *expectation) checkRecipient(a *event.Accepted, r *api.RecipientState) {
-	key := arrival{a.HeaderID, r.Address}
-	if r.MayBeDelivered || r.State == "delivered" {
-		delete(e.unexplained, key)
-	}
-	switch {
-	case r.MayBeDelivered, r.Merged, r.State == "expanded": // another recipient can have the same key
-	case e.received[key] != (r.State == "delivered"):
-		e.log.complain("%s is %s for %s, but received: %t", a.ID, r.State, r.Address, e.received[key])
-	case r.State == "failed" && !strings.HasPrefix(r.Address, "gone"):
-		e.log.complain("%s has failed for %s, which the next hop does not reject", a.ID, r.Address)
-	}
-}
-
-// checkSummary compares what a message's summary says about each address with what the next hop has received.
-func (e *expectation) checkSummary(a *event.Accepted, show *api.ShowResponse) {
-	summary := presenter.NewMessagePage(presenter.Clock{Now: time.Now(), Zone: time.UTC}, a.ID, show, false).StatusSummary
-	for _, r := range a.Envelope.Recipients {
-		address := r.Address.String()
-		targets := figureAliases[address]
-		if targets == nil {
-			targets = []string{address}
-		}
-		reached := 0
-		for _, to := range targets {
-			if e.received[arrival{a.HeaderID, to}] {
-				reached++
-			}
-		}
-		_, rest, listed := strings.Cut(summary, "\n"+address+": ")
-		text, _, _ := strings.Cut(rest, "\n")
-		isTrue := reached == 0
-		switch {
-		case strings.Contains(text, "may have been delivered"):
-			isTrue = slices.ContainsFunc(show.Recipients, func(r api.RecipientState) bool { return r.MayBeDelivered })
-		case strings.HasPrefix(text, "we combined it"):
-			isTrue = show.Recipients[0].Merged && a.Cause != ""
-		case strings.HasPrefix(text, "delivered to some"):
-			isTrue = reached > 0 && reached < len(targets)
-		case strings.HasPrefix(text, "delivered after we sent it again"): // to another address, which has its own summary
-			isTrue = len(show.Resends) > 0
-		case strings.HasPrefix(text, "delivered"):
-			isTrue = reached == len(targets)
-		}
-		if !listed || !isTrue {
-			e.log.complain("%s has reached %d of %d for %s, but its summary is %q", a.ID, reached, len(targets), address, summary)
-		}
 	}
 }
 
@@ -194,10 +141,10 @@ func (n *nodeFigures) compare(what string, got, want any) {
 	}
 }
 
-// compareCounts compares statistics, which have no removed and queued recipients.
+// compareCounts compares statistics, which count only the delivered and the failed recipients.
 func (n *nodeFigures) compareCounts(what string, name figureName, c api.Counts) {
 	want := n.tallies[name]
-	got := tally{int64(c.Messages), int64(c.Recipients), int64(c.Delivered), int64(c.Failed), want.removed, want.queued}
+	got := tally{int64(c.Messages), int64(c.Recipients), int64(c.Delivered), int64(c.Failed), want.removed, want.queued, want.dropped, want.sandboxed}
 	if name.by == "domain" { // only envelopes count as messages
 		got.messages = 0
 	}
@@ -213,7 +160,7 @@ func (n *nodeFigures) checkCharts() {
 		}
 	}
 	for _, q := range requests {
-		chart := mustSucceed(n.client.Chart(n.cluster.t.Context(), q))
+		chart := mustSucceed(n.client.Call(n.cluster.t.Context(), api.ProcChartShow, q))
 		name := figureName{q.Kind, q.Name}
 		if q.Period == api.PeriodLive { // it counts no messages
 			chart.Total.Messages = uint64(n.tallies[name].messages)
@@ -225,7 +172,7 @@ func (n *nodeFigures) checkCharts() {
 		}
 		n.compareCounts("the points of the last "+q.Period, name, sum)
 	}
-	host := mustSucceed(n.client.Chart(n.cluster.t.Context(), api.ChartRequest{Kind: "host", Name: figureHop}))
+	host := mustSucceed(n.client.Call(n.cluster.t.Context(), api.ProcChartShow, api.ChartRequest{Kind: "host", Name: figureHop}))
 	n.compare("the deliveries to the host", int64(host.Total.Delivered), n.tallies[figureName{}].delivered)
 }
 
@@ -239,7 +186,8 @@ func (n *nodeFigures) checkRankings() {
 					rows[name] = api.Counts{}
 				}
 			}
-			for _, row := range mustSucceed(n.client.Top(n.cluster.t.Context(), api.TopRequest{GroupBy: by, Period: last, Limit: 1000})).Rows {
+			for _, row := range mustSucceed(n.client.Call(n.cluster.t.Context(),
+				api.ProcTopList, api.TopRequest{GroupBy: by, Period: last, Limit: 1000})).Rows {
 				rows[figureName{by, row.Name}] = row.Counts
 			}
 			for name, counts := range rows {
@@ -252,14 +200,14 @@ func (n *nodeFigures) checkRankings() {
 // checkReports compares the reports of the month that has ended and of the one that has begun.
 func (n *nodeFigures) checkReports() {
 	tallyOf := func(r api.ReportRow) tally {
-		return tally{r.Messages, r.Accepted, r.Delivered, r.Failed, r.Removed, r.Queued}
+		return tally{r.Messages, r.Accepted, r.Delivered, r.Failed, r.Removed, r.Queued, r.Dropped, r.Sandboxed}
 	}
 	for _, month := range []struct {
 		name, day  string
 		days       int
 		inProgress bool
 	}{{"2000-01", "2000-01-31", 31, false}, {"2000-02", "2000-02-01", 1, true}} {
-		report := mustSucceed(n.client.Report(n.cluster.t.Context(), api.ReportRequest{Month: month.name}))
+		report := mustSucceed(n.client.Call(n.cluster.t.Context(), api.ProcReportShow, api.ReportRequest{Month: month.name}))
 		if len(report.Days) != month.days || report.InProgress != month.inProgress || report.Total.Messages == 0 || len(report.Missing) > 0 {
 			n.log.complain("the report of %s on %s is %+v", month.name, n.name, report)
 		}
@@ -279,12 +227,12 @@ func (n *nodeFigures) checkReports() {
 // checkQueue compares the queue counts.
 func (n *nodeFigures) checkQueue() {
 	ctx := n.cluster.t.Context()
-	all := mustSucceed(n.client.Count(ctx, api.CountRequest{}))
+	all := mustSucceed(n.client.Call(ctx, api.ProcQueueCount, api.CountRequest{}))
 	n.compare("the queued and the held messages", [2]uint64{all.Total, all.Held}, [2]uint64{n.queued, n.queued})
-	points := mustSucceed(n.client.Chart(ctx, api.ChartRequest{Period: "hour"})).Points
+	points := mustSucceed(n.client.Call(ctx, api.ProcChartShow, api.ChartRequest{Period: "hour"})).Points
 	n.compare("the chart of the queue", *points[len(points)-1].Queue, n.queued)
 	queued := map[string]int64{}
-	for _, group := range mustSucceed(n.client.Count(ctx, api.CountRequest{GroupBy: "domain"})).Ages.Groups {
+	for _, group := range mustSucceed(n.client.Call(ctx, api.ProcQueueCount, api.CountRequest{GroupBy: "domain"})).Ages.Groups {
 		for _, count := range group.Recipients {
 			queued[group.Name] += int64(count)
 		}
@@ -292,6 +240,27 @@ func (n *nodeFigures) checkQueue() {
 	for name, want := range n.tallies {
 		if name.by == "domain" {
 			n.compare("the queued recipients of "+name.name, queued[name.name], want.queued)
+		}
+	}
+}
+
+// checkLists compares the figures of each application with the lists that they open.
+func (n *nodeFigures) checkLists() {
+	for _, name := range []string{"shop", "news"} {
+		want := n.tallies[figureName{"application", name}]
+		for terms, figure := range map[string]int64{
+			"": want.accepted, "is:delivered": want.delivered, "is:failed": want.failed, "is:dropped": want.dropped, "is:sandboxed": want.sandboxed,
+		} {
+			query := "application:" + name + " -is:generated " + terms
+			found := mustSucceed(n.client.Call(n.cluster.t.Context(), api.ProcMessageSearch, api.SearchRequest{Query: query, Limit: 1000})).Messages
+			recipients := int64(0)
+			for i := range found {
+				recipients += int64(found[i].Matched)
+			}
+			n.compare("the recipients of "+query, recipients, figure)
+			if terms == "" {
+				n.compare("the messages of "+query, int64(len(found)), want.messages)
+			}
 		}
 	}
 }

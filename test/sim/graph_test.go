@@ -1,6 +1,7 @@
 package sim_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -12,7 +13,9 @@ import (
 
 	"quorumta/delivery"
 	"quorumta/delivery/route"
+	"quorumta/delivery/site"
 	"quorumta/delivery/suspension"
+	"quorumta/delivery/transport"
 	"quorumta/dns"
 	"quorumta/mail"
 	"quorumta/policy"
@@ -30,6 +33,8 @@ type mailGraph struct {
 	text    strings.Builder // describes the routers
 	sending sync.WaitGroup
 	cancel  context.CancelFunc // ends the load
+	// repeatDelay, unless it is 0, replaces the simulation's short wait after an unanswered final dot.
+	repeatDelay time.Duration
 	// submitted counts the graph's messages, and rejected the recipients of DSNs that were rejected.
 	submitted, rejected atomic.Int64
 }
@@ -105,6 +110,8 @@ func (g *mailGraph) addresses(limit int) (list []string) {
 func (g *mailGraph) configure(view nodeView, r delivery.Rules) delivery.Rules {
 	if g != nil {
 		r.Router = view.newRouter(graphZone{graph: g}, g.routers)
+		r.RepeatDelay = cmp.Or(g.repeatDelay, r.RepeatDelay)
+		r.Transports = map[string]site.Transport{discardTransport: {Local: transport.Discard{}}}
 		r.DSN.DoubleBounces, r.DSN.BounceCopyTo = true, g.copyTo
 		r.OnResult = func(_ context.Context, f *policy.Input, failed bool) {
 			if f.IsDSN && failed {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"quorumta/cluster/control"
-	"quorumta/internal/formatversion"
 )
 
 // incident names a sequence of faults and administrative actions that independent random faults are unlikely
@@ -143,8 +142,6 @@ func (c *Cluster) resize(least, most, witnesses int) bool {
 			c.operator.shrink(others[0])
 		case len(full) > most:
 			c.operator.shrink(full[1+c.random.IntN(len(full)-1)])
-		case len(others) < witnesses && c.newestMap().FormatVersion < formatversion.Certificates:
-			c.operator.upgrade() // the scheduled upgrade is skipped if the operator is busy
 		case len(others) < witnesses:
 			c.operator.addWitness()
 		default:

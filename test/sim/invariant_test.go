@@ -33,6 +33,7 @@ func (c *Cluster) checkInvariants() {
 	c.checkIdentities()
 	c.checkExclusiveLeaders()
 	c.checkSoleMembers()
+	c.decisions.checkKnown(c)
 	if now := time.Now(); !now.Before(c.invariants.next) {
 		c.invariants.next = now.Add(500 * time.Millisecond)
 		c.checkMajoritiesServe()
@@ -133,7 +134,8 @@ func (c *Cluster) checkFollowersStore() {
 				_, has := state.History(view, x.id)
 				done()
 				if !has && p.status(s.ID).Applied >= x.index { // unless its state was replaced meanwhile
-					c.log.complain("NOT STORED: %s follows %s in shard %d and claims entry %d, but lacks its message %s", p.node.Name(), x.leader.node.Name(), s.ID, x.index, x.id)
+					c.log.complain("NOT STORED: %s follows %s in shard %d and claims entry %d, but lacks its message %s",
+						p.node.Name(), x.leader.node.Name(), s.ID, x.index, x.id)
 				}
 			}
 		}

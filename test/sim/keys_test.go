@@ -11,7 +11,6 @@ import (
 
 	"quorumta/cluster/control"
 	"quorumta/internal/encryption"
-	"quorumta/internal/formatversion"
 )
 
 // encryptionStart says when the nodes of a run get their first key.
@@ -165,7 +164,7 @@ func (a *keyAdmin) healthyProcess(c *Cluster) *process {
 // storeSecret makes one attempt to store the secret, unless the cluster has it.
 func (a *keyAdmin) storeSecret(c *Cluster) {
 	p := a.healthyProcess(c)
-	if p == nil || p.node.Map().CheckItemsSupported() != nil || p.node.Map().NewestItem(secretName).Number != 0 || !p.gate.enter() {
+	if p == nil || p.node.Map().NewestItem(secretName).Number != 0 || !p.gate.enter() {
 		return
 	}
 	go func() {
@@ -210,7 +209,7 @@ func (a *keyAdmin) stop(c *Cluster) {
 
 // check expects a healthy cluster with an empty queue. The newest key must then become the only one in use.
 func (a *keyAdmin) check(c *Cluster) {
-	if a == nil || c.log.failed() || c.newestMap().FormatVersion < formatversion.Encryption { // the upgrade may have been skipped
+	if a == nil || c.log.failed() {
 		return
 	}
 	if len(a.lines) == 0 { // the run was too short

@@ -44,7 +44,7 @@ func layoutOf(seed uint64) layout {
 	l.late, l.absent = seed%7 < 3 && l.nodes > 1, seed%7 == 2 && l.nodes > 2
 	switch {
 	case seed%5 == 2:
-		l.level, l.upgrade = formatversion.Newest-1-int(seed/5%(formatversion.Newest-5)), true // down to version 5
+		l.level, l.upgrade = formatversion.Released, true
 	case seed%5 == 4:
 		l.witness = l.nodes > 1
 	}

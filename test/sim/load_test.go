@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"quorumta/internal/encryption"
-	"quorumta/internal/formatversion"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
@@ -90,10 +89,8 @@ type load struct {
 	// once overrides again for new messages. resubmitting counts the earlier ones that are still being sent.
 	once         atomic.Bool
 	resubmitting atomic.Int64
-	// upgraded is set if the cluster started with an older version.
-	upgraded bool
-	sending  sync.WaitGroup
-	messages []*testMessage // read after sending
+	sending      sync.WaitGroup
+	messages     []*testMessage // read after sending
 	// others holds the messages that run has not generated.
 	others []*testMessage
 }
@@ -142,7 +139,7 @@ func (s *load) draw() *testMessage {
 	if r.IntN(20) == 0 {
 		l.to = append(l.to, "nobody@sink2.example")
 	}
-	l.again = s.again && !s.once.Load() && !l.smtp && s.cluster.minFormatVersion(s.upgraded) == formatversion.Newest // older format versions cannot deduplicate
+	l.again = s.again && !s.once.Load() && !l.smtp
 	return l
 }
 

@@ -146,7 +146,10 @@ func (o *operator) join(name string, witness bool) []step {
 			return true
 		},
 		o.command(name, func(ctx context.Context, node *cluster.Node) error {
-			return node.Join(ctx, control.Member{Name: name, Incarnation: fmt.Sprintf("j%d", o.joined), Address: m.seeds[name], Version: "sim", MaxFormatVersion: m.level, Zone: m.zone, Witness: witness})
+			return node.Join(ctx, control.Member{
+				Name: name, Incarnation: fmt.Sprintf("j%d", o.joined), Address: m.seeds[name], Version: "sim",
+				MaxFormatVersion: m.level, Zone: m.zone, Witness: witness,
+			})
 		}),
 		do(func() { m.idle = false; o.cluster.Start(name) }),
 	}
@@ -287,7 +290,9 @@ func drawChange(r *rand.Rand, at time.Duration) fault {
 
 // enroll creates the machine for a joining node. It stays idle until the join has been accepted.
 func (c *Cluster) enroll(name string, others map[string]string, witness bool) *machine {
-	m := &machine{name: name, diskID: c.lineage.newDisk(), idle: true, witness: witness, zone: c.zoneFor(name), level: formatversion.Newest, disk: stalls.NewDisk()}
+	m := &machine{
+		name: name, diskID: c.lineage.newDisk(), idle: true, witness: witness, zone: c.zoneFor(name), level: formatversion.Newest, disk: stalls.NewDisk(),
+	}
 	m.seeds = maps.Clone(others)
 	m.seeds[name] = name + ":7900"
 	c.log.logf("%s is to join", name)

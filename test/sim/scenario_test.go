@@ -139,7 +139,8 @@ func TestReturningNodeCountsTowardQuorum(t *testing.T) {
 		const takeover = 3 * time.Second
 		for _, l := range v.messages {
 			if l.node != dead && l.at.After(from.Add(takeover)) && (l.result != acknowledged || l.elapsed > time.Second) {
-				log.complain("message %s on %s at %s, %s after %s died: %s after %s, %q", l.id, l.node, log.clock(l.at), l.at.Sub(from), dead, l.result, l.elapsed, l.reply)
+				log.complain("message %s on %s at %s, %s after %s died: %s after %s, %q",
+					l.id, l.node, log.clock(l.at), l.at.Sub(from), dead, l.result, l.elapsed, l.reply)
 			}
 		}
 	})

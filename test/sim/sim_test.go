@@ -36,7 +36,8 @@ func TestMain(m *testing.M) {
 }
 
 // Under any faults, no acknowledged message is lost, no refused message is delivered, every duplicate is
-// recorded as in doubt, and all replicas are equal. A seed reproduces the fault schedule but not the
+// recorded as in doubt, all replicas are equal, and the operator's decisions hold.
+// A seed reproduces the fault schedule but not the
 // interleaving, because Raft's timers are random. Each seed runs in its own process, which frees the memory of
 // the killed nodes.
 func TestSchedules(t *testing.T) {
@@ -131,7 +132,8 @@ func play(t *testing.T, seed uint64, log *runLog) {
 	if !*noKeys {
 		l.keys = newKeyAdmin(l.encryption, seed)
 	}
-	s = s.with(l.clocks.draw(*lasting)).with(drawSnapshots(random, *lasting))
+	s = s.with(l.clocks.draw(*lasting)).with(drawSnapshots(random, *lasting)).with(drawDecisions(rand.New(rand.NewPCG(seed, 72)), *lasting))
+	s = s.with(drawCredentials(rand.New(rand.NewPCG(seed, 80)), *lasting))
 	log.logf("seed %d, %+v; fault schedule, in seconds:\n%s", seed, l, s)
 	defer func() {
 		if log.failed() {
@@ -141,10 +143,13 @@ func play(t *testing.T, seed uint64, log *runLog) {
 	runLoad(t, l, seed, log, func(c *Cluster, k *sink, in *load) {
 		c.net.SetLatency(distances(seed))
 		s.play(c, k)
+		paused := c.decisions.finish(c, k)
+		c.credentials.finished.Store(true)
 		if !*noIncident {
 			l.incident.play(c, k, in)
 			in.others = c.playNodeFaults(k, in, rand.New(rand.NewPCG(seed, 5)))
 		}
+		in.others = append(in.others, paused...)
 		c.checkUsage = true
 	})
 }
@@ -172,12 +177,13 @@ func distances(seed uint64) func(from, to string) time.Duration {
 func runLoad(t *testing.T, l layout, seed uint64, log *runLog, f func(*Cluster, *sink, *load)) verdict {
 	c := NewCluster(t, l, rand.New(rand.NewPCG(seed, 1)), log)
 	k := newSink(c.net, rand.New(rand.NewPCG(seed, 2)))
+	k.onDelivery = c.decisions.recordDelivery
 	if err := k.open(); err != nil {
 		t.Fatal(err)
 	}
 	defer k.close()
 	defer c.Close()
-	in := &load{cluster: c, random: rand.New(rand.NewPCG(seed, 3)), every: 50 * time.Millisecond, again: l.again, upgraded: l.level != 0}
+	in := &load{cluster: c, random: rand.New(rand.NewPCG(seed, 3)), every: 50 * time.Millisecond, again: l.again}
 	c.clocks.start(c, in)
 	ctx, cancel := context.WithCancel(context.Background())
 	loaded := make(chan struct{})
@@ -192,6 +198,7 @@ func runLoad(t *testing.T, l layout, seed uint64, log *runLog, f func(*Cluster, 
 	c.heal(k)
 	<-loaded
 	c.awaitSettled()
+	c.decisions.checkAgreement(c)
 	c.graph.checkEarly(c)
 	defer c.graph.check(c)
 	c.clocks.check(c, in, k)

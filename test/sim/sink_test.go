@@ -23,6 +23,8 @@ type copyOf struct {
 // sink is the destination SMTP server. It counts the copies of each message per recipient.
 type sink struct {
 	net *sim.Network
+	// onDelivery, if set before open, is called with the node and the sender of each message.
+	onDelivery func(node, from string)
 
 	mu       sync.Mutex
 	behavior sinkBehavior
@@ -142,7 +144,7 @@ func (s *sink) serve(conn net.Conn) {
 				resp = "503 5.5.1 no recipients"
 				break
 			}
-			if !send("354 go on") || !s.data(c, from, to, send) {
+			if !send("354 go on") || !s.data(c, conn.RemoteAddr().String(), from, to, send) {
 				return
 			}
 			continue
@@ -181,7 +183,7 @@ func (s *sink) rcpt(to string) string {
 }
 
 // data receives the content and replies. It returns false if the connection must close.
-func (s *sink) data(c *textproto.Conn, from string, to []string, send func(string) bool) bool {
+func (s *sink) data(c *textproto.Conn, client, from string, to []string, send func(string) bool) bool {
 	content, err := io.ReadAll(c.DotReader())
 	if err != nil {
 		return false
@@ -196,6 +198,10 @@ func (s *sink) data(c *textproto.Conn, from string, to []string, send func(strin
 	}
 	luck -= mood.closeLost
 	s.record(from, to, string(content))
+	if s.onDelivery != nil {
+		node, _, _ := strings.Cut(client, ":")
+		s.onDelivery(node, from)
+	}
 	if luck >= 0 && luck < mood.closeKept {
 		return false
 	}

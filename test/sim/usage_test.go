@@ -67,14 +67,10 @@ func (c *Cluster) checkDiskUsage() {
 	c.awaitBaseline("with an idle shard")
 }
 
-// inOneZone reports whether mail must reach two zones and only one is left, or the upgrade to a format version
-// that records zones was skipped. The cluster is then right to reject all mail.
+// inOneZone reports whether mail must reach two zones and only one is left.
+// The cluster is then right to reject all mail.
 func (c *Cluster) inOneZone() bool {
 	zone := c.machines[c.names[0]].zone
-	const zonedLevel = 7
-	if p := c.process(c.names[0]); zone != "" && p != nil && p.node.Map().FormatVersion < zonedLevel {
-		return true
-	}
 	if zone != "" && len(c.fullMembers()) == 1 {
 		return true // a witness replicates no shard of a sole full member
 	}

@@ -263,8 +263,10 @@ func judge(messages []*testMessage, k *sink, rec *record, log *runLog) (faults [
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	blame := func(l *testMessage, format string, args ...any) {
-		faults = append(faults, fmt.Sprintf("message %s (%s by smtp=%t on %s at %s, %q, queued as %v): ", l.id, l.result, l.smtp, l.node, log.clock(l.at), l.reply, rec.queueIDs[l.id])+
-			fmt.Sprintf(format, args...))
+		faults = append(faults,
+			fmt.Sprintf("message %s (%s by smtp=%t on %s at %s, %q, queued as %v): ",
+				l.id, l.result, l.smtp, l.node, log.clock(l.at), l.reply, rec.queueIDs[l.id])+
+				fmt.Sprintf(format, args...))
 	}
 	for _, l := range messages {
 		if l.result != permanent && log.mayBeRolledBack(l) {
@@ -322,7 +324,8 @@ func judgeCopies(l *testMessage, k *sink, rec *record, id mail.MessageID, rolled
 		case copies == 0 && !rec.removed[id]:
 			faults = append(faults, fmt.Sprintf("LOST: message %s (%s, %s) never reached %s", l.id, id, l.result, to))
 		case copies > maximum && !rolledBack:
-			faults = append(faults, fmt.Sprintf("COPIES: message %s (%s, %s) arrived %d times at %s, but the history explains at most %d", l.id, id, l.result, copies, to, maximum))
+			faults = append(faults,
+				fmt.Sprintf("COPIES: message %s (%s, %s) arrived %d times at %s, but the history explains at most %d", l.id, id, l.result, copies, to, maximum))
 		}
 	}
 	return faults

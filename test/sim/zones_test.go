@@ -48,7 +48,8 @@ func TestSingleZoneAcceptsNoMail(t *testing.T) {
 			during := l.at.After(cut.Add(soon)) && l.at.Add(l.pause).Before(healed)
 			switch {
 			case during && (l.result == acknowledged || l.elapsed > time.Second):
-				log.complain("message %s on %s at %s, %s after the cut: %s after %s, %q", l.id, l.node, log.clock(l.at), l.at.Sub(cut), l.result, l.elapsed, l.reply)
+				log.complain("message %s on %s at %s, %s after the cut: %s after %s, %q",
+					l.id, l.node, log.clock(l.at), l.at.Sub(cut), l.result, l.elapsed, l.reply)
 			case l.at.After(healed.Add(soon)) && l.result != acknowledged:
 				log.complain("message %s on %s at %s, %s after the zone was back: %s, %q", l.id, l.node, log.clock(l.at), l.at.Sub(healed), l.result, l.reply)
 			case inTwo && l.result == acknowledged:
@@ -74,7 +75,9 @@ func TestSurvivingZoneHasAllAcknowledgedMail(t *testing.T) {
 			c.PowerLoss(name, 0)
 		}
 		disk := c.machines["n3"].disk.PowerLoss(100, rand.New(rand.NewPCG(1, 1)))
-		s, err := store.Open(store.Options{Dir: "data", FS: disk, MemoryBytes: 8 << 20, Log: slog.New(slog.DiscardHandler), OnFatal: func(err error) { c.log.complain("%v", err) }})
+		s, err := store.Open(store.Options{
+			Dir: "data", FS: disk, MemoryBytes: 8 << 20, Log: slog.New(slog.DiscardHandler), OnFatal: func(err error) { c.log.complain("%v", err) },
+		})
 		if err != nil {
 			c.log.complain("open what is left: %v", err)
 			return

@@ -47,7 +47,7 @@ tests:
           - exp_labels: {severity: page, job: quorumta, shard: "2"}
             exp_annotations:
               summary: "Shard 2 has no leader: its mail is delayed"
-              description: "Restore quorum: start the nodes that are down, or repair the network between them. No accepted mail is lost."
+              description: "Restore quorum: start the nodes that are down, or repair the network between them. No accepted mail is lost. If no shard has a leader, quorumta cluster survive --for 3d keeps mail flowing from a remaining node."
               see: docs/troubleshooting.md#no-quorum
       - eval_time: 15m
         alertname: QuorumtaNodeDown

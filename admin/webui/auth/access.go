@@ -66,6 +66,24 @@ func (r Roles) permissions(t ticket) api.Permissions {
 	return p
 }
 
+// ByName returns the permissions of the named users, and of every entry that names none of them. The key of such an
+// entry is "*", a group with its prefix, or a name.
+func (r Roles) ByName(users []string) map[string]api.Permissions {
+	all := map[string]api.Permissions{}
+	for _, name := range users {
+		all[name] = r.permissions(ticket{Name: name})
+	}
+	for _, entry := range r.entries() {
+		if group, isGroup := strings.CutPrefix(entry, groupPrefix); isGroup {
+			all[entry] = r.permissions(ticket{Groups: []string{group}})
+		} else {
+			name := mail.FoldLogin(strings.TrimPrefix(entry, userPrefix))
+			all[name] = r.permissions(ticket{Name: name})
+		}
+	}
+	return all
+}
+
 // highestRole returns the highest role that applies to t, or "".
 func (r Roles) highestRole(t ticket) string {
 	for _, candidate := range []struct {
@@ -170,6 +188,9 @@ type Authenticator struct {
 	o     Options
 	users atomic.Pointer[userSettings]
 
+	grantsMu sync.Mutex // guards grants, which holds those that RecordLostGrants has last seen
+	grants   map[string]bool
+
 	mu sync.Mutex // guards the fields below
 	// confirmedAt records when each credential fingerprint was last confirmed.
 	confirmedAt map[string]time.Time
@@ -199,6 +220,7 @@ func (a *Authenticator) SetUsers(roles Roles, passwords *PasswordFile) {
 		passwords.setLogger(a.o.Log)
 	}
 	a.users.Store(&userSettings{roles, passwords})
+	a.RecordLostGrants()
 }
 
 // Passwords returns the current password file, or nil if there is none.
@@ -284,7 +306,10 @@ func (a *Authenticator) userOf(ctx context.Context, t ticket) User {
 	if t.Role != "" && a.o.HasAccess != nil && !a.o.HasAccess(t.Name, t.Until.Add(-sessionLifetime)) {
 		return User{}
 	}
-	user := User{Name: t.Name, Permissions: api.Permissions{Role: t.Role}, CanLogOut: true}
+	if t.Role == "" && a.hasLostGrant(t, users.roles) {
+		return User{}
+	}
+	user := User{Name: t.Name, Role: t.Role, CanLogOut: true}
 	if t.Role == "" {
 		user.Permissions = users.roles.permissions(t)
 	}

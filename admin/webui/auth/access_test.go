@@ -82,7 +82,8 @@ func TestPasswordLogin(t *testing.T) {
 		err                  error
 	}{
 		{"LENA", "secret", RoleOperator, nil}, {"tom", "secret", RoleViewer, nil}, {"ann", "elsewhere", RoleViewer, nil},
-		{"tom", "wrong", "", ErrBadCredentials}, {"eve", "secret", "", ErrBadCredentials}, {"eve", "elsewhere", "", ErrNoRole}, {"down", "x", "", ErrBackendUnavailable}, {"", "", "", ErrBadCredentials},
+		{"tom", "wrong", "", ErrBadCredentials}, {"eve", "secret", "", ErrBadCredentials},
+		{"eve", "elsewhere", "", ErrNoRole}, {"down", "x", "", ErrBackendUnavailable}, {"", "", "", ErrBadCredentials},
 	} {
 		v, err := logIn(x.name, x.password)
 		if user := d.Authenticate(v.request()); !errors.Is(err, x.err) || user.Role != x.role {

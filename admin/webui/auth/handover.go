@@ -34,27 +34,36 @@ func (a *Authenticator) HandoverToken(r *http.Request) string {
 
 // AcceptsHandover reports whether ResumeSession would succeed. It does not use up the token.
 func (a *Authenticator) AcceptsHandover(r *http.Request) bool {
-	_, ok := a.verifyHandover(r)
-	return ok
+	return !a.HandoverUser(r, r.PostFormValue("token")).IsZero()
+}
+
+// HandoverUser returns the user of a handover token that r brings, or the zero User if it is invalid. It does not use up the token.
+func (a *Authenticator) HandoverUser(r *http.Request, token string) User {
+	_, user := a.verifyHandover(r, token)
+	return user
 }
 
 // ResumeSession sets the cookie of the session whose handover token r posts, and reports whether that was valid. The
 // session keeps its expiry time, and logging out of any of its cookies ends all of them.
 func (a *Authenticator) ResumeSession(w http.ResponseWriter, r *http.Request) bool {
-	h, ok := a.verifyHandover(r)
-	if !ok || !a.o.Keys.revoke(context.WithoutCancel(r.Context()), referenceTo(r.PostFormValue("token")), h.Until) {
+	token := r.PostFormValue("token")
+	h, user := a.verifyHandover(r, token)
+	if user.IsZero() || !a.o.Keys.revoke(context.WithoutCancel(r.Context()), referenceTo(token), h.Until) {
 		return false
 	}
 	a.setSessionCookie(w, r, h.Session, "failover")
 	return true
 }
 
-// verifyHandover verifies the token that r posts, its origin and its session.
-func (a *Authenticator) verifyHandover(r *http.Request) (handover, bool) {
+// verifyHandover verifies a token, the origin of r and the token's session. The user is zero unless all are valid.
+func (a *Authenticator) verifyHandover(r *http.Request, token string) (handover, User) {
 	var h handover
 	origin, err := url.Parse(r.Header.Get("Origin"))
-	if err != nil || a.o.Keys.verifyToken(r.Context(), purposeHandover, r.PostFormValue("token"), &h) != nil {
-		return h, false
+	if err != nil || a.o.Keys.verifyToken(r.Context(), purposeHandover, token, &h) != nil {
+		return h, User{}
 	}
-	return h, origin.Host == h.Host && time.Now().Before(h.Until) && !a.userOf(r.Context(), h.Session).IsZero()
+	if origin.Host != h.Host || !time.Now().Before(h.Until) {
+		return h, User{}
+	}
+	return h, a.userOf(r.Context(), h.Session)
 }

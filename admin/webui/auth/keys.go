@@ -22,8 +22,8 @@ type Key struct {
 	Node   string    `json:"node,omitempty"`
 	Public []byte    `json:"public"`
 	Until  time.Time `json:"until"`
-	// Revoked maps the revoked sessions and used tokens signed with this key to their expiry times. The map is replaced, never
-	// modified.
+	// Revoked maps the revoked sessions and used tokens signed with this key to their expiry times. It also holds the
+	// grants that the key's node has lost. The map is replaced, never modified.
 	Revoked map[string]time.Time `json:"ended,omitempty"`
 
 	private ed25519.PrivateKey // nil for other nodes' keys
@@ -101,7 +101,8 @@ func (k *Keys) addKeyLocked(remoteKey Key, now time.Time) {
 	if !ok {
 		// Ignore a key that exceeds the limit, is malformed, has expired, or claims twice the lifetime that a node
 		// gives its keys.
-		if len(k.known) >= maxKeys || len(remoteKey.Public) != ed25519.PublicKeySize || !remoteKey.Until.After(now) || !remoteKey.Until.Before(now.Add(2*(rotationInterval+sessionLifetime))) {
+		if len(k.known) >= maxKeys || len(remoteKey.Public) != ed25519.PublicKeySize ||
+			!remoteKey.Until.After(now) || !remoteKey.Until.Before(now.Add(2*(rotationInterval+sessionLifetime))) {
 			return
 		}
 		remoteKey.private = nil
@@ -116,8 +117,11 @@ func (k *Keys) addKeyLocked(remoteKey Key, now time.Time) {
 // revokeLocked adds revoked sessions to a key, and drops the expired ones.
 func (k *Keys) revokeLocked(key Key, more map[string]time.Time, now time.Time) {
 	ended := map[string]time.Time{}
-	for _, revoked := range []map[string]time.Time{key.Revoked, more} {
-		maps.Copy(ended, revoked)
+	maps.Copy(ended, key.Revoked)
+	for id, until := range more {
+		if until.After(ended[id]) {
+			ended[id] = until
+		}
 	}
 	maps.DeleteFunc(ended, func(_ string, until time.Time) bool { return !until.After(now) })
 	key.Revoked = ended

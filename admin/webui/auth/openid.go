@@ -122,7 +122,8 @@ func (a *Authenticator) BeginOpenID(w http.ResponseWriter, r *http.Request, to s
 func (a *Authenticator) FinishOpenID(w http.ResponseWriter, r *http.Request) (to string, err error) {
 	var pending authState
 	c, err := r.Cookie(authStateCookie)
-	if err != nil || a.o.Keys.verifyToken(r.Context(), purposeAuthState, c.Value, &pending) != nil || time.Now().After(pending.Until) || pending.State != r.FormValue("state") {
+	if err != nil || a.o.Keys.verifyToken(r.Context(), purposeAuthState, c.Value, &pending) != nil ||
+		time.Now().After(pending.Until) || pending.State != r.FormValue("state") {
 		return "", errors.New("this login timed out or was started in another browser; log in again")
 	}
 	http.SetCookie(w, a.newCookie(authStateCookie, "", -1, http.SameSiteLaxMode))

@@ -5,6 +5,7 @@ import (
 	"crypto/rsa"
 	"encoding/json"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -46,7 +47,8 @@ func newProvider(t *testing.T) *provider {
 	}
 	result("/.well-known/openid-configuration", func(*http.Request) any {
 		return map[string]any{
-			"issuer": p.URL, "authorization_endpoint": p.URL + "/auth", "token_endpoint": p.URL + "/token", "jwks_uri": p.URL + "/keys", "userinfo_endpoint": p.URL + "/info",
+			"issuer": p.URL, "authorization_endpoint": p.URL + "/auth", "token_endpoint": p.URL + "/token",
+			"jwks_uri": p.URL + "/keys", "userinfo_endpoint": p.URL + "/info",
 			"id_token_signing_alg_values_supported": []string{"RS256"}, "scopes_supported": p.scopes,
 		}
 	})
@@ -77,10 +79,10 @@ func (p *provider) token() string {
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	claims := map[string]any{"iss": p.URL, "aud": "view", "sub": "1", "exp": time.Now().Add(time.Minute).Unix(), "iat": time.Now().Unix(), "nonce": p.asked.Get("nonce")}
-	for k, v := range p.claims {
-		claims[k] = v
+	claims := map[string]any{
+		"iss": p.URL, "aud": "view", "sub": "1", "exp": time.Now().Add(time.Minute).Unix(), "iat": time.Now().Unix(), "nonce": p.asked.Get("nonce"),
 	}
+	maps.Copy(claims, p.claims)
 	text, err := json.Marshal(claims)
 	if err != nil {
 		p.t.Fatal(err)
@@ -134,13 +136,19 @@ func TestOpenID(t *testing.T) {
 		{value: claim{"email": "max"}, info: claim{"sub": "1"}, err: "does not say that it has verified"},
 		{value: claim{"email": "lena@corp.example", "groups": []string{"staff"}}, role: RoleViewer},
 		{value: claim{"email_verified": true}, info: claim{"sub": "1", "email": "lena@corp.example"}, err: "does not say that it has verified"},
-		{value: claim{"email": "lena@corp.example"}, info: claim{"sub": "1", "email": "eve@corp.example", "email_verified": true}, err: "does not say that it has verified"},
+		{
+			value: claim{"email": "lena@corp.example"}, info: claim{"sub": "1", "email": "eve@corp.example", "email_verified": true},
+			err: "does not say that it has verified",
+		},
 		{name: "upn", value: claim{"upn": "lena@corp.example", "email": "lena@corp.example"}, info: claim{"sub": "1"}, err: "has no role"},
 
 		// Entra ID and Keycloak.
 		{value: claim{"email": "lena@corp.example", "xms_edov": true}, role: RoleOperator},
 		{value: claim{"email": "lena@corp.example", "xms_edov": false}, err: "has not verified"},
-		{value: claim{"email": "tom@corp.example", "_claim_names": claim{"groups": "src1"}, "_claim_sources": claim{"src1": claim{"endpoint": p.URL}}}, info: claim{"sub": "1"}, err: "too many"},
+		{
+			value: claim{"email": "tom@corp.example", "_claim_names": claim{"groups": "src1"}, "_claim_sources": claim{"src1": claim{"endpoint": p.URL}}},
+			info:  claim{"sub": "1"}, err: "too many",
+		},
 		{value: claim{"email": "tom@corp.example", "hasgroups": true}, info: claim{"sub": "1"}, err: "too many"},
 		{value: claim{"email": "tom@corp.example", "groups": []string{"/staff", "/guests/mail-admins"}}, role: RoleViewer},
 
@@ -182,7 +190,8 @@ func TestOpenID(t *testing.T) {
 		w = httptest.NewRecorder()
 		to, err := d.FinishOpenID(w, r)
 		v.keep(w)
-		if user := d.Authenticate(v.request()); user.Role != x.role || x.err == "" && (err != nil || to != "/cluster") || x.err != "" && (err == nil || !strings.Contains(err.Error(), x.err)) {
+		if user := d.Authenticate(v.request()); user.Role != x.role || x.err == "" && (err != nil || to != "/cluster") ||
+			x.err != "" && (err == nil || !strings.Contains(err.Error(), x.err)) {
 			t.Errorf("claims %v, UserInfo %v: got %+v, redirect %q, error %v; want role %q, error %q", x.value, x.info, user, to, err, x.role, x.err)
 		}
 	}
@@ -191,7 +200,10 @@ func TestOpenID(t *testing.T) {
 // A callback that belongs to no login from this browser is rejected.
 func TestUnsolicitedOpenIDCallbackIsRejected(t *testing.T) {
 	p := newProvider(t)
-	d := New(Options{Keys: NewKeys(noPeers), Log: slog.New(slog.DiscardHandler), OpenID: &OpenID{Issuer: p.URL, ClientID: "view", URL: "https://mail.example", Client: p.Client()}})
+	d := New(Options{
+		Keys: NewKeys(noPeers), Log: slog.New(slog.DiscardHandler),
+		OpenID: &OpenID{Issuer: p.URL, ClientID: "view", URL: "https://mail.example", Client: p.Client()},
+	})
 	r := httptest.NewRequest(http.MethodGet, "/login/openid/back?code=good&state=x", nil)
 	if _, err := d.FinishOpenID(httptest.NewRecorder(), r); err == nil {
 		t.Error("Back succeeded without a state cookie, want an error")
@@ -203,7 +215,10 @@ func TestGroupScope(t *testing.T) {
 	p := newProvider(t)
 	for _, listed := range [][]string{nil, {"openid", "groups"}} {
 		p.scopes = listed
-		d := New(Options{Keys: NewKeys(noPeers), Log: slog.New(slog.DiscardHandler), OpenID: &OpenID{Issuer: p.URL, ClientID: "view", URL: "https://mail.example", Client: p.Client()}})
+		d := New(Options{
+			Keys: NewKeys(noPeers), Log: slog.New(slog.DiscardHandler),
+			OpenID: &OpenID{Issuer: p.URL, ClientID: "view", URL: "https://mail.example", Client: p.Client()},
+		})
 		var requested []string
 		for path, err := "/login/openid", error(nil); err == nil && len(requested) < 3; {
 			v, w := &visitor{}, httptest.NewRecorder()

@@ -109,7 +109,12 @@ func (f *PasswordFile) lookupHash(name string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("cannot read the web UI password file: %w", err)
 	}
-	if f.hashes == nil || stamp != f.stamp {
+	changed := f.hashes == nil || stamp != f.stamp
+	incomplete := changed && fileutil.IsBeingWritten(f.path)
+	if incomplete && f.hashes == nil {
+		return "", fmt.Errorf("the web UI password file %w", fileutil.ErrBeingWritten)
+	}
+	if changed && !incomplete {
 		text, err := textfile.Read(f.path)
 		if err != nil {
 			return "", fmt.Errorf("cannot read the web UI password file: %w", err)
@@ -119,6 +124,14 @@ func (f *PasswordFile) lookupHash(name string) (string, error) {
 		f.reportLocked()
 	}
 	return f.hashes[mail.FoldLogin(name)], nil
+}
+
+// allHashes returns the hashes by name, as of the last time that the file was readable. The caller must not modify them.
+func (f *PasswordFile) allHashes() map[string]string {
+	_, _ = f.lookupHash("") // a login reports the error
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.hashes
 }
 
 // Has reports whether the file has a password for the name.
@@ -134,6 +147,11 @@ func (f *PasswordFile) fingerprint(name string) string {
 	if err != nil || hash == "" {
 		return "none"
 	}
+	return hashFingerprint(hash)
+}
+
+// hashFingerprint returns the fingerprint of a password hash.
+func hashFingerprint(hash string) string {
 	sum := sha256.Sum256([]byte("mark" + hash))
 	return hex.EncodeToString(sum[:6])
 }

@@ -52,7 +52,10 @@ func TestRevokedName(t *testing.T) {
 		if err != nil || a.Authenticate(after.request()).IsZero() || !a.Authenticate(before.request()).IsZero() || a.LoginWithLink(httptest.NewRecorder(), r) {
 			t.Errorf("once the name is allowed, Login() = %v; want a new session, but not the old one or the old link", err)
 		}
-		want := []string{"lena|password|", "lena|password|" + ErrBadCredentials.Error(), "lena|password|" + ErrRevoked.Error(), "lena|password|", "lena|link|" + ErrRevoked.Error()}
+		want := []string{
+			"lena|password|", "lena|password|" + ErrBadCredentials.Error(),
+			"lena|password|" + ErrRevoked.Error(), "lena|password|", "lena|link|" + ErrRevoked.Error(),
+		}
 		if !slices.Equal(recorded, want) {
 			t.Errorf("recorded logins = %q, want %q", recorded, want)
 		}

@@ -42,7 +42,9 @@ func TestPasswordsOfTeams(t *testing.T) {
 
 func TestOpenIDGroupsOfTeams(t *testing.T) {
 	p, keys, log := newProvider(t), NewKeys(noPeers), slog.New(slog.DiscardHandler)
-	d := New(Options{Roles: teamRoles(), Keys: keys, Log: log, OpenID: &OpenID{Issuer: p.URL, ClientID: "view", URL: "https://mail.example", Client: p.Client()}})
+	d := New(Options{
+		Roles: teamRoles(), Keys: keys, Log: log, OpenID: &OpenID{Issuer: p.URL, ClientID: "view", URL: "https://mail.example", Client: p.Client()},
+	})
 	v, w := &visitor{}, httptest.NewRecorder()
 	if err := d.BeginOpenID(w, v.request(), "/"); err != nil {
 		t.Fatal(err)

@@ -16,7 +16,19 @@ func (t *timelineBuilder) addActionRow(e *api.Event, subject Line) {
 	case "accepted":
 		t.addAccepted(e)
 	case "expanded":
-		t.appendRow(e, stateExpanded, NewLine(subject, " is an alias for ", newRecipients(e)))
+		members := newRecipients(e)
+		if len(e.Into) == 0 {
+			members = NewLine("addresses that were already recipients")
+		}
+		t.appendRow(e, stateExpanded, NewLine(subject, " is an alias for ", members))
+	case "dropped":
+		t.appendRow(e, stateDropped, NewLine(subject, ": ", Untrusted(e.Reason)))
+	case "sandboxed":
+		text := NewLine(subject, " got no mail, because ", e.Reason)
+		if len(e.Into) > 0 {
+			text = NewLine(text, ". It goes to ", newRecipients(e), " instead")
+		}
+		t.appendRow(e, stateSandboxed, text)
 	case "held":
 		t.appendRow(e, stateHeld, actor)
 	case "released", "resumed":
@@ -70,6 +82,9 @@ func describeClient(acceptance *api.Acceptance) Line {
 	}
 	if acceptance.Login != "" {
 		l = NewLine(l, ", authenticated as ", Untrusted(acceptance.Login))
+	}
+	if acceptance.Credential != "" {
+		l = NewLine(l, " with credential ", Untrusted(acceptance.Credential))
 	}
 	return l
 }

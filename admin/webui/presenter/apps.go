@@ -1,60 +1,79 @@
 package presenter
 
 import (
+	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"quorumta/admin/api"
+	"quorumta/queue/search/syntax"
 )
 
 // Apps is the data of the applications page.
 type Apps struct {
 	Headline, Detail Line
-	Issues           []Issue
-	Rows             []AppRow
+	// Class selects the color of the headline.
+	Class  string
+	Issues []Issue
+	Rows   []AppRow
 	// Unknown says which figures could not be read.
 	Unknown []string
 }
 
 // AppRow is one application in the list.
 type AppRow struct {
-	Name, Sent, Failed, Webhooks Line
-	State                        State
-	Suppressed, Keys             string
+	Name, Recipients, Failed, Webhooks Line
+	States                             []State
+	Quota, Suppressed                  string
 }
 
 // App is the data of one application's page.
 type App struct {
-	Headline, Detail Line
-	// Class selects the color of the headline.
-	Class   string
+	Name    Line
+	States  []State
 	Issues  []Issue
 	Actions []Button
 	Figures []Figure
 	Unknown []string
 	Day     *Chart
-	Quotas  []Fact
+	// Quotas shows those whose use is known, and UnknownQuotas the others.
+	Quotas        []Meter
+	UnknownQuotas []Fact
+	// Settings is empty if the application has no entry, and Sandbox is nil if it has no sandbox.
+	Settings []Fact
+	Sandbox  *AppSandbox
+
+	Credentials Credentials
+	Webhooks    Webhooks
 	// Each list has a sentence that replaces it if it is empty.
-	Failures                               []SearchRow
-	Webhooks                               []WebhookRow
-	Suppressions                           []SuppressionRow
-	NoFailures, NoWebhooks, NoSuppressions string
-	Keys                                   string
+	Failures                   []SearchRow
+	Suppressions               []SuppressionRow
+	NoFailures, NoSuppressions string
 	// Others is the number of suppressions that are not listed.
 	Others int
 }
 
 // AppAccess says what a user may do with an application.
 type AppAccess struct {
+	User string
 	// Operate allows pausing it and ending a pause. EndSuspension also allows ending an administrator's suspension.
 	Operate, EndSuspension bool
+	AddCredentials         bool
 }
 
-// WebhookRow is one webhook of an application.
-type WebhookRow struct {
-	Name, Host, Events, At string
-	Response               Line
-	State                  State
+// Owns reports whether a pause or suspension is the user's own.
+func (u AppAccess) Owns(s api.SiteSuspension) bool { return strings.EqualFold(s.Owner, u.User) }
+
+// MayEnd reports whether the user may end a pause or suspension.
+func (u AppAccess) MayEnd(s api.SiteSuspension) bool {
+	return u.EndSuspension || (u.Operate && s.Pause)
+}
+
+// MayStop reports whether the user can pause or suspend an application, which must have its details.
+func (u AppAccess) MayStop(a *api.ApplicationStatus) bool {
+	takesUsersPlace := func(s api.SiteSuspension) bool { return s.Pause != u.EndSuspension && !u.Owns(s) && a.SinglePause }
+	return u.Operate && !slices.ContainsFunc(a.Suspensions, takesUsersPlace)
 }
 
 // SuppressionRow is one suppressed recipient.
@@ -74,28 +93,31 @@ const unknownFigure = "unknown"
 
 // NewAppsPage builds the applications page, with their problems and mail counts.
 func NewAppsPage(c Clock, list *api.ApplicationList) Apps {
-	out := Apps{Headline: NewLine("Applications"), Unknown: list.Unknown}
-	failing := 0
+	out := Apps{Headline: NewLine("Applications"), Unknown: list.Unknown, Issues: applicationIssues(c, list)}
+	troubled := uint64(0)
 	for i := range list.Applications {
 		a := &list.Applications[i]
-		for _, issue := range slices.Concat(appSuspensionIssues(c, a), webhookIssues(a)) {
-			issue.Link = NewLine(TextLink(AppURL(a.Name), "View application"))
-			out.Issues = append(out.Issues, issue)
+		issues := appIssues(c, a)
+		if needsAttention(issues) {
+			troubled++
 		}
-		failing += len(webhookIssues(a))
 		out.Rows = append(out.Rows, AppRow{
-			Name: NewLine(NameLink(AppURL(a.Name), a.Name)), State: appState(a), Webhooks: webhookStatus(a),
-			Sent:       figureLink(volumeFigure(a, "", "", func(c *api.Counts) uint64 { return c.Recipients })),
+			Name: NewLine(NameLink(AppURL(a.Name), a.Name)), States: appStates(a, issues), Webhooks: webhookStatus(a),
+			Recipients: figureLink(volumeFigure(a, "", "", func(c *api.Counts) uint64 { return c.Recipients })),
 			Failed:     figureLink(volumeFigure(a, "", " is:failed", func(c *api.Counts) uint64 { return c.Failed })),
-			Suppressed: optionalCount(a.Suppressed), Keys: optionalCount(a.Keys),
+			Suppressed: optionalCount(a.Suppressed), Quota: fullestQuota(a),
 		})
 	}
 	switch {
+	case len(out.Rows) == 0 && len(list.Stale) > 0:
+		out.Headline = NewLine("The applications are unknown")
 	case len(out.Rows) == 0:
 		out.Headline = NewLine("No application is declared")
-		out.Detail = NewLine("Add an entry to the applications section of the configuration, or create a key with “quorumta api key”.")
-	case failing > 0:
-		out.Headline = NewLine(Plural(uint64(failing), "webhook is failing", "webhooks are failing"))
+		out.Detail = NewLine("An application is a program or device that sends mail. Give it an entry in the applications section of the ",
+			TextLink("/config", "configuration"), " to see its mail here, and to give it a quota and credentials.")
+	case troubled > 0:
+		out.Headline = NewLine(Plural(troubled, "application needs", "applications need"), " attention")
+		out.Class = "deferred"
 	}
 	return out
 }
@@ -104,36 +126,91 @@ func NewAppsPage(c Clock, list *api.ApplicationList) Apps {
 func NewAppPage(c Clock, list *api.ApplicationList, day *api.Chart, access AppAccess) App {
 	a := &list.Applications[0]
 	out := App{
-		Headline: NewLine(Untrusted(a.Name)), Unknown: list.Unknown, Figures: appFigures(a), Day: dayChart(c, "application", day), Keys: optionalCount(a.Keys),
+		Name: NewLine(Untrusted(a.Name)), Issues: appIssues(c, a), Unknown: list.Unknown, Figures: appFigures(a), Day: dayChart(c, "application", day),
 		Actions: appButtons(a, access), Suppressions: SuppressionRows(c, a.Name, a.SuppressedRecipients),
+		Settings: appSettings(a.Settings), Sandbox: newAppSandbox(c, a), Credentials: newCredentials(c, a, access), Webhooks: newWebhooks(c, a),
 		NoFailures:     emptyOrUnknown(a.Failures != nil, "No message of the last 24 hours has failed."),
-		NoWebhooks:     emptyOrUnknown(a.Webhooks != nil, "The application has no webhook."),
 		NoSuppressions: emptyOrUnknown(a.Suppressed != nil, "No recipients are suppressed."),
 	}
-	if issues := slices.Concat(appSuspensionIssues(c, a), quotaIssues(a), webhookIssues(a)); len(issues) > 0 {
-		first := issues[0]
-		out.Headline = first.Title
-		out.Class = first.Class
-		out.Detail = first.Advice
-		out.Issues = issues[1:]
-	}
+	out.States = appStates(a, out.Issues)
 	if a.Suppressed != nil {
 		out.Others = *a.Suppressed - len(out.Suppressions)
 	}
 	for _, q := range a.Quotas {
-		used := unknownFigure
-		if q.Used != nil {
-			used = FormatCount(uint64(max(*q.Used, 0)))
+		label := strings.ToUpper(q.Unit[:1]) + q.Unit[1:]
+		if q.Used == nil {
+			out.UnknownQuotas = append(out.UnknownQuotas, Fact{label, NewLine("The use of ", describeQuota(q), " is unknown.")})
+			continue
 		}
-		out.Quotas = append(out.Quotas, Fact{strings.ToUpper(q.Unit[:1]) + q.Unit[1:], NewLine(used, " of ", FormatCount(uint64(q.Limit)), " per ", q.Period())})
+		out.Quotas = append(out.Quotas, Meter{Label: label, Used: uint64(max(*q.Used, 0)), Limit: uint64(q.Limit), Text: NewLine(describeQuotaUse(q))})
 	}
 	for i := range a.Failures {
 		out.Failures = append(out.Failures, foundRow(c, &a.Failures[i]))
 	}
-	for i := range a.Webhooks {
-		out.Webhooks = append(out.Webhooks, webhookRow(c, &a.Webhooks[i]))
-	}
 	return out
+}
+
+// describeQuota words a quota as "500 messages per 1h".
+func describeQuota(q api.Quota) string {
+	return Plural(uint64(q.Limit), strings.TrimSuffix(q.Unit, "s"), q.Unit) + " per " + q.Period()
+}
+
+// describeQuotaUse words a quota whose use is known as "2 of 500 messages per 1h".
+func describeQuotaUse(q api.Quota) string {
+	return FormatCount(uint64(max(*q.Used, 0))) + " of " + describeQuota(q)
+}
+
+// fullestQuota describes the use of the quota that is closest to its limit.
+func fullestQuota(a *api.ApplicationStatus) string {
+	switch {
+	case len(a.Quotas) == 0:
+		return "none"
+	case a.HasUnknownQuota():
+		return unknownFigure
+	}
+	share := func(q api.Quota) float64 {
+		if q.IsExhausted() { // also a limit of 0
+			return 1
+		}
+		return float64(*q.Used) / float64(q.Limit)
+	}
+	return describeQuotaUse(slices.MaxFunc(a.Quotas, func(x, y api.Quota) int { return cmp.Compare(share(x), share(y)) }))
+}
+
+// maxShownValues limits the values of one setting.
+const maxShownValues = 50
+
+// appSettings lists the settings of an entry, with the meaning of those that are not set. s may be nil.
+func appSettings(s *api.ApplicationSettings) []Fact {
+	if s == nil {
+		return nil
+	}
+	fact := func(label, unset string, values ...string) Fact {
+		var pieces []Piece
+		for _, value := range values {
+			if value != "" {
+				pieces = append(pieces, Untrusted(value))
+			}
+		}
+		if len(pieces) == 0 {
+			return Fact{label, NewLine(unset)}
+		}
+		return Fact{label, joinList(maxShownValues, pieces)}
+	}
+	loginOrigin := "anywhere"
+	if len(s.Clients) > 0 {
+		loginOrigin = "its clients with a credential, and otherwise anywhere"
+	}
+	size := "the relay’s general limit"
+	if s.MaxBytes > 0 {
+		size = FormatSize(s.MaxBytes)
+	}
+	return []Fact{
+		fact("Clients", "none", s.Clients...), fact("Logins", "none", s.Users...), fact("May log in from", loginOrigin, s.OnlyFrom...),
+		fact("May send as", "any sender", s.Senders...), fact("May send to", "any recipient", s.RecipientDomains...),
+		fact("Largest message", size), fact("Router", "the same as for other mail", s.Router),
+		fact("Viewers", "none", s.Viewers...), fact("Operators", "none", s.Operators...), fact("Alerts also go to", "nobody", s.Contacts...),
+	}
 }
 
 // emptyOrUnknown returns the sentence for a list without entries.
@@ -152,26 +229,16 @@ func optionalCount(n *int) string {
 	return FormatCount(uint64(*n))
 }
 
-// appState says whether an application's mail is being held back.
-func appState(a *api.ApplicationStatus) State {
-	switch {
-	case a.Suspensions == nil:
-		return State("Unknown/next")
-	case len(a.Suspensions) == 0:
-		return State("Active/delivered")
-	case a.Suspensions[0].Pause: // an administrator's suspension would come first
-		return State("Paused/held")
-	}
-	return State("Suspended/held")
-}
-
 // appButtons returns the actions and links of an application's page.
 func appButtons(a *api.ApplicationStatus, access AppAccess) (buttons []Button) {
-	paused := slices.ContainsFunc(a.Suspensions, func(s api.SiteSuspension) bool { return s.Pause })
-	switch {
-	case access.Operate && (paused || (access.EndSuspension && len(a.Suspensions) > 0)):
+	if slices.ContainsFunc(a.Suspensions, access.MayEnd) {
 		buttons = append(buttons, Button{Name: "Resume…", To: AppURL(a.Name) + "/resume", Main: true})
-	case access.Operate:
+	}
+	switch {
+	case !access.MayStop(a):
+	case access.EndSuspension:
+		buttons = append(buttons, Button{Name: "Suspend…", To: AppURL(a.Name) + "/pause"})
+	default:
 		buttons = append(buttons, Button{Name: "Pause…", To: AppURL(a.Name) + "/pause"})
 	}
 	term := Term("application", a.Name)
@@ -197,7 +264,7 @@ func appFigures(a *api.ApplicationStatus) []Figure {
 		volumeFigure(a, "Recipients", "", func(c *api.Counts) uint64 { return c.Recipients }),
 		volumeFigure(a, "Delivered", " is:delivered", func(c *api.Counts) uint64 { return c.Delivered }),
 		volumeFigure(a, "Failed", " is:failed", func(c *api.Counts) uint64 { return c.Failed }),
-		volumeFigure(a, "Rejections", " is:refused", func(c *api.Counts) uint64 { return c.Rejected }),
+		volumeFigure(a, "Rejected", " is:refused", func(c *api.Counts) uint64 { return c.Rejected }),
 		queued,
 	}
 }
@@ -212,9 +279,21 @@ func volumeFigure(a *api.ApplicationStatus, label, terms string, count func(*api
 		figure.Number = "at least " + figure.Number
 	}
 	if count(a.Volume) > 0 {
-		figure.To = SearchURL(Term("application", a.Name) + " since:1d" + terms)
+		figure.To = SearchURL(countedMailQuery(a) + terms)
 	}
 	return figure
+}
+
+// withoutGenerated excludes the bounces that belong to an application, but are counted as the relay's mail.
+const withoutGenerated = "-is:" + syntax.Generated
+
+// countedMailQuery returns the search for the mail that an application's volume counts.
+func countedMailQuery(a *api.ApplicationStatus) string {
+	since := "1d"
+	if a.Since != nil {
+		since = a.Since.UTC().Format(time.RFC3339)
+	}
+	return Term("application", a.Name) + " " + withoutGenerated + " since:" + since
 }
 
 // figureLink returns the number of a figure, with its link if it has one.
@@ -225,65 +304,14 @@ func figureLink(f Figure) Line {
 	return NewLine(TextLink(f.To, f.Number))
 }
 
-// appIssue returns an issue whose explanation can also stand below a headline.
-func appIssue(class string, title, explanation Line) Issue {
-	return Issue{Class: class, Title: title, Advice: explanation}
-}
-
-// appSuspensionIssues returns an issue for an application's suspension, and one for its pause.
-func appSuspensionIssues(c Clock, a *api.ApplicationStatus) (all []Issue) {
-	for _, s := range a.Suspensions {
-		text := NewLine("It has been ", s.State(), " ", describeSuspension(c, s), ". Its mail is accepted, and stays queued.")
-		if !s.Pause {
-			text = NewLine(text, " Only an operator for all applications can end this suspension.")
-		}
-		all = append(all, appIssue("held", NewLine(Untrusted(a.Name), " is ", s.State()), text))
-	}
-	return all
-}
-
-// quotaIssues returns an issue for each quota that is used up.
-func quotaIssues(a *api.ApplicationStatus) (all []Issue) {
-	for _, q := range a.Quotas {
-		if q.IsExhausted() {
-			title := NewLine(Untrusted(a.Name), " has used up its quota of ", q.Unit)
-			all = append(all, appIssue("deferred", title, NewLine("Further mail is deferred until earlier mail has left the period of ", q.Period(), ".")))
-		}
-	}
-	return all
-}
-
-// webhookIssues returns an issue for each failing webhook.
-func webhookIssues(a *api.ApplicationStatus) (all []Issue) {
-	for i := range a.Webhooks {
-		if w := &a.Webhooks[i]; w.IsFailing() {
-			title := NewLine("Webhook ", Untrusted(w.Name), " of ", Untrusted(a.Name), " is failing")
-			all = append(all, appIssue("failed", title, NewLine(Untrusted(w.Host), ": ", webhookFailure(w))))
-		}
-	}
-	return all
-}
-
-// webhookRow returns the table row of a webhook.
-func webhookRow(c Clock, w *api.ApplicationWebhook) WebhookRow {
-	row := WebhookRow{Name: w.Name, Host: w.Host, Events: strings.Join(w.Events, ", "), Response: decisiveResponse(w), State: State("OK/delivered"), At: "–"}
-	switch {
-	case w.IsFailing():
-		row.State = State("Failing/failed")
-	case w.At == nil:
-		row.State = State("No events yet/next")
-	}
-	if w.At != nil {
-		row.At = c.At(w.At.Time)
-	}
-	return row
-}
-
 // SuppressionRows returns the table rows of an application's suppressions.
 func SuppressionRows(c Clock, application string, all []api.Suppression) (rows []SuppressionRow) {
 	for i := range all {
 		x := &all[i]
-		row := SuppressionRow{Plain: x.Address, Address: NewLine(NameLink(SearchURL(Term("application", application)+" "+x.Address), x.Address)), Since: c.At(x.Since.Time), Until: "–"}
+		row := SuppressionRow{
+			Plain: x.Address, Address: NewLine(NameLink(SearchURL(Term("application", application)+" "+x.Address), x.Address)),
+			Since: c.At(x.Since.Time), Until: "–",
+		}
 		if x.Reason != "" {
 			row.Reason = NewLine(Quoted(x.Reason))
 		}
@@ -293,49 +321,4 @@ func SuppressionRows(c Clock, application string, all []api.Suppression) (rows [
 		rows = append(rows, row)
 	}
 	return rows
-}
-
-// webhookStatus summarizes an application's webhooks, naming the first that is failing.
-func webhookStatus(a *api.ApplicationStatus) Line {
-	switch {
-	case a.Webhooks == nil:
-		return NewLine(unknownFigure)
-	case len(a.Webhooks) == 0:
-		return NewLine("none")
-	}
-	for i := range a.Webhooks {
-		if w := &a.Webhooks[i]; w.IsFailing() {
-			return NewLine(Untrusted(w.Name), ": ", decisiveResponse(w))
-		}
-	}
-	return NewLine(Plural(uint64(len(a.Webhooks)), "webhook, OK", "webhooks, OK"))
-}
-
-// webhookFailure says how a webhook fails, and how much is waiting.
-func webhookFailure(w *api.ApplicationWebhook) Line {
-	events := "Events"
-	if w.Waiting > 0 {
-		events = "The events of " + Plural(uint64(w.Waiting), "message", "messages") + " are waiting. They"
-	}
-	response := decisiveResponse(w)
-	if response == nil {
-		response = NewLine("the events cannot be posted")
-	}
-	return NewLine(response, ". ", events, " are retried until their history expires.")
-}
-
-// decisiveResponse returns the response to a webhook's oldest waiting event or, if there is none, its latest. It may be
-// an error that occurred instead.
-func decisiveResponse(w *api.ApplicationWebhook) Line {
-	response := w.Failure
-	if w.Waiting == 0 {
-		response = w.LastResponse
-	}
-	if _, detail, found := strings.Cut(response, ": "); found && !replyCodePattern.MatchString(response) { // no HTTP status
-		return NewLine(replyText("", detail))
-	}
-	if response == "" {
-		return nil
-	}
-	return NewLine(Quoted(response))
 }

@@ -11,35 +11,37 @@ import (
 	"quorumta/admin/api"
 )
 
-// Chart shows one series over time as bars, and optionally a second as a line. It is drawn in a box of Width
-// by 100 that is stretched to fit, so all labels are outside it.
+// Chart shows series over time as stacked bars. It is drawn in a box of Width by 100 that is stretched to fit, so
+// all labels are outside it.
 type Chart struct {
 	Title, Sentence string
 	// Scale holds the labels at the top, middle and bottom of the y axis.
 	Scale [3]string
 	// Axis holds the x axis labels: times from edge to edge or, if Days is set, one label per day.
-	Axis  []string
-	Days  bool
-	Width int
-	// Bars, Open and Line are SVG paths. Open is the last bar, whose interval is incomplete.
-	Bars, Open, Line string
-	// Midnights is the SVG path of the day separators, and LeaderChanges that of the steps in which a shard got
-	// a new leader.
-	Midnights, LeaderChanges string
-	// Failed and Deferred are the SVG paths of stacked bars in front of the others.
-	Failed, Deferred string
-	// Names holds the legend for the bars, the line, and any deferred and failed recipients.
-	Names []string
-	Steps []Step
+	Axis   []string
+	Days   bool
+	Width  int
+	Layers []Layer
+	// LeaderChanges is the SVG path of the ticks below the steps in which a node took over from another.
+	LeaderChanges string
+	// Steps holds the intervals, oldest first. FutureSteps more fill the rest of the x axis.
+	Steps       []Step
+	FutureSteps int
 }
 
-// Step is one interval with its values, for the table and the tooltip.
+// Layer is one series of a chart. Bars is an SVG path.
+type Layer struct{ Name, Class, Bars string }
+
+// Step is one interval with a value for each layer, for the tooltip and the table.
 type Step struct {
-	X      int
-	At     string
-	Values []string
-	Tip    string
+	At, Note string
+	Values   []string
+	// Early marks the steps in the left half, and Latest the last one.
+	Early, Latest bool
 }
+
+// minBarHeight keeps one failure among millions of deliveries visible.
+const minBarHeight = 2.5
 
 // stepWidth is the width of one step in chart units.
 const stepWidth = 10
@@ -49,14 +51,31 @@ type series string
 
 const (
 	queuedSeries    series = "Messages"
-	acceptedSeries  series = "Accepted"
+	acceptedSeries  series = "Recipients"
 	deliveredSeries series = "Delivered"
 	deferredSeries  series = "Deferred"
 	failedSeries    series = "Failed"
 	rejectedSeries  series = "Rejected"
 	medianLatency   series = "Median"
-	p95Latency      series = "p95"
+	p95Latency      series = "95th percentile"
 )
+
+// seriesClasses holds the CSS classes of each series. An outcome has the color of its state.
+var seriesClasses = map[series]string{
+	queuedSeries: "accepted", acceptedSeries: "accepted backdrop", deliveredSeries: stateDelivered.Class(), deferredSeries: stateDeferred.Class(),
+	failedSeries: stateFailed.Class(), rejectedSeries: stateRejected.Class(), medianLatency: "accepted", p95Latency: "accepted backdrop",
+}
+
+// isBackdrop reports whether the series includes the others of its chart, and so is drawn behind their stack.
+func (s series) isBackdrop() bool { return s == acceptedSeries || s == p95Latency }
+
+// describe returns a value with the name of its series: "1 recipient" or "3 delivered".
+func (s series) describe(n uint64) string {
+	if s == acceptedSeries {
+		return Plural(n, "recipient", "recipients")
+	}
+	return FormatCount(n) + " " + strings.ToLower(string(s))
+}
 
 // value returns the series' value at p, and whether it is known.
 func (s series) value(p *api.ChartPoint) (n uint64, known bool) {
@@ -97,7 +116,19 @@ func linearScale(_, highest uint64) scale {
 	}
 	// Round highest up to an even number of units.
 	top := max(2, (highest+2*unit-1)/(2*unit)*2*unit)
-	return scale{[3]string{FormatCount(top), FormatCount(top / 2), "0"}, func(n uint64) float64 { return float64(n) / float64(top) }, FormatCount}
+	labels := [3]string{abbreviateCount(top), abbreviateCount(top / 2), "0"}
+	return scale{labels, func(n uint64) float64 { return float64(n) / float64(top) }, FormatCount}
+}
+
+// abbreviateCount formats a round number for an axis: "800", "1.5k" or "3M".
+func abbreviateCount(n uint64) string {
+	switch {
+	case n >= 1e6:
+		return strconv.FormatFloat(float64(n)/1e6, 'f', -1, 64) + "M"
+	case n >= 1e3:
+		return strconv.FormatFloat(float64(n)/1e3, 'f', -1, 64) + "k"
+	}
+	return FormatCount(n)
 }
 
 // logScale returns a base-2 logarithmic scale for milliseconds.
@@ -150,14 +181,47 @@ type chartFrame struct {
 	lastStepComplete bool
 }
 
-// newChartFrame returns the frame for data. A week starts at midnight so that its days line up with their labels.
+// The number of points that make up one bar, where single points would be too narrow for a phone.
+const (
+	secondsPerLiveBar = 15
+	hoursPerWeekBar   = 3
+)
+
+// newChartFrame returns the frame for data, which has at least one point. A week starts at midnight so that its days
+// line up with their labels.
 func newChartFrame(c Clock, data *api.Chart) chartFrame {
 	f := chartFrame{clock: c, points: data.Points, step: time.Duration(data.StepSeconds) * time.Second, slots: len(data.Points)}
 	f.days = f.step*time.Duration(f.slots) > 2*24*time.Hour
-	if f.days {
+	switch {
+	case f.days:
 		f.points = f.points[max(0, slices.IndexFunc(f.points, func(p api.ChartPoint) bool { return c.daysFromToday(p.At.Time) > -7 })):]
+		f.merge(hoursPerWeekBar)
+	case f.step == time.Second: // aligned, so that a finished bar keeps its height
+		f.points = f.points[max(0, slices.IndexFunc(f.points, func(p api.ChartPoint) bool { return p.At.Unix()%secondsPerLiveBar == 0 })):]
+		f.merge(secondsPerLiveBar)
 	}
 	return f
+}
+
+// merge combines every n points into one, which has the sum of their counts and their highest queue and latencies.
+func (f *chartFrame) merge(n int) {
+	var merged []api.ChartPoint
+	for points := range slices.Chunk(f.points, n) {
+		sum := api.ChartPoint{At: points[0].At}
+		for _, p := range points {
+			sum.AddFlow(&p.Counts)
+			sum.NewLeaders += p.NewLeaders
+			sum.MedianMS = max(sum.MedianMS, p.MedianMS)
+			sum.P95MS = max(sum.P95MS, p.P95MS)
+			if p.Queue != nil && (sum.Queue == nil || *p.Queue > *sum.Queue) {
+				sum.Queue = p.Queue
+			}
+		}
+		merged = append(merged, sum)
+	}
+	f.points = merged
+	f.step *= time.Duration(n)
+	f.slots = max(f.slots/n, len(merged))
 }
 
 // axis returns the x axis labels: seven weekdays, or five evenly spaced times.
@@ -190,96 +254,61 @@ func (f *chartFrame) format(t time.Time, otherwise func(time.Time) string) strin
 	return otherwise(t)
 }
 
-// draw builds a chart with the first series as bars and the second, if any, as a line. Further series must be
-// deferrals and failures.
+// draw builds a chart that stacks the series from the bottom up.
 func (f *chartFrame) draw(title string, newScale func(lowest, highest uint64) scale, all ...series) *Chart {
-	var lowest, highest uint64
-	chart := &Chart{Title: title, Axis: f.axis(), Days: f.days, Width: f.slots * stepWidth}
-	for _, s := range all {
-		chart.Names = append(chart.Names, string(s))
-		for i := range f.points {
-			if n, known := s.value(&f.points[i]); known {
-				highest = max(highest, n)
-				if lowest == 0 || n < lowest {
-					lowest = n
-				}
-			}
+	sc := newScale(f.valueRange(all))
+	chart := &Chart{Title: title, Scale: sc.labels, Axis: f.axis(), Days: f.days, Width: f.slots * stepWidth, FutureSteps: f.slots - len(f.points)}
+	for i, p := range f.points {
+		step := Step{At: f.format(p.At.Time, f.clock.At), Early: i < f.slots/2, Latest: i == len(f.points)-1}
+		if step.Latest && !f.lastStepComplete {
+			step.At += ", so far"
 		}
-	}
-	stacked := len(all) > 2
-	for i := 0; stacked && i < len(f.points); i++ {
-		highest = max(highest, f.points[i].Failed+f.points[i].Deferred)
-	}
-	sc := newScale(lowest, highest)
-	if stacked {
-		chart.Failed, chart.Deferred = f.drawUndelivered(sc)
-	}
-	chart.Scale = sc.labels
-	var bars, line strings.Builder
-	for i, lineOpen := 0, false; i < len(f.points); i++ {
-		step := Step{X: i * stepWidth, At: f.format(f.points[i].At.Time, f.clock.At)}
-		if i == len(f.points)-1 && !f.lastStepComplete {
-			step.At = step.At + ", so far"
-			chart.Bars = bars.String()
-		}
-		step.Tip = step.At
-		for k, s := range all {
-			n, known := s.value(&f.points[i])
-			text := "–"
-			y := 100.0
-			if known {
-				text = sc.text(n)
-				y = 100 - 100*sc.height(n)
-			}
-			step.Values = append(step.Values, text)
-			step.Tip = step.Tip + "\n" + string(s) + ": " + text
-			// Extend the SVG paths, whose y axis runs from 0 at the top to 100. Series 0 is a bar; series 1 continues
-			// or restarts the line.
-			switch {
-			case k == 0 && n > 0: // keep every nonzero value visible
-				fmt.Fprintf(&bars, "M%d 100V%.1fh%dV100z", step.X+1, min(y, 99), stepWidth-2)
-			case k == 1 && n > 0 && lineOpen:
-				fmt.Fprintf(&line, "V%.1fh%d", min(y, 99), stepWidth)
-			case k == 1 && n > 0:
-				fmt.Fprintf(&line, "M%d %.1fh%d", step.X, min(y, 99), stepWidth)
-			}
-			if k == 1 {
-				lineOpen = n > 0
-			}
-		}
-		if n := f.points[i].NewLeaders; n > 0 {
-			step.Tip += "\nNew leader for " + Plural(n, "shard", "shards")
-			chart.LeaderChanges += fmt.Sprintf("M%d -8V100", step.X)
+		if p.NewLeaders > 0 {
+			step.Note = "Leader change"
+			chart.LeaderChanges += fmt.Sprintf("M%d 101v4", i*stepWidth+stepWidth/2)
 		}
 		chart.Steps = append(chart.Steps, step)
 	}
-	if f.lastStepComplete {
-		chart.Bars = bars.String()
-	}
-	chart.Open = bars.String()[len(chart.Bars):]
-	chart.Line = line.String()
-	for day := 1; f.days && day < 7; day++ {
-		chart.Midnights += fmt.Sprintf("M%d 0V100", day*chart.Width/7)
-	}
-	slices.Reverse(chart.Steps)
-	return chart
-}
-
-// drawUndelivered returns the paths of the bars for failed recipients, and for deferred ones on top of them.
-func (f *chartFrame) drawUndelivered(sc scale) (failed, deferred string) {
-	var paths [2]strings.Builder
-	for i := range f.points {
-		bottom := 100.0
-		for k, n := range []uint64{f.points[i].Failed, f.points[i].Deferred} {
+	stackTops := slices.Repeat([]float64{100}, len(f.points)) // the y axis of an SVG points down
+	for _, s := range all {
+		var bars strings.Builder
+		for i := range f.points {
+			n, known := s.value(&f.points[i])
+			text := "–"
+			if known {
+				text = sc.text(n)
+			}
+			chart.Steps[i].Values = append(chart.Steps[i].Values, text)
 			if n == 0 {
 				continue
 			}
-			top := bottom - max(1, 100*sc.height(n))
-			fmt.Fprintf(&paths[k], "M%d %.1fV%.1fh%dV%.1fz", i*stepWidth+1, bottom, top, stepWidth-2, bottom)
-			bottom = top
+			height := max(minBarHeight, 100*sc.height(n))
+			fmt.Fprintf(&bars, "M%d %.1fv-%.1fh%dv%.1fz", i*stepWidth+1, stackTops[i], height, stepWidth-2, height)
+			if !s.isBackdrop() {
+				stackTops[i] -= height
+			}
+		}
+		chart.Layers = append(chart.Layers, Layer{Name: string(s), Class: seriesClasses[s], Bars: bars.String()})
+	}
+	return chart
+}
+
+// valueRange returns the lowest value of the series above zero, and the value of the highest bar.
+func (f *chartFrame) valueRange(all []series) (lowest, highest uint64) {
+	for i := range f.points {
+		var stack uint64
+		for _, s := range all {
+			n, _ := s.value(&f.points[i])
+			if n > 0 && (lowest == 0 || n < lowest) {
+				lowest = n
+			}
+			if !s.isBackdrop() {
+				stack += n
+			}
+			highest = max(highest, n, stack)
 		}
 	}
-	return paths[0].String(), paths[1].String()
+	return lowest, highest
 }
 
 // sum returns the total of a series, its peak value and the time of the peak.
@@ -295,12 +324,16 @@ func (f *chartFrame) sum(s series) (total, highest uint64, at time.Time) {
 	return total, highest, at
 }
 
-// describeTotals returns a sentence with the total of each series and the peak of the first.
+// describeTotals returns a sentence with the total of each series and the peak of the first. It omits
+// deferrals and failures if there were none.
 func (f *chartFrame) describeTotals(all ...series) string {
 	var parts []string
 	for _, s := range all {
 		total, _, _ := f.sum(s)
-		parts = append(parts, FormatCount(total)+" "+strings.ToLower(string(s)))
+		if total == 0 && (s == deferredSeries || s == failedSeries) {
+			continue
+		}
+		parts = append(parts, s.describe(total))
 	}
 	text := strings.Join(parts, ", ") + "."
 	if _, highest, at := f.sum(all[0]); highest > 0 {
@@ -308,7 +341,7 @@ func (f *chartFrame) describeTotals(all ...series) string {
 		if f.step == dayStep {
 			when = "on " + f.format(at, f.clock.At)
 		}
-		text += " Peak: " + FormatCount(highest) + " " + strings.ToLower(string(all[0])) + " " + when + "."
+		text += " Peak: " + all[0].describe(highest) + " " + when + "."
 	}
 	return text
 }
@@ -319,6 +352,8 @@ func (f *chartFrame) countChart(title string, all ...series) *Chart {
 	switch {
 	case f.step == dayStep:
 		unit = " per day"
+	case f.step > time.Hour:
+		unit = fmt.Sprintf(" per %.0f hours", f.step.Hours())
 	case f.step == time.Minute:
 		unit = " per minute"
 	case f.step == time.Second:
@@ -337,7 +372,7 @@ func (f *chartFrame) queueChart() *Chart {
 	const minGrowthLength = 20
 	title := "Messages in the queue"
 	if f.step > time.Minute {
-		title += " (hourly maximum)"
+		title += " (maximum)"
 	}
 	chart := f.draw(title, linearScale, queuedSeries)
 	chart.Sentence = "The queue was empty in every sample."
@@ -361,20 +396,20 @@ func (f *chartFrame) queueChart() *Chart {
 	return chart
 }
 
-// flowChart builds the chart of accepted and delivered recipients. A host has only deliveries.
+// flowChart builds the chart of recipients by outcome, in front of the accepted ones. A host accepts none.
 func (f *chartFrame) flowChart(kind string) *Chart {
 	if kind == "host" {
-		return f.countChart("Recipients", deliveredSeries)
+		return f.countChart("Recipients", deliveredSeries, deferredSeries, failedSeries)
 	}
-	return f.countChart("Recipients", acceptedSeries, deliveredSeries)
+	return f.countChart("Recipients", acceptedSeries, deliveredSeries, deferredSeries, failedSeries)
 }
 
 // latencyChart builds the chart of median and p95 delivery latency.
 func (f *chartFrame) latencyChart(total *api.Counts) *Chart {
-	chart := f.draw("Delivery latency", logScale, medianLatency, p95Latency)
+	chart := f.draw("Delivery latency", logScale, p95Latency, medianLatency)
 	chart.Sentence = "Nothing was delivered."
 	if _, highest, at := f.sum(medianLatency); highest > 0 {
-		chart.Sentence = "Median " + formatLatencyBound(uint64(total.MedianMS)) + ", p95 " + formatLatencyBound(uint64(total.P95MS)) + "."
+		chart.Sentence = "Median " + formatLatencyBound(uint64(total.MedianMS)) + ", 95th percentile " + formatLatencyBound(uint64(total.P95MS)) + "."
 		if highest > uint64(total.MedianMS) {
 			chart.Sentence += " Slowest " + f.clock.In(at) + "."
 		}

@@ -12,12 +12,16 @@ type Charts struct {
 	Headline Line
 	Spans    []Filter
 	Actions  []Button
+	// Outcomes is the main chart, which the other Charts follow.
+	Outcomes *Chart
 	Charts   []*Chart
 	Note     Line
 }
 
 // spans lists the periods with their button labels and wording in sentences.
-var spans = []struct{ last, button, description string }{{"hour", "Hour", "the last hour"}, {"day", "Day", "the last 24 hours"}, {"week", "Week", "the last week"}}
+var spans = []struct{ last, button, description string }{
+	{"hour", "Hour", "the last hour"}, {"day", "Day", "the last 24 hours"}, {"week", "Week", "the last week"},
+}
 
 // spanFilters returns the buttons for choosing a period, and the wording of the chosen one.
 func spanFilters(period string, to func(period string) string) (list []Filter, description string) {
@@ -51,7 +55,9 @@ func NewChartsPage(c Clock, q api.ChartRequest, data *api.Chart, canOperate bool
 	var periodPhrase string
 	out.Spans, periodPhrase = spanFilters(q.Period, func(last string) string { return ChartsURL(q.Kind, q.Name, last) })
 	out.Headline = NewLine("All mail in ", periodPhrase)
-	out.Actions = []Button{{Name: "Top senders", To: TopURL(api.TopRequest{GroupBy: "sender", Period: q.Period})}, {Name: "Rejected mail", To: SearchURL("is:refused")}}
+	out.Actions = []Button{
+		{Name: "Top senders", To: TopURL(api.TopRequest{GroupBy: "sender", Period: q.Period})}, {Name: "Rejected mail", To: SearchURL("is:refused")},
+	}
 	if w, named := subjectLabels[q.Kind]; named {
 		term := Term(w.key, q.Name)
 		out.Headline = NewLine(w.description, Untrusted(displayName(q.Name)), " in ", periodPhrase)
@@ -68,19 +74,21 @@ func NewChartsPage(c Clock, q api.ChartRequest, data *api.Chart, canOperate bool
 	if q.Kind == "" {
 		out.Spans = slices.Insert(out.Spans, 0, Filter{Name: "15 minutes", To: ChartsURL("", "", api.PeriodLive), Current: q.Period == api.PeriodLive})
 	}
+	out.Outcomes = outcomeChart(c, q.Kind, data)
+	out.Note = NewLine("Data as of ", c.WithSeconds(data.AsOf.Time), ". The pale bars count the recipients of newly accepted mail. A recipient counts as deferred at each attempt.")
 	if q.Period == api.PeriodLive {
 		out.Headline = NewLine("All mail in the last 15 minutes")
 		out.Charts = liveCharts(c, data)
 		out.Actions[0].To = TopURL(api.TopRequest{GroupBy: "sender", Period: "hour"})
-		out.Note = NewLine("Data as of ", c.WithSeconds(data.AsOf.Time), ". The last bar is hollow because its interval is still in progress.")
 		return out
 	}
 	f := newChartFrame(c, data)
-	out.Charts = []*Chart{f.queueChart(), f.flowChart(q.Kind), f.countChart("Deferred and failed recipients", deferredSeries, failedSeries), f.latencyChart(&data.Total)}
+	out.Charts = []*Chart{f.queueChart(), f.latencyChart(&data.Total)}
 	if q.Kind != "host" {
 		out.Charts = append(out.Charts, f.countChart("Rejections", rejectedSeries))
 	}
-	out.Note = NewLine("Data as of ", c.WithSeconds(data.AsOf.Time), ". The last bar is hollow because its interval is still in progress. Latencies are rounded up, by at most a factor of two.", partialNote(data.Partial))
+	out.Note = NewLine(out.Note, " Latencies are rounded up, by at most a factor of two, and a bar of several hours shows the slowest hour.")
+	out.Note = NewLine(out.Note, partialNote(data.Partial))
 	return out
 }
 
@@ -102,32 +110,24 @@ func partialNote(partial bool) string {
 	return ""
 }
 
+// outcomeChart builds the chart of recipients by outcome, for the period of data. It returns nil without data.
+func outcomeChart(c Clock, kind string, data *api.Chart) *Chart {
+	if data == nil || len(data.Points) == 0 {
+		return nil
+	}
+	f := newChartFrame(c, data)
+	chart := f.flowChart(kind)
+	chart.Sentence += f.describeLeaderChanges() + f.describeStart(data.CountedSince.Time)
+	return chart
+}
+
 // dayChart builds the mail flow chart of the last 24 hours for use on other pages. It returns nil if there is
 // no data or no mail.
 func dayChart(c Clock, kind string, data *api.Chart) *Chart {
 	if data == nil || len(data.Points) == 0 || data.Total.Recipients+data.Total.Delivered == 0 {
 		return nil
 	}
-	f := newChartFrame(c, data)
-	chart := f.flowChart(kind)
+	chart := outcomeChart(c, kind, data)
 	chart.Sentence += " Data as of " + c.WithSeconds(data.AsOf.Time) + "."
 	return chart
-}
-
-// dayOutcomes summarizes the latency, failures and rejections of the last 24 hours.
-func dayOutcomes(data *api.Chart) (all []Outcome) {
-	if data == nil {
-		return nil
-	}
-	t := &data.Total
-	if t.MedianMS > 0 {
-		all = append(all, Outcome{stateDelivered, NewLine("with a median latency of ", formatLatencyBound(uint64(t.MedianMS)), ", p95 ", formatLatencyBound(uint64(t.P95MS)))})
-	}
-	if t.Failed > 0 {
-		all = append(all, Outcome{stateFailed, NewLine("for ", TextLink(SearchURL("is:failed since:1d"), Plural(t.Failed, "recipient", "recipients")))})
-	}
-	if t.Rejected > 0 {
-		all = append(all, Outcome{stateRejected, NewLine(TextLink(SearchURL("is:refused since:1d"), Plural(t.Rejected, "time", "times")))})
-	}
-	return all
 }

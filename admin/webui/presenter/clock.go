@@ -121,8 +121,8 @@ func (c Clock) Day(t time.Time) string {
 // ZoneNote returns a sentence that names the time zone: "Times are in Berlin time, UTC+1."
 func (c Clock) ZoneNote() string {
 	name := c.Zone.String()
-	if i := strings.LastIndexByte(name, '/'); i >= 0 {
-		name = name[i+1:]
+	if _, last, ok := strings.CutLast(name, "/"); ok {
+		name = last
 	}
 	offset := c.Now.In(c.Zone).Format("-07:00")
 	offset = strings.TrimSuffix(offset, ":00")

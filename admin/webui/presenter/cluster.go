@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"quorumta/admin/alert"
 	"quorumta/admin/api"
-	"quorumta/internal/lazyregexp"
 )
 
 // Node is one row of the node table.
@@ -31,7 +31,7 @@ type Shard struct {
 // Cluster is the data of the cluster page.
 type Cluster struct {
 	Headline, Detail Line
-	Stop             Line // which nodes can be stopped safely
+	Class            string // of the headline
 	Alerts           []Issue
 	Nodes            []Node
 	Shards           []Shard
@@ -44,53 +44,62 @@ type Cluster struct {
 type Issue struct {
 	Class       string
 	Title, Text Line
-	// Advice is the suggested action, and Link leads to the relevant page.
+	// Advice is the suggested action. Link leads to the relevant page, and may go on with the buttons that Advice names.
 	Advice, Link Line
+	// Details holds what only an administrator needs, such as shard numbers and reply codes.
+	Details []Line
 }
 
 // NodeDownAlert is the name of the alert for an unresponsive member.
 const NodeDownAlert = "QuorumtaNodeDown"
 
 // severityRank sorts nodes by state class, worst first.
-var severityRank = map[string]int{"failed": 0, "deferred": 1, "delivered": 2}
+var severityRank = map[string]int{"failed": 0, "deferred": 1, "held": 2, "delivered": 3}
 
 // NodeRows returns the rows of the node table, unhealthy nodes first.
 func NodeRows(c Clock, s *api.Status) []Node {
 	var rows []Node
 	for _, n := range s.Nodes {
-		row := Node{Name: n.Name, State: State("Up/delivered"), LeaderOf: formatShards(n.LeaderOf), Free: "–", Version: cmp.Or(n.Version, "–")}
-		if n.FreeBytes > 0 {
+		row := Node{
+			Name: n.Name, State: nodeState(&n), Stop: stopVerdict(s, n), LeaderOf: formatShards(n.LeaderOf), Free: "–", Version: cmp.Or(n.Version, "–"),
+		}
+		if n.FreeBytes > 0 && n.Alive {
 			row.Free = FormatSize(int64(n.FreeBytes))
 		}
-		switch {
-		case !n.Alive:
-			row.State = State("Down/failed")
-			row.Free = "–"
-			for _, a := range s.Alerts {
-				if a.Name == NodeDownAlert && a.Subject == n.Name {
-					row.Since = " " + c.Since(a.Since.Time)
-				}
+		for _, a := range s.Alerts {
+			if !n.Alive && a.Name == NodeDownAlert && a.Subject == n.Name {
+				row.Since = c.Since(a.Since.Time)
 			}
-		case n.Leaving:
-			row.State = State("Leaving/deferred")
-		case n.Draining:
-			row.State = State("Draining/deferred")
-		case n.LowDisk:
-			row.State = State("Disk full/failed")
-		case n.SlowDisk:
-			row.State = State("Slow disk/deferred")
-		case n.NotReady != nil:
-			row.State = State("Not ready/failed")
-		case n.Cordoned:
-			row.State = State("Cordoned/deferred")
 		}
-		row.Stop = stopVerdict(s, n)
 		rows = append(rows, row)
 	}
 	slices.SortStableFunc(rows, func(a, b Node) int {
 		return cmp.Or(cmp.Compare(severityRank[a.State.Class()], severityRank[b.State.Class()]), strings.Compare(a.Name, b.Name))
 	})
 	return rows
+}
+
+// nodeState returns the state of a node.
+func nodeState(n *api.Node) State {
+	switch {
+	case n.Refusal != "":
+		return "Too old/failed/The other nodes refuse this node until it is upgraded."
+	case !n.Alive:
+		return "Down/failed/The node is stopped, or cannot be reached."
+	case n.Leaving:
+		return "Leaving/deferred/The node has been removed, and its mail is moving to the other nodes."
+	case n.Draining:
+		return "Draining/deferred/The node is handing its work to the other nodes, and will then stop."
+	case n.LowDisk:
+		return "Disk full/failed/The node has less free disk space than it must keep."
+	case n.SlowDisk:
+		return "Slow disk/deferred/The node’s disk is stalled or slow, so the other nodes deliver its mail."
+	case n.NotReady != nil:
+		return "Not ready/failed/The node is running, but cannot accept mail."
+	case n.Cordoned:
+		return "Cordoned/held/An operator keeps the node from delivering mail. It still accepts mail."
+	}
+	return "Up/delivered/The node is running and in contact."
 }
 
 // formatShards lists shards by ID. It includes the noun, so that the IDs cannot be mistaken for counts.
@@ -104,13 +113,16 @@ func formatShards(shards []uint16) string {
 	return "shards " + strings.Trim(strings.ReplaceAll(fmt.Sprint(shards), " ", ", "), "[]")
 }
 
+// alreadyDown is the stopVerdict of a node that does not respond.
+const alreadyDown = "Already down"
+
 // stopVerdict returns "Yes" if n can be stopped safely, and otherwise the reason why not.
 func stopVerdict(s *api.Status, n api.Node) string {
 	if !n.Alive {
-		return "Already down"
+		return alreadyDown
 	}
 	if reason := cmp.Or(s.StopImpact(n.Name), s.AddressLoss(n.Name, time.Minute)); reason != "" {
-		return "No: " + reason
+		return "No: " + plainWords(reason)
 	}
 	return "Yes"
 }
@@ -118,13 +130,13 @@ func stopVerdict(s *api.Status, n api.Node) string {
 // NewClusterPage builds the cluster page, whose headline says which nodes can be stopped safely, unless a shard has no
 // leader.
 func NewClusterPage(c Clock, s *api.Status, canOperate bool) Cluster {
-	out := Cluster{Nodes: NodeRows(c, s), Addresses: s.FloatingAddresses, Drift: describeDrift(s)}
+	out := Cluster{Class: "deferred", Nodes: NodeRows(c, s), Addresses: s.FloatingAddresses, Drift: describeDrift(s)}
 	var safeToStop, required, down []Piece
 	reason := ""
 	for i := range out.Nodes {
 		n := &out.Nodes[i]
 		switch {
-		case n.State.Label() == "Down":
+		case n.Stop == alreadyDown:
 			down = append(down, Piece{Text: n.Name})
 		case n.Stop == "Yes":
 			safeToStop = append(safeToStop, Piece{Text: n.Name})
@@ -139,6 +151,7 @@ func NewClusterPage(c Clock, s *api.Status, canOperate bool) Cluster {
 	switch {
 	case len(required) == 0 && len(safeToStop) > 1:
 		out.Headline = NewLine("Any one node can be stopped safely")
+		out.Class = "delivered"
 		out.Detail = NewLine("The other nodes take over its work. Wait until it has restarted and caught up before you stop the next one.")
 	case len(safeToStop) > 0:
 		out.Headline = NewLine(joinList(9, safeToStop), " can be stopped safely, but ", joinList(9, required), " cannot")
@@ -146,25 +159,23 @@ func NewClusterPage(c Clock, s *api.Status, canOperate bool) Cluster {
 	case len(required) > 0:
 		out.Headline = NewLine("No node can be stopped safely")
 		out.Detail = NewLine("Stopping a node would interrupt mail flow: ", reason, ".")
-		if len(down) > 0 {
+		switch {
+		case len(down) > 0 && s.CountLeaderless() > 0:
+			out.Detail = NewLine("Start ", joinList(9, down), " first.")
+		case len(down) > 0:
 			out.Detail = NewLine("Start ", joinList(9, down), " first. Stopping another node would interrupt mail flow: ", reason, ".")
 		}
 	default:
 		out.Headline = NewLine("No node is responding")
 	}
-	out.Stop = out.Headline
-	if slices.ContainsFunc(s.Shards, func(sh api.Shard) bool { return sh.Leader == "" }) {
-		out.Headline = NewLine(RevealHidden(s.Verdict()))
-		out.Detail = NewLine(out.Stop, ". ", out.Detail)
+	if s.CountLeaderless() > 0 {
+		out.Detail = NewLine(out.Headline, ". ", out.Detail)
+		out.Headline = NewLine(RevealHidden(plainWords(s.Verdict())))
+		out.Class = verdictClass(s, 0)
 	}
-	out.Alerts = unconfirmedPushIssues(c, s)
-	for _, a := range mergeNodeNotices(s.Problems) {
-		if !a.Notice || a.Node != "" { // the overview has the notices about mail
-			out.Alerts = append(out.Alerts, alertIssue(c, s, &a))
-		}
-	}
+	out.Alerts = append(unconfirmedPushIssues(c, s), clusterIssues(c, s)...)
 	for _, z := range s.Zones {
-		out.Zones = append(out.Zones, NewLine("If zone ", z.Name, " fails: "+z.LossImpact(len(s.Shards))+"."))
+		out.Zones = append(out.Zones, NewLine("If zone ", z.Name, " fails: "+plainWords(z.LossImpact(len(s.Shards)))+"."))
 	}
 	for _, sh := range s.Shards {
 		out.Shards = append(out.Shards, shardRow(s, &sh))
@@ -172,26 +183,22 @@ func NewClusterPage(c Clock, s *api.Status, canOperate bool) Cluster {
 	return out
 }
 
-// alertIssue converts an alert to an issue.
-func alertIssue(c Clock, s *api.Status, a *api.Alert) Issue {
-	withoutReply := strings.TrimSuffix(a.Summary, a.Reply) // a reply is quoted unchanged
-	summary := c.Localize(withoutReply) + a.Summary[len(withoutReply):]
-	issue := Issue{Class: "deferred", Title: NewLine(DiagnosticText(siteKeyPattern.ReplaceAllString(summary, "$1"))), Advice: NewLine(c.Localize(a.Action))}
-	if a.Critical || a.Name == NodeDownAlert {
-		issue.Class = "failed"
+// clusterIssues returns the issues of the cluster page. It leaves the notices about mail to the overview.
+func clusterIssues(c Clock, s *api.Status) (all []Issue) {
+	for _, cause := range alert.GroupByCause(s.Problems) {
+		if cause.Notice && cause.Node == "" {
+			continue
+		}
+		issue := causeIssue(c, s, &cause)
+		if issue.Link[0].To == clusterURL {
+			issue.Link = nil
+		}
+		if cause.Notice {
+			issue.Class = noticeClass
+		}
+		all = append(all, issue)
 	}
-	issue.Text = NewLine(" (", c.Since(a.Since.Time))
-	if a.Node != "" && a.Name != NodeDownAlert && len(s.Nodes) > 1 {
-		issue.Text = NewLine(issue.Text, ", reported by ", a.Node)
-	}
-	if a.Unconfirmed {
-		issue.Text = NewLine(issue.Text, ", currently unconfirmed")
-	}
-	issue.Text = NewLine(issue.Text, ").")
-	if !strings.Contains(a.Summary, a.Reply) {
-		issue.Text = NewLine(issue.Text, " Last reply: ", Quoted(a.Reply))
-	}
-	return issue
+	return all
 }
 
 // shardRow returns the table row of a shard, naming the replicas that are down or lagging.
@@ -218,6 +225,3 @@ func shardRow(s *api.Status, sh *api.Shard) Shard {
 	row.Lag = cmp.Or(strings.Join(late, ", "), "none")
 	return row
 }
-
-// siteKeyPattern matches the transport and TLS policy after the port in a destination key.
-var siteKeyPattern = lazyregexp.New(`(:\d+) \S+ (?:off|try|require|verify)(?: dane)?\b`)

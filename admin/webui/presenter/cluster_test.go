@@ -1,6 +1,7 @@
 package presenter
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -45,7 +46,8 @@ func TestHeadlineNamesNodesThatCanStop(t *testing.T) {
 func TestLastNodeOfZoneCannotStop(t *testing.T) {
 	s := cluster("", "")
 	s.Zones = []api.Zone{{Name: "ber", Nodes: []string{"n3"}, Rejecting: []uint16{1, 2}}, {Name: "fra", Nodes: []string{"n1", "n2"}, Stopped: []uint16{1, 2}}}
-	if got := NewClusterPage(noon(), s, true); got.Headline.String() != "n1 and n2 can be stopped safely, but n3 cannot" || got.Detail.String() != "Stopping a required node would interrupt mail flow: new mail must be stored in two zones." {
+	if got := NewClusterPage(noon(), s, true); got.Headline.String() != "n1 and n2 can be stopped safely, but n3 cannot" ||
+		got.Detail.String() != "Stopping a required node would interrupt mail flow: new mail must be stored in two zones." {
 		t.Errorf("ClusterOf() says %q, %q, want n3 required because of its zone", got.Headline, got.Detail)
 	}
 }
@@ -71,7 +73,7 @@ func TestOverviewHeadlineReportsMailFlow(t *testing.T) {
 		"Mail status is unknown: this node has just started":                          {Starting: true},
 		"The cluster is not accepting new mail: the disks are full":                   full,
 		"The cluster is not accepting new mail: it cannot replicate to a second zone": singleReplica,
-		"Mail is flowing.": cluster("", ""), "The cluster is not accepting mail: n2 and n3 are down": headless, "Mail in shard 2 is delayed: n2 is down": one,
+		"Mail is flowing.": cluster("", ""), "The cluster is not accepting mail: n2 and n3 are down": headless, "Some mail is delayed: n2 is down": one,
 		"Mail is being accepted, but delivery is stalled": stuck, "Mail status is unknown: the cluster is not responding": nil,
 	} {
 		o := NewOverviewPage(noon(), &OverviewInput{Status: s, Totals: &api.QueueTotals{}})
@@ -85,7 +87,7 @@ func TestOverviewShowsNodeThatIsNotReady(t *testing.T) {
 	s := cluster("", "")
 	s.Nodes[2].NotReady = &api.NotReady{Reason: "starting", Detail: "waiting"}
 	o := NewOverviewPage(noon(), &OverviewInput{Status: s, Totals: &api.QueueTotals{}})
-	if first := o.Nodes[0]; first.Name != "n3" || first.State.Label() != "Not ready" || o.Headline.String() != "Mail is flowing." {
+	if first := o.Nodes.Tiles[0]; first.Name.String() != "n3" || first.State.Label() != "Not ready" || o.Headline.String() != "Mail is flowing." {
 		t.Errorf("first row = %+v under %q, want n3 not ready while mail is flowing", first, o.Headline)
 	}
 }
@@ -93,27 +95,26 @@ func TestOverviewShowsNodeThatIsNotReady(t *testing.T) {
 // Missing data is reported as missing and never shown as zero.
 func TestMissingDataIsReported(t *testing.T) {
 	o := NewOverviewPage(noon(), &OverviewInput{Status: cluster("", ""), Sites: SitesByNode{"n1": {}, "n3": nil}})
-	var notes []string
-	for _, n := range o.Notes {
-		notes = append(notes, n.String())
+	if got := fmt.Sprint(o.QueueNote, o.NextHops.Notes, o.Applications.Notes); !strings.Contains(got, "The size of the queue is unknown") ||
+		!strings.Contains(got, "n3 is not responding") || !strings.Contains(got, "applications is unknown") || len(o.Figures) > 0 {
+		t.Errorf("notes = %q, figures = %v; want the missing data named and no figures", got, o.Figures)
 	}
-	if got := strings.Join(notes, " "); !strings.Contains(got, "the shards are not responding") || !strings.Contains(got, "n3 is not responding") || len(o.Figures) > 0 || o.BacklogNote != "Counting queued mail…" {
-		t.Errorf("notes = %q, figures = %v, backlog note = %q; want the missing data named and no figures", got, o.Figures, o.BacklogNote)
-	}
-	f := NewSearchPage(noon(), "a@x.example", &api.Search{Missing: []string{"shard 2: no answer"}}, false)
-	if got := f.Headline.String() + " " + f.Completeness.String(); !strings.Contains(got, "some shards did not respond") || !strings.Contains(got, "shard 2: no answer") {
+	f := NewSearchPage(noon(), &SearchResults{Query: "a@x.example", Limit: 1, Exact: api.Search{Missing: []string{"shard 2: no answer"}}}, nil)
+	if got := f.Headline.String() + " " + f.Gaps[0]; !strings.Contains(got, "so far") ||
+		!strings.Contains(got, "shard 2: no answer") {
 		t.Errorf("SearchPageOf() says %q, want the missing shard named", got)
 	}
 	site := NewSitePage(noon(), &SiteInput{Name: "x.example", Queued: &api.Search{Missing: []string{"shard 2: no answer"}}}, false)
-	if got := site.Detail.String(); strings.Contains(got, "No message") || !strings.Contains(got, "shard 2: no answer") {
-		t.Errorf("SiteOf() says %q, want the missing shard named", got)
+	if got := site.Detail.String(); strings.Contains(got, "No message") || !strings.Contains(got, "Part of the queue could not be counted") {
+		t.Errorf("SiteOf() says %q, want the gap mentioned", got)
 	}
 }
 
 // Suspend buttons are offered only for terms that can be suspended.
 func TestSuspendButtonsOnlyForValidSubjects(t *testing.T) {
 	for query, want := range map[string]string{
-		"from:junk@x.example is:open": "/of/sender/junk@x.example/suspend", "from:x.example": "/of/sender/x.example/suspend", "login:lena": "/of/login/lena/suspend",
+		"from:junk@x.example is:open": "/of/sender/junk@x.example/suspend",
+		"from:x.example":              "/of/sender/x.example/suspend", "login:lena": "/of/login/lena/suspend",
 		"from:<>": "", "from:lena": "", "lena@x.example": "", `login:"a b"`: "",
 	} {
 		got := ""
@@ -131,7 +132,11 @@ func TestDestinationsAreMergedAcrossNodes(t *testing.T) {
 	next := at("12:06:00")
 	operation := []api.SiteSuspension{{Subject: "site", Name: "mx.x.example", By: "tom", At: at("09:00:00"), Reason: "they move"}}
 	all := SitesByNode{
-		"n1": {Suspensions: operation, Sites: []api.Site{{Key: "mx.x.example:25 smtp try", Hosts: []string{"mx.x.example"}, Waiting: 3, BackoffUntil: &next, Reason: "mx.x.example: connection refused"}}},
+		"n1": {
+			Suspensions: operation, Sites: []api.Site{
+				{Key: "mx.x.example:25 smtp try", Hosts: []string{"mx.x.example"}, Waiting: 3, BackoffUntil: &next, Reason: "mx.x.example: connection refused"},
+			},
+		},
 		"n2": {Suspensions: operation, Sites: []api.Site{{Key: "mx.x.example:25 smtp try", Hosts: []string{"mx.x.example"}, Waiting: 4}}},
 	}
 	var todo []string

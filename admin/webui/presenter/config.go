@@ -14,9 +14,19 @@ type Configurations struct {
 	// Unconfirmed is the number of the configuration that awaits confirmation, or 0.
 	Unconfirmed uint64
 	Rows        []PushedRow
-	// Notice reports on the user's last request, or is "".
-	Notice string
-	Draft  Draft
+	// Notice reports on the user's last request, and EarlierDraft on a draft that is not in the editor. Both may be empty.
+	Notice, EarlierDraft Line
+	Editor               Editor
+}
+
+// Editor is the form for a new configuration.
+type Editor struct {
+	Draft
+	// Kept is set if the node has the draft, so that leaving the page does not lose it.
+	Kept bool
+	// Push is the URL that pushes the draft, or "" if it cannot be pushed. The user must first agree to Questions.
+	Push      string
+	Questions []api.Question
 }
 
 // Draft is the content of the form for a new configuration. Since is the period to replay, as a duration.
@@ -34,7 +44,7 @@ func NewConfigurationsPage(c Clock, status *api.Status) Configurations {
 	newest, _ := status.Configuration(status.NewestConfiguration())
 	switch u := status.Unconfirmed; {
 	case status.ManagedByFiles():
-		out.Detail = NewLine("This cluster is managed by its files (cluster.managed_by). You can preview a configuration, but not push it.")
+		out.Detail = NewLine("This cluster takes its configuration from the nodes’ files (cluster.managed_by). You can preview a configuration, but not push it.")
 	case status.Outdated:
 		out.Detail = NewLine("The latest pushed configuration is outdated: the nodes' files have replaced it.")
 	case u != nil && u.RollbackReason != "":
@@ -43,13 +53,15 @@ func NewConfigurationsPage(c Clock, status *api.Status) Configurations {
 	case u != nil:
 		out.Headline = NewLine("Configuration ", u.Number, " is awaiting confirmation")
 		out.Unconfirmed = u.Number
-		out.Detail = NewLine(fmt.Sprintf("Unless you confirm it, it is rolled back %s. It is rolled back sooner if more than %.0f%% of recipients and logins are rejected or more than %.0f%% of first delivery attempts fail.",
+		out.Detail = NewLine(fmt.Sprintf("Unless you confirm it, it is rolled back %s. It is rolled back sooner if more than %.0f%% of recipients and logins are rejected or more than %.0f%% of first delivery attempts fail. A few failures alone do not trigger that.",
 			c.In(u.Until.Time), 100*u.Limits.Rejected, 100*u.Limits.Undelivered))
 	case newest.ConfirmedBy != "":
 		out.Headline = NewLine("Configuration ", newest.Number, " is confirmed")
 		out.Detail = NewLine(Untrusted(newest.ConfirmedBy), " confirmed it, so it stays in effect.")
 	case newest.Number != 0:
 		out.Headline = NewLine("Configuration ", newest.Number, " is the current one")
+	default:
+		out.Detail = NewLine("Paste a new configuration to preview its effect on recent mail. You can then push it, which puts it into effect on all nodes.")
 	}
 	for _, p := range slices.Backward(status.Configurations) {
 		var nodes []string
@@ -58,7 +70,9 @@ func NewConfigurationsPage(c Clock, status *api.Status) Configurations {
 				nodes = append(nodes, n.Name)
 			}
 		}
-		out.Rows = append(out.Rows, PushedRow{NewLine(VersionLink(p.Number)), c.At(p.At.Time), RevealHidden(p.By), strings.Join(nodes, ", "), RevealHidden(p.Changes), RevealHidden(p.Reason)})
+		out.Rows = append(out.Rows, PushedRow{
+			NewLine(VersionLink(p.Number)), c.At(p.At.Time), RevealHidden(p.By), strings.Join(nodes, ", "), RevealHidden(p.Changes), RevealHidden(p.Reason),
+		})
 	}
 	return out
 }
@@ -74,6 +88,9 @@ func describeDrift(s *api.Status) (lines []Line) {
 	for _, notice := range s.DescribeMissingTLSKeys() {
 		lines = append(lines, NewLine(notice, "; ", api.MissingTLSKeyAdvice, "."))
 	}
+	for _, notice := range s.DescribeCertificateDifferences() {
+		lines = append(lines, NewLine(RevealHidden(notice), "; ", api.CertificateDifferenceAdvice, "."))
+	}
 	for _, n := range s.Nodes {
 		if c := n.Configuration; c != nil && s.FollowsPush(n.LocalStatus) && c.Digest != s.Configurations[len(s.Configurations)-1].Digest {
 			lines = append(lines, NewLine(n.Name, " is not running the latest pushed configuration."))
@@ -84,7 +101,7 @@ func describeDrift(s *api.Status) (lines []Line) {
 			}
 		}
 	}
-	for _, text := range s.DescribeDefects() {
+	for _, text := range append(s.RecoveryNotes(), s.DescribeDefects()...) {
 		lines = append(lines, NewLine(DiagnosticText(text), "."))
 	}
 	if s.Drift == nil {
@@ -98,7 +115,7 @@ func describeDrift(s *api.Status) (lines []Line) {
 		lines = append(lines, NewLine("The file ", Untrusted(f.File), " ", f.Problem(), "."))
 	}
 	if len(s.Drift.Unknown) > 0 {
-		lines = append(lines, NewLine("The files of ", strings.Join(s.Drift.Unknown, ", "), " were not compared: no response, or an older version."))
+		lines = append(lines, NewLine("The files of ", strings.Join(s.Drift.Unknown, ", "), " were not compared: no response."))
 	}
 	return lines
 }
@@ -111,14 +128,14 @@ type Preview struct {
 	Notes    []string
 	Diff     []DiffLine
 	Refusal  Refusal
-	// Push is the URL that pushes the configuration, or "" if it cannot be pushed. Cancel leads back to its form.
-	Push, Cancel string
-	// LosesMail makes the push ask for consent.
-	LosesMail bool
-	// Editable adds the form, with Draft in it.
-	Editable bool
-	Draft    Draft
-	Actions  []Button
+	// Running is set until the replay has ended.
+	Running bool
+	// Notice says why nothing was or can be pushed yet. Unconfirmed is the number of the configuration that prevents it, or 0.
+	Notice      Line
+	Unconfirmed uint64
+	// Editor is nil once the configuration has been pushed.
+	Editor  *Editor
+	Actions []Button
 }
 
 // Effects is a titled list of effects.
@@ -139,29 +156,35 @@ type DiffLine struct{ Class, Text string }
 
 // NewPreviewPage builds the page for a completed impact preview.
 func NewPreviewPage(c Clock, f *api.Preview) Preview {
-	out := Preview{Summary: "Replayed the mail recorded " + c.Since(f.Since.Time) + ": " + f.Summary}
+	out := Preview{Summary: fmt.Sprintf("The preview replayed %s and %s recorded %s.",
+		FormatMessageCount(uint64(f.Messages)), Plural(uint64(f.Rejections), "rejection", "rejections"), c.Since(f.Since.Time))}
+	if f.Unknown > 0 {
+		out.Summary += " It cannot predict the outcome for " + Plural(uint64(f.Unknown), "recipient", "recipients") + "."
+	}
 	for _, note := range f.Notes {
 		out.Notes = append(out.Notes, c.Localize(note))
 	}
 	switch {
 	case f.Changed > 0:
-		out.Headline = NewLine(Plural(uint64(f.Changed), "decision", "decisions"), " would change")
+		out.Headline = NewLine("Mail to ", Plural(uint64(f.Changed), "recipient", "recipients"), " would be handled differently")
 	case len(f.Unevaluated) > 0:
-		out.Headline = NewLine("No changes found, but some settings were not evaluated")
+		out.Headline = NewLine("No changes found, but the preview does not cover every changed setting")
 	case f.Decisions == 0:
 		out.Headline = NewLine("No mail was recorded in this period")
 	case f.Unknown > 0:
-		out.Headline = NewLine("No changes found, but some decisions cannot be predicted")
+		out.Headline = NewLine("No changes found, but the outcome for some mail cannot be predicted")
 	default:
 		out.Headline = NewLine("Nothing would change for this mail")
 	}
-	out.LosesMail = f.LosesMail()
 	losses := slices.DeleteFunc(slices.Clone(f.Changes), func(e api.PreviewEffect) bool { return !e.LosesMail })
 	others := slices.DeleteFunc(slices.Clone(f.Changes), func(e api.PreviewEffect) bool { return e.LosesMail })
 	for _, section := range []struct {
 		title, class string
 		list         []api.PreviewEffect
-	}{{"Mail that would be lost, misdirected or exposed", "failed", losses}, {"What would change", "deferred", others}, {"What cannot be predicted", "doubt", f.Unknowns}} {
+	}{
+		{"Mail that would be lost, misdirected or exposed", "failed", losses},
+		{"What would change", "deferred", others}, {"What cannot be predicted", "doubt", f.Unknowns},
+	} {
 		effects := Effects{Title: section.title}
 		for i := range section.list {
 			effects.List = append(effects.List, formatEffect(c, &section.list[i], section.class))

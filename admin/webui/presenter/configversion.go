@@ -8,6 +8,7 @@ import (
 	"github.com/aymanbagabas/go-udiff"
 
 	"quorumta/admin/api"
+	"quorumta/internal/lazyregexp"
 )
 
 // Version is the data of the page of one configuration.
@@ -19,6 +20,9 @@ type Version struct {
 	// newest one.
 	Rollback string
 	After    uint64
+	// Notice says why a rollback is pointless or risky, and Questions lists the consent that it is known to need.
+	Notice    string
+	Questions []api.Question
 	// Diff shows how a rollback changes the settings, and Undone lists the later configurations.
 	Diff      []DiffLine
 	Undone    []Line
@@ -49,8 +53,14 @@ func NewVersionPage(c Clock, status *api.Status, shown, current *api.ShownConfig
 		out.Detail = NewLine("This node runs it from its own files.")
 	case p.Number == current.Pushed.Number:
 		out.Headline = NewLine("Configuration ", p.Number, " is the current one")
+	case p.Digest == current.Pushed.Digest && !status.Outdated:
+		out.Notice = fmt.Sprintf("It is identical to configuration %d, the current one, so there is nothing to roll back.", current.Pushed.Number)
 	case !status.ManagedByFiles():
 		out.Rollback = versionURL(p.Number)
+		if shown.Unconfirmed {
+			out.Notice = "This configuration was never confirmed, and may have been rolled back because it harmed mail."
+			out.Questions = api.NewQuestions(api.QuestionUnconfirmed, "this configuration was never confirmed")
+		}
 		out.Diff = diffLines(udiff.Unified("current", "earlier", current.Text, shown.Text))
 		for _, later := range slices.Backward(status.Configurations) {
 			if later.Number > p.Number {
@@ -75,18 +85,20 @@ type Refusal struct {
 	Reasons []string
 	// Overridable is set if force would override all reasons.
 	Overridable bool
+	// Questions lists the questions that the user may answer, and Effects the lines of the preview behind them.
+	Questions []api.Question
+	Effects   []string
 	// Warnings holds what the nodes have found apart from the reasons.
 	Warnings []string
 }
 
+// forceAdvice matches the end of an objection that force overrides.
+var forceAdvice = lazyregexp.New(`(; to proceed anyway,|, or) use (--accept \S+ or )?--force$`)
+
 // cutForceAdvice removes the advice to use --force from the end of an objection, and reports whether it had any.
 func cutForceAdvice(text string) (string, bool) {
-	for _, advice := range []string{"; to proceed anyway, use --force", ", or use --force"} {
-		if reason, found := strings.CutSuffix(text, advice); found {
-			return reason, true
-		}
-	}
-	return text, false
+	reason := forceAdvice.ReplaceAllString(text, "")
+	return reason, reason != text
 }
 
 // RefusalFromError returns the refusal that the text of an error states.
@@ -144,5 +156,19 @@ func RefusalOf(response *api.PushResponse, locate func(string) string) Refusal {
 			reasons.add("this configuration would stop all mail: "+n.StopsMail, n.Name)
 		}
 	}
-	return Refusal{Reasons: reasons.list(locate), Warnings: warnings.list(locate), Overridable: overridable && len(reasons.lines) > 0}
+	out := Refusal{Reasons: reasons.list(locate), Warnings: warnings.list(locate), Overridable: overridable && len(reasons.lines) > 0}
+	out.Questions = response.Questions
+	if len(out.Questions) > 0 && response.Preview != nil {
+		out.Effects = response.Preview.Lines
+	}
+	return out
+}
+
+// AddQuestions adds the questions whose names r does not have yet.
+func (r *Refusal) AddQuestions(questions []api.Question) {
+	for _, question := range questions {
+		if !slices.ContainsFunc(r.Questions, func(x api.Question) bool { return x.Name == question.Name }) {
+			r.Questions = append(slices.Clip(r.Questions), question)
+		}
+	}
 }

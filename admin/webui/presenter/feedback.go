@@ -17,7 +17,8 @@ func (t *timelineBuilder) addFeedback(e *api.Event, subject Line) {
 	case e.Event == "complaint_received":
 		t.appendRow(e, stateComplaint, NewLine(subject, " complained (", Quoted(e.FeedbackType), ")", from))
 	case e.FinalRecipient != "":
-		t.appendRow(e, stateBouncedLater, NewLine(subject, ", forwarded to ", Untrusted(e.FinalRecipient), ", was not delivered", from, ": ", replyText("", e.Reply)))
+		t.appendRow(e, stateBouncedLater,
+			NewLine(subject, ", forwarded to ", Untrusted(e.FinalRecipient), ", was not delivered", from, ": ", replyText("", e.Reply)))
 	default:
 		t.appendRow(e, stateBouncedLater, NewLine(subject, " was not delivered", from, ": ", replyText("", e.Reply)))
 	}
@@ -27,7 +28,7 @@ func (t *timelineBuilder) addFeedback(e *api.Event, subject Line) {
 func bouncedHeadline(bounced []*recipientState, delivered int) (headline, more Line) {
 	headline = NewLine("Bounced after delivery for ", Plural(uint64(len(bounced)), "recipient", "recipients"))
 	if len(bounced) == 1 {
-		headline = NewLine("Bounced after delivery for ", Untrusted(bounced[0].address), ": ", bounced[0].failureReason())
+		headline = NewLine("Bounced after delivery for ", Untrusted(bounced[0].Address), ": ", bounced[0].failureReason())
 	}
 	return headline, NewLine(deliveredNote(delivered), "The next hop accepted the message, but a bounce arrived later.")
 }

@@ -5,6 +5,7 @@ import (
 
 	"quorumta/admin/api"
 	"quorumta/mail"
+	"quorumta/queue/summary"
 )
 
 // This file describes what operators have done to a message: removals, bounces, edits, resends and dismissals.
@@ -28,7 +29,7 @@ func isStop(e *api.Event) bool {
 func listAddresses(recipients []*recipientState) Line {
 	var names []Piece
 	for _, recipient := range recipients {
-		names = append(names, Untrusted(recipient.address))
+		names = append(names, Untrusted(recipient.Address))
 	}
 	return joinList(maxShownNames, names)
 }
@@ -45,30 +46,22 @@ func operatorHeadline(recipients *recipientStates, history []api.Event) (headlin
 		headline = NewLine("Bounced by ", Untrusted(e.By))
 		more = reasonSentence(e.Reason)
 	}
-	if reached := recipients.inState("delivered"); len(reached) > 0 {
-		headline = NewLine(headline, " for ", listAddresses(recipients.inState("removed", "bounced")), "; delivered to ", listAddresses(reached))
+	if reached := recipients.reached(); len(reached) > 0 {
+		headline = NewLine(headline, " for ", listAddresses(recipients.where((*recipientState).isStopped)), "; delivered to ", listAddresses(reached))
 	}
-	return headline, NewLine(uncertaintyNote(recipients), more)
+	return headline, NewLine(withheldNote(recipients.where((*recipientState).isWithheld), ""), more)
 }
 
-// stoppedNote names the recipients that an operator has removed or bounced, or returns nil if there are none.
+// stoppedNote names the recipients that an operator has removed or bounced, and those that the configuration has
+// withheld the mail from. It returns nil if there are none.
 func stoppedNote(recipients *recipientStates) (text Line) {
-	if list := recipients.inState("removed"); len(list) > 0 {
+	if list := recipients.inState(summary.Removed); len(list) > 0 {
 		text = NewLine("Removed for ", listAddresses(list), ". ")
 	}
-	if list := recipients.inState("bounced"); len(list) > 0 {
+	if list := recipients.where(func(r *recipientState) bool { return r.State == summary.Bounced && !r.AfterDelivery }); len(list) > 0 {
 		text = NewLine(text, "Bounced by an operator for ", listAddresses(list), ". ")
 	}
-	return NewLine(text, uncertaintyNote(recipients))
-}
-
-// uncertaintyNote names the recipients that may have the message although their state says otherwise, or returns nil if there are none.
-func uncertaintyNote(recipients *recipientStates) Line {
-	uncertain := slices.DeleteFunc(slices.Clone(recipients.all), func(recipient *recipientState) bool { return !recipient.details.MayBeDelivered })
-	if len(uncertain) == 0 {
-		return nil
-	}
-	return NewLine("A delivery had already started, so ", listAddresses(uncertain), " may have received it. ")
+	return NewLine(text, withheldNote(recipients.where((*recipientState).isWithheld), ""))
 }
 
 // deliveryHistoryNote says how an operator has intervened in a message that was delivered to all its recipients, or
@@ -77,15 +70,16 @@ func deliveryHistoryNote(recipients *recipientStates, history []api.Event) (text
 	if e := lastEvent(history, isStop); e != nil {
 		text = NewLine(Untrusted(e.By), " tried to stop it, but the delivery was already in progress. ")
 	}
-	if i := slices.IndexFunc(recipients.all, func(recipient *recipientState) bool { return recipient.details.ReplacedBy != "" }); i >= 0 {
-		text = NewLine(text, "It went to ", Untrusted(recipients.all[i].details.ReplacedBy), " instead of ", Untrusted(recipients.all[i].address), ". ")
+	if i := slices.IndexFunc(recipients.all, func(recipient *recipientState) bool { return recipient.ReplacedBy != "" }); i >= 0 {
+		text = NewLine(text, "It went to ", Untrusted(recipients.all[i].ReplacedBy), " instead of ", Untrusted(recipients.all[i].Address), ". ")
 	}
 	return text
 }
 
 // DescribeResend says who has resent a message, when, and with which outcome.
 func DescribeResend(c Clock, r *api.Resend) Line {
-	return NewLine("Resent by ", Untrusted(r.By), " ", c.In(r.At.Time), " as ", TextLink(MessageURL(string(r.ID)), "a new message"), ": ", Untrusted(r.Describe()))
+	return NewLine("Resent by ", Untrusted(r.By), " ", c.In(r.At.Time), " as ",
+		TextLink(MessageURL(string(r.ID)), "a new message"), ": ", Untrusted(r.Describe()))
 }
 
 // maxDescribedResends is the number of resends that a headline's details describe.
@@ -108,6 +102,7 @@ func (m *Message) addResends(c Clock, show *api.ShowResponse, recipients *recipi
 	for _, r := range slices.Backward(show.Resends) {
 		if slices.ContainsFunc(r.Recipients, func(to api.ResentRecipient) bool { return to.Outcome.MayArrive() }) {
 			m.Detail = NewLine(endSentence(m.Detail), "The original: ", lowerFirst(m.Headline), ".")
+			m.State = stateResent
 			m.Headline = NewLine("Resent: ", Untrusted(r.Describe()))
 			return
 		}
@@ -116,9 +111,7 @@ func (m *Message) addResends(c Clock, show *api.ShowResponse, recipients *recipi
 
 // awaitingResend returns the recipients that have not got the message, and will not get it from an earlier resend.
 func (f *recipientStates) awaitingResend() []*recipientState {
-	return slices.DeleteFunc(slices.Clone(f.all), func(recipient *recipientState) bool {
-		return !recipient.isUndelivered() || recipient.details.Resent.MayArrive()
-	})
+	return f.where(func(r *recipientState) bool { return r.isUndelivered() && !r.Resent.MayArrive() })
 }
 
 // newAddresses returns the recipients of resends that the original does not have, unless they have failed.
@@ -133,30 +126,22 @@ func (f *recipientStates) newAddresses(resends []api.Resend) (list []api.ResentR
 	return list
 }
 
-// SuggestResend returns the addresses with which the Resend form starts, and a sentence that describes them.
-func SuggestResend(show *api.ShowResponse) (addresses []string, hint string) {
+// SuggestResend returns the failed recipients that have not been resent, with which the Resend form starts.
+func SuggestResend(show *api.ShowResponse) (addresses []string) {
 	f := recipientStatesOf(show)
-	lost := f.awaitingResend()
-	if failed := slices.DeleteFunc(slices.Clone(lost), func(recipient *recipientState) bool { return recipient.state == "removed" }); len(failed) > 0 {
-		lost = failed // an operator has removed the others on purpose
-	}
+	lost := slices.DeleteFunc(f.inState(summary.Failed, summary.Expired, summary.Bounced),
+		func(recipient *recipientState) bool { return recipient.Resent.MayArrive() })
 	if len(lost) <= len(f.newAddresses(show.Resends)) {
 		lost = nil // it has gone to corrected addresses
 	}
 	seen := map[string]bool{}
 	for _, recipient := range lost {
-		if !seen[recipient.address] && !recipient.details.MayBeDelivered {
-			seen[recipient.address] = true
-			addresses = append(addresses, recipient.address)
+		if !seen[recipient.Address] && !recipient.MayBeDelivered {
+			seen[recipient.Address] = true
+			addresses = append(addresses, recipient.Address)
 		}
 	}
-	switch {
-	case len(addresses) > 0:
-		return addresses, "The recipients that have not received the message, one per line."
-	case len(show.Resends) > 0:
-		return nil, "One per line. The message has already been resent, so its recipients may get a duplicate."
-	}
-	return show.History[0].Acceptance.To, "The original recipients, one per line. Recipients that already received the message get a duplicate."
+	return addresses
 }
 
 // describeRetention says whether a message can be resent and, if not, why. It returns nil if nobody is waiting for it.
@@ -172,7 +157,8 @@ func describeRetention(c Clock, id mail.MessageID, show *api.ShowResponse, recip
 	case show.CanResend():
 		return NewLine(text, "It can be resent until the sender has been notified.")
 	// Say nothing more if the message is still queued, was resent, has not failed, or has no sender to resend it.
-	case show.Message != nil, len(show.Resends) > 0, len(recipients.inState("failed", "expired")) == 0, accepted == nil, accepted.From == "", accepted.From == "<>":
+	case show.Message != nil, len(show.Resends) > 0, len(recipients.inState(summary.Failed, summary.Expired)) == 0, accepted == nil, accepted.From == "",
+		accepted.From == "<>":
 		return text
 	case dismissal != nil:
 		return NewLine(text, "That deleted its content, so only the sender, ", Untrusted(accepted.From), ", can resend it.")

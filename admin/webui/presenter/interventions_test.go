@@ -18,16 +18,18 @@ func story(recipients []api.RecipientState, events ...api.Event) *api.ShowRespon
 		if r.Replaces == "" {
 			acceptance.To = append(acceptance.To, r.Address)
 		}
-		if reply, ok := map[string]string{"delivered": "250 Ok", "failed": "550 5.1.1 No such user"}[r.State]; ok {
-			show.History = append(show.History, tried(r.State, "09:40:00", r.Address, "mx.x.example", reply, "n1"))
+		if reply, ok := map[string]string{"delivered": "250 Ok", "failed": "550 5.1.1 No such user"}[string(r.State)]; ok {
+			show.History = append(show.History, tried(string(r.State), "09:40:00", r.Address, "mx.x.example", reply, "n1"))
 		}
 	}
-	return show
+	return withLastAttempts(show)
 }
 
 // resentTo adds a resend with one recipient to a message.
 func resentTo(show *api.ShowResponse, address string, outcome api.ResentOutcome) *api.ShowResponse {
-	show.Resends = append(show.Resends, api.Resend{ID: report, At: at("10:00:00"), By: "lena", Recipients: []api.ResentRecipient{{Address: address, Outcome: outcome}}})
+	show.Resends = append(show.Resends, api.Resend{
+		ID: report, At: at("10:00:00"), By: "lena", Recipients: []api.ResentRecipient{{Address: address, Outcome: outcome}},
+	})
 	for i := range show.Recipients {
 		if show.Recipients[i].Address == address {
 			show.Recipients[i].Resent = outcome
@@ -45,9 +47,15 @@ func TestOperatorActionsAreInTheStory(t *testing.T) {
 		show                               *api.ShowResponse
 		headline, detail, summary, prefill string
 	}{
-		{story(list{{Address: a, State: "delivered"}}, byLena("removed")), "Delivered to " + a, "lena tried to stop it", a + ": delivered.", a},
-		{story(list{{Address: a, State: "removed", MayBeDelivered: true}}, byLena("removed")), "Removed by lena", a + " may have received it", a + ": it may have been delivered", a},
-		{story(list{{Address: a, State: "delivered"}, {Address: b, State: "bounced"}}, byLena("bounced")), "Bounced by lena for " + b + "; delivered to " + a, "", b + ": not delivered", b},
+		{story(list{{Address: a, State: "delivered"}}, byLena("removed")), "Delivered to " + a, "lena tried to stop it", a + ": delivered.", ""},
+		{
+			story(list{{Address: a, State: "removed", MayBeDelivered: true}}, byLena("removed")),
+			"Removed by lena", a + " may have received it", a + ": it may have been delivered", "",
+		},
+		{
+			story(list{{Address: a, State: "delivered"}, {Address: b, State: "bounced"}}, byLena("bounced")),
+			"Bounced by lena for " + b + "; delivered to " + a, "", b + ": not delivered", b,
+		},
 		{resentTo(failed(), a, api.ResentDelivered), "Resent: delivered to " + a, "Resent by lena", a + ": delivered after we sent it again", ""},
 		{resentTo(failed(), a, api.ResentFailed), "Failed for " + a, "not delivered to " + a, "We have sent it again: not delivered", a},
 		{resentTo(failed(), b, api.ResentQueued), "Resent: still queued for " + b, "The original: failed for " + a, "also sent the message to " + b, ""},
@@ -57,16 +65,23 @@ func TestOperatorActionsAreInTheStory(t *testing.T) {
 		},
 		{
 			story(list{{Address: a, State: "expanded", ReplacedBy: b}, {Address: b, State: "delivered", Replaces: a}}),
-			"Delivered to " + b, "instead of " + a, a + ": not sent to this address. We redirected it to another address, " + b + ": delivered", a,
+			"Delivered to " + b, "instead of " + a, a + ": not sent to this address. We redirected it to another address, " + b + ": delivered", "",
 		},
-		{story(list{{Address: a, State: "expanded"}, {Address: b, State: "delivered", Replaces: a}}), "Delivered to " + b, "", a + ": delivered on 17 Dec 2026 at 9:40.", a},
-		{story(list{{Address: a, State: "failed"}}, byLena("dismissed")), "Failed for " + a, "lena dismissed the dead letter at 9:35. That deleted", a + ": not delivered", a},
+		{
+			story(list{{Address: a, State: "expanded"}, {Address: b, State: "delivered", Replaces: a}}),
+			"Delivered to " + b, "", a + ": delivered on 17 Dec 2026 at 9:40.", "",
+		},
+		{
+			story(list{{Address: a, State: "failed"}}, byLena("dismissed")), "Failed for " + a,
+			"lena dismissed the dead letter at 9:35. That deleted", a + ": not delivered", a,
+		},
 	} {
 		m := NewMessagePage(noon(), id, c.show, false)
-		if !strings.HasPrefix(m.Headline.String(), c.headline) || !strings.Contains(m.Detail.String(), c.detail) || !strings.Contains(m.StatusSummary, c.summary) {
+		if !strings.HasPrefix(m.Headline.String(), c.headline) ||
+			!strings.Contains(m.Detail.String(), c.detail) || !strings.Contains(m.StatusSummary, c.summary) {
 			t.Errorf("got %q, %q and the summary %q\nwant %q, %q and %q", m.Headline, m.Detail, m.StatusSummary, c.headline, c.detail, c.summary)
 		}
-		if prefill, _ := SuggestResend(c.show); strings.Join(prefill, " ") != c.prefill {
+		if prefill := SuggestResend(c.show); strings.Join(prefill, " ") != c.prefill {
 			t.Errorf("%s: the Resend form suggests %q, want %q", m.Headline, prefill, c.prefill)
 		}
 	}
@@ -81,7 +96,8 @@ func TestSummaryNamesAllRecipientsButNoCopy(t *testing.T) {
 	for i := range 9 {
 		recipients = append(recipients, api.RecipientState{Address: fmt.Sprint("to", i, "@x.example"), State: "delivered"})
 	}
-	if summary := NewMessagePage(noon(), id, story(recipients), false).StatusSummary; strings.Count(summary, ": delivered.") != 9 || strings.Contains(summary, "vault") {
+	if summary := NewMessagePage(noon(), id, story(recipients), false).StatusSummary; strings.Count(summary, ": delivered.") != 9 ||
+		strings.Contains(summary, "vault") {
 		t.Errorf("summary = %q, want nine recipients and no copy", summary)
 	}
 }
@@ -90,9 +106,9 @@ func TestSummaryClaimsOnlyWhatIsKnown(t *testing.T) {
 	const a, b = "a@x.example", "b@x.example"
 	type list = []api.RecipientState
 	for want, recipients := range map[string]list{
-		"interrupted. Apart from that: not delivered yet, we are holding it": {{Address: a, State: "held", MayBeDelivered: true}},
-		"interrupted. Apart from that: not delivered, no such mailbox":       {{Address: a, State: "failed", MayBeDelivered: true}},
-		"interrupted. Apart from that: not sent to this address": {
+		"without a reply. Apart from that: not delivered yet, we are holding it": {{Address: a, State: "held", MayBeDelivered: true}},
+		"without a reply. Apart from that: not delivered, no such mailbox":       {{Address: a, State: "failed", MayBeDelivered: true}},
+		"without a reply. Apart from that: not sent to this address": {
 			{Address: a, State: "expanded", ReplacedBy: b, MayBeDelivered: true}, {Address: b, State: "delivered", Replaces: a},
 		},
 		a + ": not sent to this address": { // a router has expanded it to itself and a blind copy

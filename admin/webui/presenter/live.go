@@ -9,59 +9,27 @@ import (
 )
 
 const (
-	// liveStepSeconds is the step of the 15-minute charts, in seconds. The last zoomSeconds are also shown by the
-	// second, because a failover takes about that long.
-	liveStepSeconds = 5
-	zoomSeconds     = 120
+	// zoomSeconds is the time that a chart shows by the second, because a failover takes about that long.
+	zoomSeconds = 120
 	// maxShownLeaderChanges limits the times that a caption lists.
 	maxShownLeaderChanges = 3
 )
 
-// liveFrames returns the frames for the last 15 minutes and for the last zoomSeconds. data has one point per
-// second, and at least one.
-func liveFrames(c Clock, data *api.Chart) (whole, zoom chartFrame) {
-	var steps []api.ChartPoint
-	for i := range data.Points {
-		p := &data.Points[i]
-		if i == 0 || p.At.Unix()%liveStepSeconds == 0 { // aligned, so that a finished bar keeps its height
-			steps = append(steps, api.ChartPoint{At: p.At})
-		}
-		step := &steps[len(steps)-1]
-		step.AddFlow(&p.Counts)
-		step.NewLeaders += p.NewLeaders
-	}
-	steps = steps[max(0, len(steps)-max(1, len(data.Points)/liveStepSeconds)):]
-	last := data.Points[max(0, len(data.Points)-zoomSeconds):]
-	return chartFrame{clock: c, points: steps, step: liveStepSeconds * time.Second, slots: len(steps)}, chartFrame{clock: c, points: last, step: time.Second, slots: len(last)}
-}
-
-// liveFlowCharts builds the charts of accepted recipients and their outcomes for the last 15 and 2 minutes. It
-// returns nil if there is no data.
-func liveFlowCharts(c Clock, data *api.Chart) []*Chart {
-	if data == nil || len(data.Points) == 0 {
-		return nil
-	}
-	whole, zoom := liveFrames(c, data)
-	shown := []series{acceptedSeries, deliveredSeries, deferredSeries, failedSeries}
-	all := []*Chart{whole.countChart("Recipients", shown...), zoom.countChart("Recipients", shown...)}
-	all[0].Sentence += whole.describeLeaderChanges() + whole.describeStart(data.CountedSince.Time)
-	all[1].Sentence += zoom.describeLeaderChanges() + zoom.describeStart(data.CountedSince.Time)
-	all[1].Title += ", last 2 minutes"
-	return all
-}
-
-// liveCharts builds the charts page's charts for the last 15 minutes.
+// liveCharts builds the lesser charts of the last 15 minutes. data has one point per second.
 func liveCharts(c Clock, data *api.Chart) []*Chart {
-	all := liveFlowCharts(c, data)
-	if all == nil {
+	if len(data.Points) == 0 {
 		return nil
 	}
-	whole, _ := liveFrames(c, data)
-	more := []*Chart{whole.countChart("Deferred and failed recipients", deferredSeries, failedSeries), whole.countChart("Rejections", rejectedSeries)}
-	for _, chart := range more {
-		chart.Sentence += whole.describeStart(data.CountedSince.Time)
-	}
-	return append(all, more...)
+	last := data.Points[max(0, len(data.Points)-zoomSeconds):]
+	zoom := chartFrame{clock: c, points: last, step: time.Second, slots: len(last)}
+	flow := zoom.flowChart("")
+	flow.Title += ", last 2 minutes"
+	flow.Sentence += zoom.describeLeaderChanges() + zoom.describeStart(data.CountedSince.Time)
+
+	whole := newChartFrame(c, data)
+	rejections := whole.countChart("Rejections", rejectedSeries)
+	rejections.Sentence += whole.describeStart(data.CountedSince.Time)
+	return []*Chart{flow, rejections}
 }
 
 // describeStart returns a sentence with the start of the node, or "" if that precedes the frame. Earlier counts come
@@ -87,5 +55,5 @@ func (f *chartFrame) describeLeaderChanges() string {
 	if len(times) > maxShownLeaderChanges {
 		times = slices.Insert(times[len(times)-maxShownLeaderChanges:], 0, "…")
 	}
-	return " Leader changes (dashed): " + strings.Join(times, ", ") + "."
+	return " Leader changes (ticks): " + strings.Join(times, ", ") + "."
 }

@@ -9,6 +9,7 @@ import (
 
 	"quorumta/admin/api"
 	"quorumta/mail"
+	"quorumta/queue/summary"
 )
 
 // Message is the data of a message's page.
@@ -16,8 +17,10 @@ type Message struct {
 	ID               mail.MessageID
 	Subject, Owner   string
 	Headline, Detail Line
-	Rows, Next       []TimelineRow
-	Recipients       []Recipient
+	// State gives the headline its color and icon.
+	State      State
+	Rows, Next []TimelineRow
+	Recipients []Recipient
 	// Others says which recipients are listed, and links to the other pages.
 	Others       Line
 	Facts, Route []Fact
@@ -42,7 +45,7 @@ type FailureDetails struct {
 type Recipient struct {
 	Address, For string
 	State        State
-	// Note says what operators have done to it.
+	// Note says what State leaves out.
 	Note string
 	// Security describes the TLS and the DKIM signatures of its delivery, or why it was not queued.
 	Security []Line
@@ -63,7 +66,7 @@ func NewMessagePage(c Clock, id mail.MessageID, show *api.ShowResponse, expandRe
 	m := Message{ID: id, Open: show.Message != nil, Held: show.Message != nil && (show.Message.Held || show.Message.Restored)}
 	m.Rows = Timeline(c, id, show.History, expandRepeats)
 	if show.Message != nil {
-		m.PartlyHeld = len(recipients.inState("held")) > 0
+		m.PartlyHeld = len(recipients.inState(summary.Held)) > 0
 		m.Next = upcomingRows(c, show.Message)
 		m.Headline, m.Detail = queuedHeadline(c, show.Message, recipients)
 		m.Detail = NewLine(recentRetryNote(c, show.History), m.Detail)
@@ -71,7 +74,12 @@ func NewMessagePage(c Clock, id mail.MessageID, show *api.ShowResponse, expandRe
 		m.Headline, m.Detail = completedHeadline(c, recipients, show.History)
 		m.findUnknownRecipient(recipients, acceptedEvent(id, show))
 	}
+	worstFirst := recipients.worstFirst()
+	if i := slices.IndexFunc(worstFirst, func(r *recipientState) bool { return r.State != summary.Expanded }); i >= 0 {
+		m.State = worstFirst[i].displayState()
+	}
 	m.addResends(c, show, recipients)
+	m.addDoubts(recipients)
 	if show.Notification != nil {
 		m.Detail = NewLine(endSentence(m.Detail), describeNotification(show.Notification))
 	}
@@ -79,8 +87,10 @@ func NewMessagePage(c Clock, id mail.MessageID, show *api.ShowResponse, expandRe
 		m.Detail = NewLine(endSentence(m.Detail), retention)
 	}
 	security := securityByRecipient(show.History)
-	for _, recipient := range recipients.worstFirst() {
-		m.Recipients = append(m.Recipients, Recipient{Address: recipient.address, For: recipient.replaces, State: recipient.displayState(), Note: recipient.details.Note(), Security: security[recipient.address]})
+	for _, recipient := range worstFirst {
+		m.Recipients = append(m.Recipients, Recipient{
+			Address: recipient.Address, For: recipient.Replaces, State: recipient.displayState(), Note: recipient.Note(), Security: security[recipient.Address],
+		})
 	}
 	if accepted := acceptedEvent(id, show); accepted != nil {
 		m.Subject = accepted.Subject
@@ -90,6 +100,18 @@ func NewMessagePage(c Clock, id mail.MessageID, show *api.ShowResponse, expandRe
 	}
 	m.StatusSummary = customerSummary(c, id, show, recipients)
 	return m
+}
+
+// Replies lists the replies that the history shows without their codes.
+func (m Message) Replies() (all []Fact) {
+	for _, row := range m.Rows {
+		for _, piece := range row.Text {
+			if row.quotesServer() && piece.Kind == Reply && replyCodes.MatchString(piece.Text) {
+				all = append(all, Fact{row.Time, NewLine(piece)})
+			}
+		}
+	}
+	return all
 }
 
 // endSentence makes a nonempty line end in ". ", so that another sentence can follow.
@@ -127,12 +149,12 @@ func (m *Message) ListFrom(first int) {
 // findUnknownRecipient sets m.Failure.Unknown to the first failed recipient whose mailbox does not exist (status
 // X.1.1), unless the message has a null sender.
 func (m *Message) findUnknownRecipient(recipients *recipientStates, accepted *api.Event) {
-	failed := recipients.inState("failed", "expired")
+	failed := recipients.inState(summary.Failed, summary.Expired)
 	if len(failed) == 0 || accepted == nil || accepted.From == "" || accepted.From == "<>" {
 		return
 	}
 	if i := slices.IndexFunc(failed, func(recipient *recipientState) bool { return recipient.failureReason() == statusReasons["1.1"] }); i >= 0 {
-		m.Failure.Unknown = failed[i].address
+		m.Failure.Unknown = failed[i].Address
 	}
 }
 
@@ -176,7 +198,7 @@ func messageFacts(id mail.MessageID, e *api.Event) []Fact {
 		all = append(all, Fact{"Client", l})
 	}
 	if b.Owner != "" {
-		all = append(all, Fact{"Application", NewLine(Untrusted(b.Owner))})
+		all = append(all, Fact{"Application", describeOwner(b.Owner)})
 	}
 	if len(b.Rules) > 0 {
 		all = append(all, Fact{"Rules", NewLine(Untrusted(strings.Join(b.Rules, ", ")))})
@@ -242,7 +264,8 @@ func queuedHeadline(c Clock, m *api.Message, recipientList *recipientStates) (he
 		return NewLine("Held by ", Untrusted(cmp.Or(m.HeldBy, "a rule"))), NewLine(otherOutcomes(recipientList), reasonSentence(m.HeldReason))
 	}
 	if m.Restored {
-		return NewLine("Held because it was restored from a backup"), NewLine("It may already have been delivered after the backup was taken. Release it to send it.")
+		return NewLine("Held because it was restored from a backup"),
+			NewLine("It may already have been delivered after the backup was taken. Release it to send it.")
 	}
 	var queued []*api.Recipient
 	for i := range m.Recipients {
@@ -254,12 +277,32 @@ func queuedHeadline(c Clock, m *api.Message, recipientList *recipientStates) (he
 	if len(queued) == 0 {
 		return NewLine("Delivery is finishing"), nil
 	}
-	first := queued[0]
-	recipients := NewLine(Untrusted(first.Address))
-	if len(queued) > 1 {
-		recipients = NewLine(Plural(uint64(len(queued)), "recipient", "recipients"))
+	var waiting []*recipientState // the recipients that share the first one's state, preferably not a held one
+	first := queued[max(slices.IndexFunc(queued, func(r *api.Recipient) bool { return r.State != "held" }), 0)]
+	var others Line
+	for _, s := range summary.States() {
+		list := recipientList.inState(s)
+		switch {
+		case !s.IsQueued(), len(list) == 0:
+		case slices.ContainsFunc(list, func(r *recipientState) bool { return r.Address == first.Address }):
+			waiting = list
+		default:
+			others = NewLine(others, displayOf(s).state.Label(), " for ", listAddresses(list), ". ")
+		}
 	}
-	return waitHeadline(c, first, recipients), NewLine(otherOutcomes(recipientList), nextAttemptNote(c, queued))
+	recipients := NewLine(Untrusted(first.Address))
+	if len(waiting) > 1 {
+		recipients = NewLine(Plural(uint64(len(waiting)), "recipient", "recipients"))
+	}
+	headline = waitHeadline(c, first, recipients)
+	if doubtful := recipientList.inState(summary.InDoubt); len(doubtful) > 0 {
+		doubt := NewLine("In doubt: ", listAddresses(doubtful), " may already have received it, because ", doubtful[0].Doubt.Describe())
+		headline = NewLine(headline, ". ", doubt)
+		if slices.Equal(doubtful, waiting) && !waitsFor(first, "key", "order") {
+			headline = doubt
+		}
+	}
+	return headline, NewLine(others, otherOutcomes(recipientList), nextAttemptNote(c, queued))
 }
 
 // recentRetryNote says that a manual retry in the last two minutes was deferred again. Otherwise it returns
@@ -303,6 +346,8 @@ func waitHeadline(c Clock, r *api.Recipient, recipients Line) Line {
 		return NewLine("Being sent to ", recipients)
 	case waitKind == "key":
 		return NewLine("Queued for ", recipients, ": the message’s encryption key is missing")
+	case waitKind == "order" && r.WaitReason.Pause:
+		return NewLine("Queued for ", recipients, ": delivery is paused")
 	case waitKind == "order":
 		return NewLine("Queued for ", recipients, ": delivery is suspended")
 	case waitKind == "date" && r.WaitReason.Until != nil:
@@ -311,8 +356,6 @@ func waitHeadline(c Clock, r *api.Recipient, recipients Line) Line {
 		return NewLine("Queued for ", recipients, ": ", backoffReason(r.WaitReason.Reason))
 	case r.Error != "" || r.Reply != "":
 		return NewLine("Deferred for ", recipients, ": ", failureReasonAt(r.Host, r.Error, r.Reply))
-	case r.InDoubtAttempts > 0:
-		return NewLine("In doubt: ", recipients, " may already have received it")
 	}
 	return NewLine("Queued for delivery to ", recipients)
 }
@@ -334,8 +377,8 @@ func backoffReason(reason string) string {
 
 // otherOutcomes says how many other recipients were delivered, have failed, or were stopped by an operator.
 func otherOutcomes(recipients *recipientStates) Line {
-	text := deliveredNote(len(recipients.inState("delivered")))
-	if failed := len(recipients.inState("failed", "expired", "bounce_received")); failed > 0 {
+	text := deliveredNote(len(recipients.reached()))
+	if failed := len(recipients.where((*recipientState).isRefused)); failed > 0 {
 		text = NewLine(text, "Delivery failed for ", Plural(uint64(failed), "other recipient", "other recipients"), ". ")
 	}
 	return NewLine(text, stoppedNote(recipients))
@@ -375,42 +418,55 @@ func nextAttemptNote(c Clock, queued []*api.Recipient) Line {
 
 // completedHeadline returns the headline and details for a message that has left the queue.
 func completedHeadline(c Clock, recipients *recipientStates, history []api.Event) (headline, more Line) {
-	delivered := recipients.inState("delivered")
-	failed := recipients.inState("failed", "expired")
-	total := recipients.finalCount()
-	var lastDelivery time.Time
-	for i := range history {
-		if history[i].Event == "delivered" {
-			lastDelivery = history[i].At.Time
-		}
-	}
-	switch stopped := recipients.inState("removed", "bounced"); {
+	delivered := recipients.reached()
+	failed := recipients.inState(summary.Failed, summary.Expired)
+	bouncedLater := recipients.where(func(r *recipientState) bool { return r.AfterDelivery })
+	withheld := recipients.where((*recipientState).isWithheld)
+	lastDelivery := lastEvent(history, func(e *api.Event) bool { return e.Event == "delivered" })
+	switch stopped := recipients.where((*recipientState).isStopped); {
 	case len(history) == 0:
 		return NewLine("Message not found"), nil
 	case len(failed) > 0:
 		headline = NewLine("Failed for ", Plural(uint64(len(failed)), "recipient", "recipients"))
 		if len(failed) == 1 {
-			headline = NewLine("Failed for ", Untrusted(failed[0].address), ": ", failed[0].failureReason())
+			headline = NewLine("Failed for ", Untrusted(failed[0].Address), ": ", failed[0].failureReason())
 		}
 		return headline, NewLine(deliveredNote(len(delivered)), stoppedNote(recipients))
-	case len(recipients.inState("bounce_received")) > 0:
-		headline, more = bouncedHeadline(recipients.inState("bounce_received"), len(delivered))
+	case len(bouncedLater) > 0:
+		headline, more = bouncedHeadline(bouncedLater, len(delivered))
 		return headline, NewLine(stoppedNote(recipients), more)
 	case len(stopped) > 0:
 		return operatorHeadline(recipients, history)
-	case len(delivered) == 1 && total == 1:
-		return NewLine("Delivered to ", Untrusted(delivered[0].address), " ", c.In(delivered[0].lastAttempt.At.Time)),
-			NewLine(deliveryHistoryNote(recipients, history), Untrusted(cmp.Or(attemptHost(delivered[0].lastAttempt), "The local mailbox")), " accepted it: ", replyText("", delivered[0].lastAttempt.Reply))
-	case len(delivered) == total && total > 0:
-		return NewLine("Delivered to all ", FormatCount(uint64(total)), " recipients"), NewLine(deliveryHistoryNote(recipients, history), "The last delivery was ", c.In(lastDelivery), ".")
+	case len(withheld) > 0:
+		return withheldHeadline(withheld), NewLine(deliveredNote(len(delivered)), withheldNote(withheld[1:], withheld[0].Reason))
+	case lastDelivery == nil:
+		return NewLine("No longer in the queue"), nil
+	case len(delivered) == 1:
+		host := cmp.Or(attemptHost(lastDelivery), "The local mailbox")
+		return NewLine("Delivered to ", Untrusted(delivered[0].Address), " ", c.In(lastDelivery.At.Time)),
+			NewLine(deliveryHistoryNote(recipients, history), Untrusted(host), " accepted it: ", replyWords(delivered[0].Reply))
 	}
-	return NewLine("No longer in the queue"), nil
+	return NewLine("Delivered to all ", FormatCount(uint64(len(delivered))), " recipients"),
+		NewLine(deliveryHistoryNote(recipients, history), "The last delivery was ", c.In(lastDelivery.At.Time), ".")
+}
+
+// withheldHeadline returns the headline for the recipients that have got no mail for the same reason as the first.
+func withheldHeadline(withheld []*recipientState) Line {
+	first := withheld[0]
+	same := slices.DeleteFunc(slices.Clone(withheld), func(r *recipientState) bool { return r.Reason != first.Reason })
+	return NewLine(first.displayState().Label(), " for ", listAddresses(same), ": ", Untrusted(first.Reason))
+}
+
+// withheldNote names the recipients that have got no mail for another reason than the given one, or returns nil.
+func withheldNote(withheld []*recipientState, except string) Line {
+	withheld = slices.DeleteFunc(slices.Clone(withheld), func(r *recipientState) bool { return r.Reason == except })
+	if len(withheld) == 0 {
+		return nil
+	}
+	return NewLine(withheldHeadline(withheld), ". ")
 }
 
 // failureReason returns a short reason for the recipient's last failure.
 func (f *recipientState) failureReason() string {
-	if f.lastAttempt == nil || f.lastAttempt.AttemptDetails == nil {
-		return "delivery failed"
-	}
-	return failureReasonAt(f.lastAttempt.Host, f.lastAttempt.Error, f.lastAttempt.Reply)
+	return failureReasonAt(f.Host, f.Error, f.Reply)
 }

@@ -7,6 +7,7 @@ import (
 
 	"quorumta/admin/api"
 	"quorumta/mail"
+	"quorumta/queue/summary"
 )
 
 const id, report = mail.MessageID("06h9agcppr01frnsjry9"), mail.MessageID("06h9agcppr01frnsjryz")
@@ -28,7 +29,9 @@ func at(text string) api.Time {
 }
 
 func tried(event, when, to, host, reply string, node string) api.Event {
-	return api.Event{Event: event, At: at(when), ID: id, Recipient: to, Node: node, AttemptDetails: &api.AttemptDetails{Host: host, Reply: reply, DurationMS: 300}}
+	return api.Event{
+		Event: event, At: at(when), ID: id, Recipient: to, Node: node, AttemptDetails: &api.AttemptDetails{Host: host, Reply: reply, DurationMS: 300},
+	}
 }
 
 // history returns the events of an invoice sent to a full mailbox and to an alias.
@@ -43,7 +46,7 @@ func history() []api.Event {
 		{Event: "claimed", At: at("09:31:11"), ID: id, Recipient: maria, Node: "n2", Attempt: 1},
 		tried("delivered", "09:31:12", lena, "mail.shop.example", "250 2.0.0 Ok: queued as 4XyZ", "n2"),
 		tried("deferred", "09:31:12", maria, "mx1.campus.example", "452 4.2.2 Mailbox is full", "n2"),
-		{Event: "in_doubt", At: at("09:31:19"), ID: id, Recipient: tom, Node: "n2"},
+		{Event: "in_doubt", At: at("09:31:19"), ID: id, Recipient: tom, Node: "n2", Doubt: summary.Crash},
 		{Event: "claimed", At: at("09:31:19"), ID: id, Recipient: tom, Node: "n1", Attempt: 2},
 		tried("delivered", "09:31:20", tom, "mail.shop.example", "250 2.0.0 Ok: queued as 4Xz1", "n1"),
 	}
@@ -55,22 +58,45 @@ func history() []api.Event {
 
 func open() *api.ShowResponse {
 	until, expires, warns := at("12:31:00"), api.Time{Time: at("09:31:00").AddDate(0, 0, 4)}, at("14:01:00")
-	return &api.ShowResponse{History: history(), Recipients: []api.RecipientState{
+	return withLastAttempts(&api.ShowResponse{History: history(), Recipients: []api.RecipientState{
 		{Address: "maria@campus.example", State: "deferred"}, {Address: "orders@shop.example", State: "expanded"},
-		{Address: "lena@shop.example", State: "delivered", Replaces: "orders@shop.example"}, {Address: "tom@shop.example", State: "delivered", Replaces: "orders@shop.example"},
+		{Address: "lena@shop.example", State: "delivered", Replaces: "orders@shop.example"},
+		{Address: "tom@shop.example", State: "delivered", Replaces: "orders@shop.example"},
 	}, Message: &api.Message{
 		ID: id, At: at("09:31:11"), State: "deferred", From: "billing@shop.example", Recipients: []api.Recipient{
-			{Address: "maria@campus.example", State: "pending", Due: &until, Error: "recipient", Reply: "452 4.2.2 Mailbox is full", WaitReason: &api.WaitReason{Kind: "time", Until: &until, Expires: &expires, WarnAt: &warns}},
-			{Address: "orders@shop.example", State: "expanded"}, {Address: "lena@shop.example", State: "delivered"}, {Address: "tom@shop.example", State: "delivered"},
+			{
+				Address: "maria@campus.example", State: "pending", Due: &until, Error: "recipient", Reply: "452 4.2.2 Mailbox is full",
+				WaitReason: &api.WaitReason{Kind: "time", Until: &until, Expires: &expires, WarnAt: &warns},
+			},
+			{Address: "orders@shop.example", State: "expanded"}, {Address: "lena@shop.example", State: "delivered"},
+			{Address: "tom@shop.example", State: "delivered"},
 		},
-	}}
+	}})
 }
 
 // completed returns a message whose only recipient has the state that the second event names.
 func completed(history ...api.Event) *api.ShowResponse {
 	show := &api.ShowResponse{History: history}
 	if len(history) > 1 {
-		show.Recipients = []api.RecipientState{{Address: history[0].To[0], State: history[1].Event}}
+		show.Recipients = []api.RecipientState{{Address: history[0].To[0], State: summary.State(history[1].Event)}}
+	}
+	return withLastAttempts(show)
+}
+
+// withLastAttempts gives each recipient the details of its last attempt in the history, as a node does.
+func withLastAttempts(show *api.ShowResponse) *api.ShowResponse {
+	for i := range show.Recipients {
+		r := &show.Recipients[i]
+		e := lastEvent(show.History, func(e *api.Event) bool {
+			return e.Recipient == r.Address && e.AttemptDetails != nil && (!r.AfterDelivery || e.Event == "bounce_received")
+		})
+		if e != nil {
+			r.Replied = &e.At
+			r.Host = e.Host
+			r.Reply = e.Reply
+			r.Remark = e.Remark
+			r.Error = e.Error
+		}
 	}
 	return show
 }
@@ -88,7 +114,7 @@ func TestDeferredMessagePage(t *testing.T) {
 		rows = append(rows, r.Time+" "+r.State.Label()+" "+r.Text.String())
 	}
 	want := `9:31:11 Accepted For 2 recipients, from app1.shop.example [192.0.2.14], authenticated as billing, 18 KB
-9:31:11 Expanded orders@shop.example is an alias for lena@shop.example and tom@shop.example
+9:31:11 Alias orders@shop.example is an alias for lena@shop.example and tom@shop.example
 9:31:12 Delivered lena@shop.example via mail.shop.example in 0.3 s: 250 2.0.0 Ok: queued as 4XyZ
 9:31:12 Deferred maria@campus.example at mx1.campus.example: 452 4.2.2 Mailbox is full
 9:31:19 In doubt tom@shop.example: n2 stopped during delivery, so the outcome is unknown. Another attempt may create a duplicate
@@ -104,7 +130,10 @@ Mon 9:31 Expiry If still undelivered, the message is returned to billing@shop.ex
 	if n := len(NewMessagePage(noon(), id, open(), true).Rows); n != 10 {
 		t.Errorf("each attempt: %d rows, want 10", n)
 	}
-	for _, part := range []string{"“Invoice 2217” from billing@shop.example on 17 Dec 2026 at 9:31", "maria@campus.example: not delivered yet, the mailbox is full. The receiving server replied on 17 Dec 2026 at 11:31: “452 4.2.2 Mailbox is full”. We will try again on 17 Dec 2026 at 12:31.", "Times are in Berlin time, UTC+1."} {
+	for _, part := range []string{
+		"“Invoice 2217” from billing@shop.example on 17 Dec 2026 at 9:31",
+		"maria@campus.example: not delivered yet, the mailbox is full. The receiving server replied on 17 Dec 2026 at 11:31: “452 4.2.2 Mailbox is full”. We will try again on 17 Dec 2026 at 12:31.", "Times are in Berlin time, UTC+1.",
+	} {
 		if !strings.Contains(m.StatusSummary, part) {
 			t.Errorf("the customer summary lacks %q:\n%s", part, m.StatusSummary)
 		}
@@ -114,8 +143,10 @@ Mon 9:31 Expiry If still undelivered, the message is returned to billing@shop.ex
 // The result of a manual retry appears at the top of the page.
 func TestRetryResultIsShown(t *testing.T) {
 	show := open()
-	show.History = append(show.History, api.Event{Event: "retried", At: at("12:03:00"), ID: id, By: "lena"}, tried("deferred", "12:03:05", "maria@campus.example", "mx1.campus.example", "452 4.2.2 Mailbox is full", "n1"))
-	if got, want := NewMessagePage(noon(), id, show, false).Detail.String(), "It was retried at 12:03:05 and deferred again. Delivered to 2"; !strings.HasPrefix(got, want) {
+	show.History = append(show.History, api.Event{Event: "retried", At: at("12:03:00"), ID: id, By: "lena"},
+		tried("deferred", "12:03:05", "maria@campus.example", "mx1.campus.example", "452 4.2.2 Mailbox is full", "n1"))
+	if got, want := NewMessagePage(noon(), id, show, false).Detail.String(),
+		"It was retried at 12:03:05 and deferred again. Delivered to 2"; !strings.HasPrefix(got, want) {
 		t.Errorf("More = %q, want the prefix %q", got, want)
 	}
 }
@@ -133,14 +164,23 @@ func TestBackoffReason(t *testing.T) {
 }
 
 func TestCompletedMessageHeadlines(t *testing.T) {
-	acceptance := api.Event{Event: "accepted", At: at("09:31:11"), ID: id, Acceptance: &api.Acceptance{From: "tom@shop.example", To: []string{"a@x.example"}, Subject: "Photos"}}
+	acceptance := api.Event{
+		Event: "accepted", At: at("09:31:11"), ID: id, Acceptance: &api.Acceptance{From: "tom@shop.example", To: []string{"a@x.example"}, Subject: "Photos"},
+	}
 	for want, history := range map[string][]api.Event{
-		"Delivered to a@x.example at 9:31 | mx.x.example accepted it: 250 Ok":                                                                     {acceptance, tried("delivered", "09:31:12", "a@x.example", "mx.x.example", "250 Ok", "n1")},
-		"Failed for a@x.example: the message is too big | Only the sender, tom@shop.example, can resend it, because its content is not retained.": {acceptance, tried("failed", "09:31:12", "a@x.example", "mx.x.example", "552 5.3.4 Too big", "n1")},
-		"Delivered to a@x.example at 9:31 | mx.x.example accepted it: 250 2.0.0 Ok": {
-			acceptance, tried("delivered", "09:31:12", "a@x.example", "mx.x.example", "250 2.0.0 Ok", "n1"), {Event: "in_doubt", At: at("09:40:00"), ID: id, Recipient: "a@x.example"},
+		"Delivered to a@x.example at 9:31 | mx.x.example accepted it: Ok": {
+			acceptance, tried("delivered", "09:31:12", "a@x.example", "mx.x.example", "250 Ok", "n1"),
 		},
-		"Removed by lena | Reason: test mail. The sender was not notified.": {acceptance, {Event: "removed", At: at("10:00:00"), ID: id, By: "lena", Reason: "test mail"}},
+		"Failed for a@x.example: the message is too big | Only the sender, tom@shop.example, can resend it, because its content is not retained.": {
+			acceptance, tried("failed", "09:31:12", "a@x.example", "mx.x.example", "552 5.3.4 Too big", "n1"),
+		},
+		"Delivered to a@x.example at 9:31 | mx2.x.example accepted it: Ok": {
+			acceptance, tried("delivered", "09:31:12", "a@x.example", "mx2.x.example", "250 2.0.0 Ok", "n1"),
+			{Event: "in_doubt", At: at("09:40:00"), ID: id, Recipient: "a@x.example"},
+		},
+		"Removed by lena | Reason: test mail. The sender was not notified.": {
+			acceptance, {Event: "removed", At: at("10:00:00"), ID: id, By: "lena", Reason: "test mail"},
+		},
 		"Message not found | ": nil,
 	} {
 		m := NewMessagePage(noon(), id, completed(history...), false)
@@ -155,7 +195,8 @@ func TestTimeAndNumberFormatting(t *testing.T) {
 	for _, x := range []struct{ got, want string }{
 		{c.At(at("09:31:00").Time), "9:31"}, {c.At(c.Now.AddDate(0, 0, -1)), "Wed 12:04"}, {c.At(c.Now.AddDate(0, 0, -10)), "7 Dec 12:04"},
 		{c.In(c.Now.AddDate(0, 0, 1)), "tomorrow at 12:04"}, {c.Since(c.Now.AddDate(0, 0, -1)), "since yesterday, 12:04"},
-		{FormatDuration(2*time.Hour + 51*time.Minute), "2 h 51 min"}, {FormatDuration(300 * time.Millisecond), "0.3 s"}, {FormatDuration(27 * time.Hour), "1 d 3 h"},
+		{FormatDuration(2*time.Hour + 51*time.Minute), "2 h 51 min"},
+		{FormatDuration(300 * time.Millisecond), "0.3 s"}, {FormatDuration(27 * time.Hour), "1 d 3 h"},
 		{FormatCount(1204), "1,204"}, {FormatCount(187480), "187,480"}, {FormatSize(18_204), "18 KB"}, {FormatSize(1_500_000), "1.5 MB"},
 	} {
 		if x.got != x.want {
@@ -190,7 +231,9 @@ func TestCompletedMessageSentencesAreSeparated(t *testing.T) {
 
 func TestOnlyADeliveredBounceNotifies(t *testing.T) {
 	acceptance := api.Event{Event: "accepted", At: at("09:31:11"), ID: id, Acceptance: &api.Acceptance{From: "tom@shop.example", To: []string{"a@x.example"}}}
-	for _, failure := range []api.Event{tried("failed", "09:31:12", "a@x.example", "mx.x.example", "550 No", "n1"), {Event: "bounced", At: at("09:31:12"), ID: id}} {
+	for _, failure := range []api.Event{
+		tried("failed", "09:31:12", "a@x.example", "mx.x.example", "550 No", "n1"), {Event: "bounced", At: at("09:31:12"), ID: id},
+	} {
 		for state, want := range map[api.BounceState]string{
 			api.BounceDelivered: "tom@shop.example was notified", api.BounceQueued: "is still queued",
 			api.BounceFailed: "failed too", api.BounceRemoved: "was removed", "unknown": "not known",

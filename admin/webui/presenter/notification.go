@@ -36,6 +36,8 @@ func describeBounce(b api.Bounce) Line {
 	switch b.State {
 	case api.BounceDelivered:
 		return NewLine(Untrusted(b.To), " was notified with a ", link, ".")
+	case api.BounceDropped:
+		return NewLine(Untrusted(b.To), " was not notified, because the configuration dropped the ", link, ".")
 	case api.BounceQueued:
 		return NewLine("A ", link, " to ", Untrusted(b.To), " is still queued.")
 	case api.BounceFailed:

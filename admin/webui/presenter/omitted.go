@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"quorumta/admin/api"
+	"quorumta/queue/search/syntax"
 )
 
 // addOmitted adds the recipients that were rejected or discarded in the message's transaction.
@@ -15,12 +16,15 @@ func (m *Message) addOmitted(a *api.Acceptance) {
 		if x.Reply == "" {
 			r.State = stateDiscarded
 		} else {
-			r.Security = append(r.Security, NewLine(Quoted(x.Reply)))
+			r.Security = append(r.Security, NewLine(replyWords(x.Reply)))
 		}
 		if strings.HasPrefix(x.Reply, "4") {
 			r.State = stateTempRejected
 		}
-		if x.Rule != "" {
+		if x.State == syntax.Suppressed {
+			r.State = stateSuppressed
+			r.Security = append(r.Security, NewLine("On the suppression list of its application"))
+		} else if x.Rule != "" {
 			r.Security = append(r.Security, NewLine("By the rule “", Untrusted(x.Rule), "”"))
 		}
 		list = append(list, r)
@@ -54,7 +58,11 @@ func omittedNote(list []api.OmittedRecipient, more int) (note Line) {
 // writeOmitted adds the recipients that were rejected or discarded to a customer summary.
 func writeOmitted(b *strings.Builder, a *api.Acceptance) {
 	for _, x := range a.Omitted {
-		fmt.Fprintf(b, "%s: %s\n", RevealHidden(x.Address), describeOmission(x.Reply))
+		text := describeOmission(x.Reply)
+		if x.State == syntax.Suppressed {
+			text = "not delivered, the address is suppressed for this sender."
+		}
+		fmt.Fprintf(b, "%s: %s\n", RevealHidden(x.Address), text)
 	}
 	if a.MoreOmitted > 0 {
 		fmt.Fprintf(b, "Also not accepted for delivery: %s.\n", Plural(uint64(a.MoreOmitted), "more recipient", "more recipients"))

@@ -15,33 +15,49 @@ type OverviewInput struct {
 	Status     *api.Status
 	Totals     *api.QueueTotals
 	Sites      SitesByNode
-	// Backlog is the queued mail by domain, Day the statistics of the last 24 hours and Live those of the last
-	// 15 minutes.
-	Backlog   *api.Backlog
-	Day, Live *api.Chart
+	// Backlog is the queued mail by domain and next hop.
+	Backlog *api.Backlog
+	// Chart holds the statistics of Period.
+	Period string
+	Chart  *api.Chart
 	// Held and InDoubt are search results for held and in-doubt messages.
 	Held, InDoubt *api.Search
+	Applications  *api.ApplicationList
+}
+
+// problems returns the cluster's problems, or nil if they are unknown.
+func (input *OverviewInput) problems() []api.Alert {
+	if input.Status == nil {
+		return nil
+	}
+	return input.Status.Problems
+}
+
+// totals returns the size of the queue, or nil. It prefers the count that was taken together with the waiting mail, so
+// that the numbers on the page agree.
+func (input *OverviewInput) totals() *api.QueueTotals {
+	if input.Backlog != nil && input.Backlog.Totals != nil {
+		return input.Backlog.Totals
+	}
+	return input.Totals
 }
 
 // Overview is the data of the overview page.
 type Overview struct {
 	Headline Line
-	// Class colors the headline unless mail is flowing.
+	// Class is that of the headline.
 	Class string
 	// Issues need attention, and Notices do not.
 	Issues, Notices []Issue
-	// Notes say which data is missing.
-	Notes   []Line
+
+	Nodes, NextHops, Applications TileGroup
+
+	Periods []Filter
+	Chart   *Chart
 	Figures []Figure
 	Waiting []WaitingRow
-	// BacklogNote is a note on the backlog table, such as that it is empty or incomplete.
-	BacklogNote string
-	Day         *Chart
-	Live        []*Chart
-	Outcomes    []Outcome
-	Nodes       []Node
-	// Stop says whether a node can be stopped safely.
-	Stop Line
+	// QueueNote says that the queue is empty, or that its figures are old or incomplete.
+	QueueNote Line
 }
 
 // Figure is a labeled number with a link.
@@ -51,25 +67,22 @@ type Figure struct{ Label, Number, Small, To string }
 type WaitingRow struct {
 	Name                     Line
 	Recipients, Oldest, Next string
-	// Source says where the reply came from, if not from a remote host.
-	Reply  Line
-	Source string
-}
-
-// Outcome is a sentence about one kind of delivery outcome.
-type Outcome struct {
-	State State
-	Text  Line
+	// Reason is why the last attempt failed.
+	Reason string
 }
 
 // maxShownSites limits the rows of the backlog table and the failing destinations that are listed.
 const maxShownSites = 5
 
-// NewOverviewPage builds the overview, which says whether mail is flowing and what needs attention.
+// NewOverviewPage builds the overview, which says whether mail is flowing, whether the cluster can lose a node, and what
+// needs attention.
 func NewOverviewPage(c Clock, input *OverviewInput) Overview {
 	sites := input.Sites.merged()
 	blocked, retried := backlogIssues(c, sites.Sites, input)
-	o := Overview{Live: liveFlowCharts(c, input.Live)}
+	o := Overview{
+		Nodes: nodeTiles(c, input.Status), NextHops: nextHopTiles(c, input, sites.Sites), Applications: applicationTiles(c, input),
+		Chart: outcomeChart(c, "", input.Chart), QueueNote: queueNote(c, input),
+	}
 	for _, t := range slices.Concat(overviewIssues(c, input, sites, blocked), retried) {
 		if t.Class == noticeClass {
 			o.Notices = append(o.Notices, t)
@@ -78,28 +91,32 @@ func NewOverviewPage(c Clock, input *OverviewInput) Overview {
 		}
 	}
 	o.Headline = overviewHeadline(input.Status.Verdict(), len(o.Issues), len(retried) > 0)
-	if verdict := input.Status.Verdict(); verdict != api.VerdictFlowing {
-		// Class selects the headline's color: a suspension or a problem that is not critical looks like a deferral.
-		o.Class = "failed"
-		if input.Status != nil && slices.ContainsFunc(input.Status.Problems, func(a api.Alert) bool { return a.Impact == verdict && !a.Critical }) {
-			o.Class = "deferred"
-		}
-		if input.Status.IsSuspended() {
-			o.Class = "deferred"
-		}
+	o.Class = verdictClass(input.Status, len(o.Issues))
+	o.Periods, _ = spanFilters(input.Period, func(period string) string { return "/?last=" + period })
+	o.Periods = slices.Insert(o.Periods, 0, Filter{Name: "15 minutes", To: "/", Current: input.Period == api.PeriodLive})
+	totals := input.totals()
+	if totals != nil {
+		o.Figures = queueFigures(totals, waitingOf(input.Backlog))
 	}
-	if input.Status != nil {
-		o.Nodes = NodeRows(c, input.Status)
-		o.Stop = NewLine(NewClusterPage(c, input.Status, false).Stop, ". ", TextLink("/cluster", "View cluster"))
+	if input.Backlog != nil && (totals == nil || totals.Total > 0) {
+		o.Waiting = backlogRows(c, input.Backlog)
 	}
-	if input.Totals != nil {
-		o.Figures = queueFigures(input.Totals, waitingOf(input.Backlog))
-	}
-	o.Notes = missingDataNotes(input)
-	o.Waiting, o.BacklogNote = backlogRows(c, input.Backlog)
-	o.Day = dayChart(c, "", input.Day)
-	o.Outcomes = dayOutcomes(input.Day)
 	return o
+}
+
+// verdictClass returns the class of a headline with the verdict. s may be nil.
+func verdictClass(s *api.Status, issues int) string {
+	switch verdict := s.Verdict(); {
+	case strings.HasPrefix(verdict, api.VerdictUnknown):
+		return "next"
+	case s.IsSuspended():
+		return "held"
+	case verdict != api.VerdictFlowing:
+		return "failed"
+	case issues > 0:
+		return "deferred"
+	}
+	return "delivered"
 }
 
 // queueFigures returns the number of queued messages in each state. w may be nil.
@@ -110,7 +127,8 @@ func queueFigures(t *api.QueueTotals, w *api.WaitingMail) []Figure {
 	}
 	all := []Figure{
 		{"Messages in the queue", FormatCount(t.Total), "", SearchURL("is:open")}, {"Deferred", FormatCount(t.Deferred), "", SearchURL("is:deferred")},
-		{"Being sent", FormatCount(t.InFlight), "", SearchURL("is:sending")}, {"Due now", FormatCount(t.Due - suspended), "", SearchURL("is:due")}, {"Held", FormatCount(t.Held), "", SearchURL("is:held")},
+		{"Being sent", FormatCount(t.InFlight), "", SearchURL("is:sending")},
+		{"Ready to send", FormatCount(t.Due - suspended), "", SearchURL("is:due")}, {"Held", FormatCount(t.Held), "", SearchURL("is:held")},
 	}
 	if suspended > 0 {
 		all = append(all, Figure{"Suspended", FormatCount(suspended), "", "/sites"})
@@ -118,31 +136,41 @@ func queueFigures(t *api.QueueTotals, w *api.WaitingMail) []Figure {
 	return all
 }
 
-// backlogRows returns the rows of the backlog table and a note about it.
-func backlogRows(c Clock, b *api.Backlog) (rows []WaitingRow, note string) {
-	if b == nil {
-		return nil, "Counting queued mail…"
-	}
+// backlogRows returns the rows of the backlog table.
+func backlogRows(c Clock, b *api.Backlog) (rows []WaitingRow) {
 	for i, w := range b.Domains {
 		if i == maxShownSites && len(b.Domains) > maxShownSites+1 {
-			rows = append(rows, remainingDomainsRow(c, b))
-			break
+			return append(rows, remainingDomainsRow(c, b))
 		}
 		row := WaitingRow{
-			Name: NewLine(NameLink(SiteURL(w.Domain), w.Domain)), Recipients: FormatCount(uint64(w.Recipients)), Oldest: c.Ago(w.Oldest.Time), Next: c.formatDue(w.NextAttempt), Reply: replyLine(w.Reply),
+			Name: NewLine(NameLink(SiteURL(w.Domain), w.Domain)), Recipients: FormatCount(uint64(w.Recipients)),
+			Oldest: c.Ago(w.Oldest.Time), Next: c.formatDue(w.NextAttempt),
 		}
-		if isLocalKind(w.Error) {
-			row.Source = fromThisRelay
+		if w.Deferred > 0 {
+			row.Reason = failureReasonAt(w.Host, w.Error, w.Reply)
 		}
 		rows = append(rows, row)
 	}
+	return rows
+}
+
+// queueNote says that the queue is empty, or why its figures are missing, incomplete or old.
+func queueNote(c Clock, input *OverviewInput) Line {
+	totals := input.totals()
+	age := backlogAgeNote(c, input.Backlog)
 	switch {
-	case len(b.Missing) > 0:
-		note = "Results may be incomplete: " + RevealHidden(strings.Join(b.Missing, "; "))
-	case len(rows) == 0:
-		note = "No mail is waiting."
+	case totals == nil:
+		return NewLine("The size of the queue is unknown, because the cluster is not responding.")
+	case len(totals.Stale) > 0 || (input.Backlog != nil && len(input.Backlog.Missing) > 0):
+		return NewLine("Part of the queue cannot be reached, so these counts may omit recent mail.")
+	case age != nil && input.Totals != nil && input.Totals.Total != totals.Total: // a large queue takes long to count
+		return NewLine(age, " Since then, the queue has changed to ", FormatMessageCount(input.Totals.Total), ".")
+	case totals.Total == 0:
+		return NewLine("No mail is waiting.")
+	case input.Backlog == nil:
+		return NewLine("Counting queued mail…")
 	}
-	return rows, strings.TrimSpace(note + backlogAgeNote(c, b).String())
+	return age
 }
 
 // remainingDomainsRow sums the domains beyond the first maxShownSites into one row.
@@ -174,20 +202,12 @@ func (c Clock) formatDue(t *api.Time) string {
 	return c.In(t.Time)
 }
 
-// replyLine formats a reply or error, or returns nil if it is empty.
-func replyLine(reply string) Line {
-	if reply == "" {
-		return nil
-	}
-	return NewLine(replyText("", reply))
-}
-
 // overviewHeadline returns the verdict. If mail is flowing, it adds the number of issues, or whether remote hosts have
 // deferred some.
 func overviewHeadline(verdict string, issues int, deferrals bool) Line {
 	switch {
 	case verdict != api.VerdictFlowing:
-		return NewLine(RevealHidden(verdict))
+		return NewLine(RevealHidden(plainWords(verdict)))
 	case issues > 0:
 		return NewLine(verdict, ". ", describeIssueCount(issues), ".")
 	case deferrals:
@@ -201,22 +221,28 @@ func describeIssueCount(n int) string {
 	return Plural(uint64(n), "issue needs", "issues need") + " attention"
 }
 
-// overviewIssues lists what needs attention: the cluster's problems, the given issues of the backlog,
-// suspensions, a configuration on trial, and in-doubt or held messages.
+// overviewIssues lists what needs attention: the cluster's problems, the given issues of the backlog, routing overrides,
+// a configuration on trial, applications, and in-doubt or held messages.
 func overviewIssues(c Clock, input *OverviewInput, sites *api.Sites, backlog []Issue) (all []Issue) {
-	all = slices.Concat(problemIssues(c, input, sites.Sites), backlog, suspensionIssues(c, sites, waitingOf(input.Backlog), input.CanOperate), unconfirmedPushIssues(c, input.Status))
+	all = slices.Concat(problemIssues(c, input, sites), backlog, unforgottenSuspensionIssues(c, input, sites),
+		unconfirmedPushIssues(c, input.Status), quotaAndWebhookIssues(c, input))
 	if d := input.InDoubt; d != nil && len(d.Messages) > 0 {
 		all = append(all, Issue{
-			Class: "doubt", Title: NewLine(describeResultCount(d), " in doubt"), Text: NewLine(": a node stopped during delivery, so the outcome is unknown. Another attempt may create duplicates."),
+			Class: "doubt", Title: NewLine(describeResultCount(d), " in doubt"),
+			Text: NewLine(": ", describeDoubts(d.Messages), ", so the outcome is unknown. Another attempt may create duplicates."),
 			Link: NewLine(TextLink(SearchURL("is:in-doubt"), "Review messages")),
 		})
 	}
 	if h := input.Held; h != nil && len(h.Messages) > 0 {
-		t := Issue{Class: "held", Title: NewLine(describeResultCount(h), " on hold"), Text: NewLine("."), Advice: NewLine("Held mail stays queued until it is released or removed."), Link: NewLine(TextLink(SearchURL("is:held"), "View messages"))}
+		t := Issue{
+			Class: "held", Title: NewLine(describeResultCount(h), " on hold"), Text: NewLine("."),
+			Advice: NewLine("Held mail stays queued until it is released or removed."), Link: NewLine(TextLink(SearchURL("is:held"), "View messages")),
+		}
 		if h.Cursor == "" {
 			t.Text = NewLine(". ", heldSince(c, h))
-		} else if input.Totals != nil && input.Totals.Held > 1 { // the search results are incomplete
-			t.Title = NewLine(FormatMessageCount(input.Totals.Held), " are on hold")
+		}
+		if totals := input.totals(); totals != nil && totals.Held > uint64(len(h.Messages)) { // the search is incomplete or older
+			t.Title = NewLine(FormatMessageCount(totals.Held), " are on hold")
 		}
 		all = append(all, t)
 	}
@@ -242,18 +268,4 @@ func describeResultCount(s *api.Search) string {
 		return "1 message is"
 	}
 	return FormatMessageCount(n) + " are"
-}
-
-// missingDataNotes says which shards or nodes did not respond, so that partial numbers are not mistaken for
-// totals.
-func missingDataNotes(input *OverviewInput) (notes []Line) {
-	if input.Totals == nil {
-		notes = append(notes, NewLine("The queue size is unknown because the shards are not responding."))
-	} else if n := len(input.Totals.Stale); n > 0 {
-		notes = append(notes, NewLine("These counts may omit recent mail in ", Plural(uint64(n), "shard", "shards"), " without a leader."))
-	}
-	if l := input.Sites.unresponsiveNote(); len(l) > 0 {
-		notes = append(notes, l)
-	}
-	return notes
 }

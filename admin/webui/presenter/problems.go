@@ -6,91 +6,89 @@ import (
 	"strings"
 	"time"
 
+	"quorumta/admin/alert"
 	"quorumta/admin/api"
+	"quorumta/admin/sitestate"
 	"quorumta/internal/netutil"
 )
 
 // noticeClass is the Class of an entry that needs no attention.
 const noticeClass = "plain"
 
-// problemIssues presents the cluster's list of problems. It lists at most maxShownSites destinations, apart from
-// critical ones. known supplies their details.
-func problemIssues(c Clock, input *OverviewInput, known []api.Site) (all []Issue) {
+// problemIssues presents the cluster's problems, with one issue for each cause. It lists at most maxShownSites
+// destinations, apart from critical ones. sites supplies their details.
+func problemIssues(c Clock, input *OverviewInput, sites *api.Sites) (all []Issue) {
 	if input.Status == nil {
 		return nil
 	}
 	siteCount := 0
-	for _, a := range mergeNodeNotices(input.Status.Problems) {
-		issue := alertIssue(c, input.Status, &a)
-		issue.Link = NewLine(problemLink(&a))
+	for _, cause := range alert.GroupByCause(input.Status.Problems) {
+		issue := causeIssue(c, input.Status, &cause)
 		switch {
-		case a.IsAboutSite():
+		case cause.IsAboutSite():
 			siteCount++
-			if siteCount > maxShownSites && !a.Critical {
+			if siteCount > maxShownSites && !cause.Critical {
 				continue
 			}
-			if i := slices.IndexFunc(known, func(x api.Site) bool { return x.Key == a.Subject && x.IsProblem() }); i >= 0 {
-				issue = listedSiteIssue(c, &a, &known[i], known, input)
-			} else if amount := waitingOf(input.Backlog).ForHop(a.Subject); amount.Messages > 0 {
+			if i := slices.IndexFunc(sites.Sites, func(x api.Site) bool { return x.Key == cause.Subject && sitestate.IsProblem(&x) }); i >= 0 {
+				issue = listedSiteIssue(c, &cause, &sites.Sites[i], sites, input)
+			} else if amount := waitingOf(input.Backlog).ForHop(cause.Subject); amount.Messages > 0 {
 				issue.Text = NewLine(issue.Text, " ", describeAmount(amount), ".")
 			}
-		case strings.HasPrefix(a.ID, "QuorumtaMailBlocked/") && input.Backlog != nil: // backlogIssues has the details
+		case input.isListedQuotaAlert(&cause.Alert):
+			continue
+		case strings.HasPrefix(cause.ID, "QuorumtaMailBlocked/") && input.Backlog != nil: // backlogIssues has the details
 			continue
 		}
-		if a.Notice && a.Impact == "" {
+		if i := slices.IndexFunc(sites.Suspensions, func(o api.SiteSuspension) bool { return isAboutSuspension(cause.Alert, o) }); i >= 0 {
+			issue = suspensionIssues(c, &api.Sites{Suspensions: sites.Suspensions[i : i+1]}, waitingOf(input.Backlog), input.CanOperate)[0]
+			issue.Class = "failed"
+			issue.Advice = NewLine("It has been delaying mail for too long. ", issue.Advice)
+		}
+		if cause.Notice && cause.Impact == "" {
 			issue.Class = noticeClass
 		}
 		all = append(all, issue)
 	}
 	if siteCount > maxShownSites {
-		all = append(all, Issue{Class: noticeClass, Title: NewLine(FormatCount(uint64(siteCount)), " destinations have problems in all"), Text: NewLine("."), Link: NewLine(TextLink("/sites", "View destinations"))})
+		all = append(all, Issue{
+			Class: noticeClass, Title: NewLine(FormatCount(uint64(siteCount)), " destinations have problems in all"),
+			Text: NewLine("."), Link: NewLine(TextLink("/sites", "View destinations")),
+		})
 	}
 	return all
 }
 
-// mergeNodeNotices lists a notice that several nodes report in the same words once, with all their names in Node.
-func mergeNodeNotices(problems []api.Alert) (merged []api.Alert) {
-	for _, a := range problems {
-		i := slices.IndexFunc(merged, func(b api.Alert) bool {
-			return b.Notice && b.Node != "" && b.Summary == a.Summary && b.Action == a.Action && b.Reply == a.Reply
-		})
-		if i < 0 || !a.Notice || a.Node == "" {
-			merged = append(merged, a)
-			continue
-		}
-		if !slices.Contains(strings.Split(merged[i].Node, ", "), a.Node) {
-			merged[i].Node += ", " + a.Node
-		}
-		merged[i].Since = *earlier(&merged[i].Since, &a.Since)
-	}
-	return merged
+// isAboutSuspension reports whether a is the alert that a suspension has been forgotten.
+func isAboutSuspension(a api.Alert, o api.SiteSuspension) bool {
+	return a.Name == "QuorumtaSuspensionForgotten" && strings.EqualFold(a.Subject, o.Subject+" "+o.Name)
 }
 
-// problemLink returns a link to the page that shows more about a problem.
-func problemLink(a *api.Alert) Piece {
-	switch {
-	case a.IsAboutSite(), a.Name == "QuorumtaSuspensionForgotten":
-		return TextLink("/sites", "View destinations")
-	case a.Name == "QuorumtaDeadLetters", a.Name == "QuorumtaDeadLettersEvicted":
-		return TextLink(DeadLettersURL(""), "View dead letters")
-	case strings.HasPrefix(a.ID, "QuorumtaMailFails/delivery/"):
-		return TextLink("/messages", "View messages")
-	case strings.HasPrefix(a.Name, "QuorumtaApplication"), a.Name == "QuorumtaMailFails":
-		return TextLink(SearchURL("is:refused"), "View rejected mail")
-	}
-	return TextLink("/cluster", "View cluster")
+// unforgottenSuspensionIssues is suspensionIssues without the suspensions that problemIssues presents.
+func unforgottenSuspensionIssues(c Clock, input *OverviewInput, sites *api.Sites) []Issue {
+	rest := *sites
+	rest.Suspensions = slices.DeleteFunc(slices.Clone(sites.Suspensions), func(o api.SiteSuspension) bool {
+		return slices.ContainsFunc(input.problems(), func(a api.Alert) bool { return isAboutSuspension(a, o) })
+	})
+	return suspensionIssues(c, &rest, waitingOf(input.Backlog), input.CanOperate)
 }
 
-// listedSiteIssue presents the problem a with the details of its destination, site.
-func listedSiteIssue(c Clock, a *api.Alert, site *api.Site, known []api.Site, input *OverviewInput) Issue {
-	issue := siteIssue(c, site, a.Since.Time, known, input.Backlog)
-	if !a.Notice {
-		issue.Advice = NewLine(c.Localize(a.Action))
+// listedSiteIssue presents a cause with the details of its destination, site.
+func listedSiteIssue(c Clock, cause *alert.Cause, site *api.Site, sites *api.Sites, input *OverviewInput) Issue {
+	issue := siteIssue(c, site, cause.Since.Time, sites.Sites, input.Backlog)
+	if len(cause.All) > 1 {
+		issue.Details = append(issue.Details, listProblems(c, cause.All)...)
 	}
-	if a.Critical {
+	if cause.Critical {
 		issue.Class = "failed"
 	}
-	if last := site.LastFailure(); last != nil && !last.Permanent {
+	if input.CanOperate && waitingOf(input.Backlog).ForHop(site.Key).Messages > 0 {
+		issue.Link = NewLine(issue.Link, TextLink("/act/retry?q="+escape(Term("hop", netutil.NextHopKey(site.Key))), "Retry now…"))
+	}
+	if input.CanOperate && isRouterHop(site, sites.Reroutes) {
+		issue.Link = NewLine(issue.Link, TextLink(RerouteHopURL(netutil.NextHopLabel(site.Key)), "Reroute…"))
+	}
+	if last := sitestate.LastFailure(site); last != nil && !last.Permanent {
 		if number := rolledBackConfig(input.Status, last.Error, &last.At); number != 0 {
 			issue.Advice = retryAdvice(number)
 		}
@@ -100,7 +98,7 @@ func listedSiteIssue(c Clock, a *api.Alert, site *api.Site, known []api.Site, in
 
 // problemSites returns the destinations that have a problem.
 func problemSites(all []api.Site) []api.Site {
-	return slices.DeleteFunc(slices.Clone(all), func(x api.Site) bool { return !x.IsProblem() })
+	return slices.DeleteFunc(slices.Clone(all), func(x api.Site) bool { return !sitestate.IsProblem(&x) })
 }
 
 // siteIssue describes the problem of a destination, its effect and the next step.
@@ -114,12 +112,17 @@ func siteIssue(c Clock, site *api.Site, since time.Time, known []api.Site, b *ap
 		name = NewLine(Untrusted(domain))
 		page = SiteURL(domain)
 	}
-	issue := Issue{Class: "deferred", Title: NewLine(name, " ", describeProblem(site)), Advice: siteAdvice(site), Link: NewLine(TextLink(page, "View destination"))}
+	issue := Issue{
+		Class: "deferred", Title: NewLine(name, " ", describeProblem(site)), Advice: siteAdvice(site), Link: NewLine(TextLink(page, "View destination")),
+	}
 	issue.Text = NewLine(". ")
 	if site.FailingSince != nil || site.BackoffUntil == nil {
 		issue.Text = NewLine(" (", c.Since(since), "). ")
 	}
-	if site.State() == api.SiteRejecting {
+	if isFailing(site) {
+		issue.Class = "failed"
+	}
+	if sitestate.Of(site) == sitestate.Rejecting {
 		issue.Class = "failed"
 		issue.Text = NewLine(issue.Text, "It has accepted none of its last ", FormatCount(uint64(site.Recent.Undelivered)), " recipients. ")
 	}
@@ -129,11 +132,8 @@ func siteIssue(c Clock, site *api.Site, since time.Time, known []api.Site, b *ap
 	if site.BackoffUntil != nil {
 		issue.Text = NewLine(issue.Text, "Next attempt ", c.In(site.BackoffUntil.Time), ". ")
 	}
-	if _, reply := lastFailure(site); replyCodePattern.MatchString(reply) {
-		issue.Text = NewLine(issue.Text, "Last reply: ", Quoted(reply))
-	} else if reply != "" {
-		issue.Text = NewLine(issue.Text, "Last error: ", Quoted(reply))
-	}
+	_, reply := lastFailure(site)
+	issue.addReply(reply)
 	return issue
 }
 
@@ -162,9 +162,9 @@ func lastFailure(site *api.Site) (kind, reply string) {
 			kind = site.Recent.Error
 		}
 		_, reply, _ = strings.Cut(site.Reason, ": ")
-	} else if site.State() == api.SiteUnknown {
-		_, reply, _ = strings.Cut(site.LastReason(), ": ")
-	} else if last := site.LastFailure(); last != nil {
+	} else if sitestate.Of(site) == sitestate.Unknown {
+		_, reply, _ = strings.Cut(sitestate.LastReason(site), ": ")
+	} else if last := sitestate.LastFailure(site); last != nil {
 		kind = last.Error
 		reply = last.Reply
 	}
@@ -189,7 +189,7 @@ func describeProblem(site *api.Site) string {
 	switch kind, reply := lastFailure(site); {
 	case isFailing(site):
 		return describeFailure(kind, reply)
-	case site.State() == api.SiteRejecting:
+	case sitestate.Of(site) == sitestate.Rejecting:
 		return "is rejecting mail"
 	}
 	return "is deferring mail"
@@ -208,7 +208,7 @@ func describeFailure(kind, reply string) string {
 		return "is not accepting mail: " + FailureReason("", reply)
 	case strings.Contains(reply, "refused"):
 		return "is refusing connections"
-	case reply == api.NotResponding, strings.Contains(reply, "timeout"), strings.Contains(reply, "timed out"):
+	case reply == sitestate.NotResponding, strings.Contains(reply, "timeout"), strings.Contains(reply, "timed out"):
 		return "is not responding"
 	case kind == "lost":
 		return "is closing connections"
@@ -218,7 +218,7 @@ func describeFailure(kind, reply string) string {
 
 // siteAdvice returns the next step for a destination that has a problem.
 func siteAdvice(site *api.Site) Line {
-	if site.State() == api.SiteRejecting {
+	if sitestate.Of(site) == sitestate.Rejecting {
 		return NewLine("These recipients bounce. To keep further mail queued, suspend or reroute the destination. Then fix the cause that the reply names, and resume it.")
 	}
 	return NewLine(deferralAdvice(lastFailure(site)))
@@ -233,7 +233,7 @@ func backlogIssues(c Clock, sites []api.Site, input *OverviewInput) (blocked, re
 	}
 	troubled := map[string]bool{}
 	for i := range sites {
-		if x := &sites[i]; x.IsProblem() || x.MailSuspended || x.State() == api.SiteLimiting {
+		if x := &sites[i]; sitestate.IsProblem(x) || x.MailSuspended || sitestate.Of(x) == sitestate.Limiting {
 			troubled[netutil.NextHopKey(x.Key)] = true
 		}
 	}
@@ -279,17 +279,18 @@ func backlogIssue(c Clock, reason backlogReason, group []api.DomainBacklog, canO
 		recipients += uint64(w.Deferred)
 	}
 	first := &group[0]
-	t := Issue{Class: "deferred", Title: NewLine("Mail to ", joinList(maxShownNames, domains), " is deferred: ", reason.text), Advice: NewLine(deferralAdvice(first.Error, first.Reply))}
+	t := Issue{
+		Class: "deferred", Title: NewLine("Mail to ", joinList(maxShownNames, domains), " is deferred: ", reason.text),
+		Advice: NewLine(deferralAdvice(first.Error, first.Reply)),
+	}
 	t.Text = NewLine(". ", Plural(recipients, "recipient is", "recipients are"), " waiting. ")
 	if next != nil && next.After(c.Now) {
 		t.Text = NewLine(t.Text, "Next attempt ", c.In(next.Time), ". ")
 	}
 	if isRemoteKind(first.Error) {
 		t.Class = noticeClass
-		t.Text = NewLine(t.Text, "Last reply: ", Quoted(first.Reply))
-	} else {
-		t.Text = NewLine(t.Text, "Last error: ", Quoted(first.Reply))
 	}
+	t.addReply(first.Reply)
 	query := "is:open"
 	if len(group) == 1 {
 		query = Term("to", first.Domain) + " is:open"
@@ -298,9 +299,9 @@ func backlogIssue(c Clock, reason backlogReason, group []api.DomainBacklog, canO
 	if reason.rolledBack != 0 {
 		t.Title = NewLine("Mail to ", joinList(maxShownNames, domains), " is waiting for a retry")
 		t.Advice = retryAdvice(reason.rolledBack)
-		if canOperate {
-			t.Link = NewLine(TextLink("/act/retry?q="+escape(query), "Retry now…"))
-		}
+	}
+	if canOperate && t.Class != noticeClass {
+		t.Link = NewLine(t.Link, TextLink("/act/retry?q="+escape(query), "Retry now…"))
 	}
 	return t
 }

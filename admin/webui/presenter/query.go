@@ -14,16 +14,22 @@ import (
 // doubt".
 type statePhrase struct{ before, after string }
 
-// statePhrases maps the states in a search to their wording.
-var statePhrases = map[string]statePhrase{
-	"open": {"", " in the queue"}, "ended": {"completed ", ""}, "due": {"", " due now"}, "sending": {"", " being sent"}, "deferred": {"deferred ", ""},
-	"in-doubt": {"", " in doubt"}, "held": {"held ", ""}, "delivered": {"delivered ", ""}, "failed": {"failed ", ""}, "expired": {"expired ", ""},
-	"bounced": {"bounced ", ""}, "removed": {"removed ", ""},
+// phraseOf returns the wording of a value of "is:", or false if it has none.
+func phraseOf(is string) (statePhrase, bool) {
+	for _, display := range stateDisplays {
+		if display.is == is && is != "" {
+			return display.phrase, true
+		}
+	}
+	phrase, ok := map[string]statePhrase{"open": {"", " in the queue"}, "ended": {"completed ", ""}}[is]
+	return phrase, ok
 }
 
 // prepositions maps search keys to their wording in a headline. Keys with no wording are shown elsewhere on
 // the page.
-var prepositions = map[string]string{"to": " to ", "from": " from ", "login": " from user ", "api-key": " from API key ", "app": " from application ", "since": "", "until": ""}
+var prepositions = map[string]string{
+	"to": " to ", "from": " from ", "login": " from user ", "api-key": " from API key ", "app": " from application ", "since": "", "until": "",
+}
 
 var clockPattern = lazyregexp.New(`^\d{1,2}:\d\d$`)
 
@@ -37,10 +43,12 @@ func describeSearch(query string) (kind statePhrase, subject Line) {
 	for word := range strings.FieldsSeq(query) {
 		key, value, _ := strings.Cut(word, ":")
 		preposition, hasWording := prepositions[key]
-		switch phrase, known := statePhrases[value]; {
+		switch phrase, known := phraseOf(value); {
 		case key == "is" && known && kind == statePhrase{}:
 			kind = phrase
-		case clockPattern.MatchString(word):
+		case word == withoutGenerated: // the figures that link here do not mention it either
+		case slices.Contains(withoutRecords, word): // messages are neither
+		case clockPattern.MatchString(word) && !slices.ContainsFunc(rest, func(w string) bool { return strings.EqualFold(w, "around") }):
 			subject = NewLine(subject, " around ", word)
 		case !hasWording || value == "":
 			rest = append(rest, word)
@@ -113,8 +121,8 @@ func describeInterpretation(c Clock, interpretation []string) Line {
 // periodTerm matches the interpretation of a term that gives a time.
 var periodTerm = lazyregexp.New(`^(not )?(accepted )?(since|before|on|from) \d{4}-`)
 
-// findPeriod returns the range of typed words from the first time to the last, which is empty if there is none. It
-// relies on every other term being one word.
+// findPeriod returns the range of words in typed that specify the search's period, or an empty range. interpretation has
+// the parsed terms. A time can take several words, but every other term takes one, which locates both ends.
 func findPeriod(typed, interpretation []string) (start, end int) {
 	start = slices.IndexFunc(interpretation, periodTerm.MatchString)
 	for i, term := range interpretation {

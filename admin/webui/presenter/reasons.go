@@ -11,18 +11,22 @@ import (
 // recipient, as in "maria@campus.example: the mailbox is full".
 var statusReasons = map[string]string{
 	"1.0": "the address is not accepted", "1.1": "no such mailbox", "1.2": "no such domain", "1.3": "the address is not valid",
-	"1.6": "the mailbox has moved", "1.7": "the sender’s address is not valid", "1.8": "the sender’s domain is not accepted", "1.10": "the domain does not accept mail",
+	"1.6": "the mailbox has moved", "1.7": "the sender’s address is not valid",
+	"1.8": "the sender’s domain is not accepted", "1.10": "the domain does not accept mail",
 	"2.0": "the mailbox is not accepting mail", "2.1": "the mailbox is disabled", "2.2": "the mailbox is full", "2.3": "the message is too big for the mailbox",
 	"3.1": "the server’s disk is full", "3.2": "the server is not accepting mail", "3.4": "the message is too big",
-	"4.1": "the host is not responding", "4.2": "the connection was lost", "4.4": "no route to the destination", "4.5": "the server is busy", "4.7": "the delivery time limit was exceeded",
+	"4.1": "the host is not responding", "4.2": "the connection was lost", "4.4": "no route to the destination",
+	"4.5": "the server is busy", "4.7": "the delivery time limit was exceeded",
 	"5.3": "too many recipients", "6.1": "the server does not support this content type",
 	"7.0": "refused by the server’s policy", "7.1": "refused by the server’s policy", "7.5": "a cryptographic check failed",
-	"7.8": "the server rejected the relay credentials", "7.23": "SPF does not allow this sender", "7.26": "the message is not authenticated", "7.28": "the server is rate limiting mail",
+	"7.8": "the server rejected the relay credentials", "7.23": "SPF does not allow this sender",
+	"7.26": "the message is not authenticated", "7.28": "the server is rate limiting mail",
 }
 
 // errorReasons maps error kinds to reasons, for failures without a usable reply.
 var errorReasons = map[string]string{
-	"refused": "connection refused", "timeout_connect": "connection timed out", "connect": "the server is unreachable", "timeout": "the server stopped responding",
+	"refused": "connection refused", "timeout_connect": "connection timed out",
+	"connect": "the server is unreachable", "timeout": "the server stopped responding",
 	"lost": "the server closed the connection", "tls": "TLS failed", "tls_required": "the server does not offer TLS", "routing": "no route was found",
 	"auth_failed": "the server rejected the relay credentials", "internal": "internal error", "quota": "the mailbox is full",
 }
@@ -86,7 +90,7 @@ func isRemoteKind(kind string) bool {
 func deferralAdvice(kind, reply string) string {
 	switch {
 	case api.AdviceFor(kind, reply) != "":
-		return api.AdviceFor(kind, reply)
+		return plainWords(api.AdviceFor(kind, reply))
 	case isGreylisting("", reply):
 		return "No action is needed. A greylisting server accepts the mail on a later attempt."
 	case FailureReason(kind, reply) == errorReasons["quota"]:

@@ -5,40 +5,40 @@ import (
 	"slices"
 
 	"quorumta/admin/api"
+	"quorumta/queue/summary"
 )
 
-// recipientState is one recipient's delivery state.
-type recipientState struct {
-	address string
-	state   string
-	// replaces is the recipient that this one replaced, or "" for an envelope recipient.
-	replaces string
-	// lastAttempt is the latest event with the details of an attempt.
-	lastAttempt *api.Event
-	// details has what operators have done to it.
-	details *api.RecipientState
+// recipientState is one recipient's state, as the node has summarized it.
+type recipientState struct{ *api.RecipientState }
+
+// isUndelivered reports whether the recipient has completed without getting the message, and should have got it.
+func (f *recipientState) isUndelivered() bool {
+	return f.State.HasFailed() || f.State == summary.Removed
 }
 
-// isUndelivered reports whether the recipient has completed without getting the message.
-func (f *recipientState) isUndelivered() bool {
-	return !f.isQueued() && f.state != "delivered" && f.state != "expanded"
+// isStopped reports whether an operator has removed or bounced the recipient.
+func (f *recipientState) isStopped() bool {
+	return (f.State == summary.Removed || f.State == summary.Bounced) && !f.AfterDelivery
 }
+
+// isRefused reports whether a server has refused the mail, at once, in the end or in a later bounce.
+func (f *recipientState) isRefused() bool { return f.State.HasFailed() && !f.isStopped() }
+
+// isReached reports whether the recipient has got mail that was meant for it.
+func (f *recipientState) isReached() bool { return f.State == summary.Delivered && !f.Caught }
+
+// isWithheld reports whether the configuration has kept the mail from the recipient.
+func (f *recipientState) isWithheld() bool { return f.State.IsWithheld() }
 
 // displayState returns the state to show for the recipient.
 func (f *recipientState) displayState() State {
-	if f.details.ReplacedBy != "" {
+	switch {
+	case f.ReplacedBy != "":
 		return stateReplaced
+	case f.AfterDelivery:
+		return stateBouncedLater
 	}
-	return StateOf(f.state)
-}
-
-// isQueued reports whether the recipient is still queued.
-func (f *recipientState) isQueued() bool {
-	switch f.state {
-	case "pending", "deferred", "sending", "in_doubt", "held":
-		return true
-	}
-	return false
+	return displayOf(f.State).state
 }
 
 // recipientStates holds the states of a message's recipients, in order of appearance.
@@ -47,58 +47,34 @@ type recipientStates struct {
 	byAddress map[string]*recipientState
 }
 
-// stateNames maps the API's recipient states to the names in this package, where they differ.
-var stateNames = map[string]string{"due": "pending", "in doubt": "in_doubt"}
-
-// recipientStatesOf combines the state of each recipient with the events that explain it.
+// recipientStatesOf indexes the recipients of a message.
 func recipientStatesOf(show *api.ShowResponse) *recipientStates {
-	last := map[string]*api.Event{}
-	for i := range show.History {
-		switch e := &show.History[i]; e.Event {
-		case "delivered", "deferred", "failed", "expired", "bounce_received":
-			// A bounce can be recorded before the delivery that it reports.
-			if before := last[e.Recipient]; e.AttemptDetails != nil && (before == nil || before.Event != "bounce_received" || e.Event != "delivered") {
-				last[e.Recipient] = e
-			}
-		}
-	}
 	f := &recipientStates{byAddress: map[string]*recipientState{}}
-	for i, r := range show.Recipients {
-		recipient := &recipientState{address: r.Address, state: cmp.Or(stateNames[r.State], r.State), replaces: r.Replaces, lastAttempt: last[r.Address], details: &show.Recipients[i]}
-		if r.AfterDelivery {
-			recipient.state = "bounce_received"
-		}
-		f.all = append(f.all, recipient)
-		f.byAddress[r.Address] = cmp.Or(f.byAddress[r.Address], recipient)
+	for i := range show.Recipients {
+		r := &recipientState{&show.Recipients[i]}
+		f.all = append(f.all, r)
+		f.byAddress[r.Address] = cmp.Or(f.byAddress[r.Address], r)
 	}
 	return f
 }
 
-// inState returns the recipients that are in any of the given states.
-func (f *recipientStates) inState(states ...string) (matching []*recipientState) {
-	for _, recipient := range f.all {
-		for _, s := range states {
-			if recipient.state == s {
-				matching = append(matching, recipient)
-			}
-		}
-	}
-	return matching
+// where returns the recipients that match.
+func (f *recipientStates) where(matches func(*recipientState) bool) []*recipientState {
+	return slices.DeleteFunc(slices.Clone(f.all), func(r *recipientState) bool { return !matches(r) })
 }
 
-// worstFirst returns all recipients: undeliverable ones first, then queued ones, then the rest.
+// inState returns the recipients that are in any of the given states.
+func (f *recipientStates) inState(states ...summary.State) []*recipientState {
+	return f.where(func(r *recipientState) bool { return slices.Contains(states, r.State) })
+}
+
+// reached returns the recipients that have got mail that was meant for them.
+func (f *recipientStates) reached() []*recipientState { return f.where((*recipientState).isReached) }
+
+// worstFirst returns all recipients: undeliverable ones first, then queued ones, then withheld ones, then the rest.
 func (f *recipientStates) worstFirst() []*recipientState {
-	rank := func(recipient *recipientState) int {
-		switch {
-		case recipient.state == "delivered" || recipient.state == "expanded":
-			return 2
-		case recipient.isQueued():
-			return 1
-		}
-		return 0
+	rank := func(r *recipientState) int {
+		return slices.Index([]bool{r.isUndelivered(), r.State.IsQueued(), r.isWithheld(), true}, true)
 	}
 	return slices.SortedStableFunc(slices.Values(f.all), func(a, b *recipientState) int { return cmp.Compare(rank(a), rank(b)) })
 }
-
-// finalCount returns the number of recipients, excluding those that were replaced by others.
-func (f *recipientStates) finalCount() int { return len(f.all) - len(f.inState("expanded")) }

@@ -22,7 +22,7 @@ func rejectionURL(r *api.Rejection) string {
 // NewRejectionPage builds the page of a rejection or discard.
 func NewRejectionPage(c Clock, r *api.Rejection) Message {
 	row := rejectionRow(c, r)
-	m := Message{Headline: row.Reason, Detail: row.Last, StatusSummary: rejectionSummary(c, r, row.State)}
+	m := Message{Headline: row.Reason, Detail: row.Last, State: row.State, StatusSummary: rejectionSummary(c, r, row.State)}
 	m.Rows = []TimelineRow{{Day: c.date(r.At.Time), At: r.At.Time, Time: c.timeOfDay(r.At.Time), State: row.State, Text: row.Reason, Node: r.Node}}
 	for _, to := range r.To {
 		m.Recipients = append(m.Recipients, Recipient{Address: to, State: row.State})
@@ -34,7 +34,7 @@ func NewRejectionPage(c Clock, r *api.Rejection) Message {
 		m.Facts = append(m.Facts, Fact{"From", NewLine(Untrusted(formatSender(r.From)))})
 	}
 	m.Facts = append(m.Facts, Fact{"Client", describeRejectedClient(r)})
-	for _, f := range [][2]string{{"Message-ID", r.MessageID}, {"Listener", r.Listener}, {"Application", r.Owner}, {"Rule", r.Rule}} {
+	for _, f := range [][2]string{{"Our reply", r.Reply}, {"Message-ID", r.MessageID}, {"Listener", r.Listener}, {"Application", r.Owner}, {"Rule", r.Rule}} {
 		if f[1] != "" {
 			m.Facts = append(m.Facts, Fact{f[0], NewLine(Untrusted(f[1]))})
 		}
@@ -44,7 +44,12 @@ func NewRejectionPage(c Clock, r *api.Rejection) Message {
 
 // describeRejectedClient names the client of a rejection or discard.
 func describeRejectedClient(r *api.Rejection) Line {
-	return NewLine(describeClient(&api.Acceptance{Client: cmp.Or(r.Client, "this machine"), Helo: cmp.Or(r.ClientName, r.Helo), Login: r.Login}))
+	client := &api.Acceptance{Client: cmp.Or(r.Client, "this machine"), Helo: cmp.Or(r.ClientName, r.Helo)}
+	if r.Stage == "auth" && r.Login != "" {
+		return NewLine(describeClient(client), ", trying to log in as ", Untrusted(r.Login))
+	}
+	client.Login = r.Login
+	return describeClient(client)
 }
 
 // rejectionSummary is customerSummary for a rejection or discard in the given state. It names no rule or node.

@@ -5,81 +5,46 @@ import (
 	"strings"
 
 	"quorumta/admin/api"
+	"quorumta/queue/event"
 )
 
-// ResultList is a list of rejections or partial matches in a search result.
-type ResultList struct {
-	Rows      []SearchRow
-	PageLinks []Button
-	Note      Line
-}
+// stateDiscarded is the state of mail that a rule has dropped although its client was told that it was accepted.
+const stateDiscarded State = "Discarded/failed/A rule deleted the mail as it arrived. Its sender was told that it was accepted."
 
 // stages names what was rejected at each SMTP stage.
 var stages = map[string]string{
-	"connect": "The connection", "ehlo": "The EHLO command", "auth": "The login attempt", "mail": "The sender", "rcpt": "The recipient", "data": "The message",
+	"connect": "The connection", "ehlo": "The client’s greeting", "auth": "The login attempt", "mail": "The sender", "rcpt": "The recipient", "data": "The message",
 	"tls": "The TLS handshake", "session": "The session",
 }
 
-// NewRejectionsPage builds the results page of a search for rejections only.
-func NewRejectionsPage(c Clock, query string, interpretation []string, r *api.Rejections) SearchPage {
-	out := SearchPage{Refused: rejectionList(c, r), Notes: []Line{describeInterpretation(c, interpretation)}}
-	n := uint64(0)
-	for i := range r.Rejections {
-		n += uint64(r.Rejections[i].Count)
+// recordActions returns the buttons for the rejections that a search has found.
+func (r *SearchResults) recordActions() (buttons []Button) {
+	if list := r.Records.Rejections; len(list) > 0 && list[0].Client != "" && strings.Contains(r.Query, list[0].Client) {
+		buttons = append(buttons, Button{Name: "Capture a transcript…", To: captureFormURL("client", list[0].Client)})
 	}
-	out.Headline = NewLine(Plural(n, "rejection", "rejections"))
-	switch {
-	case r.Cursor != "":
-		out.Headline = NewLine("The latest ", out.Headline)
-		out.Refused.PageLinks = []Button{{Name: "Show older", To: SearchURL(query) + "&cursor=" + escape(r.Cursor)}}
-	case n == 0 && len(r.Missing) > 0:
-		out.Headline = NewLine("No rejections so far: some nodes did not respond")
-	case n == 0:
-		out.Headline = NewLine("No rejections")
+	if r.Exact.OnlyRejected && !r.Exact.OnlyDiscarded {
+		buttons = append(buttons,
+			Button{Name: "Rejections over time", To: ChartsURL("", "", "week")},
+			Button{Name: "Most rejected clients", To: TopURL(api.TopRequest{GroupBy: "client", Period: "day", Order: "refused"})},
+		)
 	}
-	out.Actions = []Button{{Name: "Rejections over time", To: ChartsURL("", "", "week")}, {Name: "Most rejected clients", To: TopURL(api.TopRequest{GroupBy: "client", Period: "day", Order: "refused"})}}
-	if n > 0 {
-		out.Actions = append(out.Actions, Button{Name: "Export CSV", To: "/messages.csv?q=" + escape(query)})
-	}
-	if r.Since != nil {
-		out.Refused.Note = NewLine(out.Refused.Note, " Rejections have been retained ", c.Since(r.Since.Time), ".")
-	} else if n == 0 && len(r.Missing) == 0 {
-		out.Refused.Note = NewLine("Either this search cannot match rejections, or none are retained. The keep.refused setting controls their retention.")
-	}
-	return out
+	return buttons
 }
 
-// AddRejections adds the newest matching rejections and discards to the results of a message search.
-func (f *SearchPage) AddRejections(c Clock, query string, r *api.Rejections) {
-	f.Refused = rejectionList(c, r)
-	if r.Cursor != "" {
-		f.Refused.PageLinks = []Button{{Name: "View all rejections", To: SearchURL(query + " is:refused")}}
+// discardNote says what has become of a message with discarded recipients.
+func discardNote(r *api.Rejection) Line {
+	cause := "The sender was told that it was accepted"
+	if r.Rule == event.SuppressionRule {
+		cause = "The application’s suppression list has the address"
 	}
-	if len(r.Rejections) > 0 && r.Rejections[0].Client != "" && strings.Contains(query, r.Rejections[0].Client) {
-		f.Refused.PageLinks = append(f.Refused.PageLinks, Button{Name: "Capture a transcript…", To: captureFormURL("client", r.Rejections[0].Client)})
+	note := NewLine(cause, ", and the content was not kept")
+	if r.QueueID != "" {
+		note = NewLine(cause, ", and ", TextLink(MessageURL(r.QueueID), "the message"), " was queued for its other recipients")
 	}
-	f.Discarded = discardList(c, r)
-	if r.MoreDiscards {
-		f.Discarded.PageLinks = []Button{{Name: "View all discarded mail", To: SearchURL(query + " is:discarded")}}
+	if len(r.Rewritten) > 0 {
+		note = NewLine(note, ". Rules had changed the recipients to ", Untrusted(strings.Join(r.Rewritten, ", ")))
 	}
-	switch {
-	case len(f.Rows)+len(f.Partial.Rows) > 0:
-	case len(r.Discards) > 0:
-		f.Headline = NewLine("Mail matching ", Untrusted(query), " was discarded")
-	case len(r.Rejections) > 0:
-		f.Headline = NewLine(f.Headline, ", but some mail was rejected")
-	}
-}
-
-// rejectionList formats rejections as rows, with a note if some nodes did not respond.
-func rejectionList(c Clock, r *api.Rejections) (out ResultList) {
-	for i := range r.Rejections {
-		out.Rows = append(out.Rows, rejectionRow(c, &r.Rejections[i]))
-	}
-	if len(r.Missing) > 0 {
-		out.Note = NewLine("Results may be incomplete: ", Untrusted(strings.Join(r.Missing, "; ")), ".")
-	}
-	return out
+	return note
 }
 
 // rejectionRow formats one rejection.
@@ -101,6 +66,10 @@ func rejectionRow(c Clock, r *api.Rejection) SearchRow {
 		row.State = stateDiscarded
 		verb = " was discarded"
 	}
+	if r.Discarded && r.Rule == event.SuppressionRule {
+		row.State = stateSuppressed
+		verb = " was suppressed"
+	}
 	var to []Piece
 	for _, a := range r.To {
 		to = append(to, Untrusted(a))
@@ -109,7 +78,7 @@ func rejectionRow(c Clock, r *api.Rejection) SearchRow {
 	case "":
 		row.Subject = NewLine(TextLink(rejectionURL(r), cmp.Or(stages[r.Stage], "A command")))
 	case "<>":
-		row.Subject = NewLine(TextLink(rejectionURL(r), "Null sender"))
+		row.Subject = NewLine(TextLink(rejectionURL(r), noSender))
 	default:
 		row.Subject = NewLine(NameLink(rejectionURL(r), r.From))
 	}
@@ -117,7 +86,7 @@ func rejectionRow(c Clock, r *api.Rejection) SearchRow {
 		row.Subject = NewLine(row.Subject, " to ", joinList(maxShownNames, to))
 	}
 	row.Addresses = NewLine("From ", describeRejectedClient(r), " on node ", r.Node)
-	row.Last = NewLine(Quoted(r.Reply))
+	row.Last = NewLine(Quoted(replyCodes.ReplaceAllString(r.Reply, "")))
 	if r.Discarded {
 		row.Last = discardNote(r)
 	}

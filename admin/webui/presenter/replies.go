@@ -25,7 +25,8 @@ func rejectionRows(c Clock, input *SiteInput, sites []api.Site) (rows []Replies)
 			if r.Permanent {
 				query := SearchURL(input.Term + " is:failed" + replyTerms(addressPattern.ReplaceAllString(r.Reply, "…@…")))
 				rows = append(rows, Replies{
-					State: stateFailed, Text: NewLine(replyText(r.Error, r.Reply)), Hosts: NewLine(Untrusted(index.name(&sites[i]))), Times: NewLine(TextLink(query, FormatCount(uint64(r.Count)))), Last: c.At(r.At.Time),
+					State: stateFailed, Text: NewLine(replyText(r.Error, r.Reply)), Hosts: NewLine(Untrusted(index.name(&sites[i]))),
+					Times: NewLine(TextLink(query, FormatCount(uint64(r.Count)))), Last: c.At(r.At.Time),
 				})
 			}
 		}
@@ -48,7 +49,10 @@ func pastDeferralRows(c Clock, sites []api.Site) (rows []Replies) {
 		}
 		for _, r := range x.Recent.Replies {
 			if !r.Permanent {
-				rows = append(rows, Replies{State: stateDeferred, Text: NewLine(replyText(r.Error, r.Reply)), Hosts: host, Times: NewLine(FormatCount(uint64(r.Count))), Last: c.At(r.At.Time)})
+				rows = append(rows, Replies{
+					State: stateDeferred, Text: NewLine(replyText(r.Error, r.Reply)), Hosts: host,
+					Times: NewLine(FormatCount(uint64(r.Count))), Last: c.At(r.At.Time),
+				})
 			}
 		}
 	}
@@ -99,7 +103,10 @@ func groupReplies(c Clock, found *api.Search, query string, state State, wanted 
 		for _, h := range g.hosts {
 			hosts = append(hosts, Untrusted(h))
 		}
-		row := Replies{State: state, Text: NewLine(replyText("", g.reply)), Hosts: joinList(maxShownNames, hosts), Times: NewLine(TextLink(SearchURL(query+replyTerms(g.reply)), FormatCount(g.n))), Last: c.At(g.last)}
+		row := Replies{
+			State: state, Text: NewLine(replyText("", g.reply)), Hosts: joinList(maxShownNames, hosts),
+			Times: NewLine(TextLink(SearchURL(query+replyTerms(g.reply)), FormatCount(g.n))), Last: c.At(g.last),
+		}
 		if len(hosts) == 0 {
 			row.Hosts = NewLine(fromThisRelay)
 		}

@@ -20,7 +20,7 @@ type MonthlyReport struct {
 	Actions     []Button
 	// Issues lists the reasons why the report is incomplete.
 	Issues []Issue
-	Charts []*Chart
+	Chart  *Chart
 	// Kind is the heading of the first column. The last of the Rows is the total.
 	Kind string
 	Rows []TopRow
@@ -65,7 +65,7 @@ func NewReportPage(c Clock, month time.Time, application string, report *api.Mon
 	}
 	out.Rows = append(out.Rows, reportRow(NewLine(Emphasized("Total")), &report.Total))
 	f := monthFrame(c, month, report)
-	out.Charts = []*Chart{f.countChart("Recipients", acceptedSeries, deliveredSeries), f.countChart("Failures", failedSeries)}
+	out.Chart = f.countChart("Recipients", acceptedSeries, deliveredSeries, failedSeries)
 	return out
 }
 
@@ -114,10 +114,10 @@ func reportRow(name Line, r *api.ReportRow) TopRow {
 	shares := r.Percentages("%", "–")
 	bytes, peak := r.Volume(FormatSize, count, "≥ ", "unknown")
 	return TopRow{Name: name, Cells: []Cell{
-		{Text: count(r.Messages), Wide: true}, {Text: count(r.Accepted)}, {Text: count(r.Delivered), Wide: true}, {Text: count(r.Failed)},
-		{Text: count(r.Removed), Wide: true}, {Text: count(r.Queued), Wide: true},
-		{Text: shares[0], Wide: true}, {Text: shares[1]}, {Text: shares[2], Wide: true},
-		{Text: bytes, Wide: true}, {Text: peak, Wide: true},
+		{Text: count(r.Messages)}, {Text: count(r.Accepted)}, {Text: count(r.Delivered)}, {Text: count(r.Failed)},
+		{Text: count(r.Removed)}, {Text: count(r.Dropped)}, {Text: count(r.Sandboxed)}, {Text: count(r.Queued)},
+		{Text: shares[0]}, {Text: shares[1]}, {Text: shares[2]},
+		{Text: bytes}, {Text: peak},
 	}}
 }
 
@@ -126,8 +126,8 @@ func monthFrame(c Clock, month time.Time, report *api.MonthlyReport) chartFrame 
 	f := chartFrame{clock: c, step: dayStep, slots: month.AddDate(0, 1, -1).Day(), lastStepComplete: !report.InProgress}
 	for i, day := range report.Days {
 		f.points = append(f.points, api.ChartPoint{
-			At:     api.Time{Time: month.AddDate(0, 0, i)},
-			Counts: api.Counts{Recipients: uint64(day.Accepted), Delivered: uint64(day.Delivered), Failed: uint64(day.Failed)},
+			At:         api.Time{Time: month.AddDate(0, 0, i)},
+			Recipients: uint64(day.Accepted), Delivered: uint64(day.Delivered), Failed: uint64(day.Failed),
 		})
 	}
 	return f

@@ -12,12 +12,12 @@ import (
 
 func TestReportOfAPastMonth(t *testing.T) {
 	month := time.Date(2027, 2, 1, 0, 0, 0, 0, time.UTC)
-	row := api.ReportRow{Application: totals.OtherClients, Counts: totals.Counts{Messages: 1, Accepted: 2}}
+	row := api.ReportRow{Application: totals.OtherClients, Messages: 1, Accepted: 2}
 	page := NewReportPage(Clock{Now: month.AddDate(0, 1, 30), Zone: time.FixedZone("", -5*3600)}, month, "", &api.MonthlyReport{
 		Applications: []api.ReportRow{row}, Days: slices.Repeat([]api.ReportRow{row}, 28), Missing: []string{"a reason"},
 	})
-	chart := page.Charts[0]
-	if chart.Axis[0] != "1 Feb" || chart.Steps[0].At != "28 Feb" || strings.Count(chart.Bars, "M") != 28 || chart.Open != "" {
+	chart := page.Chart
+	if chart.Axis[0] != "1 Feb" || chart.Steps[27].At != "28 Feb" || strings.Count(chart.Layers[0].Bars, "M") != 28 {
 		t.Errorf("chart = %+v, want 28 complete days in UTC", chart)
 	}
 	if len(page.Issues) != 1 || page.Rows[0].Name[0].To != "" || !page.Months[1].Current || page.Months[13].Value != "2026-02" {
@@ -26,7 +26,7 @@ func TestReportOfAPastMonth(t *testing.T) {
 }
 
 func TestLatencyIsShownAsABound(t *testing.T) {
-	top := NewTopPage(Clock{Zone: time.UTC}, api.TopRequest{GroupBy: "host"}, &api.TopResponse{Rows: []api.TopRow{{Name: "mx", Counts: api.Counts{MedianMS: 163_840}}}})
+	top := NewTopPage(Clock{Zone: time.UTC}, api.TopRequest{GroupBy: "host"}, &api.TopResponse{Rows: []api.TopRow{{Name: "mx", MedianMS: 163_840}}})
 	if got := top.Rows[0].Cells[1].Text; got != "at most 3 min" {
 		t.Errorf("median = %q, want at most 3 min", got)
 	}

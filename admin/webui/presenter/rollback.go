@@ -31,12 +31,17 @@ func unconfirmedPushIssues(c Clock, s *api.Status) []Issue {
 			return nil
 		}
 		return []Issue{{
-			Class: "deferred", Title: NewLine("Configuration ", FormatCount(u.Number), " was rolled back"), Text: NewLine(": ", DiagnosticText(u.RollbackReason), "."),
-			Advice: NewLine("The nodes run the previous configuration. Correct the change before you push it again."), Link: NewLine(TextLink("/cluster", "View cluster")),
+			Class: "deferred", Title: NewLine("Configuration ", FormatCount(u.Number), " was rolled back"),
+			Text:   NewLine(": ", DiagnosticText(u.RollbackReason), "."),
+			Advice: NewLine("The nodes run the previous configuration. Correct the change before you push it again."),
+			Link:   NewLine(TextLink("/config", "View configuration")),
 		}}
 	}
-	issue := Issue{Class: "held", Title: NewLine("Configuration ", FormatCount(u.Number), " is on trial"), Text: NewLine(" until ", c.At(u.Until.Time)), Link: NewLine(TextLink("/cluster", "View cluster"))}
-	issue.Advice = NewLine("Unless an administrator confirms it, on the configuration page or with quorumta cluster config confirm, it is then rolled back.")
+	issue := Issue{
+		Class: "held", Title: NewLine("Configuration ", FormatCount(u.Number), " is awaiting confirmation"),
+		Text: NewLine(" until ", c.At(u.Until.Time)), Link: NewLine(TextLink("/config", "Confirm or roll back…")),
+	}
+	issue.Advice = NewLine("Unless an admin confirms it by then, it is rolled back.")
 	if trial.By != "" {
 		issue.Text = NewLine(issue.Text, ", pushed by ", Untrusted(trial.By))
 	}
@@ -49,5 +54,6 @@ func unconfirmedPushIssues(c Clock, s *api.Status) []Issue {
 
 // retryAdvice returns the next step for mail that last failed under a configuration that has been rolled back.
 func retryAdvice(number uint64) Line {
-	return NewLine("This failure dates from configuration ", FormatCount(number), ", which has been rolled back. Retry the queued mail now, or wait for its next attempt.")
+	return NewLine("This failure dates from configuration ", FormatCount(number),
+		", which has been rolled back. Retry the queued mail now, or wait for its next attempt.")
 }

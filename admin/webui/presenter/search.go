@@ -2,11 +2,14 @@ package presenter
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
 	"quorumta/admin/api"
+	"quorumta/internal/lazyregexp"
 	"quorumta/mail"
+	"quorumta/queue/summary"
 )
 
 // SearchPage is the data of the search results page.
@@ -17,16 +20,16 @@ type SearchPage struct {
 	Error   Line
 	Notes   []Line
 	Filters []Filter
-	Rows    []SearchRow
-	Actions []Button
+	// Actions apply to all results, and RowActions to the selected rows.
+	Actions, RowActions []Button
+	Query               string
+	Rows                []SearchRow
 	// PageLinks links to older results.
-	PageLinks    []Button
-	Completeness Line
-	Help         []Hint
-	Refused      ResultList
-	Discarded    ResultList
-	// Partial holds the messages that match only parts of names.
-	Partial ResultList
+	PageLinks []Button
+	// Gaps says why results may be missing, and Scope what was searched.
+	Gaps  []string
+	Scope Line
+	Help  []Hint
 }
 
 // Filter is a link that narrows a list. Here marks the active one.
@@ -40,6 +43,8 @@ type SearchRow struct {
 	State                    State
 	At                       string
 	Subject, Addresses, Last Line
+	// Pick, if set, is the message ID with which the row can be selected for an action.
+	Pick string
 	// Reason is shown below the last reply.
 	Reason Line
 }
@@ -64,98 +69,180 @@ var hints = []Hint{
 	{"campus.example", "", "Domain or host name"},
 	{"192.0.2.14", "", "IP address of a client or next hop"},
 	{"<inv-2217@shop.example>", "", "Message-ID header; you can also enter a queue ID"},
-	{"9:30", "", "Mail accepted around that time; other forms are “wed” and “12-16 14:00..15:00”"},
+	{"9:30", "", "Mail accepted around that time; other forms are “3pm”, “this morning”, “wed” and “12-16 14:00..15:00”"},
 	{`"mailbox is full"`, "", "Words in the subject or in a server’s reply"},
-	{"partner.example is:refused", "", "Mail that was rejected during the SMTP session, with the reason"},
+	{"partner.example is:refused", "", "Mail that the relay did not accept, with the reason"},
 	{"from:shop.example -is:delivered since:2d", "", "Filters: to, from, subject, host, reply, client, login, application, api-key, tag, is, since, until. A leading “-” excludes matches"},
 }
 
-// searchStates lists the states by their names in queries and in results, in the order of the filters.
-var searchStates = []struct{ is, name string }{
-	{"due", "due"}, {"sending", "sending"}, {"deferred", "deferred"}, {"in-doubt", "in doubt"}, {"held", "held"}, {"delivered", "delivered"},
-	{"failed", "failed"}, {"expired", "expired"}, {"bounced", "bounced"}, {"removed", "removed"},
-}
-
-// resultState returns the State for a state name in a search result.
-func resultState(name string) State {
-	if name == "in doubt" {
-		return stateInDoubt
-	}
-	return StateOf(name)
-}
-
-// NewSearchPage builds the results page of a search. canOperate is whether the user can perform actions.
-func NewSearchPage(c Clock, query string, s *api.Search, canOperate bool) SearchPage {
-	n := uint64(len(s.Messages))
-	out := SearchPage{Headline: countPhrase(n, query)}
-	switch {
-	case n == 0 && s.Cursor == "":
-		if len(s.Missing) > 0 {
-			out.Headline = NewLine(out.Headline, " so far: some shards did not respond")
+// NewSearchPage builds the results page of a search. canOperate reports whether the user can act on an application's mail.
+func NewSearchPage(c Clock, r *SearchResults, canOperate func(application string) bool) SearchPage {
+	shown, next := r.page()
+	out := SearchPage{Headline: r.headline(), Query: r.Query, Gaps: r.gaps(), Scope: r.describeScope(c)}
+	var selectable []*api.Found
+	for _, x := range shown {
+		if x.record != nil {
+			out.Rows = append(out.Rows, rejectionRow(c, x.record))
+			continue
 		}
-	case s.Cursor != "":
-		out.Headline = NewLine("The latest ", countPhrase(n, query))
-		if n == 0 {
-			out.Headline = NewLine(countPhrase(n, query), " so far")
+		row := foundRow(c, x.message)
+		if x.isPartial {
+			row.Addresses = NewLine(row.Addresses, " · partial match")
 		}
-	}
-	counts := map[string]int{}
-	for i := range s.Messages {
-		m := &s.Messages[i]
-		counts[m.State]++
-		out.Rows = append(out.Rows, foundRow(c, m))
-	}
-	if len(s.Interpretation) > 0 {
-		out.Notes = append(out.Notes, describeInterpretation(c, s.Interpretation))
-	}
-	out.Filters = stateFilters(query, counts, int(n), s.Cursor != "")
-	if n > 0 {
-		if canOperate {
-			out.Actions = append(out.Actions, Button{Name: "Bulk actions…", To: "/act?q=" + escape(query)})
-			if counts["failed"]+counts["expired"]+counts["bounced"] > 0 {
-				out.Actions = append(out.Actions, ResendFailedButton(query))
-			}
-			out.Actions = append(out.Actions, suspendButtons(query)...)
+		if canOperate(x.message.Owner) && (IsQueued(x.message) || x.message.State.HasFailed()) {
+			row.Pick = Pick{ID: x.message.ID, Partial: x.isPartial}.String()
+			selectable = append(selectable, x.message)
 		}
-		out.Actions = append(out.Actions, Button{Name: "Export CSV", To: "/messages.csv?q=" + escape(query)})
+		out.Rows = append(out.Rows, row)
 	}
-	if s.Cursor != "" {
-		out.PageLinks = append(out.PageLinks, Button{Name: "Show older", To: SearchURL(query) + "&cursor=" + escape(s.Cursor), Main: n == 0})
+	out.RowActions = rowActions(selectable)
+	out.Actions = r.actions(canOperate)
+	out.Filters = r.filters(r.At.Cursor == "" && next.Cursor == "")
+	if len(r.Exact.Interpretation) > 0 && r.Query != queueQuery {
+		out.Notes = append(out.Notes, NewLine(describeInterpretation(c, r.Exact.Interpretation), "."))
 	}
-	out.Completeness = completenessNote(c, s)
+	if next.Before > r.At.Before && r.Query != "" && r.At.Cursor+next.Cursor != "" {
+		out.Notes = append(out.Notes, NewLine("This page shows messages ", FormatCount(uint64(r.At.Before+1)), " to ", FormatCount(uint64(next.Before)), "."))
+	}
+	if next.Cursor != "" {
+		out.PageLinks = append(out.PageLinks, Button{Name: "Show older", To: next.pageURL(r.Query), Main: len(shown) == 0})
+	}
+	out.continuePartial(c, r, next)
+	if r.Query == "" {
+		out.Help = searchExamples()
+	}
 	return out
 }
 
-// AddPartial adds the messages that match only parts of names, and says how far that search went.
-func (f *SearchPage) AddPartial(c Clock, query string, s *api.Search) {
-	list := &f.Partial
-	for i := range s.Messages {
-		list.Rows = append(list.Rows, foundRow(c, &s.Messages[i]))
+// continuePartial says how far the search for partial matches went, if it has not reached the next page.
+func (f *SearchPage) continuePartial(c Clock, r *SearchResults, next Position) {
+	reached, err := mail.ParseMessageID(r.Partial.Cursor)
+	if r.Partial.Cursor == "" || (err == nil && next.Cursor != "" && reached <= next.below) {
+		return
 	}
-	if len(s.Missing) > 0 {
-		list.Note = NewLine("The search for parts of names is incomplete: ", Untrusted(strings.Join(s.Missing, "; ")), ". ")
+	period := "recently"
+	if err == nil {
+		period = c.Since(reached.Time())
 	}
-	if s.Cursor != "" {
-		list.Note = NewLine(list.Note, "Parts of names were searched only in mail accepted ", c.Since(mail.MessageID(s.Cursor).Time()), ". Add a day to search its mail.")
-		list.PageLinks = []Button{{Name: "Search older mail for parts of names", To: SearchURL(query) + "&partial=" + escape(s.Cursor)}}
+	f.Scope = NewLine("Parts of names were searched only in mail accepted ", period, ". Add a day to search its mail. ", f.Scope)
+	older := r.At
+	older.partial = r.Partial.Cursor
+	f.PageLinks = append(f.PageLinks, Button{Name: "Search older mail for parts of names", To: older.pageURL(r.Query)})
+}
+
+// IsQueued reports whether a search result has a matching recipient in the queue.
+func IsQueued(m *api.Found) bool { return m.Queued || m.State.IsQueued() }
+
+// Pick is a message that is selected for an action.
+type Pick struct {
+	ID mail.MessageID
+	// Partial is set if the search has matched only parts of its names.
+	Partial bool
+}
+
+// partialMark ends the text form of a partial Pick.
+const partialMark = "~"
+
+// String returns the text form, which forms carry.
+func (p Pick) String() string {
+	if p.Partial {
+		return string(p.ID) + partialMark
 	}
-	if n := uint64(len(list.Rows)); n > 0 {
-		count := Plural(n, "partial match", "partial matches")
-		if len(list.Note) > 0 {
-			count += " so far"
+	return string(p.ID)
+}
+
+// ParsePicks parses text forms that are separated by spaces, and omits repetitions.
+func ParsePicks(text string) (all []Pick) {
+	seen := map[string]bool{}
+	for word := range strings.FieldsSeq(text) {
+		id, partial := strings.CutSuffix(word, partialMark)
+		if !seen[id] {
+			seen[id] = true
+			all = append(all, Pick{ID: mail.MessageID(id), Partial: partial})
 		}
-		f.Headline = NewLine(f.Headline, ", and ", TextLink("#partial", count))
-		if len(f.Rows) == 0 {
-			f.Headline = NewLine(count, " for ", Untrusted(query))
+	}
+	return all
+}
+
+// rowActions returns the buttons of the actions that apply to at least one of the messages.
+func rowActions(messages []*api.Found) (buttons []Button) {
+	isHeld := func(m *api.Found) bool { return m.State == summary.Held || slices.Contains(m.States, summary.Held) }
+	isMoving := func(m *api.Found) bool { return IsQueued(m) && m.State != summary.Held }
+	for _, action := range []struct {
+		button  Button
+		applies func(*api.Found) bool
+	}{
+		{Button{Name: "Retry…", To: "/act/retry"}, isMoving},
+		{Button{Name: "Hold…", To: "/act/hold"}, isMoving},
+		{Button{Name: "Release…", To: "/act/release"}, isHeld},
+		{Button{Name: "Reroute…", To: "/act/reroute"}, IsQueued},
+		{Button{Name: "Resend…", To: "/retained/resend-failed"}, func(m *api.Found) bool { return m.State.HasFailed() }},
+		{Button{Name: "Bounce…", To: "/act/bounce", Destructive: true}, func(m *api.Found) bool { return IsQueued(m) && !isNullSender(m.From) }},
+		{Button{Name: "Remove…", To: "/act/remove", Destructive: true}, IsQueued},
+	} {
+		if slices.ContainsFunc(messages, action.applies) {
+			buttons = append(buttons, action.button)
 		}
 	}
+	return buttons
+}
+
+// maxSuspendButtons is the number of senders that a search for a part of their names offers to suspend.
+const maxSuspendButtons = 3
+
+// actions returns the buttons that apply to all results of a search.
+func (r *SearchResults) actions(canOperate func(application string) bool) (buttons []Button) {
+	isOperable := func(m api.Found) bool { return canOperate(m.Owner) }
+	offersAction := func(s *api.Search) bool {
+		return r.Query != "" && slices.ContainsFunc(s.Messages, func(m api.Found) bool {
+			return isOperable(m) && (IsQueued(&m) || m.State.HasFailed() || s.Cursor != "")
+		})
+	}
+	all := "/act?q=" + escape(r.Query)
+	if offersAction(&r.Exact) {
+		buttons = append(buttons, Button{Name: "Act on all matches…", To: all})
+	}
+	if offersAction(&r.Partial) {
+		name := "Act on all partial matches…"
+		if len(buttons) > 0 {
+			buttons[0].Name = "Act on exact matches…"
+			name = "Act on exact and partial matches…"
+		}
+		buttons = append(buttons, Button{Name: name, To: all + "&partial=1"})
+	}
+	if found := slices.Concat(r.Exact.Messages, r.Partial.Messages); slices.ContainsFunc(found, isOperable) {
+		buttons = append(buttons, suspendButtons(r.suspensionQuery(found))...)
+	}
+	buttons = append(buttons, r.recordActions()...)
+	if len(r.Exact.Messages) > 0 || (r.Exact.OnlyRejected && !r.IsEmpty()) {
+		buttons = append(buttons, Button{Name: "Export CSV", To: "/messages.csv?q=" + escape(r.Query)})
+	}
+	return buttons
+}
+
+// suspensionQuery returns the terms that name the mail to suspend. If the query's sender is no whole address or domain,
+// these are the senders that it has found.
+func (r *SearchResults) suspensionQuery(found []api.Found) string {
+	if !strings.Contains(" "+r.Query, " from:") || (len(r.Exact.Messages) > 0 && len(suspendButtons(r.Query)) > 0) {
+		return r.Query
+	}
+	senders := map[string]bool{}
+	for i := range found {
+		senders[Term("from", found[i].From)] = true
+	}
+	if len(senders) > maxSuspendButtons {
+		return ""
+	}
+	return strings.Join(slices.Sorted(maps.Keys(senders)), " ")
 }
 
 // suspendButtons returns a button to suspend all mail, including future mail, of each login, application or
 // sender in the query.
 func suspendButtons(query string) (actions []Button) {
 	for word := range strings.FieldsSeq(query) {
-		for key, subject := range map[string]string{"login:": "login", "api-key:": "application", "app:": "application", "application:": "application", "from:": "sender"} {
+		for key, subject := range map[string]string{
+			"login:": "login", "api-key:": "application", "app:": "application", "application:": "application", "from:": "sender",
+		} {
 			name, ok := strings.CutPrefix(word, key)
 			if ok && subject == "sender" {
 				ok = strings.ContainsAny(name, "@.") // the null sender and bare local parts cannot be suspended
@@ -168,7 +255,7 @@ func suspendButtons(query string) (actions []Button) {
 	return actions
 }
 
-// AddSuggestions adds "Did you mean" links for the given queries, and the examples, to a page without results.
+// AddSuggestions adds "Did you mean" links for the given queries, and the examples if the page has no results.
 func (f *SearchPage) AddSuggestions(queries []string) {
 	var all Line
 	for i, q := range queries {
@@ -180,23 +267,9 @@ func (f *SearchPage) AddSuggestions(queries []string) {
 	if len(all) > 0 {
 		f.Error = NewLine(f.Error, " Did you mean ", all, "?")
 	}
-	f.Help = searchExamples()
-}
-
-// LatestMailPage builds the search page for an empty query, from the results of that query.
-func LatestMailPage(c Clock, s *api.Search) SearchPage {
-	out := NewSearchPage(c, "", s, false) // bulk actions need a query
-	out.Notes = nil
-	out.Filters = nil
-	out.Help = searchExamples()
-	if len(s.Messages) > 0 {
-		out.Headline = NewLine("Latest mail")
+	if len(f.Rows) == 0 && f.Query != queueQuery {
+		f.Help = searchExamples()
 	}
-	out.Actions = append([]Button{
-		{Name: "In the queue", To: SearchURL("is:open")}, {Name: "Failed in the last 24 hours", To: SearchURL("is:failed since:1d")},
-		{Name: "Rejected mail", To: SearchURL("is:refused")}, {Name: "Discarded mail", To: SearchURL("is:discarded")},
-	}, out.Actions...)
-	return out
 }
 
 // InvalidSearchPage builds the search page for an invalid query.
@@ -213,47 +286,10 @@ func searchExamples() []Hint {
 	return all
 }
 
-// stateFilters returns a filter for each state in the results. It omits the counts if there are more results.
-func stateFilters(query string, counts map[string]int, total int, more bool) []Filter {
-	narrowed := strings.Contains(query, "is:")
-	if len(counts) < 2 && !narrowed {
-		return nil
-	}
-	queryWithoutStates := strings.Join(strings.Fields(withoutStates(query)), " ")
-	list := []Filter{{Name: "All", To: SearchURL(queryWithoutStates), Current: !narrowed}}
-	if !narrowed && !more {
-		list[0].Name = "All " + FormatCount(uint64(total))
-	}
-	for _, state := range searchStates {
-		n := counts[state.name]
-		if n == 0 {
-			continue
-		}
-		f := Filter{Name: resultState(state.name).Label(), To: SearchURL(strings.TrimSpace(queryWithoutStates + " is:" + state.is)), Current: narrowed}
-		if !more {
-			f.Name += " " + FormatCount(uint64(n))
-		}
-		list = append(list, f)
-	}
-	return list
-}
-
-// withoutStates returns query without its "is:" terms.
-func withoutStates(query string) string {
-	description := strings.Fields(query)
-	kept := description[:0]
-	for _, w := range description {
-		if !strings.HasPrefix(w, "is:") {
-			kept = append(kept, w)
-		}
-	}
-	return strings.Join(kept, " ")
-}
-
 // foundRow formats one search result.
 func foundRow(c Clock, m *api.Found) SearchRow {
 	subject := cmp.Or(strings.TrimSpace(m.Subject), "(no subject)")
-	r := SearchRow{State: resultState(m.State), At: c.At(m.At.Time), Subject: NewLine(NameLink(MessageURL(string(m.ID)), subject))}
+	r := SearchRow{State: displayOf(m.State).state, At: c.At(m.At.Time), Subject: NewLine(NameLink(MessageURL(string(m.ID)), subject))}
 	var to []Piece
 	for _, a := range m.To {
 		to = append(to, Untrusted(a))
@@ -263,27 +299,29 @@ func foundRow(c Clock, m *api.Found) SearchRow {
 		recipients = NewLine(recipients, " and ", FormatCount(uint64(others)), " more")
 	}
 	from := NewLine(Untrusted(m.From))
-	if m.From == "" || m.From == "<>" {
-		from = NewLine("Null sender")
+	if isNullSender(m.From) {
+		from = NewLine(noSender)
 	}
 	r.Addresses = NewLine(from, " to ", recipients)
 	if m.Owner != "" {
-		r.Addresses = NewLine(r.Addresses, " · ", Untrusted(m.Owner))
+		r.Addresses = NewLine(r.Addresses, " · ", describeOwner(m.Owner))
 	}
 	if note := omittedNote(m.Omitted, m.MoreOmitted); note != nil {
 		r.Addresses = NewLine(r.Addresses, " · ", note)
 	}
 	if m.Reply != "" {
-		r.Last = NewLine(replyText("", m.Reply))
+		r.Last = NewLine(replyWords(m.Reply))
 		if m.Host != "" {
 			r.Last = NewLine(Untrusted(m.Host), ": ", r.Last)
 		}
 	}
-	if note := m.Note(); note != "" {
-		r.Reason = NewLine(strings.ToUpper(note[:1]), note[1:])
-	}
 	if isGreylisting(m.Host, m.Reply) && m.Next != nil {
 		r.Reason = NewLine("Greylisted: the server asks new senders to try again later")
+	}
+	for _, note := range []string{m.Explanation(), m.Note()} {
+		if note != "" {
+			r.Reason = NewLine(endSentence(r.Reason), Untrusted(strings.ToUpper(note[:1])+note[1:]))
+		}
 	}
 	if m.Next != nil && m.Next.After(c.Now) {
 		if len(r.Last) > 0 {
@@ -294,22 +332,35 @@ func foundRow(c Clock, m *api.Found) SearchRow {
 	return r
 }
 
-// completenessNote says whether the results are complete and how far back the history goes.
-func completenessNote(c Clock, s *api.Search) Line {
-	var l Line
-	switch {
-	case len(s.Missing) > 0:
-		l = NewLine("Results may be incomplete: ", Untrusted(strings.Join(s.Missing, "; ")), ".")
-	case s.Cursor != "":
-		l = NewLine("There may be more results. Choose “Show older” to continue the search.")
-	default:
-		l = NewLine("All shards responded.")
+// noSender stands for the null sender in a list.
+const noSender = "No sender address"
+
+// isNullSender reports whether an envelope sender is the null sender.
+func isNullSender(from string) bool { return from == "" || from == "<>" }
+
+// describeOwner names the application that a message belongs to.
+func describeOwner(application string) Line {
+	if application == mail.RelayApplication().String() {
+		return NewLine("generated by the relay")
 	}
-	if len(s.Interpretation) > 0 {
-		l = NewLine(l, " Display names, message bodies and attachments are not searched; subjects and replies match only whole words.")
+	return NewLine(Untrusted(application))
+}
+
+// replyCodes matches the basic and enhanced status codes at the start of a reply, and those of its further lines.
+var replyCodes = lazyregexp.New(`^[2-5]\d\d[- ](?:[245]\.\d+\.\d+ )?|\b[245]\d\d[- ][245]\.\d+\.\d+ `)
+
+// replyWords is like replyText, but omits the reply's codes, which a message's history shows.
+func replyWords(reply string) any {
+	if words := replyCodes.ReplaceAllString(reply, ""); words != "" && replyCodePattern.MatchString(reply) {
+		return Quoted(words)
 	}
-	if s.Since != nil && !s.Since.IsZero() {
-		l = NewLine(l, " The history goes back to ", c.date(s.Since.Time), "; messages completed before then are no longer retained.")
+	return replyText("", reply)
+}
+
+// MessageRows formats messages as the rows of a list.
+func MessageRows(c Clock, messages []api.Found) (rows []SearchRow) {
+	for i := range messages {
+		rows = append(rows, foundRow(c, &messages[i]))
 	}
-	return l
+	return rows
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"quorumta/internal/lazyregexp"
+	"quorumta/queue/summary"
 )
 
 // SearchForm shows a query as fields.
@@ -27,10 +28,10 @@ type Choice struct{ Value, Name string }
 // searchFields returns the empty fields. If there are applications, they are the only ones to choose from.
 func searchFields(applications []string) []SearchField {
 	states := []Choice{{"", "Any state"}, {"open", "In the queue"}}
-	for _, s := range searchStates {
-		states = append(states, Choice{s.is, resultState(s.name).Label()})
+	for _, s := range summary.States() {
+		states = append(states, Choice{displayOf(s).is, displayOf(s).state.Label()})
 	}
-	app := SearchField{Key: "application", Label: "Application", Hint: "Name or login:NAME"}
+	app := SearchField{Key: "application", Label: "Application", Hint: "Name"}
 	if len(applications) > 0 {
 		app.Choices = []Choice{{"", "All of yours"}}
 	}
@@ -38,9 +39,15 @@ func searchFields(applications []string) []SearchField {
 		app.Choices = append(app.Choices, Choice{name, name})
 	}
 	return []SearchField{
-		{Key: "from", Label: "Sender", Hint: "Address or part of it"}, {Key: "to", Label: "Recipient", Hint: "Address or part of it"}, app,
-		{Key: "is", Label: "State", Choices: append(states, Choice{"refused", "Rejected"}, Choice{"discarded", "Discarded"})},
-		{Key: "since", Label: "Time", Choices: []Choice{{"", "Any time"}, {"15m", "Last 15 minutes"}, {"1h", "Last hour"}, {"1d", "Last 24 hours"}, {"7d", "Last 7 days"}}},
+		{Key: "from", Label: "Sender", Hint: "Address or part"}, {Key: "to", Label: "Recipient", Hint: "Address or part"}, app,
+		{
+			Key: "is", Label: "State",
+			Choices: append(states, Choice{"refused", "Rejected"}, Choice{"discarded", "Discarded"}, Choice{"suppressed", "Suppressed"}),
+		},
+		{
+			Key: "since", Label: "Time",
+			Choices: []Choice{{"", "Any time"}, {"15m", "Last 15 minutes"}, {"1h", "Last hour"}, {"1d", "Last 24 hours"}, {"7d", "Last 7 days"}},
+		},
 	}
 }
 

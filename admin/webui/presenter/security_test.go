@@ -33,7 +33,8 @@ func TestGreylistingIsNamed(t *testing.T) {
 		{"", "450 4.2.0 <a@x.example>: Recipient address rejected: Greylisted, see https://postgrey.example/", true},
 		{"", "451 4.7.1 Greylisting in action, please come back later", true}, {"", "450 4.7.1 Greylisted, try again in 5m0s", true},
 		{"eu-smtp-inbound-1.mimecast.com", "451 Internal resource temporarily unavailable", true},
-		{"mx.example", "451 Internal resource temporarily unavailable", false}, {"", "550 5.7.1 greylisting failed", false}, {"", "452 4.2.2 <greylist@x.example>: mailbox is full", false},
+		{"mx.example", "451 Internal resource temporarily unavailable", false},
+		{"", "550 5.7.1 greylisting failed", false}, {"", "452 4.2.2 <greylist@x.example>: mailbox is full", false},
 	} {
 		reason := failureReasonAt(c.host, "recipient", c.reply)
 		state := deferralState(&api.Event{AttemptDetails: &api.AttemptDetails{Host: c.host, Reply: c.reply}})

@@ -10,11 +10,15 @@ import (
 	"strings"
 
 	"quorumta/admin/api"
+	"quorumta/admin/sitestate"
 	"quorumta/internal/netutil"
+	"quorumta/queue/summary"
 )
 
 // Site is the data of one destination's page.
 type Site struct {
+	// Class is that of the headline.
+	Class            string
 	Headline, Detail Line
 	Actions          []Button
 	Replies          []Replies
@@ -23,10 +27,12 @@ type Site struct {
 	// NoReplies is shown if there are no replies.
 	NoReplies Line
 	Day       *Chart
-	Hosts     []Host
+	Hosts     []Tile
 	Limits    []Limit
 	Rules     Line
 	Overrides []Line
+	// Missing says why the count of queued mail is incomplete.
+	Missing []string
 }
 
 // Replies is a group of messages with the same last reply.
@@ -35,12 +41,6 @@ type Replies struct {
 	Text, Hosts Line
 	Times       Line
 	Last        string
-}
-
-// Host is one host of a destination, or one of several destinations on a host.
-type Host struct {
-	Name  Line
-	State State
 }
 
 // Limit is one node's connections and queued mail for a destination.
@@ -65,6 +65,8 @@ type SiteInput struct {
 	// name selects all of them.
 	hops    []string
 	hopName string
+	// reroutable is set if the routers name all of those next hops.
+	reroutable bool
 	// Latest and Outcomes are set if the name is a domain. Latest is the search result for its mail of the last
 	// day. Backlog covers all domains.
 	Latest   *api.Search
@@ -84,7 +86,7 @@ func (k *SiteInput) UseHost(all SitesByNode) {
 		x := &sites[0]
 		if len(x.Hosts) > 0 && !slices.Contains(x.Hosts, k.Name) { // the name is a key, a provider or a host with a port
 			k.host = x.Hosts[0]
-			if last := x.LastFailure(); last != nil {
+			if last := sitestate.LastFailure(x); last != nil {
 				k.host = cmp.Or(last.Host, k.host)
 			}
 		}
@@ -103,12 +105,16 @@ func (k *SiteInput) findHops(all SitesByNode) {
 	for _, x := range k.Nodes.merged().Sites {
 		k.hops = append(k.hops, netutil.NextHopKey(x.Key))
 	}
-	known := api.WithWaitingHops(all.merged().Sites, waitingOf(k.Backlog))
+	merged := all.merged()
+	known := withUnusedHops(merged, waitingOf(k.Backlog))
 	for i := range known {
 		if netutil.NextHopMatches(known[i].Key, k.Name) {
 			k.hops = append(k.hops, netutil.NextHopKey(known[i].Key))
 		}
 	}
+	k.reroutable = len(k.hops) > 0 && !slices.ContainsFunc(known, func(x api.Site) bool {
+		return slices.Contains(k.hops, netutil.NextHopKey(x.Key)) && !isRouterHop(&x, merged.Reroutes)
+	})
 	slices.Sort(k.hops)
 	k.hops = slices.Compact(k.hops)
 	k.hopName = k.Name
@@ -124,10 +130,18 @@ func (k *SiteInput) findHops(all SitesByNode) {
 	}
 }
 
-// IsNextHop reports whether the name is that of a destination, or of a next hop for which mail waits.
-func (k *SiteInput) IsNextHop() bool {
-	w := waitingOf(k.Backlog)
-	return k.Nodes.HasMatch() || (w != nil && slices.ContainsFunc(w.Hops, func(h api.HopBacklog) bool { return netutil.NextHopMatches(h.Key, k.Name) }))
+// isRouterHop reports whether a router names the hosts of a destination, as opposed to MX records or a routing override.
+func isRouterHop(site *api.Site, reroutes []api.Reroute) bool {
+	if site.Recent == nil || !site.Recent.Configured || len(netutil.NextHopHosts(site.Key)) == 0 {
+		return false
+	}
+	return site.Recent.Listed || !slices.ContainsFunc(reroutes, func(r api.Reroute) bool { return netutil.NextHopHasHost(site.Key, r.FirstHost()) })
+}
+
+// IsNextHop reports whether the name is that of a destination, or of an unused next hop. all holds every destination.
+func (k *SiteInput) IsNextHop(all SitesByNode) bool {
+	hasName := func(x api.Site) bool { return netutil.NextHopMatches(x.Key, k.Name) }
+	return k.Nodes.HasMatch() || slices.ContainsFunc(withUnusedHops(all.merged(), waitingOf(k.Backlog)), hasName)
 }
 
 // NextHops returns the keys of the next hops that the domain's mail waits for, as far as they are known.
@@ -166,9 +180,9 @@ func (k *SiteInput) domainBacklog() api.DomainBacklog {
 
 // idleHeadline returns the headline for a page without queued mail or a failing destination. It says that mail
 // is accepted only if recent mail was delivered.
-func idleHeadline(input *SiteInput, name Piece, sites []api.Site) Line {
+func idleHeadline(input *SiteInput, name Piece, sites []api.Site) (class string, headline Line) {
 	if input.Queued == nil || len(input.Queued.Missing) > 0 {
-		return NewLine("Information about ", name, " is currently incomplete")
+		return "next", NewLine("Information about ", name, " is currently incomplete")
 	}
 	// The outcomes of the latest hour that has any.
 	var last api.Outcomes
@@ -177,18 +191,18 @@ func idleHeadline(input *SiteInput, name Piece, sites []api.Site) Line {
 			last = cmp.Or(h.Outcomes, last)
 		}
 	}
-	hostIs := func(state api.SiteState) bool {
-		return input.NameKind() == "host" && slices.ContainsFunc(sites, func(x api.Site) bool { return x.State() == state })
+	hostIs := func(state sitestate.State) bool {
+		return input.NameKind() == "host" && slices.ContainsFunc(sites, func(x api.Site) bool { return sitestate.Of(&x) == state })
 	}
 	switch failures := countConsecutiveFailures(input.Latest); {
-	case hostIs(api.SiteRejecting), failures >= api.MinConsecutiveFailures, last.Delivered == 0 && last.Failed+last.Expired+uint64(failures) > 0:
-		return NewLine("Recent mail to ", name, " failed")
-	case hostIs(api.SiteUnknown):
-		return unknownHeadline(NewLine(name))
-	case hostIs(api.SiteHealthy), last.Delivered > 0:
-		return NewLine(name, " is accepting mail")
+	case hostIs(sitestate.Rejecting), failures >= sitestate.MinConsecutiveFailures, last.Delivered == 0 && last.Failed+last.Expired+uint64(failures) > 0:
+		return "failed", NewLine("Recent mail to ", name, " failed")
+	case hostIs(sitestate.Unknown):
+		return "next", unknownHeadline(NewLine(name))
+	case hostIs(sitestate.Healthy), last.Delivered > 0:
+		return "delivered", NewLine(name, " is accepting mail")
 	}
-	return NewLine("No mail is queued for ", name)
+	return "plain", NewLine("No mail is queued for ", name)
 }
 
 // countConsecutiveFailures returns how many of the newest messages in a search result, which may be nil, have failed since
@@ -203,13 +217,15 @@ func countConsecutiveFailures(s *api.Search) (n int) {
 }
 
 // hasFailedState reports whether a message was rejected or has expired.
-func hasFailedState(m *api.Found) bool { return m.State == "failed" || m.State == "expired" }
+func hasFailedState(m *api.Found) bool {
+	return m.State == summary.Failed || m.State == summary.Expired
+}
 
 // pageProblem returns the destination whose problem the page reports, or nil. A domain is affected if its
 // destination is failing, but not by replies to the recipients of other domains.
 func pageProblem(input *SiteInput, sites []api.Site) *api.Site {
 	for i := range sites {
-		if x := &sites[i]; isFailing(x) || (input.NameKind() == "host" && x.IsProblem()) {
+		if x := &sites[i]; isFailing(x) || (input.NameKind() == "host" && sitestate.IsProblem(x)) {
 			return x
 		}
 	}
@@ -220,11 +236,9 @@ func pageProblem(input *SiteInput, sites []api.Site) *api.Site {
 func NewSitePage(c Clock, input *SiteInput, canOperate bool) Site {
 	all := input.Nodes.merged()
 	all.Suspensions = slices.DeleteFunc(slices.Clone(all.Suspensions), func(o api.SiteSuspension) bool { return o.Subject != "site" && o.Subject != "domain" })
-	name := Untrusted(SiteName(input.Name))
 	problem := pageProblem(input, all.Sites)
-	out := Site{Headline: idleHeadline(input, name, all.Sites), Limits: limitRows(input.Nodes, all.Sites), Overrides: describeOverrides(c, all)}
+	out := Site{Limits: limitRows(input.Nodes, all.Sites), Overrides: describeOverrides(c, all), Missing: input.missing()}
 	out.Hosts, out.Rules = hostRows(c, all.Sites)
-	hasMail := input.Queued != nil && len(input.Queued.Messages) > 0
 	deferrals := groupReplies(c, input.Queued, input.QueuedQuery(), stateDeferred, func(*api.Found) bool { return true })
 	out.Replies = append(deferrals, rejectionRows(c, input, all.Sites)...)
 	out.NoReplies = NewLine("No mail has recently been deferred or rejected here.")
@@ -234,34 +248,22 @@ func NewSitePage(c Clock, input *SiteInput, canOperate bool) Site {
 	if (input.Queued != nil && input.Queued.Cursor != "") || (input.Latest != nil && input.Latest.Cursor != "") {
 		out.Sample = "Based on the latest 100 messages."
 	}
-	limiting := slices.ContainsFunc(all.Sites, func(x api.Site) bool { return x.State() == api.SiteLimiting })
-	switch {
-	case len(all.Suspensions) > 0:
-		out.Headline = NewLine("Mail to ", name, " is suspended")
-	case len(all.Reroutes) > 0 && problem == nil:
-		out.Headline = NewLine("Mail to ", name, " is rerouted")
-	case problem != nil:
-		if input.NameKind() == "host" && len(all.Sites) > 1 {
-			name = Untrusted(indexSites(all.Sites).name(problem))
-		}
-		out.Headline = NewLine(name, " ", describeProblem(problem), " (", c.Since(problemStart(problem)), ")")
-	case limiting:
-		out.Headline = NewLine(name, " is limiting our rate")
-	case hasMail && len(deferrals) == 0 && isDelivering(all.Sites):
-		out.Headline = NewLine("Mail is being delivered to ", name)
-	case hasMail:
-		out.Headline = NewLine("Mail waits for ", name)
-	}
+	out.Class, out.Headline = siteHeadline(c, input, all, len(deferrals) > 0)
 	var failing *api.Site
 	if problem != nil && isFailing(problem) {
 		host, reply, _ := strings.Cut(problem.Reason, ": ")
-		failing = problem
-		out.NoReplies = NewLine("No host is available. The last attempt, at ", Untrusted(host), ", failed: ", replyText("", reply), ".")
+		out.NoReplies = NewLine("The last attempt, at ", Untrusted(host), ", failed: ", replyText("", reply), ".")
+		if !problem.MailSuspended {
+			failing = problem
+		}
 	}
 	out.Detail = siteDetails(c, input, failing)
-	if problem != nil {
+	switch {
+	case problem != nil && problem.MailSuspended:
+		out.Detail = NewLine(out.Detail, " The last attempt failed. ", api.SuspendedOutageAdvice)
+	case problem != nil:
 		out.Detail = NewLine(out.Detail, " ", siteAdvice(problem))
-	} else if limiting {
+	case slices.ContainsFunc(all.Sites, isLimiting):
 		out.Detail = NewLine(out.Detail, " ", api.RateLimitAdvice)
 	}
 	out.Actions = siteButtons(input, all, canOperate)
@@ -271,23 +273,66 @@ func NewSitePage(c Clock, input *SiteInput, canOperate bool) Site {
 	return out
 }
 
+// siteHeadline returns the headline of a destination's page, and its class. hasDeferrals is whether an attempt has
+// failed for any of its queued mail.
+func siteHeadline(c Clock, input *SiteInput, all *api.Sites, hasDeferrals bool) (class string, headline Line) {
+	name := Untrusted(SiteName(input.Name))
+	problem := pageProblem(input, all.Sites)
+	limiting := slices.IndexFunc(all.Sites, isLimiting)
+	hasMail := input.Queued != nil && len(input.Queued.Messages) > 0
+	switch {
+	case len(all.Reroutes) > 0 && all.Reroutes[0].NextHop != "": // neither its state nor its suspension affects the mail
+		return "held", NewLine("Mail to ", name, " is rerouted")
+	case len(all.Suspensions) > 0:
+		return "held", NewLine("Mail to ", name, " is suspended")
+	case problem != nil:
+		state, _ := siteState(c, problem)
+		return state.Class(), NewLine(culprit(input, problem, all.Sites), " ", describeProblem(problem), " (", c.Since(problemStart(problem)), ")")
+	case len(all.Reroutes) > 0:
+		return "held", NewLine("Mail to ", name, " is rerouted")
+	case limiting >= 0:
+		return "deferred", NewLine(culprit(input, &all.Sites[limiting], all.Sites), " is limiting our rate")
+	case hasMail && !hasDeferrals && isDelivering(all.Sites):
+		return "delivered", NewLine("Mail is being delivered to ", name)
+	case hasMail:
+		return "deferred", NewLine("Mail waits for ", name)
+	}
+	return idleHeadline(input, name, all.Sites)
+}
+
+// culprit returns the start of a sentence about the problem of site. A domain answers for its MX hosts, but not for a
+// next hop that we have chosen.
+func culprit(input *SiteInput, site *api.Site, all []api.Site) Line {
+	name := Untrusted(SiteName(input.Name))
+	switch isDomain := input.NameKind() == "domain"; {
+	case isDomain && site.Recent != nil && site.Recent.Configured:
+		return NewLine("Mail to ", name, " waits, because the next hop ", Untrusted(indexSites(all).name(site)))
+	case !isDomain && len(all) > 1:
+		return NewLine(Untrusted(indexSites(all).name(site)))
+	}
+	return NewLine(name)
+}
+
+// isLimiting reports whether a destination is limiting our rate.
+func isLimiting(site api.Site) bool { return sitestate.Of(&site) == sitestate.Limiting }
+
 // isDelivering reports whether the last result at one of the destinations was a delivery.
 func isDelivering(sites []api.Site) bool {
-	return slices.ContainsFunc(sites, func(x api.Site) bool { return x.State() == api.SiteHealthy })
+	return slices.ContainsFunc(sites, func(x api.Site) bool { return sitestate.Of(&x) == sitestate.Healthy })
 }
 
 // hostRows returns the hosts of a single destination, or a link to each of several, and a sentence about the
 // rules that limit them.
-func hostRows(c Clock, sites []api.Site) (rows []Host, rules Line) {
+func hostRows(c Clock, sites []api.Site) (rows []Tile, rules Line) {
 	index := indexSites(sites)
 	for i := range sites {
 		x := &sites[i]
 		state, _ := siteState(c, x)
 		if len(sites) > 1 || len(x.Hosts) < 2 {
-			rows = append(rows, Host{NewLine(index.link(x)), state})
+			rows = append(rows, Tile{Name: NewLine(index.link(x)), State: state})
 		} else {
 			for _, h := range x.Hosts {
-				rows = append(rows, Host{NewLine(Untrusted(h)), state})
+				rows = append(rows, Tile{Name: NewLine(Untrusted(h)), State: state})
 			}
 		}
 		if len(x.Rules) > 0 {
@@ -322,6 +367,9 @@ func siteDetails(c Clock, input *SiteInput, failing *api.Site) Line {
 	l := domainDetails(c, input)
 	if input.NameKind() == "host" {
 		l = hopDetails(c, input)
+	}
+	if len(input.missing()) > 0 {
+		l = NewLine(l, " Part of the queue could not be counted.")
 	}
 	if failing != nil && failing.BackoffUntil != nil {
 		l = NewLine(l, " One message will be tried ", c.In(failing.BackoffUntil.Time), "; if it succeeds, the rest follow.")
@@ -361,9 +409,6 @@ func hopDetails(c Clock, input *SiteInput) (l Line) {
 	case len(l) == 0:
 		l = NewLine(noQueuedMail)
 	}
-	if w != nil {
-		l = NewLine(l, incompleteNote(w.Missing))
-	}
 	return NewLine(l, backlogAgeNote(c, input.Backlog))
 }
 
@@ -380,21 +425,26 @@ func domainDetails(c Clock, input *SiteInput) Line {
 	case n == 0:
 		l = NewLine(noQueuedMail)
 	case input.Queued.Cursor == "":
-		l = NewLine(describeAmount(api.WaitingCount{Messages: n, AtLeast: len(input.Queued.Missing) > 0}), ", the oldest for ", c.Ago(input.Queued.Messages[n-1].At.Time), ".")
+		l = NewLine(describeAmount(api.WaitingCount{Messages: n, AtLeast: len(input.Queued.Missing) > 0}),
+			", the oldest for ", c.Ago(input.Queued.Messages[n-1].At.Time), ".")
 	case w.Recipients > 0:
-		l = NewLine("Mail for ", Plural(uint64(w.Recipients), "recipient", "recipients"), " is queued, the oldest for ", c.Ago(w.Oldest.Time), ".", backlogAgeNote(c, input.Backlog))
+		l = NewLine("Mail for ", Plural(uint64(w.Recipients), "recipient", "recipients"),
+			" is queued, the oldest for ", c.Ago(w.Oldest.Time), ".", backlogAgeNote(c, input.Backlog))
 	default:
 		l = NewLine("More than ", FormatMessageCount(n), " are queued.")
 	}
-	return NewLine(l, incompleteNote(input.Queued.Missing))
+	return l
 }
 
-// incompleteNote names the shards that are missing from a result, or returns nil if none is.
-func incompleteNote(missing []string) Line {
-	if len(missing) == 0 {
-		return nil
+// missing returns the reasons why the page's count of queued mail is incomplete.
+func (k *SiteInput) missing() []string {
+	if w := waitingOf(k.Backlog); k.NameKind() == "host" && w != nil {
+		return w.Missing
 	}
-	return NewLine(" Results may be incomplete: ", Untrusted(strings.Join(missing, "; ")), ".")
+	if k.Queued != nil {
+		return k.Queued.Missing
+	}
+	return nil
 }
 
 // siteButtons returns the actions and links of a destination's page.
@@ -409,11 +459,14 @@ func siteButtons(input *SiteInput, all *api.Sites, canOperate bool) (actions []B
 		actions = append(actions, suspensionButtons(input.Name, all.Suspensions)...)
 		if isDomain && !strings.ContainsAny(input.Name, " :") {
 			actions = append(actions, Button{Name: "Reroute…", To: SiteURL(input.Name) + "/reroute"})
-		} else if hasMail {
-			actions = append(actions, Button{Name: "Reroute…", To: "/act/reroute?q=" + query})
+		} else if input.reroutable && input.hopName != "" {
+			actions = append(actions, Button{Name: "Reroute…", To: RerouteHopURL(input.hopName)})
+		}
+		if !isDomain && hasMail {
+			actions = append(actions, Button{Name: "Reroute only queued mail…", To: "/act/reroute?q=" + query})
 		}
 		if len(all.Reroutes) > 0 {
-			actions = append(actions, Button{Name: "Undo reroute…", To: SiteURL(all.Reroutes[0].Domain) + "/reroute?undo=1"})
+			actions = append(actions, Button{Name: "Undo reroute…", To: undoRerouteURL(&all.Reroutes[0])})
 		}
 		if host := capturedHost(input, all.Sites); host != "" {
 			actions = append(actions, Button{Name: "Transcript…", To: captureFormURL("next-hop", host)})
@@ -486,7 +539,8 @@ func describeOverrides(c Clock, s *api.Sites) (all []Line) {
 		case subject.Avoid != "":
 			l = NewLine("Not sending from source ", Untrusted(subject.Avoid), " ", c.Since(x.At.Time), ", after the reply ", Quoted(subject.Reply))
 		case subject.Scale > 0 && subject.Reply == "":
-			l = NewLine("Delivery is going well: limits have been at ", strconv.Itoa(int(100*subject.Scale)), "% of those in the rule “", Untrusted(subject.Rule), "” ", c.Since(x.At.Time))
+			l = NewLine("Delivery is going well: limits have been at ", strconv.Itoa(int(100*subject.Scale)),
+				"% of those in the rule “", Untrusted(subject.Rule), "” ", c.Since(x.At.Time))
 		}
 		all = append(all, l)
 	}

@@ -2,10 +2,12 @@ package presenter
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"quorumta/admin/api"
+	"quorumta/queue/summary"
 )
 
 // A failing destination is never described as accepting mail, not even between backoffs or without queued
@@ -38,7 +40,8 @@ func TestFailingDestinationIsNotShownAsAccepting(t *testing.T) {
 	backlog.Waiting.AsOf = &counted
 	all := NewSitesPage(noon(), nodes, backlog, true)
 	row := all.Rows[0]
-	if row.State.Label() != "Failing" || row.Name[0].To != "/site/mx.x.example" || row.Waiting != "30,234 messages" || !strings.Contains(all.Note.String(), "counted at 11:59:00") {
+	if row.State.Label() != "Failing" || row.Name[0].To != "/site/mx.x.example" ||
+		row.Waiting != "30,234 messages" || !strings.Contains(all.Note.String(), "counted at 11:59:00") {
 		t.Errorf("SitesOf() = %+v, want a failing destination with 30,234 messages and the time of the count", all)
 	}
 }
@@ -71,9 +74,9 @@ func long() *api.ShowResponse {
 			e.Event, e.Reply = "failed", "550 5.1.1 "+to
 		}
 		show.History = append(show.History, e)
-		show.Recipients = append(show.Recipients, api.RecipientState{Address: to, State: e.Event, Replaces: "all@club.example"})
+		show.Recipients = append(show.Recipients, api.RecipientState{Address: to, State: summary.State(e.Event), Replaces: "all@club.example"})
 	}
-	return show
+	return withLastAttempts(show)
 }
 
 func TestAllRecipientsCanBeReachedFailedOnesFirst(t *testing.T) {
@@ -89,18 +92,20 @@ func TestAllRecipientsCanBeReachedFailedOnesFirst(t *testing.T) {
 }
 
 func TestCustomerSummaryHidesInternalDetails(t *testing.T) {
-	summary := NewMessagePage(noon(), id, long(), false).StatusSummary
-	if strings.Contains(summary, "private.example") ||
-		!strings.Contains(summary, "all@club.example: delivered to some of the recipients behind this address; for the others: not delivered, no such mailbox.") {
-		t.Errorf("customer summary = %q, want a partial delivery without the list's members", summary)
+	text := NewMessagePage(noon(), id, long(), false).StatusSummary
+	if strings.Contains(text, "private.example") ||
+		!strings.Contains(text, "all@club.example: delivered to some of the recipients behind this address; for the others: not delivered, no such mailbox.") {
+		t.Errorf("customer summary = %q, want a partial delivery without the list's members", text)
 	}
 	away := long()
 	away.Recipients = []api.RecipientState{{Address: "all@club.example", State: "deferred"}}
 	away.History = append(away.History[:1], api.Event{
-		Event: "deferred", Recipient: "all@club.example", AttemptDetails: &api.AttemptDetails{Error: "refused", Reply: "dial tcp 10.0.0.7:25: connect: connection refused"},
+		Event: "deferred", Recipient: "all@club.example",
+		AttemptDetails: &api.AttemptDetails{Error: "refused", Reply: "dial tcp 10.0.0.7:25: connect: connection refused"},
 	})
-	if summary = NewMessagePage(noon(), id, away, false).StatusSummary; strings.Contains(summary, "10.0.0.7") || !strings.Contains(summary, "not delivered yet, connection refused") {
-		t.Errorf("customer summary = %q, want the reason without the internal address", summary)
+	if text = NewMessagePage(noon(), id, withLastAttempts(away), false).StatusSummary; strings.Contains(text, "10.0.0.7") ||
+		!strings.Contains(text, "not delivered yet, connection refused") {
+		t.Errorf("customer summary = %q, want the reason without the internal address", text)
 	}
 }
 
@@ -120,7 +125,8 @@ func TestPageSelectsTheMailOfItsNextHop(t *testing.T) {
 		k.UseHost(SitesByNode{"n1": {Sites: []api.Site{own, site(other)}}})
 		k.Queued = &api.Search{Messages: make([]api.Found, 100), Cursor: "more"}
 		page := NewSitePage(noon(), k, true)
-		if got := page.Detail.String(); !strings.HasPrefix(got, "At least 1,200 messages wait") || !strings.Contains(got, "shard 2") || page.Headline.String() != "Mail waits for mx" {
+		if got := page.Detail.String(); !strings.HasPrefix(got, "At least 1,200 messages wait") ||
+			!strings.Contains(got, "could not be counted") || len(page.Missing) != 1 || page.Headline.String() != "Mail waits for mx" {
 			t.Errorf("the page says %q and %q", page.Headline, got)
 		}
 		if got := page.Actions[0].To; got != "/act/retry?q="+escape(query) {
@@ -146,5 +152,61 @@ func TestDomainPageOffersActionsThatWork(t *testing.T) {
 		if links[name] != want {
 			t.Errorf("%s leads to %q, want %q", name, links[name], want)
 		}
+	}
+}
+
+// A domain answers for its MX hosts, but not for our smarthost.
+func TestDomainPageNamesTheHostThatFails(t *testing.T) {
+	since := at("09:00:00")
+	for configured, want := range map[bool]string{
+		true:  "Mail to a.example waits, because the next hop hop:587 does not accept the relay credentials (since 9:00)",
+		false: "a.example does not accept the relay credentials (since 9:00)",
+	} {
+		site := api.Site{
+			Key: "hop:587 smtp try", Hosts: []string{"hop"}, FailingSince: &since, Reason: "hop: 535 5.7.8 No",
+			Recent: &api.SiteOutcomes{Configured: configured, Error: "auth_failed"},
+		}
+		k := &SiteInput{Name: "a.example", Queued: &api.Search{}, Nodes: SitesByNode{"n1": {Sites: []api.Site{site}}}}
+		if page := NewSitePage(noon(), k, true); page.Headline.String() != want || page.Class != "failed" {
+			t.Errorf("the headline is %q in class %s, want %q", page.Headline, page.Class, want)
+		}
+	}
+}
+
+// A lasting reroute is offered only where it takes effect.
+func TestOnlyTheNextHopsOfRoutersCanBeRerouted(t *testing.T) {
+	reroutes := []api.Reroute{{Domain: "a.example", Hosts: []string{"standby/tls=try"}}}
+	for host, x := range map[string]struct {
+		recent  api.SiteOutcomes
+		offered bool
+	}{
+		"listed":     {api.SiteOutcomes{Configured: true, Listed: true}, true},
+		"in-a-table": {api.SiteOutcomes{Configured: true}, true},
+		"standby":    {api.SiteOutcomes{Configured: true}, false},
+		"mx":         {},
+	} {
+		sites := []api.Site{{Key: host + ":25 smtp try", Hosts: []string{host}, Recent: &x.recent}}
+		k := &SiteInput{Name: host, Nodes: SitesByNode{"n1": {Sites: sites}}}
+		k.UseHost(SitesByNode{"n1": {Sites: sites, Reroutes: reroutes}})
+		actions := NewSitePage(noon(), k, true).Actions
+		if slices.Contains(actions, Button{Name: "Reroute…", To: RerouteHopURL(host + ":25")}) != x.offered {
+			t.Errorf("%s: the buttons are %+v, want a lasting reroute: %v", host, actions, x.offered)
+		}
+	}
+}
+
+func TestUnusedNextHopIsListedAndCanBeRerouted(t *testing.T) {
+	hops := &api.Sites{NextHops: []api.ConfiguredHop{{Key: "smtp.isp.example:587 isp verify"}}}
+	all := SitesByNode{"n1": hops, "n2": hops}
+	if rows := NewSitesPage(noon(), all, nil, true).Rows; len(rows) != 1 || rows[0].State.Label() != "No result yet" {
+		t.Errorf("the rows are %+v, want one for the next hop", rows)
+	}
+	k := &SiteInput{Name: "smtp.isp.example"}
+	if !k.IsNextHop(all) {
+		t.Fatal("the next hop is taken for a domain")
+	}
+	k.UseHost(all)
+	if actions := NewSitePage(noon(), k, true).Actions; !slices.Contains(actions, Button{Name: "Reroute…", To: RerouteHopURL("smtp.isp.example:587")}) {
+		t.Errorf("the buttons are %+v, want a lasting reroute", actions)
 	}
 }

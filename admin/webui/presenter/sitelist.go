@@ -3,9 +3,9 @@ package presenter
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"quorumta/admin/api"
+	"quorumta/admin/sitestate"
 	"quorumta/internal/netutil"
 )
 
@@ -14,17 +14,19 @@ const maxSiteRows = 500
 
 // Sites is the data of the destinations page.
 type Sites struct {
+	// Class is that of the headline.
+	Class    string
 	Headline Line
 	Issues   []Issue
 	Rows     []SiteRow
 	Note     Line
 }
 
-// SiteRow is one destination in the list. Reply is the failure that explains its state, if any.
+// SiteRow is one destination in the list. Reason continues its state, and Cause is the failure that explains it, if any.
 type SiteRow struct {
-	Name, Reason, Reply         Line
+	Name, Reason                Line
 	State                       State
-	Waiting, Connections, Rules string
+	Cause, Waiting, Connections string
 }
 
 // NewSitesPage builds the list of destinations, those with problems first. b may be nil. canOperate is whether the user
@@ -33,9 +35,12 @@ func NewSitesPage(c Clock, all SitesByNode, b *api.Backlog, canOperate bool) Sit
 	s := all.merged()
 	out := Sites{Issues: slices.Concat(siteIssues(c, s.Sites, b), suspensionIssues(c, s, waitingOf(b), canOperate))}
 	out.Headline = NewLine("No destination needs attention")
+	out.Class = "delivered"
 	if len(out.Issues) > 0 {
+		out.Class = out.Issues[0].Class
 		out.Headline = NewLine(describeIssueCount(len(out.Issues)))
 	} else if unknown := unknownSites(s.Sites); len(unknown) > 0 {
+		out.Class = "next"
 		out.Headline = unknownHeadline(joinList(maxShownNames, unknown))
 	}
 	waiting := waitingOf(b)
@@ -45,12 +50,12 @@ func NewSitesPage(c Clock, all SitesByNode, b *api.Backlog, canOperate bool) Sit
 			queuedByHop[h.Key] = h.Messages
 		}
 	}
-	sites := slices.DeleteFunc(slices.Clone(api.WithWaitingHops(s.Sites, waiting)), func(x api.Site) bool {
-		return x.State() == api.SiteIdle && queuedByHop[netutil.NextHopKey(x.Key)] == 0
+	sites := slices.DeleteFunc(withUnusedHops(s, waiting), func(x api.Site) bool {
+		return sitestate.Of(&x) == sitestate.Idle && !x.Recent.Listed && queuedByHop[netutil.NextHopKey(x.Key)] == 0
 	})
 	slices.SortStableFunc(sites, func(a, b api.Site) int {
-		if a.IsProblem() != b.IsProblem() {
-			if a.IsProblem() {
+		if sitestate.IsProblem(&a) != sitestate.IsProblem(&b) {
+			if sitestate.IsProblem(&a) {
 				return -1
 			}
 			return 1
@@ -59,19 +64,23 @@ func NewSitesPage(c Clock, all SitesByNode, b *api.Backlog, canOperate bool) Sit
 	})
 	index := indexSites(sites)
 	if len(sites) > maxSiteRows {
-		out.Note = NewLine("Showing ", FormatCount(maxSiteRows), " of ", FormatCount(uint64(len(sites))), " active destinations, those with problems or queued mail first. Enter a name to open another. ")
+		out.Note = NewLine("Showing ", FormatCount(maxSiteRows), " of ", FormatCount(uint64(len(sites))),
+			" active destinations, those with problems or queued mail first. Enter a name to open another. ")
 		sites = sites[:maxSiteRows]
 	}
 	for i := range sites {
 		x := &sites[i]
 		state, reason := siteState(c, x)
-		row := SiteRow{Name: NewLine(index.link(x)), State: state, Reason: reason, Waiting: formatAmount(waiting.ForHop(x.Key)), Connections: formatConnections(x), Rules: strings.Join(x.Rules, ", ")}
-		if kind, reply := lastFailure(x); reply != "" && x.State() != api.SiteHealthy {
-			row.Reply = NewLine(replyText(kind, reply))
+		row := SiteRow{
+			Name: NewLine(index.link(x)), State: state, Reason: reason, Waiting: formatAmount(waiting.ForHop(x.Key)),
+			Connections: formatConnections(x),
+		}
+		if kind, reply := lastFailure(x); reply != "" && sitestate.Of(x) != sitestate.Healthy {
+			row.Cause = "Last problem: " + FailureReason(kind, reply)
 		}
 		out.Rows = append(out.Rows, row)
 	}
-	out.Note = NewLine(out.Note, all.unresponsiveNote(), " A destination (a “site” in the configuration and on the command line) is a set of next hops with a port, TLS policy and source address. Its state shows what happened to its latest recipients.", backlogAgeNote(c, b))
+	out.Note = NewLine(out.Note, all.unresponsiveNote(), backlogAgeNote(c, b))
 	return out
 }
 
@@ -79,14 +88,14 @@ func NewSitesPage(c Clock, all SitesByNode, b *api.Backlog, canOperate bool) Sit
 func unknownSites(all []api.Site) (names []Piece) {
 	index := indexSites(all)
 	for i := range all {
-		if all[i].State() == api.SiteUnknown {
+		if sitestate.Of(&all[i]) == sitestate.Unknown {
 			names = append(names, Untrusted(index.name(&all[i])))
 		}
 	}
 	return names
 }
 
-// unknownHeadline returns the headline for the named next hops, which are in the state api.SiteUnknown.
+// unknownHeadline returns the headline for the named next hops, which are in the state sitestate.Unknown.
 func unknownHeadline(names Line) Line {
 	return NewLine("The last attempt at ", names, " failed; the current state is unknown")
 }
@@ -108,7 +117,9 @@ func siteIssues(c Clock, known []api.Site, b *api.Backlog) (all []Issue) {
 	slices.SortStableFunc(sites, func(a, b api.Site) int { return cmp.Compare(b.Waiting, a.Waiting) })
 	for i := range sites {
 		if i == maxShownSites {
-			return append(all, Issue{Class: "deferred", Title: NewLine(FormatCount(uint64(len(sites)-i)), " more destinations have problems"), Text: NewLine(".")})
+			return append(all, Issue{
+				Class: "deferred", Title: NewLine(FormatCount(uint64(len(sites)-i)), " more destinations have problems"), Text: NewLine("."),
+			})
 		}
 		all = append(all, siteIssue(c, &sites[i], problemStart(&sites[i]), known, b))
 	}
@@ -116,29 +127,41 @@ func siteIssues(c Clock, known []api.Site, b *api.Backlog) (all []Issue) {
 }
 
 // siteStates maps the states of a destination to their labels.
-var siteStates = map[api.SiteState]State{
-	api.SiteSuspended: "Suspended/held", api.SiteFailing: "Failing/failed", api.SiteRejecting: "Rejecting mail/failed", api.SiteDeferring: "Deferring mail/deferred",
-	api.SiteLimiting: "Limiting our rate/deferred", api.SiteHealthy: "Works/delivered", api.SiteUntried: "No result yet/plain", api.SiteIdle: "Idle/plain",
-	api.SiteUnknown: "Unknown/deferred",
+var siteStates = map[sitestate.State]State{
+	sitestate.Suspended: "Suspended/held/Its mail stays in the queue, and is not tried until the suspension ends.",
+	sitestate.Failing:   "Failing/failed/The server cannot be reached, or refuses this relay. Its mail waits, and is tried again.",
+	sitestate.Rejecting: "Rejecting mail/failed/The server has permanently refused its latest recipients, so their mail has failed.",
+	sitestate.Deferring: "Deferring mail/deferred/The server has not taken its latest recipients, which are tried again later.",
+	sitestate.Limiting:  "Limiting our rate/deferred/The server accepts mail, but more slowly than the relay offers it.",
+	sitestate.Healthy:   "Works/delivered/The server has accepted its latest mail.",
+	sitestate.Untried:   "No result yet/next/No delivery attempt has finished yet.",
+	sitestate.Idle:      "Idle/plain/No mail is waiting for the server.",
+	sitestate.Unknown:   "Unknown/next/The last attempt failed, and no mail has been tried since. The server may have recovered.",
 }
+
+// stateNotResponding is the state of a destination whose sessions hang.
+const stateNotResponding State = "Not responding/failed/The server is taking unusually long to answer. The relay is still waiting for it."
 
 // siteState returns a destination's state and, if it is not working, a phrase with the relevant time.
 func siteState(c Clock, site *api.Site) (State, Line) {
-	switch state := site.State(); {
-	case state == api.SiteFailing && site.Hang != nil:
-		return "Not responding/failed", NewLine(" ", c.Since(problemStart(site)))
-	case (state == api.SiteFailing || state == api.SiteLimiting) && site.BackoffUntil != nil:
-		return siteStates[state], NewLine(", next attempt ", c.In(site.BackoffUntil.Time))
-	case state == api.SiteFailing || state == api.SiteRejecting || state == api.SiteDeferring:
+	switch state := sitestate.Of(site); {
+	case state == sitestate.Failing && site.Hang != nil:
+		return stateNotResponding, NewLine(" ", c.Since(problemStart(site)))
+	case (state == sitestate.Failing || state == sitestate.Limiting) && site.BackoffUntil != nil:
+		return siteStates[state], NewLine(" next attempt ", c.In(site.BackoffUntil.Time))
+	case state == sitestate.Failing || state == sitestate.Rejecting || state == sitestate.Deferring:
 		return siteStates[state], NewLine(" ", c.Since(problemStart(site)))
-	case state == api.SiteUnknown:
-		return siteStates[state], NewLine(", the last attempt failed")
+	case state == sitestate.Unknown:
+		return siteStates[state], NewLine(" after a failed attempt")
 	default:
 		return siteStates[state], nil
 	}
 }
 
-// formatConnections formats a destination's connections as "N of LIMIT".
+// formatConnections formats a destination's connections as "N of LIMIT". One that no node has used has no limit yet.
 func formatConnections(site *api.Site) string {
+	if site.Limit == 0 {
+		return FormatCount(uint64(site.Connections))
+	}
 	return FormatCount(uint64(site.Connections)) + " of " + FormatCount(uint64(site.Limit))
 }

@@ -51,13 +51,14 @@ func TestFailedNextHopWithoutMailIsUnknown(t *testing.T) {
 		nodes := SitesByNode{"n1": {Sites: []api.Site{x}}}
 		const headline = "The last attempt at hop.example failed; the current state is unknown"
 		list := NewSitesPage(noon(), nodes, nil, true)
-		if list.Headline.String() != headline || len(list.Rows) != 1 || !strings.Contains(list.Rows[0].Reply.String(), reply) {
-			t.Errorf("SitesOf() = %+v, want the next hop with its last reply", list)
+		if list.Headline.String() != headline || len(list.Rows) != 1 || !strings.HasSuffix(list.Rows[0].Cause, FailureReason(lastFailure(&x))) {
+			t.Errorf("SitesOf() = %+v, want the next hop with its last problem", list)
 		}
 		k := &SiteInput{Name: "hop.example", Nodes: nodes, Queued: &api.Search{}}
 		k.UseHost(nodes)
 		page := NewSitePage(noon(), k, true)
-		if page.Headline.String() != headline || page.Hosts[0].State.Label() != "Unknown" || len(page.Replies) != 1 || !strings.Contains(page.Replies[0].Text.String(), reply) {
+		if page.Headline.String() != headline || page.Hosts[0].State.Label() != "Unknown" ||
+			len(page.Replies) != 1 || !strings.Contains(page.Replies[0].Text.String(), reply) {
 			t.Errorf("SiteOf() = %+v, want an unknown state and the last reply", page)
 		}
 	}

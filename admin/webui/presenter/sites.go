@@ -4,20 +4,20 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"quorumta/admin/api"
+	"quorumta/admin/sitestate"
 	"quorumta/internal/netutil"
 )
 
 // SitesByNode maps node names to their destination state. The value is nil for a node that did not respond.
 type SitesByNode map[string]*api.Sites
 
-// merged combines the state of all nodes, as api.MergeSites does.
+// merged combines the state of all nodes, as sitestate.Merge does.
 func (e SitesByNode) merged() *api.Sites {
-	out := &api.Sites{Sites: api.MergeSites(e)}
+	out := &api.Sites{Sites: sitestate.Merge(e)}
 	for _, node := range slices.Sorted(maps.Keys(e)) {
 		s := e[node]
 		if s == nil {
@@ -29,6 +29,7 @@ func (e SitesByNode) merged() *api.Sites {
 		if len(out.Reroutes) == 0 {
 			out.Reroutes = s.Reroutes
 		}
+		out.NextHops = append(out.NextHops, s.NextHops...) // the nodes' routers differ while a change spreads
 		if len(out.Throttles) == 0 {
 			out.Throttles = s.Throttles
 		}
@@ -36,11 +37,28 @@ func (e SitesByNode) merged() *api.Sites {
 	return out
 }
 
+// withUnusedHops returns the destinations of s, followed by the next hops that have mail or that a router names, but
+// that no node has used since it started. w may be nil.
+func withUnusedHops(s *api.Sites, w *api.WaitingMail) []api.Site {
+	sites := slices.Clone(api.WithWaitingHops(s.Sites, w))
+	known := map[string]bool{}
+	for i := range sites {
+		known[netutil.NextHopKey(sites[i].Key)] = true
+	}
+	for _, h := range s.NextHops {
+		if !known[h.Key] {
+			known[h.Key] = true
+			sites = append(sites, api.Site{Key: h.Key, MailSuspended: h.Suspended, Recent: &api.SiteOutcomes{Configured: true, Listed: true}})
+		}
+	}
+	return sites
+}
+
 // isFailing reports whether a destination for which mail is waiting cannot be used, whether or not it is suspended.
 func isFailing(site *api.Site) bool {
 	unsuspended := *site
 	unsuspended.MailSuspended = false
-	return unsuspended.State() == api.SiteFailing
+	return sitestate.Of(&unsuspended) == sitestate.Failing
 }
 
 // siteIndex names destinations so that they can be told apart. The zero value knows no destination.
@@ -140,7 +158,7 @@ func waitingOf(b *api.Backlog) *api.WaitingMail {
 
 // describeAmount returns a sentence such as "At least 1,200 messages wait", without a final period.
 func describeAmount(a api.WaitingCount) string {
-	text := strings.Replace(a.String(), strconv.FormatUint(a.Messages, 10), FormatCount(a.Messages), 1)
+	text := a.Describe(FormatCount)
 	return strings.ToUpper(text[:1]) + text[1:]
 }
 

@@ -56,7 +56,8 @@ var timePhrases = []struct {
 	terms  string
 }{
 	{phrasePattern(`(?:at |around |about )*(?:noon|lunch ?time|lunch)`), "11:00..14:00"},
-	{phrasePattern(`(?:at |around |about )+(\d.*)`), "$1"},
+	{phrasePattern(`(?:at |around |about )+(\d\d?:\d\d\S*)`), "$1"},
+	{phrasePattern(`(?:at |around )+(\d\d?)(?: o['’]clock)?`), "${1}:00"},
 	{phrasePattern(`(?:in the )?(?:last|past) (\d+) ?([mhdw])(?:inutes?|ins?|ours?|ays?|eeks?)?`), "since:$1$2"},
 	{phrasePattern(`(?:in the )?(?:last|past) hour|just now|(?:a few|\d+) min(?:ute)?s? ago`), "since:2h"},
 	{phrasePattern(`(?:about )?(?:an|a few|\d+) hours? ago`), "since:1d"},
@@ -65,6 +66,7 @@ var timePhrases = []struct {
 	{phrasePattern(`(?:on|last|earlier) (\w+day)`), "$1"},
 	{phrasePattern(`this (morning|afternoon|evening)`), "today $1"},
 	{phrasePattern(`(?:morning|afternoon|evening) (\d+:\d\d)`), "$1"},
+	{phrasePattern(`(\d+:\d\d) (today )?(?:morning|afternoon|evening)`), "$2$1"},
 	{phrasePattern(`morning`), "0:00..12:00"},
 	{phrasePattern(`afternoon`), "12:00..18:00"},
 	{phrasePattern(`evening`), "17:00..0:00"},
@@ -73,33 +75,59 @@ var timePhrases = []struct {
 	{phrasePattern(`(?:until|before) (\d+:\d\d)`), "until:$1"},
 }
 
-// twelveHourClock matches a time such as "3pm" or "3:30 PM".
-var twelveHourClock = lazyregexp.New(`(?i) \d\d?(?::\d\d)? ?[ap]m `)
+// twelveHourTime is the pattern of a time such as "3pm" or "3:30 p.m.".
+const twelveHourTime = `\d\d?(?::\d\d)? ?[ap](?:m|\.m\.?)`
+
+// twelveHourClock matches such a time.
+var twelveHourClock = lazyregexp.New(`(?i)` + twelveHourTime)
+
+// twelveHourTerm matches a term that consists of such a time or of a range of them.
+var twelveHourTerm = lazyregexp.New(`(?i) (?:since:|until:)?` + twelveHourTime + `(?:(?:-|\.\.)` + twelveHourTime + `)? `)
 
 // phrasePattern compiles a pattern that matches whole words of a query with a space at each end.
 func phrasePattern(pattern string) *lazyregexp.Regexp {
 	return lazyregexp.New(`(?i) (?:` + pattern + `) `)
 }
 
-// SuggestTimes returns query with phrases such as "this morning" or "around 3pm" in the search syntax, or nil if it
-// has none. The syntax itself reads them as words of a subject.
-func SuggestTimes(query string) []string {
-	text := twelveHourClock.ReplaceAllStringFunc(" "+query+" ", func(typed string) string {
-		for _, layout := range []string{"3pm", "3:04pm"} {
-			if t, err := time.Parse(layout, strings.ToLower(strings.ReplaceAll(typed, " ", ""))); err == nil {
-				return " " + Clock{Zone: time.UTC}.timeOfDay(t) + " "
-			}
-		}
-		return typed
+// TranslateTimes returns query with phrases such as "this morning" or "around 3pm" in the search syntax, which itself
+// reads them as words of a subject. Text in quotation marks is unchanged.
+func TranslateTimes(query string) string {
+	var parts []string
+	end := 0
+	for _, quoted := range quotedTerm.FindAllStringIndex(query, -1) {
+		parts = append(parts, translateUnquoted(query[end:quoted[0]]), query[quoted[0]:quoted[1]])
+		end = quoted[1]
+	}
+	parts = append(parts, translateUnquoted(query[end:]))
+	if translated := strings.Join(parts, " "); !slices.Equal(strings.Fields(translated), strings.Fields(query)) {
+		return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), " ")
+	}
+	return query
+}
+
+// quotedTerm matches a term with text in quotation marks.
+var quotedTerm = lazyregexp.New(`\S*["“„«][^"“”»]*["“”»]\S*`)
+
+// translateUnquoted is TranslateTimes for text without quotation marks.
+func translateUnquoted(text string) string {
+	text = twelveHourTerm.ReplaceAllStringFunc(" "+text+" ", func(term string) string {
+		return twelveHourClock.ReplaceAllStringFunc(term, toTwentyFourHours)
 	})
 	for _, s := range timePhrases {
 		text = s.phrase.ReplaceAllString(text, " "+s.terms+" ")
 	}
-	text = strings.TrimSpace(text)
-	if text == query {
-		return nil
+	return strings.TrimSpace(text)
+}
+
+// toTwentyFourHours converts a time such as "3pm" to "15:00". It returns an invalid time unchanged.
+func toTwentyFourHours(typed string) string {
+	plain := strings.ToLower(strings.NewReplacer(" ", "", ".", "").Replace(typed))
+	for _, layout := range []string{"3pm", "3:04pm"} {
+		if t, err := time.Parse(layout, plain); err == nil {
+			return Clock{Zone: time.UTC}.timeOfDay(t)
+		}
 	}
-	return []string{text}
+	return typed
 }
 
 // searchablePattern matches a word that means something in a query: text, the null sender or the dots of a range.
@@ -108,14 +136,10 @@ var searchablePattern = lazyregexp.New(`[\pL\pN]|<>|^\.\.$`)
 // SuggestCorrected returns an invalid query with its times translated and without words such as "&", or nil if it has
 // neither.
 func SuggestCorrected(query string) []string {
-	translated := SuggestTimes(query)
-	if translated != nil {
-		query = translated[0]
-	}
-	typed := queryTerm.FindAllString(query, -1)
-	kept := slices.DeleteFunc(slices.Clone(typed), func(word string) bool { return !searchablePattern.MatchString(word) })
-	if len(kept) == 0 || len(kept) == len(typed) {
-		return translated
+	typed := queryTerm.FindAllString(TranslateTimes(query), -1)
+	kept := slices.DeleteFunc(typed, func(word string) bool { return !searchablePattern.MatchString(word) })
+	if len(kept) == 0 || slices.Equal(kept, queryTerm.FindAllString(query, -1)) {
+		return nil
 	}
 	return []string{strings.Join(kept, " ")}
 }

@@ -1,6 +1,7 @@
 package presenter
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"testing"
@@ -30,10 +31,12 @@ func TestSpokenTimesAreTranslated(t *testing.T) {
 	for query, want := range map[string]string{
 		"harbour this morning": "harbour today 0:00..12:00", "on Monday afternoon ann": "Monday 12:00..18:00 ann", "ann at about 3:30 PM": "ann 15:30",
 		"ann between 9am and 1pm": "ann 9:00..13:00", "ann in the last 2 hours": "ann since:2h", "ann 9:00-10:00": "ann 9:00..10:00",
-		"morning@news.example yesterday 9:30": "",
+		"morning@news.example yesterday 9:30": "", "12pm": "12:00", "around 12:00": "12:00", "ann around 12": "ann 12:00", "about 500 invoices": "",
+		"since:3 p.m. ann": "since:15:00 ann", "9am-11am": "9:00..11:00", "at 9am this morning": "today 9:00", "3pm@x.example": "",
+		`"good morning all" 2pm`: `"good morning all" 14:00`, `subject:"at noon today"  ann`: "",
 	} {
-		if got := strings.Join(SuggestTimes(query), "; "); got != want {
-			t.Errorf("SuggestTimes(%q) = %q, want %q", query, got, want)
+		if got := TranslateTimes(query); got != cmp.Or(want, query) {
+			t.Errorf("TranslateTimes(%q) = %q, want %q", query, got, want)
 		}
 	}
 }

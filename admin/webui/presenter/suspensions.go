@@ -12,14 +12,15 @@ func suspensionIssues(c Clock, s *api.Sites, w *api.WaitingMail, canOperate bool
 	for _, o := range s.Suspensions {
 		t := Issue{
 			Class: "held", Title: NewLine(describeSuspended(o), " has been ", o.State()), Text: NewLine(" ", describeSuspension(c, o)),
-			Advice: NewLine(describeAmount(w.ForSuspension(o)), ". Its mail stays queued until it is resumed."), Link: NewLine(TextLink(SiteURL(o.Name), "View destination")),
+			Advice: NewLine(describeAmount(w.ForSuspension(o)), ". Its mail stays queued until it is resumed."),
+			Link:   NewLine(TextLink(SiteURL(o.Name), "View destination")),
 		}
 		if o.Until != nil {
 			t.Advice = NewLine(describeAmount(w.ForSuspension(o)), ". Delivery resumes automatically ", c.In(o.Until.Time), ".")
 		}
 		switch {
 		case o.Subject == "site" || (o.Subject == "domain" && !canOperate): // keep the link to the destination
-		case o.Pause:
+		case o.Subject == "application":
 			t.Link = NewLine(TextLink(AppURL(o.Name), "View application"))
 		case canOperate:
 			t.Link = NewLine(TextLink(resumeURL(o), "Resume…"))
@@ -67,10 +68,30 @@ func rerouteIssues(c Clock, s *api.Sites) (all []Issue) {
 	for i := range s.Reroutes {
 		r := &s.Reroutes[i]
 		all = append(all, Issue{
-			Class: "held", Title: NewLine("Mail to ", Untrusted(r.Domain), " has been rerouted"), Text: NewLine(" ", describeReroute(c, r)), Link: NewLine(TextLink(SiteURL(r.Domain), "View destination")),
+			Class: "held", Title: NewLine(describeRerouted(r), " has been rerouted"),
+			Text: NewLine(" ", describeReroute(c, r)), Link: NewLine(TextLink(SiteURL(cmp.Or(r.NextHop, r.Domain)), "View destination")),
 		})
 	}
 	return all
+}
+
+// describeRerouted returns a phrase such as "Mail to DOMAIN".
+func describeRerouted(r *api.Reroute) Line {
+	if r.NextHop != "" {
+		return NewLine("Mail for the next hop ", Untrusted(SiteName(r.NextHop)))
+	}
+	return NewLine("Mail to ", Untrusted(r.Domain))
+}
+
+// RerouteHopURL returns the path of the form that reroutes the queued and future mail of a configured next hop.
+func RerouteHopURL(name string) string { return SiteURL(name) + "/reroute?hop=1" }
+
+// undoRerouteURL returns the path of the form that removes a routing override.
+func undoRerouteURL(r *api.Reroute) string {
+	if r.NextHop != "" {
+		return RerouteHopURL(r.NextHop) + "&undo=1"
+	}
+	return SiteURL(r.Domain) + "/reroute?undo=1"
 }
 
 // describeReroute describes a routing override: its hosts, author, period and reason.

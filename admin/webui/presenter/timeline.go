@@ -3,10 +3,12 @@ package presenter
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"quorumta/admin/api"
 	"quorumta/mail"
+	"quorumta/queue/summary"
 )
 
 // TimelineRow is one entry of a timeline.
@@ -17,6 +19,22 @@ type TimelineRow struct {
 	State     State
 	Text      Line
 	Node      string
+}
+
+// quotesServer reports whether the quotations in the row are replies of a server, and not the words of an operator.
+func (r TimelineRow) quotesServer() bool {
+	return slices.Contains([]State{stateDelivered, stateDeferred, stateGreylisted, stateFailed, stateExpired, stateBouncedLater}, r.State)
+}
+
+// Words returns the text without the codes of its replies.
+func (r TimelineRow) Words() Line {
+	words := slices.Clone(r.Text)
+	for i, piece := range words {
+		if r.quotesServer() && piece.Kind == Reply {
+			words[i].Text = cmp.Or(replyCodes.ReplaceAllString(piece.Text, ""), piece.Text)
+		}
+	}
+	return words
 }
 
 // timelineBuilder turns a history into rows.
@@ -67,7 +85,8 @@ func groupLength(events []api.Event) int {
 	n := 1
 	for first.Recipient != "" && n < len(events) {
 		e := &events[n]
-		if e.Event != first.Event || !e.At.Equal(first.At.Time) || e.Attempt != first.Attempt || e.Recipient == "" || len(e.Into) > 0 || replyKey(e) != replyKey(first) {
+		if e.Event != first.Event || !e.At.Equal(first.At.Time) || e.Attempt != first.Attempt ||
+			e.Recipient == "" || len(e.Into) > 0 || replyKey(e) != replyKey(first) {
 			break
 		}
 		n++
@@ -80,7 +99,7 @@ func replyKey(e *api.Event) string {
 	if e.AttemptDetails == nil {
 		return ""
 	}
-	return e.Host + " " + e.Reply + " " + e.Error + e.FinalRecipient
+	return e.Host + " " + e.Reply + " " + e.Error + e.FinalRecipient + e.Reason
 }
 
 // maxShownNames is the maximum number of recipients that a row names.
@@ -90,31 +109,33 @@ const maxShownNames = 3
 func (t *timelineBuilder) addRow(group []api.Event) {
 	e := &group[0]
 	var recipients []Piece
-	key := ""
+	var key strings.Builder
 	for i := range group {
 		recipients = append(recipients, Emphasized(group[i].Recipient))
-		key += group[i].Recipient + " "
+		key.WriteString(group[i].Recipient + " ")
 	}
 	subject := joinList(maxShownNames, recipients)
 	switch e.Event {
 	case "claimed":
 		t.addClaim(e)
 	case "delivered":
-		t.appendRow(e, stateDelivered, NewLine(subject, " via ", Untrusted(cmp.Or(attemptHost(e), "the local mailbox")), durationSuffix(e), ": ", replyText(e.Error, e.Reply)))
+		t.appendRow(e, stateDelivered,
+			NewLine(subject, " via ", Untrusted(cmp.Or(attemptHost(e), "the local mailbox")), durationSuffix(e), ": ", replyText(e.Error, e.Reply)))
 	case "deferred":
-		if !t.collapseRepeat(key, e) {
+		if !t.collapseRepeat(key.String(), e) {
 			t.appendRow(e, deferralState(e), t.describeAttempt(subject, e))
 		}
 	case "failed":
 		t.appendRow(e, stateFailed, t.describeAttempt(subject, e))
 	case "expired":
-		t.appendRow(e, stateExpired, NewLine(subject, ": gave up after ", FormatDuration(e.At.Sub(t.startTime())), ". Last error: ", replyText(e.Error, e.Reply)))
+		t.appendRow(e, stateExpired,
+			NewLine(subject, ": gave up after ", FormatDuration(e.At.Sub(t.startTime())), ". Last error: ", replyText(e.Error, e.Reply)))
 	case "in_doubt":
 		if e.Node == "" { // no attempt was interrupted
 			t.appendRow(e, stateInDoubt, NewLine(subject, " received the message, but the submitting client was told to retry, so a duplicate is possible"))
 			return
 		}
-		t.appendRow(e, stateInDoubt, NewLine(subject, ": ", Untrusted(e.Node), " stopped during delivery, so the outcome is unknown. Another attempt may create a duplicate"))
+		t.appendRow(e, stateInDoubt, NewLine(subject, ": ", describeDoubt(e), ", so the outcome is unknown. Another attempt may create a duplicate"))
 	case "bounce_received", "complaint_received":
 		t.addFeedback(e, subject)
 	case "warned":
@@ -122,6 +143,14 @@ func (t *timelineBuilder) addRow(group []api.Event) {
 	default:
 		t.addActionRow(e, subject)
 	}
+}
+
+// describeDoubt returns the cause of an "in_doubt" event. That of a crash names the node.
+func describeDoubt(e *api.Event) Line {
+	if e.Doubt == summary.Crash {
+		return NewLine(Untrusted(e.Node), " stopped during delivery")
+	}
+	return NewLine(e.Doubt.Describe())
 }
 
 // deferralState returns the state to show for a deferral.
@@ -165,9 +194,13 @@ func (t *timelineBuilder) describeAttempt(subject Line, e *api.Event) Line {
 		return NewLine(subject, ": not sent, because ", FailureReason(e.Error, e.Reply), ": ", Quoted(e.Reply))
 	}
 	if h := attemptHost(e); h != "" {
-		return NewLine(subject, " at ", Untrusted(h), ": ", replyText(e.Error, e.Reply))
+		subject = NewLine(subject, " at ", Untrusted(h))
 	}
-	return NewLine(subject, ": ", replyText(e.Error, e.Reply))
+	text := NewLine(subject, ": ", replyText(e.Error, e.Reply))
+	if e.Remark != "" {
+		text = NewLine(text, ". The relay notes: ", Untrusted(e.Remark))
+	}
+	return text
 }
 
 // collapseRepeat merges a deferral into a summary row if it repeats the previous one for the same recipients,

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/net/idna"
 
 	"quorumta/admin/api"
+	"quorumta/mail"
 )
 
 // Top is the data of the top senders page.
@@ -27,7 +28,9 @@ type Top struct {
 
 // Column is a column heading, which links to the list sorted by it. Wide columns are hidden on phones.
 type Column struct {
-	Name, To      string
+	Name, To string
+	// Meaning says what the column counts.
+	Meaning       string
 	Current, Wide bool
 }
 
@@ -46,7 +49,7 @@ type Cell struct {
 // rankingKinds lists the groupings with their request values, button labels and column headings.
 var rankingKinds = []struct{ by, button, head string }{
 	{"sender", "Senders", "Sender"}, {"application", "Applications", "Application"},
-	{"login", "Users", "Authenticated user"}, {"client", "Clients", "Client"}, {"api-key", "API keys", "API key"},
+	{"login", "Logins", "Login"}, {"client", "Clients", "Client"}, {"api-key", "API keys", "API key"},
 	{"domain", "Domains", "Recipient domain"}, {"host", "Hosts", "Host"},
 }
 
@@ -68,6 +71,19 @@ var columns = []column{
 	{"Failed", "failed", func(c *api.Counts) uint64 { return c.Failed }, false},
 	{"Bounced later", "bounces", func(c *api.Counts) uint64 { return c.Bounces }, false},
 	{"Complaints", "complaints", func(c *api.Counts) uint64 { return c.Complaints }, false},
+}
+
+// columnMeanings explains the columns, by their order.
+var columnMeanings = map[string]string{
+	"recipients": "The addresses that the accepted messages are for.",
+	"messages":   "The messages that this relay has accepted. One can have several recipients.",
+	"delivered":  "The recipients for which the next server has accepted the mail.",
+	"time":       "Half of the deliveries took at most this long.",
+	"refused":    "How often this relay has refused a client’s mail. That mail was never queued.",
+	"deferred":   "How often delivery to a recipient was postponed. One recipient can count many times.",
+	"failed":     "The recipients for which this relay has given up.",
+	"bounces":    "The reports that mail has failed after the next server had accepted it.",
+	"complaints": "The reports that a recipient has marked mail as spam.",
 }
 
 // columnsOf returns the columns that are meaningful for a grouping.
@@ -125,7 +141,10 @@ func NewTopPage(c Clock, q api.TopRequest, top *api.TopResponse) Top {
 	columns := columnsOf(q.GroupBy)
 	for i, col := range columns {
 		current := col.order == cmp.Or(q.Order, columns[0].order)
-		out.Columns = append(out.Columns, Column{Name: col.name, To: TopURL(api.TopRequest{GroupBy: q.GroupBy, Period: q.Period, Order: col.order}), Current: current, Wide: (i > 0 && !current && !col.compared) || (i > 1 && !current && q.Order != "")})
+		out.Columns = append(out.Columns, Column{
+			Name: col.name, Meaning: columnMeanings[col.order], To: TopURL(api.TopRequest{GroupBy: q.GroupBy, Period: q.Period, Order: col.order}),
+			Current: current, Wide: (i > 0 && !current && !col.compared) || (i > 1 && !current && q.Order != ""),
+		})
 	}
 	// If the previous period is empty, the cluster may not have existed then, so do not compare.
 	hasPrevious := slices.ContainsFunc(top.Rows, func(r api.TopRow) bool { return r.Previous != nil && *r.Previous != api.Counts{} })
@@ -164,13 +183,16 @@ func anomalies(q api.TopRequest, top *api.TopResponse) (all []Issue) {
 	}
 	for i := range top.Rows {
 		r := &top.Rows[i]
-		issue := Issue{Class: "deferred", Link: NewLine(TextLink(ChartsURL(q.GroupBy, r.Name, map[string]string{"hour": "day", "day": "week"}[q.Period]), "View charts"))}
+		issue := Issue{
+			Class: "deferred", Link: NewLine(TextLink(ChartsURL(q.GroupBy, r.Name, map[string]string{"hour": "day", "day": "week"}[q.Period]), "View charts")),
+		}
 		switch previous := r.Previous; {
 		case previous == nil || len(all) == maxIssues:
 			continue
 		case byDestination && previous.MedianMS > 0 && r.MedianMS >= max(4*previous.MedianMS, minLatencyMS):
 			issue.Title = NewLine(Untrusted(displayName(r.Name)), " is slower than in the previous ", q.Period)
-			issue.Text = NewLine(": median latency is ", formatLatencyBound(uint64(r.MedianMS)), ", up from ", formatLatencyBound(uint64(previous.MedianMS)), ".")
+			issue.Text = NewLine(": median latency is ", formatLatencyBound(uint64(r.MedianMS)),
+				", up from ", formatLatencyBound(uint64(previous.MedianMS)), ".")
 		case !byDestination && r.Recipients >= 2*previous.Recipients+max(minCount, total/100):
 			issue.Title = NewLine(Untrusted(displayName(r.Name)), " sent more than in the previous ", q.Period)
 			issue.Text = NewLine(": ", FormatCount(r.Recipients), " recipients, up from ", FormatCount(previous.Recipients), ".")
@@ -183,10 +205,13 @@ func anomalies(q api.TopRequest, top *api.TopResponse) (all []Issue) {
 }
 
 // displayName converts a Punycode domain in name to Unicode. Statistics store domains in their ASCII form. It also
-// explains the null sender.
+// explains the null sender and the relay's own application.
 func displayName(name string) string {
-	if name == "<>" {
+	switch name {
+	case "<>":
 		return "<> (null sender)"
+	case mail.RelayApplication().String():
+		return name + " (the relay’s own mail, such as bounces)"
 	}
 	at := strings.LastIndexByte(name, '@') + 1
 	if domain, err := idna.Display.ToUnicode(name[at:]); err == nil && strings.Contains(name[at:], "xn--") {

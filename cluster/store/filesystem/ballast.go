@@ -45,7 +45,7 @@ type Ballast struct {
 // OpenBallast creates the ballast file unless it already has the right size. If free space is less than twice
 // that size, it continues without the file.
 func OpenBallast(o BallastOptions) (*Ballast, error) {
-	b := &Ballast{o: o, spaceWait: spaceWait{done: make(chan struct{})}}
+	b := &Ballast{o: o, done: make(chan struct{})}
 	if o.Bytes <= 0 {
 		return b, b.remove()
 	}

@@ -16,7 +16,7 @@ import (
 
 // ErrDamaged means that a Pebble file differs from what was synced. The store cannot be trusted, and the node
 // must rejoin as new.
-var ErrDamaged = errors.New("the file is damaged; move the data directory aside, run quorumta cluster join, start the node, then run quorumta queue import on the old directory")
+var ErrDamaged = errors.New("the file is damaged; run quorumta cluster rejoin")
 
 // Expected holds facts about a Pebble database that were recorded outside its files.
 type Expected struct {

@@ -41,10 +41,9 @@ func (l *Log) storeLarge(logs []*raft.Log, cacheValues bool) (pendingEntries, er
 	var indexes []uint64
 	var data [][]byte
 	var sums []uint64
-	isExternal := l.o.UseBulkFiles()
 	for _, e := range logs {
 		r.bytes += 2 * (prefixLen + 16)
-		if !isExternal || !isLarge(e) || len(e.Data) < l.o.MinBulkBytes {
+		if !isLarge(e) || len(e.Data) < l.o.MinBulkBytes {
 			r.bytes += encodedSize(e)
 			continue
 		}

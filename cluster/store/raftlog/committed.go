@@ -9,7 +9,7 @@ import (
 )
 
 // committedKey is the stable store's key for an entry that is known to be committed: its index and its term,
-// 8 BE each. Older versions ignore it, and it stays true whatever they do to the log.
+// 8 BE each.
 const committedKey = "Committed"
 
 // commitRecord holds the last entry that is known to be committed. Raft does not store that, and the state is

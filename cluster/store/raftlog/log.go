@@ -25,10 +25,8 @@ type Options struct {
 	Fail func(error) error
 	// CacheLimitBytes returns the size limit of this log's entry cache, in bytes.
 	CacheLimitBytes func() int64
-	// Bulk stores the data of large entries. UseBulkFiles reports whether it may be used, since older binaries cannot
-	// read such a log.
-	Bulk         BulkStore
-	UseBulkFiles func() bool
+	// Bulk stores the data of large entries.
+	Bulk BulkStore
 	// MinBulkBytes is the data size from which new entries use Bulk. Values below 16 KiB count as 16 KiB.
 	MinBulkBytes int
 }

@@ -35,7 +35,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // ErrMarkDamaged means that a shard's mark is missing or unreadable, so the loss of its log's tail could go
 // unnoticed. The replica must rejoin as new.
-var ErrMarkDamaged = errors.New("this file is damaged or incomplete, so the node cannot detect lost disk writes; move the data directory aside, run quorumta cluster join, start the node, then run quorumta queue import on the old directory")
+var ErrMarkDamaged = errors.New("this file is damaged or incomplete, so the node cannot detect lost disk writes; run quorumta cluster rejoin")
 
 // MarkFileOptions configures a MarkFile. Every field is required.
 type MarkFileOptions struct {

@@ -148,10 +148,12 @@ func TestNothingIsWrittenAfterAFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		broken := errorfs.Toggle{Injector: errorfs.ErrInjected.If(errorfs.Writes)}
 		var fails []error
-		f, err := OpenMarkFile(MarkFileOptions{FS: errorfs.Wrap(vfs.NewMem(), &broken), Path: "marks", Log: slog.New(slog.DiscardHandler), Fail: func(err error) error {
-			fails = append(fails, err)
-			return err
-		}})
+		f, err := OpenMarkFile(MarkFileOptions{
+			FS: errorfs.Wrap(vfs.NewMem(), &broken), Path: "marks", Log: slog.New(slog.DiscardHandler), Fail: func(err error) error {
+				fails = append(fails, err)
+				return err
+			},
+		})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -24,7 +24,7 @@ type chunker struct {
 
 func newChunker() *chunker { return &chunker{hash: sha256.New()} }
 
-// Write implements io.Writer.
+// Write implements io.Writer. It records the first key of each chunk, and ends a chunk at targetChunkBytes or the trailer.
 func (c *chunker) Write(b []byte) (int, error) {
 	switch {
 	case c.header == nil:

@@ -147,8 +147,8 @@ func (x *Index) framePairs(nth int) []keyValue {
 	}
 	x.cache = append(x.cache, r)
 	total := 0
-	for i := len(x.cache) - 1; i >= 0; i-- {
-		total += x.cache[i].bytes
+	for i, v := range slices.Backward(x.cache) {
+		total += v.bytes
 		if total > frameCacheBytes && i < len(x.cache)-1 {
 			x.cache = slices.Delete(x.cache, 0, i+1)
 			break

@@ -82,7 +82,8 @@ func (s *Sink) Close() error {
 func (s *Sink) closeMarker() error {
 	state := s.snapshots.o.State
 	if durable := state.Durable(); state.Restoring() || durable < s.metadata.Index {
-		return fmt.Errorf("shard %d: cannot take a snapshot at log entry %d: the data has been written to disk only up to entry %d", s.snapshots.o.Shard, s.metadata.Index, durable)
+		return fmt.Errorf("shard %d: cannot take a snapshot at log entry %d: the data has been written to disk only up to entry %d",
+			s.snapshots.o.Shard, s.metadata.Index, durable)
 	}
 	s.metadata.StateID = state.StateID()
 	return s.snapshots.saveMetadata(s.metadata)

@@ -14,7 +14,7 @@ import (
 var (
 	// ErrStateIDMismatch means that the state and its snapshot come from different histories of the shard. Delete the
 	// replica's data and let it rejoin as new.
-	ErrStateIDMismatch = errors.New("the shard's data and its snapshot come from different backups; move the data directory aside, run quorumta cluster join, start the node, then run quorumta queue import on the old directory")
+	ErrStateIDMismatch = errors.New("the shard's data and its snapshot come from different backups; run quorumta cluster rejoin")
 	// ErrBehind means that a received stream's applied index is lower than its metadata's.
 	ErrBehind = errors.New("the snapshot is incomplete")
 )
@@ -122,7 +122,9 @@ func (s *Store) awaitsRestore(metadata *Metadata) bool {
 // Create implements raft.SnapshotStore. If nothing is written to the sink, Close creates a metadata-only snapshot, for which
 // the state must be durable: call RaiseApplied and FlushState first. Otherwise it creates a received snapshot,
 // whose stream is verified as it is written.
-func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
+func (s *Store) Create(
+	version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, trans raft.Transport,
+) (raft.SnapshotSink, error) {
 	if version != 1 {
 		return nil, fmt.Errorf("cannot create a snapshot: Raft snapshot version %d is not supported", version)
 	}

@@ -93,8 +93,8 @@ func (c *Changes) replace(key string, old, next *change) {
 	c.account(old, 1)
 }
 
-// account adds (sign 1) or subtracts (sign -1) a change's value in the memory totals. A slice keeps its whole
-// entry alive.
+// account adds (sign 1) or subtracts (sign -1) a change's value in the memory totals. A value that is a slice of a log
+// entry keeps the whole entry in memory, so the entry counts once while any of its slices exists.
 func (c *Changes) account(n *change, sign int) {
 	if n.data == nil {
 		c.size += sign * len(n.row)

@@ -4,12 +4,13 @@ import (
 	"fmt"
 	"io"
 
+	"quorumta/config"
 	"quorumta/node/setup"
 )
 
 // PrintJoinResult reports that a node has joined the cluster, or had joined before, and prints the command that starts it.
 func PrintJoinResult(s Streams, a *setup.Admission, joined, json bool) error {
-	WarnOfSingleCopy(s.Err, a)
+	WarnAfterJoin(s.Err, a)
 	if json {
 		return PrintJSON(s.Out, struct {
 			*setup.Admission
@@ -25,8 +26,12 @@ func PrintJoinResult(s Streams, a *setup.Admission, joined, json bool) error {
 	return err
 }
 
-// WarnOfSingleCopy prints a warning if the cluster is not redundant even with the new node.
-func WarnOfSingleCopy(w io.Writer, a *setup.Admission) {
+// WarnAfterJoin prints the member list if the administrator has to install it, and a warning if the cluster is not redundant
+// even with the new node.
+func WarnAfterJoin(w io.Writer, a *setup.Admission) {
+	if a.NeedsMemberList {
+		fmt.Fprintf(w, "the nodes are managed by their files (cluster.managed_by: files), so put this list in the section cluster on each:\n  members: %s\n", config.FormatMembers(a.Members))
+	}
 	if !a.SingleCopy {
 		return
 	}

@@ -117,6 +117,11 @@ func RunQuery[A any](ctx context.Context, t *Target, s Streams, request func(*ap
 	return printText(response)
 }
 
+// Request returns a request for RunQuery that calls a procedure.
+func Request[Q, A any](p api.Procedure[Q, A], q Q) func(*api.Client, context.Context) (*A, error) {
+	return func(client *api.Client, ctx context.Context) (*A, error) { return client.Call(ctx, p, q) }
+}
+
 // PrintJSON writes v to w as indented JSON.
 func PrintJSON(w io.Writer, v any) error {
 	e := json.NewEncoder(w)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"quorumta/admin/api"
+	"quorumta/internal/timeutil"
 	"quorumta/queue/search/syntax"
 )
 
@@ -41,4 +42,16 @@ func ParseAtFlag(text string, now time.Time) (*api.Time, error) {
 		return nil, UsageError{Text: "--at: " + err.Error()}
 	}
 	return &api.Time{Time: t}, nil
+}
+
+// ParseLifetime parses the --for flag, which must be at least one second.
+func ParseLifetime(text string) (time.Duration, error) {
+	lifetime, err := timeutil.ParseDuration(text)
+	if err != nil {
+		return 0, UsageError{Text: "--for " + text + ": " + err.Error()}
+	}
+	if lifetime < time.Second {
+		return 0, UsageError{Text: "--for " + text + ": the validity period must be at least 1s"}
+	}
+	return lifetime, nil
 }

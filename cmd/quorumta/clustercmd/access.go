@@ -4,55 +4,17 @@ import (
 	"context"
 	"crypto/ecdsa"
 	"fmt"
-	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"quorumta/admin/api"
 	"quorumta/cmd/quorumta/cli"
-	"quorumta/internal/timeutil"
-	"quorumta/mail"
 )
 
 type accessCmd struct {
-	List   accessListCmd `cmd:"" help:"List the certificates and tokens that grant access to the admin port, with their roles, and the names that are blocked from the web UI."`
+	List   accessListCmd `cmd:"" help:"List all certificates, tokens, logins, API keys, application credentials and web users, with what each may do and its last use." example:"quorumta cluster access list --csv"`
 	Revoke revokeCmd     `cmd:"" help:"Revoke the certificates, tokens, web UI logins and sessions of a name, and list the access that remains." example:"quorumta cluster access revoke ann"`
 	Allow  allowCmd      `cmd:"" help:"Let a revoked name log in to the web UI again. Its old certificates, tokens and sessions stay invalid." example:"quorumta cluster access allow ann"`
-}
-
-type accessListCmd struct {
-	cli.Target
-}
-
-// Run lists the certificates and tokens that grant access to the admin port.
-func (c *accessListCmd) Run(ctx context.Context, s cli.Streams) error {
-	return cli.RunQuery(ctx, &c.Target, s, (*api.Client).AccessList, func(list *api.AccessList) error {
-		w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
-		fmt.Fprintln(w, "NAME\tROLE\tTYPE\tISSUED\tEXPIRES\tISSUED BY")
-		for _, a := range list.Access {
-			expires := a.Expires.Format(time.DateOnly)
-			if a.Invalidated {
-				expires = "invalid (old CA)"
-			}
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", a.Name, api.RoleName(a.Role)+describeApplicationLimit(&a), a.Kind, a.Issued.Format(time.DateOnly), expires, a.By)
-		}
-		initial := "any certificate with this name"
-		if list.InitialSince != nil {
-			initial = "certificates issued since " + list.InitialSince.Format(time.RFC3339)
-		}
-		if list.CASince != nil {
-			initial += ", signed by the CA created " + list.CASince.Format(time.RFC3339)
-		}
-		fmt.Fprintf(w, "admin\tadmin\t%s\n", initial)
-		for _, b := range list.Blocked {
-			fmt.Fprintf(w, "%s\tnone\tweb UI logins blocked since %s\n", mail.Printable(b.Name), b.Since.Format(time.RFC3339))
-		}
-		if slices.ContainsFunc(list.Access, func(a api.Access) bool { return a.Invalidated }) {
-			fmt.Fprintln(s.Err, "certificates signed before the CA was rotated no longer work; replace each with quorumta cluster certificate issue NAME")
-		}
-		return w.Flush()
-	})
 }
 
 // describeApplicationLimit returns the words that follow the role of a grant that is limited to applications, or "".
@@ -75,8 +37,9 @@ type revokeCmd struct {
 
 // Run revokes the access of a name.
 func (c *revokeCmd) Run(ctx context.Context, s cli.Streams) error {
-	return cli.RunChange(ctx, &c.Target, s, c.Name+": access revoked and open connections closed", func(client *api.Client, ctx context.Context) (api.Result, error) {
-		return client.Revoke(ctx, api.RevokeRequest{Name: c.Name, Ensure: c.Ensure, By: cli.CurrentUser()})
+	return cli.RunChange(ctx, &c.Target, s, c.Name+
+		": access revoked and open connections closed", func(client *api.Client, ctx context.Context) (api.Result, error) {
+		return client.Change(ctx, api.ProcAccessRevoke, api.RevokeRequest{Name: c.Name, Ensure: c.Ensure, By: cli.CurrentUser()})
 	})
 }
 
@@ -89,7 +52,7 @@ type allowCmd struct {
 // Run lets a revoked name log in to the web UI again.
 func (c *allowCmd) Run(ctx context.Context, s cli.Streams) error {
 	return cli.RunChange(ctx, &c.Target, s, c.Name+": may log in to the web UI again", func(client *api.Client, ctx context.Context) (api.Result, error) {
-		return client.Allow(ctx, api.AllowRequest{Name: c.Name, Ensure: c.Ensure, By: cli.CurrentUser()})
+		return client.Change(ctx, api.ProcAccessAllow, api.AllowRequest{Name: c.Name, Ensure: c.Ensure, By: cli.CurrentUser()})
 	})
 }
 
@@ -104,7 +67,7 @@ type certificateCmd struct {
 // the exported structs that contain them incomparable.
 type applicationLimit struct {
 	App   []string `help:"Limit a viewer or operator to the mail of this application, such as billing or login:NAME. Repeat for several. Default: all mail and the cluster." sep:"none" aliases:"application" placeholder:"APPLICATION"`
-	Allow []string `help:"With --role operator and --app: also permit new-recipients (send messages to any address, which discloses their content) or release-quarantine (deliver mail that a policy rule holds). Repeat for both." placeholder:"PRIVILEGE"`
+	Allow []string `help:"With --role operator and --app: also permit new-recipients (send messages to any address, which discloses their content), release-quarantine (deliver mail that a policy rule holds) or credentials (add credentials for the applications). Repeat for several." placeholder:"PRIVILEGE"`
 }
 
 type issueCmd struct {
@@ -120,11 +83,14 @@ type issueCmd struct {
 // Run generates a private key locally, asks the cluster to issue a certificate for it, and writes both to the
 // directory.
 func (c *issueCmd) Run(ctx context.Context, s cli.Streams) error {
-	lifetime, err := parseLifetime(c.For)
+	lifetime, err := cli.ParseLifetime(c.For)
 	if err != nil {
 		return err
 	}
-	q := api.AccessRequest{Name: c.Name, Role: api.StoredRole(c.Role), Applications: c.Limit.App, Allow: c.Limit.Allow, LifetimeSeconds: api.LifetimeSeconds(lifetime), By: cli.CurrentUser()}
+	q := api.AccessRequest{
+		Name: c.Name, Role: api.StoredRole(c.Role), Applications: c.Limit.App, Allow: c.Limit.Allow,
+		LifetimeSeconds: api.LifetimeSeconds(lifetime), By: cli.CurrentUser(),
+	}
 	if c.Ensure && exists(c.Dir) {
 		return verifyGrant(ctx, &c.Target, s, c.Dir, kindCertificate, q)
 	}
@@ -134,7 +100,7 @@ func (c *issueCmd) Run(ctx context.Context, s cli.Streams) error {
 		return err
 	}
 	send := func(client *api.Client, ctx context.Context) (grantResult, error) {
-		a, err := client.Grant(ctx, q)
+		a, err := client.Call(ctx, api.ProcAccessGrant, q)
 		if err == nil {
 			err = writeCredentials(c.Dir, a, key)
 		}
@@ -158,16 +124,4 @@ const credentialsAdvice = "; add these flags to commands: --admin HOST:PORT --cr
 // describeGrant says who has which role, and until when. layout formats that time.
 func describeGrant(a *api.Access, layout string) string {
 	return fmt.Sprintf("%s has the %s role%s until %s", a.Name, api.RoleName(a.Role), describeApplicationLimit(a), a.Expires.Format(layout))
-}
-
-// parseLifetime parses the --for flag, which must be at least one second.
-func parseLifetime(text string) (time.Duration, error) {
-	lifetime, err := timeutil.ParseDuration(text)
-	if err != nil {
-		return 0, cli.UsageError{Text: "--for " + text + ": " + err.Error()}
-	}
-	if lifetime < time.Second {
-		return 0, cli.UsageError{Text: "--for " + text + ": the validity period must be at least 1s"}
-	}
-	return lifetime, nil
 }

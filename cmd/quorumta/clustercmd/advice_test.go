@@ -15,8 +15,8 @@ func TestRestartAdviceNamesEachNodesKeys(t *testing.T) {
 	} {
 		status := &api.Status{}
 		for i, keys := range strings.Split(pending, ",") {
-			n := api.Node{Name: "abc"[i : i+1]}
-			n.Configuration = &api.Configuration{Restart: strings.Fields(keys)}
+			n := api.Node{Name: "abc"[i : i+1],
+				Configuration: &api.Configuration{Restart: strings.Fields(keys)}}
 			status.Nodes = append(status.Nodes, n)
 		}
 		if got := restartAdvice(status, []string{"user", "data"}); got != want {

@@ -36,7 +36,7 @@ func printVerdict(w io.Writer, status *api.Status) {
 	if len(status.Alerts) > 0 {
 		fmt.Fprint(w, " See the alerts below.")
 	}
-	for _, line := range slices.Concat(describeInterventions(status), waitingLines(status)) {
+	for _, line := range slices.Concat(describeSurvivors(status), describeInterventions(status), waitingLines(status)) {
 		fmt.Fprint(w, "\n", line)
 	}
 	if status.Restored > 0 {

@@ -124,7 +124,8 @@ func (c *backupCmd) stream(ctx context.Context, s cli.Streams, rate int64) error
 		done, verifyErr = verifyBackup(r, c.File)
 		_ = r.CloseWithError(verifyErr)
 	})
-	omitted, err := client.Backup(ctx, io.MultiWriter(s.Binary, w), api.BackupRequest{BytesPerSecond: rate, Secrets: c.WithSecrets}, progressPrinter(c.unlessQuiet(s.Err)))
+	omitted, err := client.Backup(ctx, io.MultiWriter(s.Binary, w),
+		api.BackupRequest{BytesPerSecond: rate, Secrets: c.WithSecrets}, progressPrinter(c.unlessQuiet(s.Err)))
 	_ = w.Close()
 	verifying.Wait()
 	err = cmp.Or(err, verifyErr)
@@ -219,7 +220,9 @@ func verifyBackup(r io.Reader, name string) (*backupSummary, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := &backupSummary{File: name, Cluster: h.Cluster, CreatedAt: api.Time{Time: h.CreatedAt}, Bytes: int64(size), Shards: []backupSection{}, Keys: h.Keys.IDs()}
+	out := &backupSummary{
+		File: name, Cluster: h.Cluster, CreatedAt: api.Time{Time: h.CreatedAt}, Bytes: int64(size), Shards: []backupSection{}, Keys: h.Keys.IDs(),
+	}
 	for _, x := range sections {
 		out.Shards = append(out.Shards, backupSection{ID: x.Shard, Applied: x.Applied, Bytes: x.Size, SHA256: fmt.Sprintf("%x", x.Digest)})
 	}

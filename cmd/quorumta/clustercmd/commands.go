@@ -12,12 +12,15 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
 	"text/tabwriter"
 	"time"
 
 	"quorumta/admin/api"
 	"quorumta/cmd/quorumta/cli"
 	"quorumta/cmd/quorumta/floatingcmd"
+	"quorumta/cmd/quorumta/rejoincmd"
+	"quorumta/internal/errutil"
 	"quorumta/mail"
 )
 
@@ -27,11 +30,12 @@ type Commands struct {
 	Wait      waitCmd      `cmd:"" help:"Wait until nodes accept mail and their replicas have caught up, such as after a restart." example:"quorumta cluster wait n2 --wait 2m"`
 	Digest    digestCmd    `cmd:"" help:"Compare checksums to verify that the replicas of each shard are identical." example:"quorumta cluster digest --deep"`
 	Drain     drainCmd     `cmd:"" help:"Shut down a node gracefully, after it has handed its work to other nodes and finished the deliveries in progress." example:"quorumta cluster drain n2"`
+	Survive   surviveCmd   `cmd:"" help:"Keep mail flowing from a node that has no quorum. New mail then has only one copy." example:"quorumta cluster survive --for 3d\nquorumta cluster survive --end"`
 	Cordon    cordonCmd    `cmd:"" help:"Keep a node from leading shards and delivering mail. It still votes and accepts mail." example:"quorumta cluster cordon n2"`
 	Uncordon  uncordonCmd  `cmd:"" help:"Let a cordoned node lead shards and deliver mail again." example:"quorumta cluster uncordon n2"`
 	Transfer  transferCmd  `cmd:"" help:"Make another node the leader of a shard (a partition of the queue)." example:"quorumta cluster transfer 2 n3"`
 	Token     tokenCmd     `cmd:"" help:"Create a single-use token that lets a new node join the cluster. Add --role to create an access token for the admin port instead." example:"quorumta cluster token --for 4h\nquorumta cluster token --role viewer --name monitoring --for 90d"`
-	Join      joinCmd      `cmd:"" help:"Add a node back to the cluster after it has lost its data directory. The node must still have its certificate." example:"quorumta cluster join --config /etc/quorumta/quorumta.yaml"`
+	Join      joinCmd      `cmd:"" help:"Readmit a stopped node that has its certificate but no data. This is one step of \"cluster rejoin\"." example:"quorumta cluster join --config /etc/quorumta/quorumta.yaml"`
 	Bootstrap bootstrapCmd `cmd:"" help:"Start a new cluster even though some of its nodes are missing. This command also lets a standalone node start again after losing its data." example:"quorumta cluster bootstrap --without mx3"`
 	Remove    removeCmd    `cmd:"" help:"Remove a node from the cluster after moving its replicas to other nodes." example:"quorumta cluster remove n4"`
 	Shards    shardsCmd    `cmd:"" help:"Set the number of shards (partitions of the queue) that accept new mail." example:"quorumta cluster shards 5"`
@@ -43,6 +47,8 @@ type Commands struct {
 	Profile   profileCmd   `cmd:"" help:"Record a CPU, heap or goroutine profile of a node for go tool pprof." example:"quorumta cluster profile cpu.pprof --for 30s\nquorumta cluster profile heap.pprof --type heap"`
 
 	FloatingAddress floatingcmd.Command `cmd:"" help:"Set up keepalived on this machine, so that its node can hold the cluster's floating address. Run this on each node." example:"quorumta cluster floating-address 10.0.0.10"`
+
+	Rejoin rejoincmd.Command `cmd:"" help:"Rebuild the local node from the other nodes and import its old mail, after a recovery, a snapshot or a damaged disk." example:"quorumta cluster rejoin"`
 
 	DistributionCommands `embed:""`
 	BackupCommands       `embed:""`
@@ -67,20 +73,35 @@ type statusCmd struct {
 	Nagios bool `help:"Act as a Nagios plugin: print a summary, and exit with 0 (no alerts), 1 (warning), 2 (critical) or 3 (unknown)."`
 }
 
-// Run prints the status of the cluster's nodes and shards.
+// Run prints the status of the cluster.
 func (c *statusCmd) Run(ctx context.Context, s cli.Streams) error {
 	if c.Nagios {
 		return c.runNagiosCheck(ctx, s.Out)
 	}
-	return cli.RunQuery(ctx, &c.Target, s, (*api.Client).Status, func(status *api.Status) error { return printStatus(s, status) })
+	var sites *api.Sites
+	request := func(client *api.Client, ctx context.Context) (*api.Status, error) {
+		var listing sync.WaitGroup
+		defer listing.Wait()
+		if !c.JSON {
+			listing.Go(func() { sites = listSites(ctx, client) })
+		}
+		return client.Call(ctx, api.ProcClusterStatus, struct{}{})
+	}
+	return cli.RunQuery(ctx, &c.Target, s, request, func(status *api.Status) error { return printStatus(s, status, sites) })
 }
 
-// printStatus prints the verdict, the node and shard tables, and the problems. It returns an error that
-// wraps api.ErrNoQuorum if no shard has a leader.
-func printStatus(s cli.Streams, status *api.Status) error {
+// printStatus prints the verdict, the nodes, the next hops, the clients' certificate, the shards and the problems. sites
+// is nil if it is unknown. printStatus returns an error that wraps api.ErrNoQuorum if no shard has a leader.
+func printStatus(s cli.Streams, status *api.Status, sites *api.Sites) error {
+	if reason := status.StandDownReason(); reason != "" { // the rest describes a cluster that must not be repaired
+		fmt.Fprintln(s.Out, status.Verdict()+".")
+		return errutil.Mark(errors.New(mail.Printable(reason)), api.ErrNoQuorum)
+	}
 	printVerdict(s.Out, status)
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
 	printNodes(w, status, time.Now())
+	printNextHops(w, status, sites)
+	printClientCertificates(w, status.Nodes)
 	fmt.Fprintln(w, "\nSHARD\tLEADER\tTERM\tCOMMIT\tAPPLIED\tQUEUED\tREPLICAS\tHEARTBEAT")
 	for _, sh := range status.Shards {
 		leader := sh.Leader
@@ -93,9 +114,6 @@ func printStatus(s cli.Streams, status *api.Status) error {
 		if sh.StopReason != "" {
 			fmt.Fprintf(w, "\nshard %d STOPPED ON THIS NODE: %s\n", sh.ID, sh.StopReason)
 		}
-	}
-	for _, f := range status.FloatingAddresses {
-		fmt.Fprintf(w, "\nfloating address %s: %s\n", mail.Printable(f.Address), f.Describe())
 	}
 	printReplicaTarget(w, status)
 	printEncryption(w, status.Encryption)
@@ -123,15 +141,15 @@ func printStatus(s cli.Streams, status *api.Status) error {
 		fmt.Fprintf(s.Out, "\nno leader for shards %s: their queued mail is delayed, and the other shards accept new mail\n", shards)
 		return nil
 	}
-	advice := "start the nodes that are down, or see \"Disaster recovery\" in docs/backup.md if they are permanently lost"
+	advice := "start the nodes that are down, or see \"Disaster recovery\" in docs/backup.md if they are permanently lost" + surviveAdvice(status)
 	if status.Starting {
-		advice = "it has just started, so try again, and then start the nodes that are down"
+		advice = "it has just started, so try again, and then start the nodes that are down" + surviveAdvice(status)
 	}
 	if slices.ContainsFunc(status.Nodes, func(n api.Node) bool { return len(n.StoppedShards) > 0 }) {
 		advice = "some replicas have stopped. Start any node that is down, with its old data; if the shards still have no leader, see \"Disaster recovery\" in docs/backup.md"
 	}
 	if slices.ContainsFunc(status.Nodes, func(n api.Node) bool { return n.Refusal != "" }) {
-		advice = "this node refuses members that are too old. Start it with its previous version again, or see \"Upgrade with all nodes stopped\" in docs/upgrading.md"
+		advice = "this node refuses members that are too old. Upgrade them"
 	}
 	return fmt.Errorf("%w: this node sees no leader for any shard, so %s; %s", api.ErrNoQuorum, describeNoQuorum(status), advice)
 }
@@ -158,8 +176,8 @@ func formatHeartbeat(sh api.Shard) string {
 	return (time.Duration(sh.HeartbeatMS) * time.Millisecond).String()
 }
 
-// printNodes prints the node table, followed by warnings about readiness, replicas, witnesses, certificates
-// and configurations, and the state of OAuth tokens.
+// printNodes prints the node table, followed by the fault tolerance, the floating addresses, warnings about
+// readiness, replicas, witnesses, certificates and configurations, and the state of OAuth tokens.
 func printNodes(w io.Writer, status *api.Status, now time.Time) {
 	fmt.Fprintln(w, "NODE\tADDRESS\tALIVE\tLEADS SHARDS\tVERSION\tCONFIG\tCERT EXPIRES")
 	for _, n := range status.Nodes {
@@ -184,9 +202,14 @@ func printNodes(w io.Writer, status *api.Status, now time.Time) {
 		if n.Witness {
 			leaderOf = "witness"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", n.Name, n.Address, alive, leaderOf, n.Version, configLabel(n.LocalStatus), certificateExpiry(n.LocalStatus))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
+			n.Name, n.Address, alive, leaderOf, n.Version, configLabel(n.LocalStatus), certificateExpiry(n.LocalStatus))
 	}
-	var notes []string
+	tolerance, _ := status.FaultTolerance()
+	notes := []string{mail.Printable(tolerance) + "."}
+	for _, f := range status.FloatingAddresses {
+		notes = append(notes, "floating address "+mail.Printable(f.Address)+": "+f.Describe())
+	}
 	for _, n := range status.Nodes {
 		if n.Refusal != "" {
 			notes = append(notes, mail.Printable(n.Refusal))
@@ -205,12 +228,14 @@ func printNodes(w io.Writer, status *api.Status, now time.Time) {
 				n.Name, strings.Trim(fmt.Sprint(n.StoppedShards), "[]")))
 		}
 		if len(n.LaggingMembers) > 0 {
-			notes = append(notes, fmt.Sprintf("%s: this witness no longer has the log entries needed by %s; keep the other full nodes running until replication has caught up", n.Name, strings.Join(n.LaggingMembers, " and ")))
+			notes = append(notes, fmt.Sprintf("%s: this witness no longer has the log entries needed by %s; keep the other full nodes running until replication has caught up",
+				n.Name, strings.Join(n.LaggingMembers, " and ")))
 		}
 		for _, warning := range append(certificateWarnings(n.LocalStatus, now), configWarnings(n.LocalStatus, status)...) {
 			notes = append(notes, n.Name+": "+warning)
 		}
 	}
+	notes = append(notes, status.RecoveryNotes()...)
 	for _, line := range status.DescribeDefects() {
 		notes = append(notes, mail.Printable(line))
 	}
@@ -218,9 +243,7 @@ func printNodes(w io.Writer, status *api.Status, now time.Time) {
 		notes = append(notes, describeUnconfirmed(status.Unconfirmed))
 	}
 	notes = append(notes, tokenLines(status.Nodes, now)...)
-	if len(notes) > 0 {
-		fmt.Fprintln(w, "\n"+strings.Join(notes, "\n"))
-	}
+	fmt.Fprintln(w, "\n"+strings.Join(notes, "\n"))
 }
 
 // tokenLines returns status lines for the nodes' OAuth tokens. Nodes that report the same status share a line.
@@ -288,7 +311,7 @@ func (c *digestCmd) Run(ctx context.Context, s cli.Streams) error {
 		return err
 	}
 	defer client.Close()
-	digest, err := client.Digest(ctx, c.Deep)
+	digest, err := client.Call(ctx, api.ProcClusterDigest, api.DigestRequest{Deep: c.Deep})
 	if err != nil {
 		return err
 	}
@@ -318,7 +341,8 @@ type transferCmd struct {
 
 // Run transfers the leadership of a shard to the named node.
 func (c *transferCmd) Run(ctx context.Context, s cli.Streams) error {
-	return cli.RunChange(ctx, &c.Target, s, fmt.Sprintf("shard %d is led by %s", c.Shard, c.Node), func(client *api.Client, ctx context.Context) (api.Result, error) {
-		return client.TransferLeadership(ctx, c.Shard, c.Node)
+	return cli.RunChange(ctx, &c.Target, s, fmt.Sprintf("shard %d is led by %s",
+		c.Shard, c.Node), func(client *api.Client, ctx context.Context) (api.Result, error) {
+		return client.Change(ctx, api.ProcClusterTransfer, api.TransferRequest{Shard: c.Shard, Node: c.Node})
 	})
 }

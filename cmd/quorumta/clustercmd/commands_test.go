@@ -39,7 +39,7 @@ func TestStoppedReplicasAreListedBelowTheTable(t *testing.T) {
 
 shard 1 STOPPED ON THIS NODE: it has diverged
 `
-	if err := printStatus(cli.Streams{Out: &out}, status); err != nil || !strings.Contains(out.String(), want) {
+	if err := printStatus(cli.Streams{Out: &out}, status, nil); err != nil || !strings.Contains(out.String(), want) {
 		t.Errorf("printStatus() = %v, and printed:\n%s\nwant:\n%s", err, &out, want)
 	}
 }

@@ -20,7 +20,7 @@ import (
 	"quorumta/config/store"
 	"quorumta/internal/timeutil"
 	"quorumta/mail"
-	"quorumta/node/compile"
+	"quorumta/toolchain/compile"
 )
 
 type configCmd struct {
@@ -37,11 +37,10 @@ type pushCmd struct {
 	cli.Target
 	File      string `arg:"" help:"Configuration file to push, or a directory with quorumta.yaml and the keys and tables that it refers to by relative paths (at most 200 MB in 5,000 files). The cluster keeps the secrets that the directory lacks. Node-specific settings are ignored." type:"path"`
 	Check     bool   `help:"Show the changes and validate them on all nodes, but apply nothing."`
-	Force     bool   `help:"Proceed even if a safety check objects, for example because the configuration would lose mail, rejects all mail, undoes a newer one, restores a removed user or lacks a signing key."`
 	KeepUsers bool   `help:"Keep the cluster's current password files and API keys."`
 	Confirm   string `help:"Roll back automatically unless you run \"cluster config confirm\" within this time, such as 10m. The rollback happens sooner if the cluster rejects or defers much more mail than the last hour's traffic predicts." placeholder:"DURATION"`
 	reasonFlag
-	previewTimeFlag
+	consentFlags
 }
 
 // Run pushes the cluster-wide part of a configuration file to all nodes.
@@ -50,55 +49,41 @@ func (c *pushCmd) Run(ctx context.Context, s cli.Streams) error {
 	if err != nil {
 		return err
 	}
-	base, err := c.readBase()
+	q := api.PushRequest{CheckOnly: c.Check, KeepUsers: c.KeepUsers, By: cli.CurrentUser(), Reason: c.Reason, ConfirmSeconds: seconds}
+	if err := c.addTo(&q); err != nil {
+		return err
+	}
+	base, err := c.readBase(q.Accepts(api.QuestionStaleDirectory))
 	if err != nil {
 		return err
 	}
-	q := api.PushRequest{
-		CheckOnly: c.Check, Force: c.Force, KeepUsers: c.KeepUsers, By: cli.CurrentUser(), Reason: c.Reason, ConfirmSeconds: seconds, BaseDigests: base.Digests, FromNodeDirectory: base.Own,
-	}
+	q.BaseDigests = base.Digests
+	q.FromNodeDirectory = base.Own
 	shared, err := prepareConfig(ctx, &c.Target, s, c.File, &q)
 	if err == nil {
-		err = compile.RejectRedacted(shared.Text) // older nodes do not check this
+		err = compile.RejectRedacted(shared.Text)
 	}
 	if err != nil {
 		return err
 	}
-	done, err := c.previewAndPush(ctx, s, q, shared)
-	if done != nil && done.Pushed.Number != 0 && !c.KeepUsers { // otherwise the directory lacks the kept users
-		if err := base.Record(done.Pushed.Digest); err != nil {
-			fmt.Fprintln(s.Err, "the next push of this directory will need --force:", err)
-		}
-	}
-	return err
-}
-
-// previewAndPush is like push, but prints the changes and their preview, and stops if that shows a loss of mail.
-func (c *pushCmd) previewAndPush(ctx context.Context, s cli.Streams, q api.PushRequest, shared config.Part) (*api.PushResponse, error) {
 	client, err := c.Dial()
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer client.Close()
-	if err := c.checkReason(ctx, client); err != nil {
-		return nil, err
+	edit := &change{target: &c.Target, client: client, streams: s, request: q, shared: shared}
+	edit.printDiff(ctx, c.File)
+	err = edit.push(ctx)
+	if done := edit.response; done != nil && done.Pushed.Number != 0 && !c.KeepUsers { // otherwise the directory lacks the kept users
+		if err := base.Record(done.Pushed.Digest); err != nil {
+			fmt.Fprintln(s.Err, "the next push of this directory will need --accept stale-directory:", err)
+		}
 	}
-	preview := &briefPreview{client: client, flags: configFlag(c.Config), timeLeft: c.PreviewTime}
-	edit := &change{target: &c.Target, request: &q, shared: shared, name: c.File, preview: preview}
-	equal := edit.printDiff(ctx, s)
-	if pushed, err := config.ParseSharedPart([]byte(q.Text)); err == nil { // the node reports the error
-		preview.run(ctx, api.PushRequest{Text: string(pushed.Text)}, equal) // a push ignores node-specific settings
-	}
-	if err := preview.requireConsent(ctx, &c.Target, s, &q, shared); err != nil {
-		return nil, err
-	}
-	done, err := pushPreviewed(ctx, &c.Target, s, q, shared, preview)
-	edit.printOutcome(ctx, s, err == nil && !c.Check)
-	return done, err
+	return edit.finish(ctx, err)
 }
 
 // readBase returns the base of the pushed directory. A single file has one only if it is a directory's main file.
-func (c *pushCmd) readBase() (configcmd.Base, error) {
+func (c *pushCmd) readBase(acceptsStale bool) (configcmd.Base, error) {
 	mainPath := c.File
 	if info, err := os.Stat(mainPath); err == nil && info.IsDir() {
 		mainPath = filepath.Join(mainPath, store.MainFile)
@@ -107,7 +92,7 @@ func (c *pushCmd) readBase() (configcmd.Base, error) {
 		return configcmd.Base{}, nil
 	}
 	base, err := configcmd.ReadBase(mainPath)
-	if err == nil && !c.Force {
+	if err == nil && !acceptsStale {
 		err = base.Check()
 	}
 	return base, err
@@ -135,19 +120,23 @@ func readConfig(path string) (text string, shared config.Part, err error) {
 type rollbackCmd struct {
 	cli.Target
 	Number    uint64 `arg:"" optional:"" help:"Number of the configuration to roll back to, as shown by \"cluster config list\". Default: undo the latest push, unless it has already been rolled back."`
-	Force     bool   `help:"Proceed even if a safety check objects, for example because the configuration rejects all mail, restores a removed user or was never confirmed."`
 	KeepUsers bool   `help:"Keep the current password files and API keys. This does not apply to the rollback of a trial."`
+	consentFlags
 }
 
 // Run rolls back to an earlier configuration. Without a number, it undoes the latest push.
 func (c *rollbackCmd) Run(ctx context.Context, s cli.Streams) error {
+	q := api.PushRequest{KeepUsers: c.KeepUsers, By: cli.CurrentUser()}
+	if err := c.addTo(&q); err != nil {
+		return err
+	}
 	client, err := c.Dial()
 	if err != nil {
 		return err
 	}
 	defer client.Close()
 	if c.Number == 0 {
-		status, err := client.Status(ctx)
+		status, err := client.Call(ctx, api.ProcClusterStatus, struct{}{})
 		if err != nil {
 			return err
 		}
@@ -160,7 +149,8 @@ func (c *rollbackCmd) Run(ctx context.Context, s cli.Streams) error {
 			return confirm(ctx, &c.Target, s, api.ConfirmRequest{Number: c.Number, Rollback: true, By: cli.CurrentUser()})
 		}
 	}
-	done, err := push(ctx, &c.Target, s, api.PushRequest{Number: c.Number, Force: c.Force, KeepUsers: c.KeepUsers, By: cli.CurrentUser()}, config.Part{})
+	q.Number = c.Number
+	done, err := push(ctx, &c.Target, s, q)
 	if err == nil && !c.JSON && !done.Unchanged {
 		c.printUndone(ctx, client, s.Out, done.Pushed.Number)
 	}
@@ -169,7 +159,7 @@ func (c *rollbackCmd) Run(ctx context.Context, s cli.Streams) error {
 
 // printUndone describes the configurations between c.Number and the rollback, which has the number stored.
 func (c *rollbackCmd) printUndone(ctx context.Context, client *api.Client, w io.Writer, stored uint64) {
-	status, err := client.Status(ctx)
+	status, err := client.Call(ctx, api.ProcClusterStatus, struct{}{})
 	if err != nil {
 		return // cluster config list shows them too
 	}
@@ -194,45 +184,21 @@ func mapOutputPositions(response *api.PushResponse, shared config.Part) {
 	}
 }
 
-// push sends q and prints the nodes' responses. shared is the source of q.Text, used to map error positions.
-// It returns cli.ErrReported if the push was rejected or rolled back, or if a reachable node has not applied
-// it. The response is nil if there was none.
-func push(ctx context.Context, t *cli.Target, s cli.Streams, q api.PushRequest, shared config.Part) (*api.PushResponse, error) {
-	return pushPreviewed(ctx, t, s, q, shared, &briefPreview{})
-}
-
-// pushPreviewed is like push, and adds the preview to the JSON output.
-func pushPreviewed(ctx context.Context, t *cli.Target, s cli.Streams, q api.PushRequest, shared config.Part, preview *briefPreview) (*api.PushResponse, error) {
-	var response *api.PushResponse
-	fullyApplied := true
-	request := func(client *api.Client, ctx context.Context) (*pushResult, error) {
-		before, _ := client.Status(ctx) // only for comparison; the push reports errors
-		done, err := client.Push(ctx, q)
-		if err != nil {
-			return nil, err
-		}
-		response = done
-		if done.Pushed.Number != 0 && !done.Unchanged && !q.Discard {
-			done.Notes = append(done.Notes, describeHopFailures(ctx, client, before, q)...)
-		}
-		addEdits(ctx, client, done)
-		mapOutputPositions(done, shared)
-		for _, n := range done.Nodes {
-			fullyApplied = fullyApplied && !n.Invalid && (n.Active || n.Down || q.CheckOnly) && !(q.Interactive && n.Error != "")
-		}
-		fullyApplied = fullyApplied && (done.Unconfirmed == nil || done.Unconfirmed.RollbackReason == "")
-		return &pushResult{done, pushEffect(before, done, q), preview.afterPush(ctx, done)}, nil
+// push makes a change that has no text of its own, and reports it. The response is nil if there was none.
+func push(ctx context.Context, t *cli.Target, s cli.Streams, q api.PushRequest) (*api.PushResponse, error) {
+	client, err := t.Dial()
+	if err != nil {
+		return nil, err
 	}
-	err := cli.RunChangeQuery(ctx, t, s, request, func(done *pushResult) error { return printPushResult(s, done.PushResponse, q) })
-	if err == nil && !fullyApplied {
-		return response, cli.ErrReported
-	}
-	return response, err
+	defer client.Close()
+	c := &change{target: t, client: client, streams: s, request: q}
+	err = c.finish(ctx, c.push(ctx))
+	return c.response, err
 }
 
 // addEdits adds to a response the edits that the nodes have kept or saved.
 func addEdits(ctx context.Context, client *api.Client, response *api.PushResponse) {
-	status, err := client.Status(ctx)
+	status, err := client.Call(ctx, api.ProcClusterStatus, struct{}{})
 	if err != nil {
 		return // cluster status lists them too
 	}
@@ -250,19 +216,24 @@ func addEdits(ctx context.Context, client *api.Client, response *api.PushRespons
 const replacedEditsText = "saved edits are NOT IN EFFECT; if you still want one, repeat it in the current file and run quorumta apply"
 
 // stopsMailText explains the refusal of a configuration that accepts no mail.
-const stopsMailText = "nothing was changed because this configuration would stop all mail; use --force to apply it anyway"
+const stopsMailText = "nothing was changed because this configuration would stop all mail; to proceed anyway, use --accept stop-all-mail or --force"
 
 // pushResult is the output of "cluster config push --json".
 type pushResult struct {
 	*api.PushResponse
 	cli.ChangeResult
-	// Preview is not set by a rollback.
-	Preview *api.Impact `json:"preview,omitempty"`
+}
+
+// passedValidation reports whether no node has found an error.
+func passedValidation(response *api.PushResponse) bool {
+	return !slices.ContainsFunc(response.Nodes, func(n api.NodePushResult) bool { return n.Invalid })
 }
 
 // pushEffect returns the counts for the response to q. before is as in pushChanged.
 func pushEffect(before *api.Status, response *api.PushResponse, q api.PushRequest) cli.ChangeResult {
 	switch {
+	case len(response.Questions) > 0:
+		return cli.SkippedResult("the configuration needs consent")
 	case !passedValidation(response):
 		return cli.SkippedResult("the configuration is invalid")
 	case q.CheckOnly:
@@ -276,12 +247,12 @@ func pushEffect(before *api.Status, response *api.PushResponse, q api.PushReques
 }
 
 // pushChanged reports whether a push has stored a configuration, or may have overwritten a node's edits. before
-// is the status before the push, or nil if that is unknown.
+// is the status before the push.
 func pushChanged(before *api.Status, response *api.PushResponse) bool {
 	if !response.Unchanged {
 		return response.Pushed.Number != 0
 	}
-	return before == nil || slices.ContainsFunc(before.Nodes, func(n api.Node) bool {
+	return slices.ContainsFunc(before.Nodes, func(n api.Node) bool {
 		c := n.Configuration
 		return n.Alive && (c == nil || c.Digest != response.Pushed.Digest || c.ReloadPending)
 	})
@@ -313,7 +284,6 @@ func printDiagnostics(s cli.Streams, response *api.PushResponse) {
 func printPushResult(s cli.Streams, response *api.PushResponse, q api.PushRequest) error {
 	printDiagnostics(s, response)
 	invalid := !passedValidation(response)
-	stopsMail := slices.ContainsFunc(response.Nodes, func(n api.NodePushResult) bool { return n.StopsMail != "" }) // the diagnostics give the reason
 	switch {
 	case invalid && len(response.LoadedEdits) > 0:
 		fmt.Fprintf(s.Err, "the other nodes are unchanged because of the errors above, but this node already uses its edited %s, except for any invalid lines; correct the errors or run quorumta apply --discard\n",
@@ -325,7 +295,7 @@ func printPushResult(s cli.Streams, response *api.PushResponse, q api.PushReques
 	case invalid:
 		fmt.Fprintln(s.Err, "the push was rejected because of the errors above; all nodes keep their current configuration")
 		return nil
-	case stopsMail && !q.Force && !q.CheckOnly:
+	case response.HasObjections(&q): // the diagnostics give the reason
 		fmt.Fprintln(s.Err, stopsMailText)
 		return nil
 	case q.CheckOnly:
@@ -367,7 +337,8 @@ type listCmd struct {
 
 // Run lists the pushed configurations, newest first.
 func (c *listCmd) Run(ctx context.Context, s cli.Streams) error {
-	return cli.RunQuery(ctx, &c.Target, s, (*api.Client).Status, func(status *api.Status) error { return printConfigurations(s, status) })
+	request := cli.Request(api.ProcClusterStatus, struct{}{})
+	return cli.RunQuery(ctx, &c.Target, s, request, func(status *api.Status) error { return printConfigurations(s, status) })
 }
 
 // printConfigurations prints the configuration history, with a warning if the node cannot know that it is current.
@@ -391,7 +362,8 @@ func printConfigurations(s cli.Streams, status *api.Status) error {
 				nodes = append(nodes, n.Name)
 			}
 		}
-		row := fmt.Sprintf("%d\t%s\t%s\t%s\t%s", p.Number, p.At.Local().Format(time.DateTime), mail.Printable(p.By), strings.Join(nodes, " "), mail.Printable(p.Changes))
+		row := fmt.Sprintf("%d\t%s\t%s\t%s\t%s",
+			p.Number, p.At.Local().Format(time.DateTime), mail.Printable(p.By), strings.Join(nodes, " "), mail.Printable(p.Changes))
 		printRow(row, mail.Printable(p.Reason))
 	}
 	if status.Unconfirmed != nil {
@@ -420,7 +392,7 @@ func confirm(ctx context.Context, t *cli.Target, s cli.Streams, q api.ConfirmReq
 		cli.ChangeResult
 	}
 	request := func(client *api.Client, ctx context.Context) (result, error) {
-		u, err := client.Confirm(ctx, q)
+		u, err := client.Call(ctx, api.ProcConfigurationConfirm, q)
 		return result{u, cli.ResultIfChanged(err == nil && !u.Unchanged)}, err
 	}
 	return cli.RunChangeQuery(ctx, t, s, request, func(u result) error {
@@ -453,10 +425,11 @@ type showCmd struct {
 
 // Run prints a pushed configuration with its secrets hidden.
 func (c *showCmd) Run(ctx context.Context, s cli.Streams) error {
-	show := func(client *api.Client, ctx context.Context) (*api.ShownConfiguration, error) {
-		return client.ShowConfiguration(ctx, c.Number)
-	}
+	show := cli.Request(api.ProcConfigurationShow, api.ShowConfigurationRequest{Number: c.Number})
 	return cli.RunQuery(ctx, &c.Target, s, show, func(stored *api.ShownConfiguration) error {
+		if stored.Stale {
+			fmt.Fprintln(s.Err, "this node has no contact with a quorum, so later versions are unknown")
+		}
 		_, err := io.WriteString(s.Out, stored.Text)
 		for _, name := range stored.Files {
 			fmt.Fprintln(s.Out, "# pushed file:", mail.Printable(name))
@@ -489,7 +462,8 @@ func configWarnings(local api.LocalStatus, status *api.Status) (warnings []strin
 	if c.Error != "" {
 		warnings = append(warnings, "cannot apply the latest configuration: "+c.Error)
 	} else if status.FollowsPush(local) && c.Digest != all[len(all)-1].Digest {
-		warnings = append(warnings, fmt.Sprintf("its configuration DIFFERS from the latest pushed configuration (%d) because its file was edited locally or it has not caught up yet", all[len(all)-1].Number))
+		warnings = append(warnings,
+			fmt.Sprintf("its configuration DIFFERS from the latest pushed configuration (%d) because its file was edited locally or it has not caught up yet", all[len(all)-1].Number))
 	}
 	if c.ReloadPending {
 		warnings = append(warnings, "its configuration file has changed but has not been reloaded")

@@ -16,7 +16,7 @@ import (
 	"quorumta/cmd/quorumta/cli"
 	"quorumta/config"
 	"quorumta/mail"
-	"quorumta/node/compile"
+	"quorumta/toolchain/compile"
 )
 
 type diffCmd struct {
@@ -82,20 +82,20 @@ func (c *diffCmd) compareConcealed(ctx context.Context, client *api.Client, shar
 	if err != nil {
 		return nil, err
 	}
-	stored, err := client.ShowConfiguration(ctx, c.Number)
+	stored, err := client.Call(ctx, api.ProcConfigurationShow, api.ShowConfigurationRequest{Number: c.Number})
 	if err != nil {
 		return nil, err
 	}
 	d := &api.ConfigurationDiff{
 		ShownConfiguration: *stored, Diff: udiff.Unified(stored.Pushed.DiffName(), c.File, stored.Text, string(text)),
-		Notes: []string{"Hidden values and node-specific settings, such as listeners, were not compared: that requires the admin role and an upgraded node."},
+		Notes: []string{"Hidden values and node-specific settings, such as listeners, were not compared: that requires the admin role."},
 	}
 	if d.Diff == "" && stored.Pushed.Number != 0 && stored.Pushed.Digest != shared.Digest {
 		d.Diff = "only the secrets differ\n"
 	}
 	// RejectRedacted fails if text has hidden values. Without a pushed digest, they cannot be compared.
 	if c.ExitCode && d.Diff == "" && stored.Pushed.Number == 0 && compile.RejectRedacted(text) != nil {
-		return nil, errors.New("the visible settings are equal, but it is unknown whether the hidden values are: comparing them requires the admin role and an upgraded node")
+		return nil, errors.New("the visible settings are equal, but it is unknown whether the hidden values are: comparing them requires the admin role")
 	}
 	return d, nil
 }
@@ -119,7 +119,9 @@ func (c *diffCmd) previewImpact(ctx context.Context, s cli.Streams, text string,
 	lines := json.NewEncoder(out)
 	lastReport := time.Now()
 	var result *api.Preview
-	err = client.Preview(ctx, api.PreviewRequest{Text: text, Since: *since, Until: until, Details: c.Details}, func(p *api.PreviewPart) error {
+	err = client.Stream(ctx, api.ProcConfigurationPreview, api.PreviewRequest{
+		Text: text, Since: *since, Until: until, Details: c.Details,
+	}, func(p *api.PreviewPart) error {
 		result = p.Preview
 		if p.ReplayedUntil != nil && time.Since(lastReport) >= progressInterval {
 			lastReport = time.Now()

@@ -19,6 +19,13 @@ func printDifferences(w io.Writer, status *api.Status) {
 	if notices := status.DescribeMissingTLSKeys(); len(notices) > 0 {
 		fmt.Fprintf(w, "\n%s\n    %s\n", strings.Join(notices, "\n"), api.MissingTLSKeyAdvice)
 	}
+	if notices := status.DescribeCertificateDifferences(); len(notices) > 0 {
+		fmt.Fprintln(w)
+		for _, notice := range notices {
+			fmt.Fprintln(w, mail.Printable(notice))
+		}
+		fmt.Fprintln(w, "    "+api.CertificateDifferenceAdvice)
+	}
 	printSource(w, status)
 	printDrift(w, status)
 	if status.FollowsPush(api.LocalStatus{}) && !status.ManagedByFiles() {
@@ -82,7 +89,7 @@ func printDrift(w io.Writer, status *api.Status) {
 	printFiles(w, pushed, "run quorumta apply on the node with the right version")
 	printFiles(w, deployed, "deploy the same files to all nodes and run quorumta reload on those that you changed")
 	if len(d.Unknown) > 0 {
-		fmt.Fprintf(w, "\nthe files of %s were not compared: no response, or an older version\n", strings.Join(d.Unknown, ", "))
+		fmt.Fprintf(w, "\nthe files of %s were not compared: no response\n", strings.Join(d.Unknown, ", "))
 	}
 }
 

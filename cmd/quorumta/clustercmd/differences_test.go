@@ -10,7 +10,7 @@ import (
 // Settings that must be identical but differ are printed with each node's value.
 func TestStatusReportsDifferingSettings(t *testing.T) {
 	node := func(name, digest string) api.Node {
-		return api.Node{Name: name, LocalStatus: api.LocalStatus{Configuration: &api.Configuration{Digest: digest}}}
+		return api.Node{Name: name, Configuration: &api.Configuration{Digest: digest}}
 	}
 	witness := node("w", "cc")
 	witness.Witness = true
@@ -19,7 +19,10 @@ func TestStatusReportsDifferingSettings(t *testing.T) {
 		want   []string
 	}{
 		{api.Status{Nodes: []api.Node{node("n1", "aa"), node("n2", "aa"), witness, {Name: "dead"}}}, nil},
-		{api.Status{Nodes: []api.Node{node("n1", "bb"), node("n2", "aa"), node("n3", "aa")}}, []string{"different configurations: aa (n2, n3), bb (n1)", "quorumta apply"}},
+		{
+			api.Status{Nodes: []api.Node{node("n1", "bb"), node("n2", "aa"), node("n3", "aa")}},
+			[]string{"different configurations: aa (n2, n3), bb (n1)", "quorumta apply"},
+		},
 		{
 			api.Status{Differences: []api.SettingDifference{{Setting: "cluster.acknowledge", Text: "zones (n1, n2), majority (n3)"}}},
 			[]string{"cluster.acknowledge", "zones (n1, n2), majority (n3)", "restart"},
@@ -41,10 +44,11 @@ func TestStatusReportsDifferingSettings(t *testing.T) {
 // Once most nodes have replaced a push by their files, the node that still runs it is the one that differs.
 func TestStatusMarksTheWrongNode(t *testing.T) {
 	node := func(name, digest, mode string) api.Node {
-		return api.Node{Name: name, LocalStatus: api.LocalStatus{Configuration: &api.Configuration{Digest: digest, ManagedBy: mode}}}
+		return api.Node{Name: name, Configuration: &api.Configuration{Digest: digest, ManagedBy: mode}}
 	}
 	status := &api.Status{
-		Nodes: []api.Node{node("n1", "new", ""), node("n2", "new", ""), node("n3", "old", "push")}, Configurations: []api.StoredConfiguration{{Number: 7, Digest: "old"}}, Outdated: true,
+		Nodes:          []api.Node{node("n1", "new", ""), node("n2", "new", ""), node("n3", "old", "push")},
+		Configurations: []api.StoredConfiguration{{Number: 7, Digest: "old"}}, Outdated: true,
 		Drift: &api.Drift{Files: []api.FileDrift{{File: "quorumta.yaml", Differing: []string{"n3"}, Agreeing: []string{"n1", "n2"}}}, Unknown: []string{"n4"}},
 	}
 	if warnings := configWarnings(status.Nodes[0].LocalStatus, status); len(warnings) > 0 {
@@ -73,7 +77,7 @@ func TestStatusRecommendsApplyOnlyWhereItWorks(t *testing.T) {
 		{"push", api.FileDrift{File: "mx.key", Differing: differing, NotPushed: true}, "reload"},
 		{"push", api.FileDrift{File: "aliases", Missing: differing}, "reload"},
 	} {
-		node := api.Node{Name: "n1", LocalStatus: api.LocalStatus{Configuration: &api.Configuration{ManagedBy: c.mode}}}
+		node := api.Node{Name: "n1", Configuration: &api.Configuration{ManagedBy: c.mode}}
 		var out strings.Builder
 		printDifferences(&out, &api.Status{Nodes: []api.Node{node}, Drift: &api.Drift{Files: []api.FileDrift{c.file}}})
 		if strings.Count(out.String(), "quorumta ") != 1 || !strings.Contains(out.String(), "quorumta "+c.want) {

@@ -29,7 +29,7 @@ func (c *ApplyCommand) discard(ctx context.Context, t *cli.Target, s cli.Streams
 	if node, err := config.Locate(mainPath); err == nil && node.Socket != "" && isStopped(ctx, node) {
 		return c.discardOffline(mainPath, s)
 	}
-	_, err := push(ctx, t, s, api.PushRequest{Discard: true, By: cli.CurrentUser()}, config.Part{})
+	_, err := push(ctx, t, s, api.PushRequest{Discard: true, By: cli.CurrentUser()})
 	return err
 }
 
@@ -56,7 +56,9 @@ func (c *ApplyCommand) discardOffline(mainPath string, s cli.Streams) error {
 	case err != nil:
 		return err
 	case c.JSON:
-		return cli.PrintJSON(s.Out, pushResult{PushResponse: &api.PushResponse{Unchanged: !changed, Nodes: []api.NodePushResult{}}, ChangeResult: cli.ResultIfChanged(changed)})
+		return cli.PrintJSON(s.Out, pushResult{
+			PushResponse: &api.PushResponse{Unchanged: !changed, Nodes: []api.NodePushResult{}}, ChangeResult: cli.ResultIfChanged(changed),
+		})
 	case changed:
 		_, err = fmt.Fprintln(s.Out, "the node is not running; its edits were moved to", filepath.Join(filepath.Dir(mainPath), store.SavedEditsDir))
 	default:

@@ -17,7 +17,7 @@ import (
 type drainCmd struct {
 	cli.Target
 	Node   string        `arg:"" help:"Name of the node to shut down gracefully."`
-	Force  bool          `help:"Shut down the node even if the remaining nodes would be unable to accept or deliver some mail, or if it would not start again."`
+	Force  bool          `help:"Shut down the node even if the remaining nodes would be unable to accept or deliver some mail, if it would not start again, or if another node is reserved for a restart."`
 	Wait   time.Duration `help:"Maximum time to wait for the node to exit; 0 returns immediately." default:"2m"`
 	Ensure bool          `help:"Succeed without a change if the node is already draining, or if it is down."`
 }
@@ -42,7 +42,7 @@ func (c *drainCmd) Run(ctx context.Context, s cli.Streams) error {
 	if earlierState != "" {
 		result = *api.UnchangedResult(earlierState)
 	} else if err == nil {
-		result, err = client.StartDrain(ctx, c.Node, c.Force)
+		result, err = client.Change(ctx, api.ProcClusterDrain, api.DrainRequest{Node: c.Node, Force: c.Force})
 	}
 	if err == nil {
 		if c.Ensure && len(result.Skipped) > 0 {
@@ -76,7 +76,7 @@ func (c *drainCmd) earlierDrain(ctx context.Context, client *api.Client) (string
 	if c.isStoppedLocalNode(ctx) {
 		return nodeDown, nil
 	}
-	status, err := client.Status(ctx)
+	status, err := client.Call(ctx, api.ProcClusterStatus, struct{}{})
 	if err != nil {
 		return "", err
 	}
@@ -110,7 +110,7 @@ func (c *drainCmd) awaitExit(ctx context.Context, client *api.Client, progress i
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		status, err := client.Status(waitCtx)
+		status, err := client.Call(waitCtx, api.ProcClusterStatus, struct{}{})
 		if err != nil && waitCtx.Err() == nil {
 			return nil // assume that the queried node is the one that exited
 		}

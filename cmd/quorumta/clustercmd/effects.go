@@ -13,102 +13,93 @@ import (
 	"quorumta/admin/api"
 	"quorumta/config"
 	"quorumta/config/schema"
+	"quorumta/internal/timeutil"
 )
 
-// hopCheckWait limits the wait for the checks of next hops that a change starts.
-const hopCheckWait = 8 * time.Second
+// After a change, a command waits up to hopCheckWait for the checks of all next hops, and up to alteredHopWait for those
+// that it has altered. The latter allows for an earlier round and a firewall that drops the packets.
+const (
+	hopCheckWait   = 8 * time.Second
+	alteredHopWait = 2 * time.Minute
+)
 
-// describeHopFailures waits for the nodes to check their next hops after a change, and describes the failures. before is the
-// status before the change, or nil. A partial change omits the hops that were failing already.
-func describeHopFailures(ctx context.Context, client *api.Client, before *api.Status, q api.PushRequest) []string {
-	after, err := awaitHopChecks(ctx, client)
-	if err != nil {
-		return []string{"It is unknown whether the next hops accept this configuration: " + err.Error()}
+// judgeHops waits for the nodes to check their next hops after the change, describes the failures, and sets c.breaksHop.
+func (c *change) judgeHops(ctx context.Context) []string {
+	isRollback := c.request.Number != 0
+	for start := time.Now(); ; {
+		var report hopReport
+		after, err := c.client.Call(ctx, api.ProcClusterStatus, struct{}{})
+		if err == nil {
+			report = newHopReport(c.before, after, c.request.Partial)
+		} else {
+			report.pending = true
+			report.notes = []string{"It is unknown whether the next hops accept this configuration: " + err.Error()}
+		}
+		awaitsAltered := report.awaitsAltered && !report.broken && !isRollback
+		waits := (report.pending && time.Since(start) < hopCheckWait) || (awaitsAltered && time.Since(start) < alteredHopWait)
+		if !waits || !timeutil.Sleep(ctx, waitInterval) {
+			c.breaksHop = !isRollback && (report.broken || awaitsAltered)
+			return report.notes
+		}
 	}
-	return describeFailingHops(before, after, q)
 }
 
-// describeFailingHops implements describeHopFailures, given the status after the change.
-func describeFailingHops(before, after *api.Status, q api.PushRequest) (notes []string) {
-	onlyNewFailures := q.Partial
+// hopReport is the state of the next hops after a change.
+type hopReport struct {
+	notes []string
+	// pending is set while a node is checking its hops, and awaitsAltered while it has yet to check one that the change has altered.
+	pending, awaitsAltered bool
+	// broken is set if such a hop has begun to fail.
+	broken bool
+}
+
+// newHopReport compares the status after a change with that before it. With onlyNews, the notes omit the hops that were
+// failing already, and unfinished checks of unaltered ones.
+func newHopReport(before, after *api.Status, onlyNews bool) (report hopReport) {
 	nodesByLine := map[string][]string{}
-	hasNewFailure := false
 	for _, n := range after.Nodes {
-		if n.Configuration == nil {
+		now := n.Configuration
+		if now == nil {
 			continue
 		}
-		earlier := failingHops(before, n.Name)
-		for hop, reply := range n.Configuration.FailingHops {
-			line := fmt.Sprintf("The check of the next hop %s FAILS: %s", hop, reply)
-			if earlier[hop] == reply && (onlyNewFailures || isCheckingHops(n)) {
-				continue
+		earlier := configurationOf(before, n.Name)
+		altered := now.HopAlterations.Since(earlier.HopAlterations)
+		report.pending = report.pending || now.CheckingHops
+		report.awaitsAltered = report.awaitsAltered || altered.Unchecked != 0
+		for hop, reply := range now.FailingHops {
+			isNew := earlier.FailingHops[hop] != reply
+			// Other wrong credentials get the same reply as the previous ones.
+			isBroken := altered.Failing[hop] != 0 && (isNew || strings.HasPrefix(reply, string(api.StageLogin)+":"))
+			report.broken = report.broken || isBroken
+			if isBroken || isNew || (!onlyNews && !now.CheckingHops) {
+				line := fmt.Sprintf("The check of the next hop %s FAILS: %s", hop, reply)
+				nodesByLine[line] = append(nodesByLine[line], n.Name)
 			}
-			hasNewFailure = hasNewFailure || earlier[hop] != reply
-			nodesByLine[line] = append(nodesByLine[line], n.Name)
 		}
-		if isCheckingHops(n) && !onlyNewFailures {
+		if altered.Unchecked != 0 || (now.CheckingHops && !onlyNews) {
 			line := "It is unknown whether all next hops accept this configuration, because their check has not finished; run quorumta test delivery"
 			nodesByLine[line] = append(nodesByLine[line], n.Name)
 		}
 	}
 	for _, line := range slices.Sorted(maps.Keys(nodesByLine)) {
-		notes = append(notes, line+" ("+strings.Join(nodesByLine[line], ", ")+")")
+		report.notes = append(report.notes, line+" ("+strings.Join(nodesByLine[line], ", ")+")")
 	}
-	switch {
-	case hasNewFailure && q.Number != 0: // the version that a rollback has replaced may be harmful
-		notes = append(notes, "Mail may be waiting. If this rollback is the cause, correct the settings for that host and run quorumta apply")
-	case hasNewFailure:
-		notes = append(notes, "Mail may be waiting. If this change is the cause, "+undoAdvice(after))
-	}
-	return notes
+	return report
 }
 
-// awaitHopChecks returns the cluster's status once no node is checking its next hops, or after hopCheckWait.
-func awaitHopChecks(ctx context.Context, client *api.Client) (*api.Status, error) {
-	for deadline := time.Now().Add(hopCheckWait); ; {
-		status, err := client.Status(ctx)
-		if err != nil || !slices.ContainsFunc(status.Nodes, isCheckingHops) || time.Now().After(deadline) {
-			return status, err
-		}
-		select {
-		case <-time.After(waitInterval):
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}
-}
-
-// isCheckingHops reports whether a node has yet to check its next hops with its running configuration.
-func isCheckingHops(n api.Node) bool { return n.Configuration != nil && n.Configuration.CheckingHops }
-
-// failingHops returns the failed checks of a node. status may be nil.
-func failingHops(status *api.Status, node string) map[string]string {
-	if status == nil {
-		return nil
-	}
+// configurationOf returns a node's report on its configuration, which is empty if the node has not responded.
+func configurationOf(status *api.Status, node string) *api.Configuration {
 	for _, n := range status.Nodes {
 		if n.Name == node && n.Configuration != nil {
-			return n.Configuration.FailingHops
+			return n.Configuration
 		}
 	}
-	return nil
-}
-
-// undoAdvice says how to undo the latest change.
-func undoAdvice(status *api.Status) string {
-	all := status.Configurations
-	if _, _, err := api.PlanRollback(all, status.Unconfirmed); err == nil {
-		return "undo it: quorumta cluster config rollback"
-	}
-	if len(all) > 1 {
-		return fmt.Sprint("undo it: quorumta cluster config rollback ", all[len(all)-2].Number)
-	}
-	return "correct the files and run quorumta apply; there is no stored version for a rollback"
+	return &api.Configuration{}
 }
 
 // hasQueuedMail reports whether any shard has messages.
 func hasQueuedMail(ctx context.Context, client *api.Client) bool {
-	status, err := client.Status(ctx)
+	status, err := client.Call(ctx, api.ProcClusterStatus, struct{}{})
 	return err == nil && slices.ContainsFunc(status.Shards, func(s api.Shard) bool { return s.Queued > 0 })
 }
 
@@ -128,7 +119,8 @@ func describeUnsharedCertificates(f *config.File) (notes []string) {
 			continue
 		}
 		if info, err := os.Stat(ref.Path); err == nil && info.ModTime().After(lastApplied.ModTime()) {
-			notes = append(notes, fmt.Sprintf("%s has changed, but is not copied to other nodes because %s is node-specific; replace it on any that still need it.", filepath.Clean(ref.ConfiguredPath), ref.Key))
+			notes = append(notes, fmt.Sprintf("%s has changed, but is not copied to other nodes because %s is node-specific; replace it on any that still need it.",
+				filepath.Clean(ref.ConfiguredPath), ref.Key))
 		}
 	}
 	return notes

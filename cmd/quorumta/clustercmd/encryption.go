@@ -53,12 +53,13 @@ func printEncryption(w io.Writer, e *api.Encryption) {
 
 // warnOfUnencryptedData prints a warning if encryption is on but a backup would contain readable mail or secrets.
 func warnOfUnencryptedData(ctx context.Context, w io.Writer, client *api.Client) {
-	status, err := client.Status(ctx)
+	status, err := client.Call(ctx, api.ProcClusterStatus, struct{}{})
 	if err != nil || status.Encryption == nil { // the backup reports a node that does not respond
 		return
 	}
 	if e := status.Encryption; e.UnencryptedMessages+e.UnencryptedSecrets > 0 {
-		fmt.Fprintf(w, "warning: %d messages and %d secrets from before encryption was turned on are unencrypted, in the cluster and in its backups\n", e.UnencryptedMessages, e.UnencryptedSecrets)
+		fmt.Fprintf(w, "warning: %d messages and %d secrets from before encryption was turned on are unencrypted, in the cluster and in its backups\n",
+			e.UnencryptedMessages, e.UnencryptedSecrets)
 	}
 }
 

@@ -23,6 +23,6 @@ func warnOfFallbackMail(w io.Writer, status *api.Status, name string) {
 	case n.FallbackMessages > 0:
 		fmt.Fprintf(w, "warning: %s until it has handed that mail over and left\n", describeFallbackMail(n))
 	case !n.Alive:
-		fmt.Fprintf(w, "warning: %s is down; if one of its listeners sets fallback_queue, run quorumta queue import on its data directory before you discard the disk\n", name)
+		fmt.Fprintf(w, "warning: %s is down; if one of its listeners sets fallback_queue or it was in survival mode, run quorumta queue import on its data directory before you discard the disk\n", name)
 	}
 }

@@ -12,16 +12,22 @@ import (
 	"quorumta/mail"
 )
 
-// describeInterventions describes each suspension, routing override and configuration on trial in one line.
+// describeInterventions describes each suspension, routing override, configuration on trial and reservation in one line.
 func describeInterventions(status *api.Status) (lines []string) {
 	for _, o := range status.Suspensions {
-		lines = append(lines, fmt.Sprintf("%s %s is suspended%s; %s", o.Subject, o.Name, describeIntervention(o.By, &o.At, o.Until, o.Reason), status.Waiting.ForSuspension(o)))
+		lines = append(lines, fmt.Sprintf("%s %s is %s%s; %s",
+			o.Subject, o.Name, o.State(), describeIntervention(o.By, &o.At, o.Until, o.Reason), status.Waiting.ForSuspension(o)))
 	}
 	for _, r := range status.Reroutes {
-		lines = append(lines, fmt.Sprintf("domain %s is rerouted to %s%s", r.Domain, strings.Join(r.Hosts, ", "), describeIntervention(r.By, r.At, r.Until, r.Reason)))
+		lines = append(lines, fmt.Sprintf("%s is rerouted to %s%s",
+			r.Subject(), strings.Join(r.Hosts, ", "), describeIntervention(r.By, r.At, r.Until, r.Reason)))
 	}
 	if trial, ok := status.UnconfirmedConfiguration(); ok {
-		lines = append(lines, fmt.Sprintf("configuration %d is on trial, pushed%s", trial.Number, describeIntervention(trial.By, &trial.At, &status.Unconfirmed.Until, trial.Changes)))
+		lines = append(lines, fmt.Sprintf("configuration %d is on trial, pushed%s",
+			trial.Number, describeIntervention(trial.By, &trial.At, &status.Unconfirmed.Until, trial.Changes)))
+	}
+	if status.Reservation != nil {
+		lines = append(lines, status.Reservation.Describe())
 	}
 	for i := range lines {
 		lines[i] = mail.Printable(lines[i])

@@ -18,7 +18,9 @@ func TestStatusListsInterventions(t *testing.T) {
 		Reroutes:       []api.Reroute{{Domain: "a.example", Hosts: []string{"mx.example"}, By: "bob", At: &at}},
 		Configurations: []api.StoredConfiguration{{Number: 7, By: "eve", At: at, Changes: "routers"}},
 		Unconfirmed:    &api.UnconfirmedPush{Number: 7, Until: until},
-		Waiting:        &api.WaitingMail{Suspensions: []api.SuspensionBacklog{{Subject: "site", Name: "hop.example", Messages: 97}}, Missing: []string{"shard 2"}},
+		Waiting: &api.WaitingMail{
+			Suspensions: []api.SuspensionBacklog{{Subject: "site", Name: "hop.example", Messages: 97}}, Missing: []string{"shard 2"},
+		},
 	}
 	var text, nagios strings.Builder
 	printVerdict(&text, status)
@@ -48,7 +50,8 @@ func TestStatusDoesNotPresentAnOldCountAsCurrent(t *testing.T) {
 		}
 		var text strings.Builder
 		printVerdict(&text, status)
-		if strings.Contains(text.String(), "no messages wait") == isOld || strings.Contains(text.String(), "counted at "+counted.UTC().Format(time.RFC3339)) != isOld {
+		if strings.Contains(text.String(), "no messages wait") == isOld ||
+			strings.Contains(text.String(), "counted at "+counted.UTC().Format(time.RFC3339)) != isOld {
 			t.Errorf("with a count from %v after the suspension, the status is:\n%s", counted.Sub(suspended), &text)
 		}
 	}

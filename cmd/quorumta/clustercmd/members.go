@@ -51,7 +51,7 @@ func (c *tokenCmd) Run(ctx context.Context, s cli.Streams) error {
 			if t.NoSigner {
 				fmt.Fprintln(s.Err, `warning: no running member has the CA key, so none can admit a node; see "Replace a dead node" in docs/operations.md`)
 			}
-			if status, err := client.Status(ctx); err == nil { // the token is valid regardless
+			if status, err := client.Call(ctx, api.ProcClusterStatus, struct{}{}); err == nil { // the token is valid regardless
 				warnAboutLoopback(s.Err, status.Nodes)
 				advice = joinAdvice(status)
 			}
@@ -105,7 +105,10 @@ func (c *tokenCmd) createAccessToken(ctx context.Context, s cli.Streams, lifetim
 	if c.Role == "" || c.Name == "" {
 		return cli.UsageError{Text: "an access token needs both --role and --name; omit --role, --name, --app, --allow and --dir to create a join token"}
 	}
-	q := api.AccessRequest{Name: c.Name, Role: api.StoredRole(c.Role), Applications: c.Limit.App, Allow: c.Limit.Allow, LifetimeSeconds: api.LifetimeSeconds(lifetime), By: cli.CurrentUser()}
+	q := api.AccessRequest{
+		Name: c.Name, Role: api.StoredRole(c.Role), Applications: c.Limit.App, Allow: c.Limit.Allow,
+		LifetimeSeconds: api.LifetimeSeconds(lifetime), By: cli.CurrentUser(),
+	}
 	if c.Ensure && exists(c.Dir) {
 		return verifyGrant(ctx, &c.Target, s, c.Dir, kindToken, q)
 	}
@@ -113,7 +116,7 @@ func (c *tokenCmd) createAccessToken(ctx context.Context, s cli.Streams, lifetim
 		return err
 	}
 	generate := func(client *api.Client, ctx context.Context) (grantResult, error) {
-		a, err := client.Grant(ctx, q)
+		a, err := client.Call(ctx, api.ProcAccessGrant, q)
 		if err == nil && c.Dir != "" {
 			err = writeCredentials(c.Dir, a, nil)
 		}
@@ -148,15 +151,15 @@ func (c *removeCmd) Run(ctx context.Context, s cli.Streams) error {
 		return err
 	}
 	defer client.Close()
-	if status, err := client.Status(ctx); err == nil {
+	if status, err := client.Call(ctx, api.ProcClusterStatus, struct{}{}); err == nil {
 		warnOfFallbackMail(s.Err, status, c.Node)
 	}
-	done, err := client.RemoveMember(ctx, api.RemoveRequest{Node: c.Node, Force: c.Force, Ensure: c.Ensure})
+	done, err := client.Change(ctx, api.ProcClusterRemove, api.RemoveRequest{Node: c.Node, Force: c.Force, Ensure: c.Ensure})
 	if err != nil {
 		return err
 	}
 	if done.Changed == 0 {
-		if status, err := client.Status(ctx); err == nil && !isMember(status, c.Node) {
+		if status, err := client.Call(ctx, api.ProcClusterStatus, struct{}{}); err == nil && !isMember(status, c.Node) {
 			return c.printResult(s, done, true)
 		}
 	}
@@ -171,7 +174,7 @@ func (c *removeCmd) Run(ctx context.Context, s cli.Streams) error {
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
 	for lastResponse := time.Now(); ; {
-		status, err := client.Status(waitCtx)
+		status, err := client.Call(waitCtx, api.ProcClusterStatus, struct{}{})
 		switch {
 		case err == nil && !isMember(status, c.Node):
 			return c.printResult(s, done, true)
@@ -240,13 +243,13 @@ func (c *shardsCmd) Run(ctx context.Context, s cli.Streams) error {
 	}
 	return cli.RunChange(ctx, &c.Target, s, "shard count set; new shards will be created, and surplus shards removed once they are empty (see quorumta cluster status)",
 		func(client *api.Client, ctx context.Context) (api.Result, error) {
-			return client.SetShards(ctx, c.Count)
+			return client.Change(ctx, api.ProcClusterShards, api.ShardsRequest{Count: c.Count})
 		})
 }
 
 type upgradeCmd struct {
 	Status upgradeStatusCmd `cmd:"" help:"Show which software version each node runs and which storage format version it supports."`
-	Finish upgradeFinishCmd `cmd:"" help:"Finalize the upgrade and enable the new storage format. You cannot downgrade afterward."`
+	Finish upgradeFinishCmd `cmd:"" help:"Finalize the upgrade and enable the new storage format. You cannot downgrade afterward." example:"quorumta cluster upgrade finish\nquorumta cluster upgrade finish --without mx3"`
 }
 
 type upgradeStatusCmd struct {
@@ -255,7 +258,8 @@ type upgradeStatusCmd struct {
 
 // Run prints each node's software version and supported format version.
 func (c *upgradeStatusCmd) Run(ctx context.Context, s cli.Streams) error {
-	return cli.RunQuery(ctx, &c.Target, s, (*api.Client).UpgradeStatus, func(u *api.Upgrade) error { return printUpgradeStatus(s, u) })
+	request := cli.Request(api.ProcClusterUpgradeStatus, struct{}{})
+	return cli.RunQuery(ctx, &c.Target, s, request, func(u *api.Upgrade) error { return printUpgradeStatus(s, u) })
 }
 
 // printUpgradeStatus prints each node's versions and the next step of the upgrade.
@@ -267,10 +271,14 @@ func printUpgradeStatus(s cli.Streams, u *api.Upgrade) error {
 	}
 	fmt.Fprintf(w, "\nthe cluster is using format version %d; all nodes support version %d\n", u.FormatVersion, u.CommonFormatVersion)
 	switch {
+	case u.Waiting != "":
+		fmt.Fprintln(w, u.Waiting)
+	case u.CommonFormatVersion < u.FormatVersion:
+		fmt.Fprintln(w, "the nodes with an older format version cannot take part; start them with the new version, or replace them")
 	case u.CommonFormatVersion < u.NewestFormatVersion:
 		fmt.Fprintf(w, "some nodes support format version %d; upgrade the others, then run quorumta cluster upgrade finish\n", u.NewestFormatVersion)
 	case u.FormatVersion < u.CommonFormatVersion:
-		fmt.Fprintln(w, "ready for quorumta cluster upgrade finish; until you run it, any node can still be downgraded")
+		fmt.Fprintln(w, "ready for quorumta cluster upgrade finish; until you run it, any node can still be downgraded to release 28b0bacb, but to no earlier one")
 	default:
 		fmt.Fprintln(w, "nothing to finish")
 	}
@@ -279,6 +287,7 @@ func printUpgradeStatus(s cli.Streams, u *api.Upgrade) error {
 
 type upgradeFinishCmd struct {
 	cli.Target
+	Without []string `help:"After an upgrade with all nodes stopped, raise the old format version without waiting for these nodes, which must be down. Run it on a waiting node." placeholder:"NODE"`
 }
 
 // Run finalizes the upgrade by enabling the newest format version that all nodes support.
@@ -288,7 +297,7 @@ func (c *upgradeFinishCmd) Run(ctx context.Context, s cli.Streams) error {
 		cli.ChangeResult
 	}
 	finish := func(client *api.Client, ctx context.Context) (result, error) {
-		u, err := client.FinishUpgrade(ctx)
+		u, err := client.Call(ctx, api.ProcClusterUpgradeFinish, api.FinishUpgradeRequest{Without: c.Without})
 		return result{u, cli.ResultIfChanged(err == nil && u.Changed > 0)}, err
 	}
 	return cli.RunChangeQuery(ctx, &c.Target, s, finish, func(u result) error {
@@ -315,6 +324,6 @@ type skipCmd struct {
 func (c *skipCmd) Run(ctx context.Context, s cli.Streams) error {
 	done := fmt.Sprintf("skipped entry %d of shard %d; the affected messages are on hold (see quorumta queue list --state held)", c.Index, c.Shard)
 	return cli.RunChange(ctx, &c.Target, s, done, func(client *api.Client, ctx context.Context) (api.Result, error) {
-		return client.SkipEntry(ctx, c.Shard, c.Index, c.Force)
+		return client.Change(ctx, api.ProcClusterSkip, api.SkipRequest{Shard: c.Shard, Index: c.Index, Force: c.Force})
 	})
 }

@@ -37,7 +37,7 @@ func (c *statusCmd) runNagiosCheck(ctx context.Context, w io.Writer) error {
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(ctx, nagiosTimeout)
 	defer cancel()
-	status, err := client.Status(ctx)
+	status, err := client.Call(ctx, api.ProcClusterStatus, struct{}{})
 	if err != nil && (errors.Is(err, api.ErrUnreachable) || ctx.Err() != nil) {
 		fmt.Fprintln(w, "QUORUMTA CRITICAL -", escapePipes(mail.Printable(err.Error())))
 		return nagiosCritical

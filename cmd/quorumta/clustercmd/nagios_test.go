@@ -17,7 +17,10 @@ func TestNagiosCheck(t *testing.T) {
 		exit   int
 		want   string
 	}{
-		{api.Status{Shards: led, Problems: []api.Alert{{Notice: true}}}, 0, "OK - no alerts, 0 of 0 nodes up | critical=0 warnings=0 nodes_up=0;;;0;0 queued=7\n"},
+		{
+			api.Status{Shards: led, Problems: []api.Alert{{Notice: true}}}, 0,
+			"OK - no alerts, 0 of 0 nodes up | critical=0 warnings=0 nodes_up=0;;;0;0 queued=7\n",
+		},
 		{api.Status{Shards: led, Alerts: []api.Alert{{Summary: "From an older node"}}}, 1, "WARNING - From an older node |"},
 		{api.Status{Shards: led, Problems: []api.Alert{{Critical: true, Summary: "a|b", Reply: "451 c|d=1"}}}, 2, "CRITICAL - a/b | critical=1"},
 		{api.Status{Shards: []api.Shard{{ID: 1}}}, 2, "CRITICAL - no quorum"},
@@ -30,11 +33,11 @@ func TestNagiosCheck(t *testing.T) {
 		}
 	}
 	var out strings.Builder
-	unreachable := statusCmd{Target: cli.Target{Config: t.TempDir()}}
+	unreachable := statusCmd{Config: t.TempDir()}
 	if exit := cli.ExitStatus(unreachable.runNagiosCheck(t.Context(), &out)); exit != 3 {
 		t.Errorf("without a node: exit status %d and output %q, want 3", exit, out.String())
 	}
-	stopped := statusCmd{Target: cli.Target{Config: filepath.Join(t.TempDir(), "quorumta.yaml")}}
+	stopped := statusCmd{Config: filepath.Join(t.TempDir(), "quorumta.yaml")}
 	if err := os.WriteFile(stopped.Config, []byte("node: n1\ndata: data\nadmin: {socket: admin.sock}\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -24,8 +24,8 @@ type cordonCmd struct {
 // Run cordons the node, and warns if it keeps any shards or if other nodes may depend on it.
 func (c *cordonCmd) Run(ctx context.Context, s cli.Streams) error {
 	return cli.RunChange(ctx, &c.Target, s, c.Node+" is cordoned", func(client *api.Client, ctx context.Context) (api.Result, error) {
-		before, statusErr := client.Status(ctx) // the cordon ends the alerts about delegation to this node
-		done, err := client.Cordon(ctx, c.Node)
+		before, statusErr := client.Call(ctx, api.ProcClusterStatus, struct{}{}) // the cordon ends the alerts about delegation to this node
+		done, err := client.Change(ctx, api.ProcClusterCordon, api.CordonRequest{Node: c.Node})
 		if err != nil {
 			return done, err
 		}
@@ -38,7 +38,8 @@ func (c *cordonCmd) Run(ctx context.Context, s cli.Streams) error {
 		case err != nil:
 			fmt.Fprintf(s.Err, "warning: cannot check whether %s has handed over its shards: %v\n", c.Node, err)
 		case len(stillLed) > 0:
-			fmt.Fprintf(s.Err, "warning: %s still leads shards %s, and delivers their mail until another node can take over\n", c.Node, strings.Trim(fmt.Sprint(stillLed), "[]"))
+			fmt.Fprintf(s.Err, "warning: %s still leads shards %s, and delivers their mail until another node can take over\n",
+				c.Node, strings.Trim(fmt.Sprint(stillLed), "[]"))
 		}
 		return done, nil
 	})
@@ -59,7 +60,7 @@ func (c *cordonCmd) warnOfFaultyNodes(w io.Writer, alerts []api.Alert) {
 func (c *cordonCmd) awaitLeadershipTransfer(ctx context.Context, client *api.Client) ([]uint16, error) {
 	deadline := time.Now().Add(transferTimeout)
 	for {
-		status, err := client.Status(ctx)
+		status, err := client.Call(ctx, api.ProcClusterStatus, struct{}{})
 		if err != nil {
 			return nil, err
 		}
@@ -89,7 +90,9 @@ type uncordonCmd struct {
 // Run uncordons the node.
 func (c *uncordonCmd) Run(ctx context.Context, s cli.Streams) error {
 	return cli.RunChange(ctx, &c.Target, s, c.Node+" may lead and deliver again",
-		func(client *api.Client, ctx context.Context) (api.Result, error) { return client.Uncordon(ctx, c.Node) })
+		func(client *api.Client, ctx context.Context) (api.Result, error) {
+			return client.Change(ctx, api.ProcClusterUncordon, api.CordonRequest{Node: c.Node})
+		})
 }
 
 type replicasCmd struct {
@@ -105,7 +108,7 @@ func (c *replicasCmd) Run(ctx context.Context, s cli.Streams) error {
 	text := fmt.Sprintf("replica count set; each shard will grow to %d replicas, provided that the cluster has as many nodes (see quorumta cluster status). The count cannot be lowered again", c.Count)
 	return cli.RunChange(ctx, &c.Target, s, text,
 		func(client *api.Client, ctx context.Context) (api.Result, error) {
-			return client.RaiseReplicas(ctx, c.Count)
+			return client.Change(ctx, api.ProcClusterReplicas, api.ReplicasRequest{Count: c.Count})
 		})
 }
 

@@ -2,7 +2,6 @@ package clustercmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"time"
@@ -56,16 +55,13 @@ func (c *profileCmd) Run(ctx context.Context, s cli.Streams) error {
 // record returns the content of the profile.
 func (c *profileCmd) record(ctx context.Context, client *api.Client) ([]byte, error) {
 	if c.Type == "cpu" {
-		p, err := client.Profile(ctx, api.ProfileRequest{Seconds: int(c.For.Seconds())})
+		p, err := client.Call(ctx, api.ProcNodeProfile, api.ProfileRequest{Seconds: int(c.For.Seconds())})
 		if err != nil {
 			return nil, err
 		}
 		return p.CPU, nil
 	}
-	p, err := client.Profile(ctx, api.ProfileRequest{Type: c.Type})
-	if errors.Is(err, api.ErrInvalidRequest) { // the type is valid, so the node does not know the field
-		return nil, fmt.Errorf("cannot get a %s profile: the node records only CPU profiles until it is upgraded", c.Type)
-	}
+	p, err := client.Call(ctx, api.ProcNodeProfile, api.ProfileRequest{Type: c.Type})
 	if err != nil {
 		return nil, err
 	}

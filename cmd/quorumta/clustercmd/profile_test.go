@@ -3,13 +3,12 @@ package clustercmd
 import (
 	"io"
 	"net/http"
-	"strings"
 	"testing"
 
 	"quorumta/admin/api"
 )
 
-func TestHeapProfileAdvisesUpgradeOnlyForOlderNode(t *testing.T) {
+func TestHeapProfile(t *testing.T) {
 	recordWith := func(status int, response string) ([]byte, error) {
 		node := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "application/json")
@@ -19,11 +18,7 @@ func TestHeapProfileAdvisesUpgradeOnlyForOlderNode(t *testing.T) {
 		c := profileCmd{Type: "heap"}
 		return c.record(t.Context(), api.NewInProcessClient(node))
 	}
-	_, err := recordWith(http.StatusBadRequest, `{"code": "invalid_argument", "message": "unknown field \"type\""}`)
-	if err == nil || !strings.Contains(err.Error(), "until it is upgraded") {
-		t.Errorf("older node: got %v, want the advice to upgrade", err)
-	}
-	_, err = recordWith(http.StatusForbidden, `{"code": "permission_denied", "message": "needs the admin role"}`)
+	_, err := recordWith(http.StatusForbidden, `{"code": "permission_denied", "message": "needs the admin role"}`)
 	if err == nil || err.Error() != "needs the admin role" {
 		t.Errorf("missing role: got %v, want the node's error", err)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"quorumta/admin/api"
@@ -23,7 +24,7 @@ func (c *renewCmd) Run(ctx context.Context, s cli.Streams) error {
 		cli.ChangeResult
 	}
 	renew := func(client *api.Client, ctx context.Context) (r result, err error) {
-		r.RenewResponse, err = client.Renew(ctx, api.RenewRequest{Node: c.Node, By: cli.CurrentUser()})
+		r.RenewResponse, err = client.Call(ctx, api.ProcCertificateRenew, api.RenewRequest{Node: c.Node, By: cli.CurrentUser()})
 		if err != nil {
 			return r, err
 		}
@@ -48,14 +49,13 @@ func (c *renewCmd) Run(ctx context.Context, s cli.Streams) error {
 	return errors.Join(err, renewErr)
 }
 
-// certificateExpiry returns the expiry date of a node's cluster certificate, or "-" if the node reported none.
+// certificateExpiry returns the date on which the first of a node's certificates expires, or "-" if it reported none.
 func certificateExpiry(local api.LocalStatus) string {
-	for _, c := range local.Certificates {
-		if c.Name == api.ClusterCertificate {
-			return c.Expires.Format(time.DateOnly)
-		}
+	if len(local.Certificates) == 0 {
+		return "-"
 	}
-	return "-"
+	first := slices.MinFunc(local.Certificates, func(a, b api.Certificate) int { return a.Expires.Compare(b.Expires.Time) })
+	return first.Expires.Format(time.DateOnly)
 }
 
 // expiryWarningPeriod is how long before its expiry a certificate causes a warning. It should have been

@@ -45,7 +45,9 @@ func (c *restoreCmd) Run(s cli.Streams) error {
 	}
 	repeated := r != nil
 	if err == nil && !repeated {
-		r, err = recovery.Restore(f, path, recovery.RestoreOptions{Version: version.String(), Progress: progress, Check: install, IgnoreMissingKeys: c.IgnoreMissingKeys})
+		r, err = recovery.Restore(f, path, recovery.RestoreOptions{
+			Version: version.String(), Progress: progress, Check: install, IgnoreMissingKeys: c.IgnoreMissingKeys,
+		})
 	}
 	if err != nil {
 		return withInputName(err, c.File, path)
@@ -65,7 +67,9 @@ func (c *restoreCmd) Run(s cli.Streams) error {
 		_, err = fmt.Fprintln(s.Out, cli.UnchangedPrefix, r.Node, "has already been restored from this backup")
 		return err
 	}
-	fmt.Fprintf(s.Out, "%s: restored shards %v from the backup of %s, with %d queued messages\n", r.Node, r.LocalShards, r.BackupTime.Format(time.RFC3339), r.Messages)
+	fmt.Fprintf(s.Out, "%s: restored shards %v from the backup of %s, with %d queued messages\n",
+		r.Node, r.LocalShards, r.BackupTime.Format(time.RFC3339), r.Messages)
+	r.Credentials.Print(s.Out)
 	next := "next, start the node"
 	if len(f.Cluster.Members) > 1 {
 		next = "next, restore the same file on every other node, then start all nodes"
@@ -105,7 +109,8 @@ func (c *restoreCmd) installSettings(f *config.File, kept string, progress func(
 		return err
 	}
 	if !stored && rollout.Mode(f.Cluster.ManagedBy) != rollout.ModeFiles {
-		progress("warning: the node will route mail as " + c.Config + " says, because the cluster had no current stored configuration; to get the settings of the node that made the backup, use quorumta init --restore instead")
+		progress("warning: the node will route mail as " + c.Config +
+			" says, because the cluster had no current stored configuration; to get the settings of the node that made the backup, use quorumta init --restore instead")
 	}
 	return setup.ChownPushedFiles(f)
 }

@@ -36,7 +36,10 @@ type rotationResult struct {
 // Run rotates the cluster CA. With --dir, it also writes a new administrator certificate.
 func (c *rotateCmd) Run(ctx context.Context, s cli.Streams) error {
 	if c.Admin != "" && c.Dir == "" {
-		return cli.UsageError{Text: "--dir is required with --admin: the certificate in " + c.Credentials + " will stop working after the rotation, and the new one is written to --dir"}
+		return cli.UsageError{
+			Text: "--dir is required with --admin: the certificate in " + c.Credentials +
+				" will stop working after the rotation, and the new one is written to --dir",
+		}
 	}
 	if c.Ensure && c.Dir == "" {
 		return cli.UsageError{Text: "--ensure requires --dir, which identifies the rotation"}
@@ -57,7 +60,7 @@ func (c *rotateCmd) Run(ctx context.Context, s cli.Streams) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Wait)
 	defer cancel()
 	send := func(client *api.Client, ctx context.Context) (rotationResult, error) {
-		e, err := client.RotateCA(ctx, request)
+		e, err := client.Call(ctx, api.ProcCARotate, request)
 		if err == nil && e.Access != nil {
 			err = c.writeDir(*e, key)
 		}

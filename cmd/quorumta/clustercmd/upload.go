@@ -2,7 +2,6 @@ package clustercmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -45,7 +44,9 @@ func prepareConfig(ctx context.Context, t *cli.Target, s cli.Streams, path strin
 
 // uploadDirectory uploads the files of a node's directory, which is that of the file mainPath, and returns a text that
 // refers to them. adjust can change the selection of files.
-func uploadDirectory(ctx context.Context, client *api.Client, s cli.Streams, mainPath string, adjust func(*store.Directory) error) (text string, shared config.Part, err error) {
+func uploadDirectory(
+	ctx context.Context, client *api.Client, s cli.Streams, mainPath string, adjust func(*store.Directory) error,
+) (text string, shared config.Part, err error) {
 	dir, err := store.OpenDirectoryOf(mainPath)
 	if err != nil {
 		return "", shared, err
@@ -80,10 +81,6 @@ func uploadCheckout(ctx context.Context, client *api.Client, s cli.Streams, main
 	}
 	q.Text = store.WithFileSetID(q.Text, id)
 	done, err := client.CompleteCheckout(ctx, api.CheckoutRequest{Text: q.Text, BaseDigests: q.BaseDigests, Force: q.Force})
-	if errors.Is(err, api.ErrCheckoutUnsupported) {
-		done = &api.CompletedCheckout{ID: id}
-		err = requireAllSecrets(ctx, client, dir)
-	}
 	if err == nil {
 		err = dir.Reconcile(done.Secrets, done.Dirs)
 	}
@@ -100,21 +97,6 @@ func uploadCheckout(ctx context.Context, client *api.Client, s cli.Streams, main
 		printNotes(s, []string{"The cluster keeps the secrets that the directory lacks: " + abbreviatePaths(done.Secrets) + "."})
 	}
 	return shared, nil
-}
-
-// requireAllSecrets returns an error if dir lacks any secrets of the cluster's version, which an older node would drop.
-func requireAllSecrets(ctx context.Context, client *api.Client, dir *store.Directory) error {
-	current, err := client.ShowConfiguration(ctx, 0)
-	if err != nil {
-		return err
-	}
-	if lacked := dir.LackedSecrets(current.Files); len(lacked) > 0 {
-		return fmt.Errorf("nothing was changed, because %w; use an upgraded node, or add these files: %s", api.ErrCheckoutUnsupported, abbreviatePaths(lacked))
-	}
-	if err := dir.Reconcile(nil, nil); err != nil {
-		return errors.Join(err, api.ErrCheckoutUnsupported)
-	}
-	return nil
 }
 
 // abbreviatePaths joins the first paths, and counts the rest.

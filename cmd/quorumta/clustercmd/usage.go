@@ -22,7 +22,8 @@ func (*usageCmd) Help() string {
 
 // Run prints the usage of the budgets for shared state.
 func (c *usageCmd) Run(ctx context.Context, s cli.Streams) error {
-	return cli.RunQuery(ctx, &c.Target, s, (*api.Client).Usage, func(u *api.Usage) error { return printUsage(s, u) })
+	request := cli.Request(api.ProcClusterUsage, struct{}{})
+	return cli.RunQuery(ctx, &c.Target, s, request, func(u *api.Usage) error { return printUsage(s, u) })
 }
 
 // printUsage prints one row for each budget, and warns if the figures need care.
@@ -36,9 +37,6 @@ func printUsage(s cli.Streams, u *api.Usage) error {
 	err := w.Flush()
 	if !u.Complete {
 		fmt.Fprintln(s.Err, "the figures may be too low, because this node has not heard from every shard since it started")
-	}
-	if !u.Enforced {
-		fmt.Fprintln(s.Err, "these limits apply after quorumta cluster upgrade finish; until then, all classes share 8 MiB per shard")
 	}
 	return err
 }

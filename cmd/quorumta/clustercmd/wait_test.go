@@ -12,7 +12,7 @@ func statusWith(applied ...uint64) *api.Status {
 	s := &api.Status{}
 	shard := api.Shard{ID: 1, Leader: "n2", Applied: applied[0], AssignedNodes: []string{"n1", "n2", "n3"}}
 	for i, name := range shard.AssignedNodes {
-		s.Nodes = append(s.Nodes, api.Node{Name: name, Alive: true, LocalStatus: api.LocalStatus{Configuration: &api.Configuration{}}})
+		s.Nodes = append(s.Nodes, api.Node{Name: name, Alive: true, Configuration: &api.Configuration{}})
 		shard.Replicas = append(shard.Replicas, api.Replica{Node: name, Voter: true, Applied: applied[i]})
 	}
 	s.Control, s.Shards = api.Shard{Leader: "n2"}, []api.Shard{shard}

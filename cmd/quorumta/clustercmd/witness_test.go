@@ -38,7 +38,9 @@ func newSite(t *testing.T) *site {
 		cancel()
 		<-ended
 	})
-	c, err := harness.NewCluster(t.Context(), harness.ClusterOptions{Binary: binary, Dir: filepath.Join(t.TempDir(), "c"), Nodes: 1, Smarthost: receiver.Address()})
+	c, err := harness.NewCluster(t.Context(), harness.ClusterOptions{
+		Binary: binary, Dir: filepath.Join(t.TempDir(), "c"), Nodes: 1, Smarthost: receiver.Address(),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

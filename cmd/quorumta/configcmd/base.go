@@ -27,8 +27,10 @@ type Base struct {
 	mainPath string
 }
 
-// ReadBase returns the base of the directory around the configuration file mainPath. Call it before reading any other
-// file, so that a concurrent update makes the base look older and never newer.
+// ReadBase returns the versions from which the directory of the configuration file mainPath was edited. A node's working
+// copy records its version in its state, and an exported directory lists its versions in config.BaseFile.
+//
+// Call it before reading any other file. A concurrent update then makes the base look older than the files, and never newer.
 func ReadBase(mainPath string) (Base, error) {
 	b := Base{State: config.ReadDirectoryState(mainPath), mainPath: mainPath}
 	_, err := os.Stat(config.PushedFilesDir(mainPath))
@@ -44,12 +46,12 @@ func ReadBase(mainPath string) (Base, error) {
 	return b, nil
 }
 
-// file returns the path of the list of an export.
+// file returns the path of the file in which an exported directory lists its base versions.
 func (b Base) file() string { return filepath.Join(filepath.Dir(b.mainPath), config.BaseFile) }
 
 // Check returns an error if a working copy's files do not all come from its base.
 func (b Base) Check() error {
-	if b.State == nil {
+	if b.State == nil && !b.Own {
 		return nil
 	}
 	text, err := textfile.Read(b.mainPath)
@@ -60,11 +62,17 @@ func (b Base) Check() error {
 	switch source := config.Provenance(text); {
 	case err != nil:
 		return err
+	case b.State == nil && shared.FileSetID != "": // its files may be older than the cluster's
+		return errors.New("nothing was changed, because the node has not unpacked the cluster's files into its directory; " +
+			"run quorumta apply --discard, which saves your file, and repeat the edit")
+	case b.State == nil:
+		return nil
 	case b.State.Incoming[shared.FileSetID] != "":
 		return errors.New("nothing was changed, because the node has not finished updating its directory; try again, or see quorumta cluster status")
 	case strings.HasPrefix(source, config.StoredProvenancePrefix) && len(b.State.Sources) > 0 && !slices.Contains(b.State.Sources, source):
 		return fmt.Errorf("nothing was changed, because %s was saved from an older version (%s), and would undo the later changes in quorumta cluster config list; "+
-			"run quorumta apply --discard, which saves your file, and repeat the edit, or use --force", b.mainPath, strings.TrimPrefix(source, config.StoredProvenancePrefix))
+			"run quorumta apply --discard, which saves your file, and repeat the edit, or use --accept stale-directory or --force",
+			b.mainPath, strings.TrimPrefix(source, config.StoredProvenancePrefix))
 	}
 	return nil
 }

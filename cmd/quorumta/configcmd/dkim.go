@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -83,75 +82,6 @@ func (d *draft) loadRecord(r *signingRule) error {
 	return nil
 }
 
-// relayingNets returns the names of the networks whose clients policy.rcpt accepts without any further condition.
-// Of those, only the two that init defines are known to hold the administrator's own clients. So do the networks
-// in which an import puts the old server's trusted clients, however its rules test them.
-func relayingNets(f *config.File) (names []string) {
-	for _, name := range []string{"loopback", "trusted"} {
-		if slices.ContainsFunc(f.Policy.RCPT, func(r value.Rule) bool {
-			return r.Action == "accept" && !r.DryRun && !strings.Contains(r.If, "&&") && slices.Contains(strings.Split(r.If, " || "), "client.ip in nets."+name)
-		}) {
-			names = append(names, name)
-		}
-	}
-	tested, _ := testedNetworks(f)
-	for _, name := range []string{"mynetworks", "relay_from_hosts", "machine"} {
-		if !slices.Contains(tested, name) {
-			continue
-		}
-		if isPartOf(f, name, allMyNetworks) {
-			name = allMyNetworks
-		}
-		names = append(names, name)
-	}
-	return names
-}
-
-// allMyNetworks is the network in which an import combines the lists, tables and exceptions of Postfix's mynetworks.
-const allMyNetworks = "all_mynetworks"
-
-// isPartOf reports whether the network whole includes or excludes the network part.
-func isPartOf(f *config.File, part, whole string) bool {
-	n := f.Nets[whole]
-	return n != nil && (slices.Contains(n.Include, part) || slices.Contains(n.Include, "!"+part))
-}
-
-// clientConditionPattern matches a use of the client's address or name, and captures the network that it is tested against.
-var clientConditionPattern = regexp.MustCompile(`client\.(?:ip in nets\.(\w+)|ip\b|name\b)`)
-
-// testedNetworks returns the networks that policy.rcpt tests clients against, and whether it also identifies them in
-// other ways.
-func testedNetworks(f *config.File) (nets []string, others bool) {
-	for _, r := range f.Policy.RCPT {
-		for _, m := range clientConditionPattern.FindAllStringSubmatch(r.If+" "+r.Verdict, -1) {
-			others = others || m[1] == ""
-			if m[1] != "" && !r.DryRun {
-				nets = append(nets, m[1])
-			}
-		}
-	}
-	return nets, others
-}
-
-// unsignedWarning returns a line about the new rule if clients that it does not cover may be able to relay.
-func unsignedWarning(f *config.File, rule string) string {
-	covered := relayingNets(f)
-	signed := "bounces and authenticated mail"
-	isLeftOut := func(name string) bool {
-		return !slices.ContainsFunc(covered, func(whole string) bool { return whole == name || isPartOf(f, name, whole) })
-	}
-	if nets, admitsOthers := testedNetworks(f); !admitsOthers && !slices.ContainsFunc(nets, isLeftOut) {
-		return ""
-	}
-	if covered != nil {
-		signed = "bounces, authenticated mail and mail from nets." + strings.Join(covered, " or nets.")
-	}
-	if len(f.Applications) > 0 {
-		signed += ", and the mail of declared applications"
-	}
-	return fmt.Sprintf("the dkim rule %s signs only %s; if other clients may relay, add them to its condition\n", rule, signed)
-}
-
 // parseDomain parses the domain argument of a command.
 func parseDomain(text string) (string, error) {
 	domain, err := setup.ParseSigningDomain(text)
@@ -178,7 +108,7 @@ type dkimCreateCmd struct {
 
 // Help implements kong.HelpProvider.
 func (*dkimCreateCmd) Help() string {
-	return "The rule signs bounces, authenticated mail, and mail from the networks \"loopback\" and \"trusted\" if they may relay, or from those that an import has created for trusted clients. " + whereToRunHelp
+	return "The rule signs bounces and the mail of your own clients, including those that you add later. " + whereToRunHelp
 }
 
 // Run creates a key and its rule, and prints the record.
@@ -205,9 +135,6 @@ func (c *dkimCreateCmd) Run(ctx context.Context, s cli.Streams) error {
 		r.signingRule, err = c.create(d, domain, existing, len(existing)+len(computed) > 0)
 		if err == nil {
 			err = d.commit(ctx, s.Err)
-		}
-		if err == nil {
-			fmt.Fprint(s.Err, unsignedWarning(d.file, r.Rule))
 		}
 	case c.Ensure:
 		r = keyResult{existing[i], cli.ResultIfChanged(false)}
@@ -256,7 +183,7 @@ func (c *dkimCreateCmd) create(d *draft, domain string, existing []signingRule, 
 		staged = *c.Staged
 	}
 	if err == nil {
-		d.text, err = config.AppendEntry(d.text, "dkim", key.Rule(relayingNets(d.file), len(d.file.Applications) > 0, staged))
+		d.text, err = config.AppendEntry(d.text, "dkim", key.Rule(staged))
 	}
 	if err != nil {
 		return r, err

@@ -82,11 +82,11 @@ func (d *draft) writeInPlace(ctx context.Context, w io.Writer) error {
 
 // reloadFiles makes the node load the named files, even if it has problems with others.
 func (d *draft) reloadFiles(ctx context.Context, names []string) error {
-	_, refusal := d.client.Reload(ctx, api.ReloadRequest{}) // older nodes know no partial reload
+	_, refusal := d.client.Call(ctx, api.ProcNodeReload, api.ReloadRequest{}) // unlike a partial reload, this reports the reason for a refusal
 	if refusal == nil || errors.Is(refusal, api.ErrOutcomeUnknown) {
 		return refusal
 	}
-	r, err := d.client.Reload(ctx, api.ReloadRequest{Partial: true})
+	r, err := d.client.Call(ctx, api.ProcNodeReload, api.ReloadRequest{Partial: true})
 	if errors.Is(err, api.ErrOutcomeUnknown) {
 		return err
 	}

@@ -32,7 +32,7 @@ type appliedLogin struct {
 func fetchAppliedLogins(ctx context.Context, f *config.File) (applied appliedLogins, err error) {
 	client := api.DialSocket(f.Admin.Socket)
 	defer client.Close()
-	shown, err := client.ShowConfiguration(ctx, 0)
+	shown, err := client.Call(ctx, api.ProcConfigurationShow, api.ShowConfigurationRequest{})
 	if err != nil {
 		return applied, err
 	}
@@ -78,6 +78,10 @@ func (c passwordTableFlags) selectsNewBackend(ctx context.Context, d *draft) boo
 	applied, err := fetchAppliedLogins(ctx, d.file)
 	if err != nil || slices.Contains(applied.files, file) {
 		return false
+	}
+	if c.Web { // the cluster's configuration may lack the web section, so only a missing file is known to be unused
+		_, err := os.Stat(filepath.Join(filepath.Dir(d.file.Path()), file))
+		return os.IsNotExist(err)
 	}
 	return !slices.ContainsFunc(applied.Logins, func(l appliedLogin) bool {
 		return l.Password != "" && d.passwordTables(l.Name)[file] != ""

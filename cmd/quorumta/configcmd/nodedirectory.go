@@ -7,20 +7,13 @@ import (
 	"time"
 
 	"quorumta/admin/api"
-	"quorumta/config"
 	"quorumta/config/store"
-	"quorumta/internal/formatversion"
-	"quorumta/internal/textfile"
 )
 
 // AwaitApply waits briefly until the node with the configuration file mainPath can take part in a change, and reports
 // whether it keeps plain files instead of versions.
 func AwaitApply(ctx context.Context, client *api.Client, mainPath string) (standalone bool, err error) {
-	text, err := textfile.Read(mainPath)
-	if err != nil {
-		return false, fmt.Errorf("cannot read the configuration: %w", err)
-	}
-	f, err := config.DecodeLeniently(text, mainPath, "")
+	_, f, err := store.ReadParsableSettings(mainPath)
 	if err != nil {
 		return false, err
 	}
@@ -28,13 +21,15 @@ func AwaitApply(ctx context.Context, client *api.Client, mainPath string) (stand
 		return false, errors.New("this node is managed by its files (cluster.managed_by: files); deploy them to every node and run quorumta reload there")
 	}
 	for start := time.Now(); ; {
-		status, err := client.Status(ctx)
+		status, err := client.Call(ctx, api.ProcClusterStatus, struct{}{})
 		late := time.Since(start) > settleTimeout
 		switch {
 		case err != nil:
 			return false, err
 		case status.Control.Leader != "" && len(status.Nodes) > 0 && !awaitsPeers(status, start):
 			return isStandalone(f, status), nil
+		case late && f.Cluster.ManagedBy == "push":
+			return false, fmt.Errorf("nothing was changed, because %w. %s", api.ErrNoQuorum, api.RepairAdvice)
 		case late:
 			return false, fmt.Errorf("nothing was changed, because %w; quorumta reload changes only this node", api.ErrNoQuorum)
 		}
@@ -46,13 +41,9 @@ func AwaitApply(ctx context.Context, client *api.Client, mainPath string) (stand
 	}
 }
 
-// PrepareNodeDirectory completes dir, the directory of the node behind client, for an upload. chown allows changing the
+// PrepareNodeDirectory completes dir, a node's directory, for an upload. chown allows changing the
 // owner of its files.
-func PrepareNodeDirectory(ctx context.Context, client *api.Client, dir *store.Directory, chown bool) error {
-	u, err := client.UpgradeStatus(ctx)
-	if err != nil || u.FormatVersion < formatversion.WorkingCopy {
-		return err
-	}
+func PrepareNodeDirectory(dir *store.Directory, chown bool) error {
 	if err := dir.AddIncludes(); err != nil || !chown {
 		return err
 	}

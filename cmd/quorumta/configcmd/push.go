@@ -14,7 +14,6 @@ import (
 	"quorumta/cmd/quorumta/cli"
 	"quorumta/config"
 	"quorumta/config/store"
-	"quorumta/internal/formatversion"
 	"quorumta/mail"
 )
 
@@ -38,7 +37,7 @@ const (
 // awaitSettled returns the cluster's status once the configuration of the local node f is a safe basis for a change.
 func awaitSettled(ctx context.Context, client *api.Client, f *config.File, policy editPolicy) (*api.Status, error) {
 	for start := time.Now(); ; {
-		status, err := client.Status(ctx)
+		status, err := client.Call(ctx, api.ProcClusterStatus, struct{}{})
 		if err != nil && f.PushedFiles == "" {
 			err = fmt.Errorf("%w; to change only the files, use --dir %s", err, filepath.Dir(f.Path()))
 		}
@@ -118,11 +117,7 @@ func checkSettled(ctx context.Context, client *api.Client, f *config.File, statu
 	if status.FollowsPush(api.LocalStatus{}) {
 		digest = status.Configurations[len(status.Configurations)-1].Digest
 	}
-	upgrade, err := client.UpgradeStatus(ctx)
-	if err != nil {
-		return err
-	}
-	replacesPeerEdits := policy == replaceEdits && digest != "" && upgrade.FormatVersion >= formatversion.WorkingCopy
+	replacesPeerEdits := policy == replaceEdits && digest != ""
 	for _, n := range status.Nodes {
 		c := n.Configuration
 		if c == nil || !n.Alive || n.Witness {
@@ -138,9 +133,6 @@ func checkSettled(ctx context.Context, client *api.Client, f *config.File, statu
 			return fmt.Errorf("%s runs a different configuration than the rest of the cluster; %s", n.Name, advice)
 		}
 		digest = c.Digest
-	}
-	if upgrade.FormatVersion < formatversion.PushedFiles {
-		return fmt.Errorf("the cluster needs format version %d; upgrade all nodes and run quorumta cluster upgrade finish, or use --dir", formatversion.PushedFiles)
 	}
 	return nil
 }
@@ -169,8 +161,8 @@ func (d *draft) push(ctx context.Context, w io.Writer) error {
 		newest = all[len(all)-1]
 	}
 	after := newest.Number
-	if d.replacesUnversionedFile() { // the nodes would take the old content for an edit
-		base, err := d.send(ctx, nil, after)
+	if old := d.unversionedFiles(); len(old) > 0 { // the nodes would take the old content for an edit
+		base, err := d.send(ctx, old, after)
 		if err == nil {
 			err = reportPush(io.Discard, base)
 		}
@@ -194,14 +186,15 @@ func (d *draft) push(ctx context.Context, w io.Writer) error {
 	return nil
 }
 
-// replacesUnversionedFile reports whether the draft changes an existing file that no version contains yet.
-func (d *draft) replacesUnversionedFile() bool {
+// unversionedFiles returns the current content of the files that the draft changes and that no version contains yet.
+func (d *draft) unversionedFiles() map[string][]byte {
+	old := map[string][]byte{}
 	for name := range d.secrets {
-		if _, err := d.root.Stat(name); err == nil && d.file.PushedFiles == "" {
-			return true
+		if content, err := d.root.ReadFile(name); err == nil && d.file.PushedFiles == "" {
+			old[name] = content
 		}
 	}
-	return false
+	return old
 }
 
 // send pushes the draft's text with these changed files, as the successor of the configuration with the number after.
@@ -219,7 +212,9 @@ func (d *draft) send(ctx context.Context, changed map[string][]byte, after uint6
 	if err != nil {
 		return nil, err
 	}
-	return d.client.Push(ctx, api.PushRequest{Text: store.WithFileSetID(string(shared.Text), id), By: cli.CurrentUser(), ExpectedNumber: &after, Interactive: true})
+	return d.client.Call(ctx, api.ProcConfigurationPush, api.PushRequest{
+		Text: store.WithFileSetID(string(shared.Text), id), By: cli.CurrentUser(), ExpectedNumber: &after, Interactive: true,
+	})
 }
 
 // reportPush names the nodes that run a pushed configuration, and returns an error unless all responding ones do.
@@ -242,9 +237,11 @@ func reportPush(w io.Writer, response *api.PushResponse) error {
 	case response.Pushed.Number == 0:
 		return fmt.Errorf("nothing was changed, because the cluster rejected the new configuration:\n%s", strings.Join(problems, "\n"))
 	case response.ReplacedBy != nil:
-		return fmt.Errorf("the change was stored as configuration %d, but configuration %d has already replaced it; check whether that still has the change", response.Pushed.Number, response.ReplacedBy.Number)
+		return fmt.Errorf("the change was stored as configuration %d, but configuration %d has already replaced it; check whether that still has the change",
+			response.Pushed.Number, response.ReplacedBy.Number)
 	case len(problems) > 0:
-		return fmt.Errorf("the change was stored as configuration %d, but some nodes have not applied it yet; see quorumta cluster status:\n%s", response.Pushed.Number, strings.Join(problems, "\n"))
+		return fmt.Errorf("the change was stored as configuration %d, but some nodes have not applied it yet; see quorumta cluster status:\n%s",
+			response.Pushed.Number, strings.Join(problems, "\n"))
 	}
 	_, err := fmt.Fprintf(w, "pushed configuration %d to %s\n", response.Pushed.Number, strings.Join(active, ", "))
 	return err

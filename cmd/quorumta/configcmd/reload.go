@@ -21,11 +21,11 @@ type ReloadCommand struct {
 
 // Run makes one node reload its configuration, and prints the keys that have changed.
 func (c *ReloadCommand) Run(ctx context.Context, s cli.Streams) error {
-	return c.RunWithPreview(ctx, s, func(context.Context) *api.Impact { return nil })
+	return c.RunWithPreview(ctx, s, nil)
 }
 
-// RunWithPreview is like Run. After a successful reload, it calls preview and adds the result to the JSON output.
-func (c *ReloadCommand) RunWithPreview(ctx context.Context, s cli.Streams, preview func(context.Context) *api.Impact) error {
+// RunWithPreview is like Run, and adds the preview, which may be nil, to the JSON output.
+func (c *ReloadCommand) RunWithPreview(ctx context.Context, s cli.Streams, preview *api.Impact) error {
 	type result struct {
 		*api.ReloadResponse
 		cli.ChangeResult
@@ -33,7 +33,7 @@ func (c *ReloadCommand) RunWithPreview(ctx context.Context, s cli.Streams, previ
 	}
 	var useless []string
 	reload := func(client *api.Client, ctx context.Context) (result, error) {
-		r, err := client.Reload(ctx, api.ReloadRequest{Force: c.Force, Reason: c.Reason})
+		r, err := client.Call(ctx, api.ProcNodeReload, api.ReloadRequest{Force: c.Force, Reason: c.Reason})
 		if err != nil {
 			return result{}, err
 		}
@@ -45,7 +45,7 @@ func (c *ReloadCommand) RunWithPreview(ctx context.Context, s cli.Streams, previ
 		for _, key := range r.Restart {
 			effect.Add(*api.UnchangedResult(key + " needs a restart"))
 		}
-		return result{r, effect, preview(ctx)}, nil
+		return result{r, effect, preview}, nil
 	}
 	err := cli.RunChangeQuery(ctx, &c.Target, s, reload, func(r result) error {
 		if len(r.Restart) > 0 {

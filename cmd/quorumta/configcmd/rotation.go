@@ -10,8 +10,8 @@ import (
 
 	"quorumta/config"
 	"quorumta/dns"
-	"quorumta/node/compile"
 	"quorumta/security/dkim"
+	"quorumta/toolchain/compile"
 )
 
 // activateSuccessors clears "staged" on those of the keys that are published, so that they sign regardless of later

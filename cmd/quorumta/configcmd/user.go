@@ -18,14 +18,14 @@ import (
 	"quorumta/config"
 	"quorumta/config/value"
 	"quorumta/mail"
-	"quorumta/node/compile"
 	"quorumta/policy/table"
 	"quorumta/security/login"
+	"quorumta/toolchain/compile"
 )
 
 // UserCommands holds the subcommands of "quorumta user".
 type UserCommands struct {
-	Add      userAddCmd      `cmd:"" help:"Add a user who can log in to submit mail." example:"quorumta user add ann@corp.example\nquorumta user add scanner --generate"`
+	Add      userAddCmd      `cmd:"" help:"Add a user who can log in to submit mail or, with --web, to the web UI." example:"quorumta user add ann@corp.example\nquorumta user add scanner --generate\nquorumta user add lena --web"`
 	Password userPasswordCmd `cmd:"" help:"Change a user's password." example:"quorumta user password ann@corp.example"`
 	Remove   userRemoveCmd   `cmd:"" help:"Remove a user. Open sessions of that user cannot submit further mail." example:"quorumta user remove ann@corp.example"`
 	List     userListCmd     `cmd:"" help:"List the users in the password table." example:"quorumta user list"`
@@ -34,7 +34,8 @@ type UserCommands struct {
 // passwordTableFlags holds the flags that select a table of users.
 type passwordTableFlags struct {
 	SourceFlags
-	Backend string `help:"Name of the entry in \"logins\" whose password table to use. Required only if there are several tables." placeholder:"NAME"`
+	Backend string `help:"Name of the entry in \"logins\" whose password table to use. Required only if there are several tables." placeholder:"NAME" xor:"table"`
+	Web     bool   `help:"Use the web UI's users, in the file that web.passwords names." xor:"table"`
 }
 
 // passwordTables maps the password files of one backend, or of all if backend is "", to the backends' names.
@@ -52,6 +53,13 @@ func (d *draft) passwordTables(backend string) map[string]string {
 // selectFile returns the relative path of the table.
 func (c passwordTableFlags) selectFile(d *draft) (name string, err error) {
 	backends := d.passwordTables(c.Backend)
+	if c.Web {
+		file, ok := d.fileOf("web.passwords")
+		if !ok {
+			return "", errors.New(`the web UI has no password file; add "passwords: web-users" to the web section of the configuration`)
+		}
+		backends = map[string]string{file: "web"}
+	}
 	for file := range backends {
 		name = file
 	}
@@ -62,7 +70,9 @@ func (c passwordTableFlags) selectFile(d *draft) (name string, err error) {
 		return "", errors.New(`the configuration has no password file; add "lookups: [{name: passwords, file: passwords}]" and ` +
 			`"logins: [{name: people, password: lookups.passwords.get(login)}]", as quorumta init --submission does`)
 	case len(backends) > 1:
-		return "", cli.UsageError{Text: "there are several password tables; use --backend with one of " + strings.Join(slices.Sorted(maps.Values(backends)), ", ")}
+		return "", cli.UsageError{
+			Text: "there are several password tables; use --backend with one of " + strings.Join(slices.Sorted(maps.Values(backends)), ", "),
+		}
 	case !filepath.IsLocal(name):
 		return "", fmt.Errorf("the password table %s is outside the configuration's directory, so it cannot be pushed; move it there and name it by a relative path", name)
 	}
@@ -79,6 +89,10 @@ func (c passwordTableFlags) load(d *draft) (name string, text []byte, err error)
 		return "", nil, fmt.Errorf("the checkout lacks %s, and pushing a new file would replace all of the cluster's users in it; run the command on a node without --dir, or add the file", name)
 	}
 	text, err = d.readFile(name)
+	// A node-specific setting can name a file that the cluster's version lacks. A new one would replace its users.
+	if own, _ := os.ReadFile(filepath.Join(filepath.Dir(d.file.Path()), name)); err == nil && len(text) == 0 && len(own) > 0 && c.Web {
+		return "", nil, fmt.Errorf("the cluster's configuration does not include this node's %s yet; first run quorumta apply", name)
+	}
 	return name, text, err
 }
 
@@ -255,6 +269,9 @@ func (c *userAddCmd) Run(ctx context.Context, s cli.Streams) error {
 	if err != nil {
 		return err
 	}
+	if c.Web && !c.JSON {
+		fmt.Fprintln(s.Err, "a web user needs a role in web.roles or in an application's team; quorumta cluster access list shows it")
+	}
 	return r.print(s, c.JSON, "added user "+name)
 }
 
@@ -301,7 +318,7 @@ type userRemoveCmd struct {
 
 // Help implements kong.HelpProvider.
 func (*userRemoveCmd) Help() string {
-	return whereToRunHelp + " A rollback or push that would restore the user needs --force."
+	return whereToRunHelp + " A rollback or push that would restore the user needs --accept restore-credentials."
 }
 
 // Run removes a user from the password table.

@@ -43,7 +43,7 @@ func (o *operator) expectRefusal(cause string, fields ...string) {
 func (o *operator) confirmRepeatedly(reason, want string) {
 	o.t.Helper()
 	o.fillIn("why", reason)
-	o.submitTwice("form.panel")
+	o.submitTwice("form.panel button")
 	o.click("form.panel button")
 	o.await("the result", o.text, []string{want}, "Not changed")
 }
@@ -87,7 +87,8 @@ func TestActionsHappenOnceToWhatWasConfirmed(t *testing.T) {
 	o.confirmRepeatedly("once-bulk", "Removed: 3 messages")
 	o.do(chromedp.Evaluate[chromedp.Void]("history.back()"))
 	o.await("the previous page", o.text, []string{"There is nothing to remove"})
-	o.do(chromedp.Navigate(s.URL(s.Cluster.Nodes[2])+"/messages"), chromedp.Evaluate[chromedp.Void](fmt.Sprintf(`document.getElementById("main").innerHTML = %q`, form)))
+	o.do(chromedp.Navigate(s.URL(s.Cluster.Nodes[2])+"/messages"),
+		chromedp.Evaluate[chromedp.Void](fmt.Sprintf(`document.getElementById("main").innerHTML = %q`, form)))
 	o.click("form.panel button")
 	o.await("the result on another node", o.text, []string{"Removed: 3 messages"}, "Not changed")
 	o.expectRecord("removed once-bulk", 3)
@@ -124,7 +125,8 @@ func (o *operator) suppress(addresses ...string) {
 	body, err := json.Marshal(map[string]any{"key": "once", "from": "news@" + acceptingDomain, "to": addresses, "subject": "News", "text": "Hello."})
 	o.must(err)
 	testenv.Retry(o.t, browserTimeout, 250*time.Millisecond, func() error {
-		r, err := http.NewRequestWithContext(o.t.Context(), http.MethodPost, "http://"+offsetPort(o.node.SMTP, apiPortOffset)+"/v1/MessageSend", bytes.NewReader(body))
+		r, err := http.NewRequestWithContext(o.t.Context(), http.MethodPost,
+			"http://"+offsetPort(o.node.SMTP, apiPortOffset)+"/v1/MessageSend", bytes.NewReader(body))
 		o.must(err)
 		r.Header = http.Header{"Authorization": {"Bearer " + key}, "Content-Type": {"application/json"}}
 		response, err := http.DefaultClient.Do(r)

@@ -51,7 +51,7 @@ func TestFiguresCountAnOperatorsBounces(t *testing.T) {
 	b.awaitRow(base+"/senders?last=hour&order=failed", sender, map[string]string{"Recipients": "3", "Delivered": "0", "Failed": "3"})
 	b.awaitRow(base+"/senders?last=hour", "<> (null sender)", nil)
 	b.do(chromedp.Navigate(base + "/charts?of=sender&last=hour&name=" + sender))
-	b.awaitText("3 accepted, 0 delivered")
+	b.awaitText("3 recipients, 0 delivered")
 	b.awaitText("3 failed")
 	b.do(chromedp.Navigate(base + "/app/shop"))
 	b.awaitText("are waiting. They are retried")

@@ -75,7 +75,8 @@ func (h *nextHops) EditConfig(config []byte) []byte {
   - {name: scene, if: 'rcpt.domain in [%q, %q, %q, %q]', hosts: [%q]}
 `, unreachableDomain, h.unreachable, acceptingDomain, fullMailboxDomain, rejectingDomain, slowDomain, h.listener.Addr())
 	config = bytes.Replace(config, []byte("history: 7d"), []byte("history: 7d, content: 1d"), 1)
-	config = bytes.Replace(config, []byte("\n  rcpt:"), fmt.Appendf(nil, "\n  rcpt:\n    - {name: listed, if: sender.domain == %q, do: reject}\n#", blockedSenderDomain), 1)
+	config = bytes.Replace(config, []byte("\n  rcpt:"),
+		fmt.Appendf(nil, "\n  rcpt:\n    - {name: listed, if: sender.domain == %q, do: reject}\n#", blockedSenderDomain), 1)
 	i := bytes.Index(config, []byte("\nrouters:"))
 	if i < 0 {
 		return config

@@ -61,7 +61,8 @@ func startNamedNodes(t *testing.T) *namedNodes {
 		Edit: func(name string, config []byte) []byte {
 			own[name].Write(t, filepath.Join(dir, "nodes", name, "mx.pem"), filepath.Join(dir, "nodes", name, "mx.key"))
 			smtp := smtpAddress(config)
-			return fmt.Appendf(config, "web: {listen: %q, url: %q}\ndkim: [{name: ours, selector: '\"s1\"', key: '%q'}]\n", webAddress(smtp), originOf(name, smtp), signer)
+			return fmt.Appendf(config, "web: {listen: %q, url: %q}\ndkim: [{name: ours, selector: '\"s1\"', key: '%q'}]\n",
+				webAddress(smtp), originOf(name, smtp), signer)
 		},
 	})
 	o.must(err)
@@ -117,18 +118,6 @@ func (b *browser) awaitUpdate() {
 	b.awaitScript(`document.getElementById("asof").textContent !== ""`)
 }
 
-// checkPhoneLayout checks the height of the header on a phone, and that the page fits even if its text is enlarged.
-func (b *browser) checkPhoneLayout(page string) {
-	b.t.Helper()
-	b.do(chromedp.EmulateViewport(380, 800))
-	header := b.read(chromedp.Evaluate[float64](`document.querySelector("header").offsetHeight`))
-	b.do(chromedp.EmulateViewport(250, 530))
-	width := b.read(chromedp.Evaluate[float64]("document.documentElement.scrollWidth"))
-	if header > 160 || width > 250 {
-		b.t.Errorf("%s: the header is %g of 800 pixels high, and with enlarged text the page is %g of 250 pixels wide", page, header, width)
-	}
-}
-
 // floatingAddress forwards connections to the web UI of the node that holds it.
 type floatingAddress struct {
 	mu     sync.Mutex // guards the fields below
@@ -174,6 +163,7 @@ func TestLivePagesOnNodesWithTheirOwnNames(t *testing.T) {
 	message := c.checkUpdatesAfterClicks()
 	c.checkFloatingAddress()
 	c.checkFailover(message)
+	c.checkDraftFailover()
 }
 
 // checkUpdatesAfterClicks follows a delivery on a page whose controls have been used, and returns its path.

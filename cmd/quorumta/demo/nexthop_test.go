@@ -10,6 +10,7 @@ import (
 // nextHop is an SMTP server whose reply to RCPT a test can change.
 type nextHop struct {
 	address   string
+	server    *smtptest.NextHop
 	rcptReply atomic.Value // a string
 }
 
@@ -28,7 +29,7 @@ func startSmarthost(t *testing.T, user, password string) *nextHop {
 }
 
 func serveNextHop(t *testing.T, server *smtptest.NextHop) *nextHop {
-	h := new(nextHop)
+	h := &nextHop{server: server}
 	server.OnRcpt = func(smtptest.Message, string) error {
 		if line, _ := h.rcptReply.Load().(string); line != "" {
 			return smtptest.ReplyError(line)

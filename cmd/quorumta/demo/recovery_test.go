@@ -62,9 +62,9 @@ func TestNextHopIsUnknownUntilItRecovers(t *testing.T) {
 	o.do(follow(`a[href^="/act/reroute"]`))
 	o.do(chromedp.SendKeys(chromedp.CSS("#hosts"), backup.address), chromedp.SendKeys(chromedp.CSS("#why"), "it refuses"), follow("form.panel button"))
 	o.awaitText("Rerouted: 12 messages")
-	unknown := []string{"The last attempt at " + hop + " failed; the current state is unknown", "421 4.3.2"}
-	o.awaitPage("/sites", unknown)
-	o.awaitPage("/site/"+hop, unknown, "Idle", "No mail has recently been deferred")
+	unknown := "The last attempt at " + hop + " failed; the current state is unknown"
+	o.awaitPage("/sites", []string{unknown, "the server is not accepting mail"})
+	o.awaitPage("/site/"+hop, []string{unknown, "421 4.3.2"}, "Idle", "No mail has recently been deferred")
 	o.awaitCommand("site list", []string{"unknown: its last attempt failed"})
 
 	repaired.Store(true)

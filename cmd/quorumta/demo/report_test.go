@@ -67,7 +67,8 @@ func startTeamNode(t *testing.T) string {
 // download returns the status, Content-Disposition and body of the URL that a JavaScript expression yields.
 func (b *browser) download(expression string) string {
 	b.t.Helper()
-	return b.read(chromedp.Evaluate[string](`fetch(`+expression+`).then(async r => r.status + " " + r.headers.get("Content-Disposition") + " " + await r.text())`,
+	return b.read(chromedp.Evaluate[string](`fetch(`+expression+
+		`).then(async r => r.status + " " + r.headers.get("Content-Disposition") + " " + await r.text())`,
 		chromedp.EvalAwaitPromise))
 }
 
@@ -88,16 +89,17 @@ func TestReportPage(t *testing.T) {
 		name, chart string
 		width       int64
 		unlimited   bool
-	}{{"lena", "6 accepted, 6 delivered.", 1400, true}, {"max", "4 accepted, 4 delivered.", 380, false}} {
-		b.do(chromedp.EmulateViewport(user.width, 800), theme(user.width), chromedp.Navigate(base+"/login"),
+	}{{"lena", "6 recipients, 6 delivered.", 1400, true}, {"max", "4 recipients, 4 delivered.", 380, false}} {
+		b.do(chromedp.Navigate(base + "/login"))
+		b.checkLayout("the login form", axe)
+		b.do(chromedp.EmulateViewport(user.width, 800),
 			chromedp.SendKeys(chromedp.CSS("#name"), user.name), chromedp.SendKeys(chromedp.CSS("#password"), "secret"), follow("form.login button"))
-		b.awaitText("Log out")
-		b.click(`nav a[href="/report"]`)
+		b.useMenu("/report")
 		b.awaitText(user.chart)
-		sideways := b.scrollsSideways()
-		if found := b.violations(axe); len(found) > 0 || sideways {
-			t.Errorf("%s: the page has the violations %q, and scrolls sideways: %t", user.name, found, sideways)
+		if b.read(chromedp.Evaluate[bool](`document.querySelector('nav a[href="/config"], nav a[href="/transcripts"]') !== null`)) {
+			t.Errorf("%s: the menu offers a page that a viewer may not open", user.name)
 		}
+		b.checkLayout(user.name+"’s report", axe)
 		csv := b.download(submittedBy("Download CSV"))
 		if !strings.Contains(csv, ",shop,2,4,4,0,0,0,") || strings.Contains(csv, "billing") != user.unlimited || b.hasText("billing") != user.unlimited {
 			t.Errorf("%s: the page or its CSV has the wrong applications: %s", user.name, csv)
@@ -122,6 +124,6 @@ func TestReportPage(t *testing.T) {
 		b.click(`form[action="/report"] button`)
 		b.awaitText("No mail was counted in this month.")
 		b.awaitText("Mail from shop")
-		b.click(`a[href="/leave"]`)
+		b.useMenu("/leave")
 	}
 }

@@ -18,7 +18,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
 
 	"quorumta/internal/testenv"
@@ -29,8 +28,8 @@ var updateScreenshots = flag.Bool("screenshots", false, "write the screenshots o
 
 const (
 	// screenshotWidth is the width of the browser window in pixels.
-	screenshotWidth = 1200
-	// chartSpan is the time that the overview's first chart covers.
+	screenshotWidth = desktopWidth
+	// chartSpan is the time that the overview's chart covers.
 	chartSpan = 15 * time.Minute
 	// deferredUser begins the addresses that a next hop of startDeferringHop defers.
 	deferredUser = "deferred"
@@ -45,17 +44,19 @@ func TestScreenshots(t *testing.T) {
 		dir = "../../../docs/images"
 	}
 	b, s := browse(t), stage(t)
-	b.do(chromedp.EmulateViewport(screenshotWidth, 600), screenshotTheme())
+	b.do(chromedp.EmulateViewport(screenshotWidth, 600), colorScheme("light"))
 	b.logIn(s)
 	const sender = "accounts@" + acceptingDomain // the background traffic does not use this address
-	b.send(s, sampleMessage{From: sender, To: []string{"maria@" + fullMailboxDomain, "lena@" + acceptingDomain, "tom@" + acceptingDomain}, Subject: "Invoice 2218"})
+	b.send(s, sampleMessage{
+		From: sender, To: []string{"maria@" + fullMailboxDomain, "lena@" + acceptingDomain, "tom@" + acceptingDomain}, Subject: "Invoice 2218",
+	})
 	b.reloadUntil(s.URL(s.firstRunningNode())+"/messages?q=from:"+sender, "Mailbox is full")
 	b.click(".mail a")
 	b.awaitText("Delivered to 2 other recipients")
 	b.awaitText("Route for")
 	b.screenshot(filepath.Join(dir, "web-message.png"))
 
-	b.reloadUntil(s.URL(s.firstRunningNode())+"/", "is refusing connections", fullMailboxDomain, "median latency")
+	b.reloadUntil(s.URL(s.firstRunningNode())+"/", "is refusing connections", fullMailboxDomain)
 }
 
 // TestScreenshotsOfTheOverview checks and captures the overview on a normal day, and while a next hop accepts no mail.
@@ -70,7 +71,7 @@ func TestScreenshotsOfTheOverview(t *testing.T) {
 			routeTo("partner", startDeferringHop(t, "451 4.7.1 Greylisted, try again later"), ""))
 	}
 	o := operate(t, t.TempDir(), 3, withRouters("", routers...))
-	o.do(screenshotTheme())
+	o.do(colorScheme("light"))
 	send := func() {
 		for i := range 18 {
 			o.mail(sender, fmt.Sprint("user", i, "@customers.example"))
@@ -102,22 +103,14 @@ func TestScreenshotsOfTheOverview(t *testing.T) {
 	o.awaitCommand("cluster status", verdict, "Mail is flowing")
 	o.await("the overview", o.text, verdict, "Mail is flowing")
 	testenv.WaitFor(t, browserTimeout, "the live chart shows deferred mail", func() bool {
-		bars := o.read(chromedp.Evaluate[string](`document.querySelector("svg .waits").getAttribute("d") ?? ""`))
+		bars := o.read(chromedp.Evaluate[string](`document.querySelector("svg.deferred path").getAttribute("d") ?? ""`))
 		return bars != ""
 	})
 	capture("web-outage.png")
 }
 
-// screenshotTheme selects the light color scheme and reduced motion, without which live updates are highlighted.
-func screenshotTheme() chromedp.Action[chromedp.Void] {
-	return emulateMedia(
-		&emulation.MediaFeature{Name: "prefers-color-scheme", Value: "light"},
-		&emulation.MediaFeature{Name: "prefers-reduced-motion", Value: "reduce"},
-	)
-}
-
-// overviewTopPixels is the height of the overview down to the end of its notices, which the README shows.
-const overviewTopPixels = 740
+// overviewTopPixels is the height of the overview down to the end of its queue, which the README shows.
+const overviewTopPixels = 848
 
 // cropImage writes the top of a screenshot to another file.
 func cropImage(t *testing.T, from, to string, heightPixels int) {

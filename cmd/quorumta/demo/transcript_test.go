@@ -56,7 +56,8 @@ func TestTranscripts(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	routers := withRouters("transports: [{name: isp, smtp: {auth: {user: relay, password: outdated, over: clear}}}]\n", routeTo("isp", isp.address, ", transport: isp"))
+	routers := withRouters("transports: [{name: isp, smtp: {auth: {user: relay, password: outdated, over: clear}}}]\n",
+		routeTo("isp", isp.address, ", transport: isp"))
 	o := operate(t, filepath.Join(dir, "nodes"), 3, func(config []byte) []byte {
 		return fmt.Appendf(routers(config), "api: {listen: %q, keys: %q}\n", offsetPort(smtpAddress(config), apiPortOffset), filepath.Join(dir, "keys"))
 	}, fmt.Sprintf("passwords: %q", filepath.Join(dir, "people")), "teams: [{applications: [shop], operator: [max]}]")
@@ -79,9 +80,9 @@ func (o *operator) watchPrinter(axe string) string {
 	const printer = "127.0.5.1"
 	nodes := o.stage.Cluster.Nodes
 	o.talk(printer, nodes[1], "EHLO printer", "RCPT TO:<ann@corp.example>")
-	o.awaitPage("/messages?q="+printer, []string{"The session failed", "503 5.5.1 Send MAIL first"})
+	o.awaitPage("/messages?q="+printer, []string{"The session failed", "Send MAIL first"})
 	o.capture("failed session")
-	o.click(`a[href^="/transcripts"]`)
+	o.click(`main a[href^="/transcripts"]`)
 	o.checkLayout("transcript form", axe)
 	o.click("form.panel button")
 	o.await("the transcript", o.text, []string{"Capturing on n1, n2, n3", "Waiting for a matching session"})
@@ -96,18 +97,6 @@ func (o *operator) watchPrinter(axe string) string {
 	location := o.read(chromedp.Location())
 	o.awaitCommand("transcript --show "+path.Base(location), want)
 	return path.Base(location)
-}
-
-// checkLayout checks that the open page is accessible and fits a phone and a desktop.
-func (o *operator) checkLayout(name, axe string) {
-	for _, width := range []int64{380, screenshotWidth} {
-		o.do(chromedp.EmulateViewport(width, 600), theme(width))
-		sideways := o.scrollsSideways()
-		if violations := o.violations(axe); sideways || len(violations) > 0 {
-			o.t.Errorf("%s at %d pixels: scrolls sideways: %t; violations: %q", name, width, sideways, violations)
-		}
-		o.capture(fmt.Sprint(name, " ", width))
-	}
 }
 
 // watchNextHop follows a failing login on the command line, and ends the capture with an interrupt.

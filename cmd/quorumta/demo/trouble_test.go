@@ -18,6 +18,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
+	"quorumta/admin/api"
 	"quorumta/bench/harness"
 	"quorumta/internal/testenv"
 )
@@ -148,7 +149,7 @@ func (o *operator) endure(all ...trouble) {
 	for _, x := range all {
 		o.t.Log(x.name)
 		x.cause()
-		o.await("the overview", o.text, x.overview)
+		o.await("the overview", o.text, x.overview, "shard", "Shard", "550 5.", "451 4.", "452 4.", "535 5.", "queue retry")
 		o.awaitCommand(x.command, []string{x.want})
 		o.capture(x.name)
 		if x.inspect != nil {
@@ -188,7 +189,7 @@ func TestOverviewReportsReplies(t *testing.T) {
 	}
 	o.endure(trouble{
 		name: "host rejects everything", cause: func() { big.setRcptReply(blocked); three("") },
-		overview: []string{big.address + " (next hop for big.example) is rejecting mail", blocked, "suspend or reroute the destination"},
+		overview: []string{big.address + " (next hop for big.example) is rejecting mail", "Your address is on a block list", "suspend or reroute the destination"},
 		command:  "site list", want: "rejecting mail: 127.0.0.1: " + blocked,
 		inspect: func() {
 			o.awaitPage("/site/big.example", []string{"Recent mail to big.example failed", blocked})
@@ -197,7 +198,7 @@ func TestOverviewReportsReplies(t *testing.T) {
 		repair: func() { big.setRcptReply(""); o.mail(sender, "user@big.example") },
 	}, trouble{
 		name: "host defers everything", cause: func() { big.setRcptReply(busy); three(sender) },
-		overview: []string{"is deferring mail", "3 messages wait", busy, "contact the host’s administrator"},
+		overview: []string{"is deferring mail", "3 messages wait", "Our database is down", "contact the host’s administrator"},
 		command:  "site list", want: "deferring mail: 127.0.0.1: " + busy,
 		repair: func() { big.setRcptReply(""); o.run("queue retry --all") },
 	}, trouble{
@@ -227,13 +228,16 @@ func TestOverviewReportsConfigurationErrors(t *testing.T) {
 	plain := startNextHop(t)
 	dir := t.TempDir()
 	invalid, key := testenv.ReserveAddress(t).String(), filepath.Join(dir, "shop.example.key")
-	o := operate(t, filepath.Join(dir, "nodes"), 1, withRouters(fmt.Sprintf(`transports: [{name: isp, smtp: {auth: {user: relay, password: outdated, over: clear}}}]
+	o := operate(t, filepath.Join(dir, "nodes"), 1,
+		withRouters(fmt.Sprintf(`transports: [{name: isp, smtp: {auth: {user: relay, password: outdated, over: clear}}}]
 dkim: [{name: news, if: sender.local == "news", selector: '"s1"', key: '"%s/" + from.domain + ".key"'}]
 `, dir), routeTo("isp", isp.address, ", transport: isp"), routeTo("typo", invalid, ""), routeTo("secure", plain.address, ", tls: require")))
 	o.endure(trouble{
 		name: "wrong smarthost password", cause: func() { o.mail(sender, "bob@isp.example") },
-		overview: []string{"Mail is being accepted, but not delivered", "does not accept the relay credentials", "535 5.7.8", "Correct the user name and password"},
-		command:  "site list", want: "535 5.7.8",
+		overview: []string{
+			"Mail is being accepted, but not delivered", "does not accept the relay credentials", "Wrong password", "Correct the user name and password",
+		},
+		command: "site list", want: "535 5.7.8",
 		repair: func() { o.reconfigure("outdated", "right"); o.run("queue retry --all") },
 	}, trouble{
 		name: "wrong smarthost address", cause: func() { o.mail(sender, "bob@typo.example") },
@@ -289,7 +293,15 @@ func TestOverviewReportsFullDisk(t *testing.T) {
 
 func TestOverviewReportsNodeFailures(t *testing.T) {
 	t.Parallel()
-	o := operate(t, t.TempDir(), 3, func(config []byte) []byte { return config })
+	unused := startNextHop(t)
+	o := operate(t, t.TempDir(), 3, withRouters("", routeTo("unused", unused.address, "")))
+	o.do(chromedp.EmulateViewport(1280, 800))
+	o.awaitCard("#nodes", []string{"The cluster can lose any one node.", "n1", "n2", "n3"}, "Down")
+	_, port, _ := strings.Cut(unused.address, ":")
+	o.awaitCard("#next-hops li:has(a[href*='"+port+"'])", []string{unused.address, "No result yet", "No messages wait"})
+	o.awaitCard("#applications", []string{"No application needs attention."})
+	o.awaitFirstScreen("h1", "#nodes", "#next-hops", "#applications", "#flow svg")
+	o.awaitCommand("cluster status", []string{"The cluster can lose any one node.", unused.address, "no result yet", "certificate for clients on n1"})
 	others := o.stage.Cluster.Nodes[1:]
 	restart := func() {
 		for _, n := range others {
@@ -301,20 +313,45 @@ func TestOverviewReportsNodeFailures(t *testing.T) {
 	o.endure(trouble{
 		name:     "node down",
 		cause:    func() { o.watchFailover(others[1].Kill) },
-		overview: []string{"Node n3 is gone", "Start the node or"},
+		overview: []string{"Node n3 is gone", "Start the node or", "The cluster cannot lose another node."},
 		command:  "cluster status", want: "Node n3 is gone",
 		repair: func() {
 			o.endure(trouble{
 				name: "lost quorum", cause: others[0].Kill, repair: restart,
-				overview: []string{"The cluster is not accepting mail", "The remaining nodes have no quorum", "Start the node or"},
-				command:  "cluster status", want: "The remaining nodes have no quorum",
+				overview: []string{"The cluster is not accepting mail", "has lost its quorum", "The remaining nodes have no quorum", "Start the node or"},
+				command:  "cluster status", want: "Shard 1 has no leader",
+				inspect: func() {
+					o.await("the notices about the quorum", func() string {
+						titles := `[...document.querySelectorAll(".todo > li b.s")].map(b => b.innerText).join("|")`
+						return o.read(chromedp.Evaluate[string](titles))
+					}, []string{"has lost its quorum"}, "is gone", "no leader", "cannot accept mail")
+					o.awaitFirstScreen("h1", "#attention li", "#nodes", "#next-hops")
+				},
 			})
 		},
 	})
 }
 
-// watchFailover sends mail through all nodes, calls fail, and goes on until the overview's live chart shows the
-// failover.
+// awaitCard waits for the text of a part of the open page.
+func (o *operator) awaitCard(selector string, want []string, unwanted ...string) {
+	o.t.Helper()
+	o.await(selector, func() string {
+		return o.read(chromedp.Evaluate[string](fmt.Sprintf(`document.querySelector(%q)?.innerText ?? ""`, selector)))
+	}, want, unwanted...)
+}
+
+// awaitFirstScreen waits until the first match of each selector can be seen without scrolling.
+func (o *operator) awaitFirstScreen(selectors ...string) {
+	o.t.Helper()
+	for _, selector := range selectors {
+		script := fmt.Sprintf(`(bottom => bottom <= innerHeight ? "visible" : "ends at " + bottom)(
+			document.querySelector(%q)?.getBoundingClientRect().bottom + scrollY)`, selector)
+		o.await(selector, func() string { return o.read(chromedp.Evaluate[string](script)) }, []string{"visible"})
+	}
+}
+
+// watchFailover sends mail through all nodes, calls fail, and goes on until the live chart shows the failover. It
+// then returns to the overview.
 func (o *operator) watchFailover(fail func()) {
 	o.t.Helper()
 	send := func() string {
@@ -323,7 +360,9 @@ func (o *operator) watchFailover(fail func()) {
 		}
 		return o.text()
 	}
-	o.await("the overview", send, []string{"Recipients per second, last 2 minutes", "Peak"})
+	o.do(chromedp.Navigate(o.stage.URL(o.node) + "/charts?last=" + api.PeriodLive))
+	defer o.do(chromedp.Navigate(o.stage.URL(o.node) + "/"))
+	o.await("the charts", send, []string{"Recipients per second, last 2 minutes", "Peak"})
 	marks := chromedp.Evaluate[int](`document.querySelectorAll("svg .change")[1].getAttribute("d").split("M").length`)
 	before := o.read(marks)
 	fail()

@@ -156,7 +156,7 @@ func (s *webDemo) LoginLink(ctx context.Context) (string, error) {
 
 // buttonsTemplate renders the buttons that kill and start nodes, which appear above every page.
 const buttonsTemplate = `<aside class="acts" aria-label="Demo"><form method="post" action="/demo" class="acts">{{range .}}
-<button name="{{if .Running}}kill{{else}}start{{end}}" value="{{.Name}}"{{if .Running}} class="grave"{{end}}>{{if .Running}}Kill{{else}}Start{{end}} {{.Name}}</button>{{end}}</form></aside>`
+<button name="{{if .IsRunning}}kill{{else}}start{{end}}" value="{{.Name}}"{{if .IsRunning}} class="grave"{{end}}>{{if .IsRunning}}Kill{{else}}Start{{end}} {{.Name}}</button>{{end}}</form></aside>`
 
 // Handler returns a reverse proxy to the web UI of a running node, with the demo's buttons added. Visitors are
 // logged in automatically.
@@ -213,7 +213,7 @@ func (s *webDemo) renderButtons() []byte {
 	return b.Bytes()
 }
 
-// injectButtons inserts the demo's buttons above the header of an HTML response.
+// injectButtons inserts the demo's buttons above the content of an HTML response.
 func (s *webDemo) injectButtons(r *http.Response) error {
 	if !strings.HasPrefix(r.Header.Get("Content-Type"), "text/html") {
 		return nil
@@ -223,7 +223,7 @@ func (s *webDemo) injectButtons(r *http.Response) error {
 		return err
 	}
 	_ = r.Body.Close()
-	if i := bytes.Index(text, []byte("<header>")); i >= 0 {
+	if i := bytes.Index(text, []byte("<main ")); i >= 0 {
 		text = slices.Concat(text[:i], s.renderButtons(), text[i:])
 	}
 	r.Body = io.NopCloser(bytes.NewReader(text))

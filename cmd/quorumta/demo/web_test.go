@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -13,17 +12,16 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/chromedp/cdproto"
-	"github.com/chromedp/cdproto/cdp"
-	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 
 	"quorumta/bench/harness"
 	"quorumta/internal/testenv"
+	"quorumta/internal/timeutil"
 )
 
 // shared is the cluster used by all tests in this file, because it takes seconds to start.
@@ -79,11 +77,14 @@ type browser struct {
 	// complaints holds the page's console messages and exceptions.
 	mu         sync.Mutex
 	complaints []string
+	// dialogs counts the times that the browser has asked before leaving a page.
+	dialogs atomic.Int64
 }
 
 func browse(t *testing.T, more ...chromedp.ExecAllocatorOption) *browser {
 	t.Helper()
-	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(testenv.RequireProgram(t, "chromium", "chromium")), chromedp.NoSandbox, chromedp.StartTimeout(browserTimeout),
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(testenv.RequireProgram(t, "chromium", "chromium")),
+		chromedp.NoSandbox, chromedp.StartTimeout(browserTimeout),
 		chromedp.DisableGPU, chromedp.Flag("disable-lcd-text", true), chromedp.Flag("disable-features", disabledFeatures))
 	allocated, cancel := chromedp.NewExecAllocator(t.Context(), append(options, more...)...)
 	t.Cleanup(cancel)
@@ -130,6 +131,7 @@ func (b *browser) try[T any](action chromedp.Action[T]) (T, error) {
 			var zero T
 			return zero, err
 		}
+		b.acceptDialogs()
 	}
 	ctx, cancel := context.WithTimeout(b.ctx, browserTimeout)
 	defer cancel()
@@ -191,17 +193,29 @@ func follow(selector chromedp.CSS) chromedp.Action[chromedp.Void] {
 	})
 }
 
-// clickLive clicks an element. It looks for it again if a live update has replaced it before the click.
+// clickScript clicks the element that a selector matches, and reports false if it is missing, hidden or covered.
+const clickScript = `(() => {
+	const element = document.querySelector(%q);
+	element?.scrollIntoView({ block: "center", behavior: "instant" });
+	const box = element?.getClientRects()[0];
+	if (!box || !element.contains(document.elementFromPoint(box.x + box.width / 2, box.y + box.height / 2))) return false;
+	element.click();
+	return true;
+})()`
+
+// clickLive clicks an element as soon as a user could. It finds and clicks it in one script, because a live update
+// could otherwise move or replace it in between.
 func clickLive(selector chromedp.CSS) chromedp.Action[chromedp.Void] {
-	const maxTries = 10
-	return chromedp.Func(func(ctx context.Context, tab *chromedp.Target) (err error) {
-		for range maxTries {
-			_, err = chromedp.Click(selector)(ctx, tab)
-			if _, isStale := errors.AsType[*cdproto.Error](err); !isStale {
-				break
+	return chromedp.Func(func(ctx context.Context, tab *chromedp.Target) error {
+		for {
+			clicked, err := chromedp.Evaluate[bool](fmt.Sprintf(clickScript, string(selector)))(ctx, tab)
+			if clicked || err != nil {
+				return err
+			}
+			if !timeutil.Sleep(ctx, 20*time.Millisecond) {
+				return fmt.Errorf("cannot click %s: %w", selector, ctx.Err())
 			}
 		}
-		return err
 	})
 }
 
@@ -233,125 +247,20 @@ func (b *browser) deliver(s *webDemo, l sampleMessage) (page string) {
 // sceneVerdict starts the overview while all shards work. One next hop of the scene is always down.
 const sceneVerdict = "Mail is being accepted, but not delivered to"
 
-func TestPagesRenderAndAreAccessible(t *testing.T) {
-	b, s := browse(t), stage(t)
-	b.logIn(s)
-	message := b.deliver(s, sampleMessage{From: "pages@" + acceptingDomain, To: []string{"maria@" + fullMailboxDomain, "lena@" + acceptingDomain}, Subject: "Invoice 2218"})
-	base := s.URL(s.firstRunningNode())
-	axe := axeSource(t)
-	for _, page := range []struct{ at, want string }{
-		{base + "/", sceneVerdict},
-		{base + "/messages", "Search examples"},
-		{base + "/messages?q=" + fullMailboxDomain, "452 4.2.2 Mailbox is full"},
-		{message, "Deferred for maria@campus.example: the mailbox is full"},
-		{base + "/sites", "Active destinations"},
-		{base + "/site/" + unreachableDomain, "connection refused"},
-		{base + "/cluster", "can be stopped safely"},
-		{base + "/apps", "1 webhook is failing"},
-		{base + "/app/shop", "Webhook orders of shop is failing"},
-		{base + "/act/hold?id=" + path.Base(message), "Other operators can read this later."},
-		{base + "/act/edit?id=" + path.Base(message), "The recipients that are still queued"},
-		{base + "/act?q=" + fullMailboxDomain, "Choose an action"},
-		{base + "/site/" + unreachableDomain + "/suspend", "Duration"},
-		{base + "/node/n2/stop", "Safe to stop?"},
-		{base + "/charts?last=hour", "Recipients per minute"},
-		{base + "/charts?of=domain&name=" + fullMailboxDomain + "&last=week", "Mail to campus.example in the last week"},
-		{base + "/senders", "pages@" + acceptingDomain},
-		{base + "/messages?q=is:refused", "was rejected by the rule “listed”"},
-		{base + "/audit?class=admin", "Created a web UI login link"},
-		{base + "/site/new.example/reroute", "Next hops"},
-		{base + "/login", "Password login is not configured."},
-		{base + "/messages?q=mraia@" + fullMailboxDomain, "Did you mean maria@campus.example?"},
-	} {
-		for _, size := range [][2]int64{{1400, 900}, {380, 800}} {
-			b.do(chromedp.EmulateViewport(size[0], size[1]), theme(size[0]), chromedp.Navigate(page.at))
-			for deadline := time.Now().Add(browserTimeout); strings.Contains(page.at, "/messages?") && !b.hasText(page.want) && time.Now().Before(deadline); {
-				b.do(chromedp.Reload()) // the page does not refresh itself, and a busy node offers no suggestions
-			}
-			b.awaitText(page.want)
-			if b.scrollsSideways() {
-				t.Errorf("%s scrolls sideways at %d pixels", page.at, size[0])
-			}
-			for _, v := range b.violations(axe) {
-				t.Errorf("%s at %d pixels: %s", page.at, size[0], v)
-			}
-		}
-		b.checkPhoneLayout(page.at)
-	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for _, c := range b.complaints {
-		t.Errorf("unexpected console message: %s", c)
-	}
-}
-
-// scrollsSideways reports whether the page is wider than the window.
-func (b *browser) scrollsSideways() bool {
-	b.t.Helper()
-	return b.read(chromedp.Evaluate[bool]("document.documentElement.scrollWidth > innerWidth"))
-}
-
-// theme selects the light color scheme for wide pages and the dark one for narrow pages.
-func theme(width int64) chromedp.Action[chromedp.Void] {
-	scheme := "light"
-	if width < 760 {
-		scheme = "dark"
-	}
-	return emulateMedia(&emulation.MediaFeature{Name: "prefers-color-scheme", Value: scheme})
-}
-
-// emulateMedia sets the features that the page's CSS media queries see.
-func emulateMedia(features ...*emulation.MediaFeature) chromedp.Action[chromedp.Void] {
-	return chromedp.Func(func(ctx context.Context, tab *chromedp.Target) error {
-		_, err := cdp.Call(ctx, tab, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: features})
-		return err
-	})
-}
-
-// violations returns the page's serious and critical accessibility violations, as found by axe-core.
-func (b *browser) violations(axe string) []string {
-	b.t.Helper()
-	return b.read(chromedp.Evaluate[[]string](axe+`; axe.run({resultTypes: ["violations"]}).then(r => r.violations.filter(v => v.impact === "serious" || v.impact === "critical")
-			.map(v => v.id + ": " + v.nodes.map(n => n.html).join(" ")))`, chromedp.EvalAwaitPromise))
-}
-
-// The accessibility check detects violations that are planted in a page.
-func TestAccessibilityCheckFindsPlantedViolations(t *testing.T) {
-	axe := axeSource(t)
-	b, s := browse(t), stage(t)
-	b.logIn(s)
-	for defect, plant := range map[string]string{
-		"image-alt":      `const x = new Image(); x.src = "/look/icon.svg"; main.append(x)`,
-		"label":          `main.append(document.createElement("input"))`,
-		"color-contrast": `const x = document.createElement("p"); x.textContent = "pale"; x.className = "pale"; main.append(x); x.style.color = "rgb(200, 200, 200)"; x.style.background = "rgb(255, 255, 255)"`,
-	} {
-		b.do(chromedp.Navigate(s.URL(s.firstRunningNode())+"/messages"), chromedp.Evaluate[chromedp.Void](`{ const main = document.getElementById("main"); `+plant+` }`))
-		if found := b.violations(axe); len(found) != 1 || !strings.HasPrefix(found[0], defect+": ") {
-			t.Errorf("planted %s, but axe-core found %q", defect, found)
-		}
-	}
-}
-
-// axeSource returns the source of axe-core, which checks pages for accessibility.
-func axeSource(t *testing.T) string {
-	t.Helper()
-	text, err := os.ReadFile(filepath.Join(testenv.InstallNPMPackage(t, "axe-core@4"), "axe-core/axe.min.js"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
-}
-
 // Untrusted input is always displayed as text, never as markup.
 func TestMarkupStaysText(t *testing.T) {
 	b, s := browse(t), stage(t)
 	b.logIn(s)
 	const markup = `<img src=x onerror=document.title='broken'><b>bold</b>`
 	page := b.deliver(s, sampleMessage{From: `"<b>bold</b>"@` + acceptingDomain, To: []string{"maria@" + fullMailboxDomain}, Subject: markup})
-	for _, at := range []string{page, s.URL(s.firstRunningNode()) + "/messages?q=subject:onerror", s.URL(s.firstRunningNode()) + "/messages?q=%3Cb%3Ebold%3C/b%3E", s.URL(s.firstRunningNode()) + "/site/%3Cb%3Ebold%3C%2Fb%3E", s.URL(s.firstRunningNode()) + "/senders?last=hour"} {
+	for _, at := range []string{
+		page, s.URL(s.firstRunningNode()) + "/messages?q=subject:onerror", s.URL(s.firstRunningNode()) + "/messages?q=%3Cb%3Ebold%3C/b%3E",
+		s.URL(s.firstRunningNode()) + "/site/%3Cb%3Ebold%3C%2Fb%3E", s.URL(s.firstRunningNode()) + "/senders?last=hour",
+	} {
 		b.do(chromedp.Navigate(at))
 		b.awaitText("<b>bold</b>")
-		bold := b.read(chromedp.Evaluate[int](`[...document.querySelectorAll("b, img")].filter(e => e.tagName === "IMG" || e.textContent === "bold").length`))
+		bold := b.read(chromedp.Evaluate[int](
+			`[...document.querySelectorAll("b, img:not(.brand > img)")].filter(e => e.tagName === "IMG" || e.textContent === "bold").length`))
 		title := b.read(chromedp.Title())
 		if bold > 0 || title == "broken" {
 			t.Errorf("%s: untrusted markup was rendered (%d elements, title %q)", at, bold, title)
@@ -390,7 +299,7 @@ func (b *browser) checkMessageActions(s *webDemo) {
 	b.awaitText("wrong price, ask sales")
 	action("release", "")
 	b.awaitText("Released")
-	action("edit", "a new address", chromedp.SetValue(chromedp.CSS("#recipients"), "nobody@campus.example\nann@partner.example"))
+	action("edit", "a new address", chromedp.SetValue(chromedp.CSS("#recipients"), "marie@campus.example\nann@partner.example"))
 	b.awaitText("substituted for")
 	action("reroute", "the other way", chromedp.SendKeys(chromedp.CSS("#hosts"), "127.0.0.1:1"))
 	b.awaitText("Rerouted")
@@ -449,7 +358,10 @@ func (b *browser) checkSuspensions(s *webDemo) {
 		to       sampleMessage
 	}{
 		{"/site/" + slowDomain, "mail to " + slowDomain, sampleMessage{From: "acts@" + acceptingDomain, To: []string{"ann@" + slowDomain}, Subject: "Wait"}},
-		{"/of/sender/junk@" + acceptingDomain, "mail from junk@" + acceptingDomain, sampleMessage{From: "junk@" + acceptingDomain, To: []string{"lena@" + acceptingDomain}, Subject: "Wait"}},
+		{
+			"/of/sender/junk@" + acceptingDomain,
+			"mail from junk@" + acceptingDomain, sampleMessage{From: "junk@" + acceptingDomain, To: []string{"lena@" + acceptingDomain}, Subject: "Wait"},
+		},
 	} {
 		at := s.URL(s.firstRunningNode()) + x.at
 		b.do(chromedp.Navigate(at+"/suspend"), chromedp.SendKeys(chromedp.CSS("#why"), "junk"), follow("form.panel button"))
@@ -476,11 +388,14 @@ func (b *browser) checkSuspensions(s *webDemo) {
 func TestResendAndRerouteInWebUI(t *testing.T) {
 	b, s := browse(t), stage(t)
 	b.logIn(s)
-	page := b.deliver(s, sampleMessage{From: "again@" + acceptingDomain, To: []string{"lnea@" + rejectingDomain, "tom@" + acceptingDomain}, Subject: "Once more"})
+	page := b.deliver(s, sampleMessage{
+		From: "again@" + acceptingDomain, To: []string{"lnea@" + rejectingDomain, "tom@" + acceptingDomain}, Subject: "Once more",
+	})
 	b.do(chromedp.Navigate(page))
 	b.awaitText("It can be resent until")
 	fill := func() {
-		b.do(chromedp.SetValue(chromedp.CSS("#recipients"), "lena@"+rejectingDomain), chromedp.SendKeys(chromedp.CSS("#why"), "a typing error"), follow("form.panel button"))
+		b.do(chromedp.SetValue(chromedp.CSS("#recipients"), "lena@"+rejectingDomain),
+			chromedp.SendKeys(chromedp.CSS("#why"), "a typing error"), follow("form.panel button"))
 	}
 	b.do(follow(`a[href$="/resend"]`))
 	to := b.read(chromedp.Value(chromedp.CSS("#recipients")))
@@ -503,7 +418,7 @@ func TestResendAndRerouteInWebUI(t *testing.T) {
 		b.awaitText(x.want)
 	}
 	b.do(chromedp.Navigate(s.URL(s.firstRunningNode()) + "/audit?class=admin,mail"))
-	for _, action := range []string{"Resent " + path.Base(page), "Rerouted the domain new.example", "Restored normal routing for new.example"} {
+	for _, action := range []string{"Resent " + path.Base(page), "Rerouted mail to new.example", "Restored normal routing for new.example"} {
 		b.awaitText(action)
 	}
 }
@@ -557,7 +472,9 @@ func TestAdminCertificateLogsIn(t *testing.T) {
 		want  string
 	}{{[]tls.Certificate{pair}, "<bdi>admin</bdi> (admin)"}, {nil, "Password login is not configured."}} {
 		// The listener's certificate is signed by a separate CA, which a browser would have to trust.
-		client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{Certificates: x.shows, InsecureSkipVerify: true}, ForceAttemptHTTP2: true}}
+		client := &http.Client{
+			Transport: &http.Transport{TLSClientConfig: &tls.Config{Certificates: x.shows, InsecureSkipVerify: true}, ForceAttemptHTTP2: true},
+		}
 		r, err := client.Get("https://" + at + "/")
 		if err != nil {
 			t.Fatal(err)

@@ -55,7 +55,7 @@ func Prepare(ctx context.Context, r Request) (*Setup, error) {
 	if r.RouterID != nil && (*r.RouterID < 1 || *r.RouterID > keepalived.MaxRouterID) {
 		return nil, usageErrorf("--router-id must be between 1 and %d", keepalived.MaxRouterID)
 	}
-	s := &Setup{Settings: keepalived.Settings{Address: address, RouterID: keepalived.DefaultRouterID(address)}, force: r.Force, hasPeers: r.Joining, port: keepalived.SMTPPort}
+	s := &Setup{Address: address, RouterID: keepalived.DefaultRouterID(address), force: r.Force, hasPeers: r.Joining, port: keepalived.SMTPPort}
 	if err := s.adoptInstalled(ctx); err != nil {
 		return nil, err
 	}
@@ -191,7 +191,7 @@ func (s *Setup) useConfig(f *config.File) error {
 func (s *Setup) Install(ctx context.Context, streams cli.Streams) (changed bool, err error) {
 	text := s.Render(s.packagedConfig)
 	configDiffers := text != s.installedConfig
-	if !configDiffers && (!hasSystemd() || (isEnabled(ctx) && isActive(ctx))) {
+	if !configDiffers && (!cli.HasSystemd() || (isEnabled(ctx) && isActive(ctx))) {
 		_, err := fmt.Fprintf(streams.Out, "%s keepalived is already set up for %s\n", cli.UnchangedPrefix, s.describe())
 		return false, err
 	}
@@ -203,7 +203,7 @@ func (s *Setup) Install(ctx context.Context, streams cli.Streams) (changed bool,
 		}
 	}
 	summary = fmt.Sprintf("%s %s for %s", summary, keepalived.InstalledPath, s.describe())
-	if !hasSystemd() {
+	if !cli.HasSystemd() {
 		_, err := fmt.Fprintf(streams.Out, "%s; start or reload keepalived\n", summary)
 		return true, err
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"os"
 	"os/exec"
 	"strings"
 	"time"
@@ -41,12 +40,6 @@ func checkPrograms() error {
 	return fmt.Errorf("a package that the floating address needs is missing; run apt install %s (or dnf install %s) and repeat the command", debian, rpm)
 }
 
-// hasSystemd reports whether the machine runs systemd.
-func hasSystemd() bool {
-	_, err := os.Stat("/run/systemd/system")
-	return err == nil
-}
-
 // systemctl runs a systemctl command for keepalived.
 func systemctl(ctx context.Context, args ...string) error {
 	out, err := exec.CommandContext(ctx, "systemctl", append(args, "keepalived")...).CombinedOutput()
@@ -57,7 +50,9 @@ func systemctl(ctx context.Context, args ...string) error {
 }
 
 // isActive reports whether systemd is running keepalived.
-func isActive(ctx context.Context) bool { return hasSystemd() && systemctl(ctx, "is-active") == nil }
+func isActive(ctx context.Context) bool {
+	return cli.HasSystemd() && systemctl(ctx, "is-active") == nil
+}
 
 // isEnabled reports whether systemd starts keepalived at boot.
 func isEnabled(ctx context.Context) bool { return systemctl(ctx, "is-enabled") == nil }

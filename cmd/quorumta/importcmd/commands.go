@@ -54,7 +54,9 @@ func (c *postfixCmd) Run(s cli.Streams, checker Checker) error {
 	if err != nil {
 		return err
 	}
-	source := postfix.Source{Main: absolutePath(c.Main), Hostname: host, Postconf: postfix.FindPostconf(), OmitUnsupported: c.LeaveOut, SendmailSocket: c.sendmailSocket()}
+	source := postfix.Source{
+		Main: absolutePath(c.Main), Hostname: host, Postconf: postfix.FindPostconf(), OmitUnsupported: c.LeaveOut, SendmailSocket: c.sendmailSocket(),
+	}
 	source.CheckNextHop = func(text string) error {
 		_, err := route.ParseHopSpec(text)
 		return err
@@ -80,7 +82,10 @@ func (c *eximCmd) Run(s cli.Streams, checker Checker) error {
 	if err != nil {
 		return err
 	}
-	source := exim.Source{Path: absolutePath(c.Config), Hostname: host, OmitUnsupported: c.LeaveOut, SendmailSocket: c.sendmailSocket(), Program: exim.FindProgram(), Resolve: migrate.ResolveNames}
+	source := exim.Source{
+		Path: absolutePath(c.Config), Hostname: host, OmitUnsupported: c.LeaveOut,
+		SendmailSocket: c.sendmailSocket(), Program: exim.FindProgram(), Resolve: migrate.ResolveNames,
+	}
 	if c.Node != "" {
 		if f, err := config.LoadAny(c.Node, ""); err == nil { // writeResult reports an unreadable file
 			source.Certificate = f.TLS.Cert
@@ -105,7 +110,9 @@ func (c *sendmailCmd) Run(s cli.Streams, checker Checker) error {
 	if err != nil {
 		return err
 	}
-	result, err := sendmail.Convert(sendmail.Source{Path: absolutePath(c.Config), Hostname: host, SendmailSocket: c.sendmailSocket(), M4: sendmail.FindM4(), Resolve: migrate.ResolveNames})
+	result, err := sendmail.Convert(sendmail.Source{
+		Path: absolutePath(c.Config), Hostname: host, SendmailSocket: c.sendmailSocket(), M4: sendmail.FindM4(), Resolve: migrate.ResolveNames,
+	})
 	if err != nil {
 		return err
 	}

@@ -14,12 +14,13 @@ import (
 	"quorumta/config"
 	"quorumta/migrate"
 	"quorumta/node"
-	"quorumta/node/compile"
+	"quorumta/toolchain/compile"
 )
 
 // passesCheck implements Checker.
 func passesCheck(path string, w io.Writer) (valid bool, defects int) {
-	r, err := node.Check(context.Background(), node.CheckOptions{Path: path, Force: true, AllowDefects: true}, w)
+	r, err := node.Check(context.Background(), node.CheckOptions{Path: path, Force: true, AllowDefects: true})
+	r.Print(w)
 	return err == nil, r.NewDefects
 }
 
@@ -55,7 +56,8 @@ func TestImportWritesConfigurationAndReport(t *testing.T) {
 	if strings.Contains(out, "n7.example") {
 		t.Errorf("the host name came from the --node file, want the one from main.cf:\n%s", out)
 	}
-	if !strings.HasPrefix(report, "Verdict: not ready") || !strings.Contains(report, "\nCheck: failed\n") || !strings.Contains(report, "\nDecisions:\n"+path("main.cf")+":3: more open: smtpd_proxy_filter") {
+	if !strings.HasPrefix(report, "Verdict: not ready") || !strings.Contains(report, "\nCheck: failed\n") ||
+		!strings.Contains(report, "\nDecisions:\n"+path("main.cf")+":3: more open: smtpd_proxy_filter") {
 		t.Errorf("want a verdict, a failed check of the incomplete node file, and smtpd_proxy_filter as the first decision:\n%s", report)
 	}
 
@@ -79,7 +81,8 @@ func TestImportKeepsSendmailListener(t *testing.T) {
 	path := func(name string) string { return filepath.Join(dir, name) }
 	for name, text := range map[string]string{
 		"main.cf": "smtpd_client_restrictions = reject\n", "exim.conf": "acl_smtp_connect = deny\n", "sendmail.mc": "DAEMON_OPTIONS(`Name=local')\n",
-		"n1.yaml": strings.Replace(newConfig, "listeners: [", "listeners: [{name: cron, address: /run/mail/in, submission: {}}, ", 1), "ca.pem": "", "n1.pem": "", "n1.key": "",
+		"n1.yaml": strings.Replace(newConfig, "listeners: [", "listeners: [{name: cron, address: /run/mail/in, submission: {}}, ", 1),
+		"ca.pem":  "", "n1.pem": "", "n1.key": "",
 	} {
 		if err := os.WriteFile(path(name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -90,7 +93,8 @@ func TestImportKeepsSendmailListener(t *testing.T) {
 		for _, c := range []interface {
 			Run(cli.Streams, Checker) error
 		}{
-			&postfixCmd{Main: path("main.cf"), outputFlags: o}, &eximCmd{Config: path("exim.conf"), outputFlags: o}, &sendmailCmd{Config: path("sendmail.mc"), outputFlags: o},
+			&postfixCmd{Main: path("main.cf"), outputFlags: o}, &eximCmd{Config: path("exim.conf"), outputFlags: o},
+			&sendmailCmd{Config: path("sendmail.mc"), outputFlags: o},
 		} {
 			var out, report bytes.Buffer
 			if err := c.Run(cli.Streams{Out: &out, Err: &report}, passesCheck); err != nil {
@@ -102,7 +106,9 @@ func TestImportKeepsSendmailListener(t *testing.T) {
 			if _, is := c.(*sendmailCmd); is {
 				first = `    - \{name: unknown users, .*\n`
 			}
-			for _, want := range []string{`name: local,?\s+address: `, `name: local,?\s+address: ` + socket + `,?\s+submission: \{`, "  rcpt:\n" + first + accept} {
+			for _, want := range []string{
+				`name: local,?\s+address: `, `name: local,?\s+address: ` + socket + `,?\s+submission: \{`, "  rcpt:\n" + first + accept,
+			} {
 				if len(regexp.MustCompile(want).FindAllString(out.String(), -1)) != 1 {
 					t.Errorf("%T: no %q in\n%s", c, want, &out)
 				}
@@ -120,7 +126,8 @@ func TestImportReportsDefects(t *testing.T) {
 	if err := (&postfixCmd{Main: filepath.Join(dir, "main.cf")}).Run(cli.Streams{Out: &out, Err: &report}, passesCheck); err != nil {
 		t.Fatal(err)
 	}
-	if !strings.Contains(out.String(), "172.0.0.0/8") || !strings.Contains(report.String(), "\nCheck: failed\n") || !strings.Contains(report.String(), "with 172.16.0.0/12") {
+	if !strings.Contains(out.String(), "172.0.0.0/8") || !strings.Contains(report.String(), "\nCheck: failed\n") ||
+		!strings.Contains(report.String(), "with 172.16.0.0/12") {
 		t.Errorf("want the network in the configuration, and its correction in the report:\n%s\n%s", &out, &report)
 	}
 }
@@ -190,7 +197,9 @@ func TestImportGuardsAgainstOpenRelay(t *testing.T) {
 		" deny condition = ${perl{is_stranger}}\n": "is deferred (451)",
 		"": "more open: policy.rcpt: the rules let any client send to any recipient",
 	} {
-		dir := writeGenerated(t, generated{files: map[string]string{"exim.conf": "primary_hostname = hub.test\nacl_smtp_rcpt = r\nbegin acl\nr:\n" + statement + routers}})
+		dir := writeGenerated(t, generated{
+			files: map[string]string{"exim.conf": "primary_hostname = hub.test\nacl_smtp_rcpt = r\nbegin acl\nr:\n" + statement + routers},
+		})
 		var report strings.Builder
 		if err := (&eximCmd{Config: filepath.Join(dir, "exim.conf")}).Run(cli.Streams{Out: io.Discard, Err: &report}, passesCheck); err != nil {
 			t.Fatal(err)

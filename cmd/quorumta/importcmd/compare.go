@@ -87,7 +87,10 @@ func (c *compareCmd) Run(ctx context.Context, s cli.Streams) error {
 		return err
 	}
 	defer eval.close()
-	replay := comparer{ctx: ctx, evaluator: eval, comparison: comparison{MissingInformation: map[string]int{}}, groups: map[string]*differenceGroup{}, cache: map[string]*routingResult{}, usedFiles: map[string]bool{}}
+	replay := comparer{
+		ctx: ctx, evaluator: eval, MissingInformation: map[string]int{}, groups: map[string]*differenceGroup{},
+		cache: map[string]*routingResult{}, usedFiles: map[string]bool{},
+	}
 	visitor := migrate.LogVisitor{Recipient: replay.compareRecipient, Message: replay.findExtraRecipients}
 	if err := migrate.ReadLogs(c.Logs, &visitor); err != nil {
 		return err
@@ -132,7 +135,9 @@ type comparer struct {
 
 // notCovered lists what the comparison of the log files has not covered.
 func (c *comparer) notCovered(files []string) []string {
-	all := []string{"senders after rewriting", "headers", "content rules", "filters", "TLS", "access to files and sockets", "bounces", "retries", "password checks"}
+	all := []string{
+		"senders after rewriting", "headers", "content rules", "filters", "TLS", "access to files and sockets", "bounces", "retries", "password checks",
+	}
 	all = append(all, slices.Sorted(maps.Keys(c.MissingInformation))...)
 	if !slices.Contains(all, unknownRates) {
 		all = append(all, unknownRates)
@@ -259,7 +264,9 @@ func (c *comparer) addDifference(r *migrate.LogRecipient, newResult *routingResu
 		if newResult.usedDNS && !slices.Contains(dependencies, unknownPastDNS) {
 			dependencies = append(slices.Clone(dependencies), unknownPastDNS)
 		}
-		c.groups[name] = &differenceGroup{OldResult: before, NewResult: after, DecidedBy: newResult.decidedBy, DependsOn: dependencies, File: r.File, Line: r.Line, example: *r}
+		c.groups[name] = &differenceGroup{
+			OldResult: before, NewResult: after, DecidedBy: newResult.decidedBy, DependsOn: dependencies, File: r.File, Line: r.Line, example: *r,
+		}
 	}
 	c.groups[name].Count++
 }
@@ -325,7 +332,8 @@ func summaryLine(differs, incomplete bool, exception string, notCovered []string
 
 // print writes the group and its example as readable text.
 func (g *differenceGroup) print(b *strings.Builder) {
-	fmt.Fprintf(b, "\n%d: %s by the old relay, %s now (%s)\n  %s: %s\n", g.Count, mail.Printable(g.OldResult), mail.Printable(g.NewResult), g.DecidedBy, g.File, mail.Printable(g.Line))
+	fmt.Fprintf(b, "\n%d: %s by the old relay, %s now (%s)\n  %s: %s\n",
+		g.Count, mail.Printable(g.OldResult), mail.Printable(g.NewResult), g.DecidedBy, g.File, mail.Printable(g.Line))
 	if g.SimilarGroups > 0 {
 		fmt.Fprintf(b, "  includes %d similar differences for other hosts or addresses\n", g.SimilarGroups)
 	}

@@ -91,7 +91,9 @@ func TestCompareWithoutDNS(t *testing.T) {
 	} {
 		dir := t.TempDir()
 		first, _, _ := strings.Cut(postfixLog, "Dec 21 10:00:03")
-		for name, text := range map[string]string{"new.yaml": strings.Replace(newConfig, change[0], change[1], 1), "mail.log": first, "ca.pem": "", "n1.pem": "", "n1.key": ""} {
+		for name, text := range map[string]string{
+			"new.yaml": strings.Replace(newConfig, change[0], change[1], 1), "mail.log": first, "ca.pem": "", "n1.pem": "", "n1.key": "",
+		} {
 			if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 				t.Fatal(err)
 			}
@@ -99,7 +101,8 @@ func TestCompareWithoutDNS(t *testing.T) {
 		var out bytes.Buffer
 		c := compareCmd{Config: filepath.Join(dir, "new.yaml"), Logs: []string{filepath.Join(dir, "mail.log")}}
 		err := c.Run(t.Context(), cli.Streams{Out: &out, Err: &out})
-		if text := out.String(); !errors.Is(err, exitDiffers) || !strings.Contains(text, "2 could not be compared") || strings.Contains(text, "by the old relay") {
+		if text := out.String(); !errors.Is(err, exitDiffers) ||
+			!strings.Contains(text, "2 could not be compared") || strings.Contains(text, "by the old relay") {
 			t.Errorf("%s: Run() = %v: %s; want exitDiffers, 2 not compared and no differences", name, err, text)
 		}
 	}
@@ -108,8 +111,13 @@ func TestCompareWithoutDNS(t *testing.T) {
 // Mail that a content filter hands back is evaluated on the listener that does not filter.
 func TestCompareBehindContentFilter(t *testing.T) {
 	log := ""
-	for id, hop := range map[string][2]string{"4XyZ12abc": {"pc.a.test[10.0.0.7]", "127.0.0.1[127.0.0.1]:10024"}, "4XyZ13abc": {"localhost[127.0.0.1]", "10.0.0.5[10.0.0.5]:25"}} {
-		for _, record := range []string{"smtpd[1]: ID: client=" + hop[0], "qmgr[2]: ID: from=<a@a.test>, size=9", "smtp[3]: ID: to=<x@far.test>, relay=" + hop[1] + ", status=sent (250 ok)", "qmgr[2]: ID: removed"} {
+	for id, hop := range map[string][2]string{
+		"4XyZ12abc": {"pc.a.test[10.0.0.7]", "127.0.0.1[127.0.0.1]:10024"}, "4XyZ13abc": {"localhost[127.0.0.1]", "10.0.0.5[10.0.0.5]:25"},
+	} {
+		for _, record := range []string{
+			"smtpd[1]: ID: client=" + hop[0],
+			"qmgr[2]: ID: from=<a@a.test>, size=9", "smtp[3]: ID: to=<x@far.test>, relay=" + hop[1] + ", status=sent (250 ok)", "qmgr[2]: ID: removed",
+		} {
 			log += "Dec 21 10:00:01 hub postfix/" + strings.Replace(record, "ID", id, 1) + "\n"
 		}
 	}
@@ -120,10 +128,11 @@ func TestCompareBehindContentFilter(t *testing.T) {
 	}})
 	var out bytes.Buffer
 	s, path := cli.Streams{Out: &out, Err: &out}, filepath.Join(dir, "new.yaml")
-	if err := (&postfixCmd{Main: filepath.Join(dir, "main.cf"), Master: filepath.Join(dir, "master.cf"), outputFlags: outputFlags{Out: path}}).Run(s, passesCheck); err != nil {
+	if err := (&postfixCmd{Main: filepath.Join(dir, "main.cf"), Master: filepath.Join(dir, "master.cf"), Out: path}).Run(s, passesCheck); err != nil {
 		t.Fatal(err)
 	}
-	if err := (&compareCmd{Config: path, Logs: []string{filepath.Join(dir, "mail.log")}}).Run(t.Context(), s); err != nil || !strings.Contains(out.String(), "of 2 recipients, 2 would") {
+	if err := (&compareCmd{Config: path, Logs: []string{filepath.Join(dir, "mail.log")}}).Run(t.Context(), s); err != nil ||
+		!strings.Contains(out.String(), "of 2 recipients, 2 would") {
 		t.Errorf("Run() = %v, want no differences:\n%s", err, &out)
 	}
 }
@@ -136,7 +145,9 @@ func TestCompareWithSkippedRecipients(t *testing.T) {
 		"is invalid or has no domain": strings.Replace(lines[2], "info@ours.test", "root", 1),
 		"before these logs begin":     lines[7],
 	} {
-		dir := writeGenerated(t, generated{files: map[string]string{"new.yaml": newConfig, "mail.log": matching + more, "ca.pem": "", "n1.pem": "", "n1.key": ""}})
+		dir := writeGenerated(t, generated{
+			files: map[string]string{"new.yaml": newConfig, "mail.log": matching + more, "ca.pem": "", "n1.pem": "", "n1.key": ""},
+		})
 		var out bytes.Buffer
 		c := compareCmd{Config: filepath.Join(dir, "new.yaml"), Logs: []string{filepath.Join(dir, "mail.log")}}
 		err := c.Run(t.Context(), cli.Streams{Out: &out, Err: &out})
@@ -174,11 +185,35 @@ func TestFailuresAreNotMatches(t *testing.T) {
 			t.Errorf("%+v matches %+v", old, now)
 		}
 	}
-	failed := probeResult{before: migrate.ProbeResult{Reply: "450 later"}, after: migrate.ProbeResult{Reply: "451 4.3.0 no table"}, decidedBy: evaluationFailed, outcome: migrate.ProbeSame}
+	failed := probeResult{
+		before: migrate.ProbeResult{Reply: "450 later"}, after: migrate.ProbeResult{Reply: "451 4.3.0 no table"},
+		decidedBy: evaluationFailed, outcome: migrate.ProbeSame,
+	}
 	if got := summarizeProbes([]probeResult{failed}, ""); got.Same != 0 || len(got.NotCompared) != 1 || len(got.NotCovered) != 1 {
 		t.Errorf("summary = %+v, want no match, and routes left out", got)
 	}
-	if got := summarizeProbes([]probeResult{{after: migrate.ProbeResult{Outbound: &migrate.OutboundMessage{}}, outcome: migrate.ProbeSame}}, ""); len(got.NotCovered) != 1 {
+	if got := summarizeProbes([]probeResult{{after: migrate.ProbeResult{Outbound: &migrate.OutboundMessage{}}, outcome: migrate.ProbeSame}},
+		""); len(got.NotCovered) != 1 {
 		t.Errorf("summary = %+v, want the unobserved headers left out", got)
+	}
+}
+
+// A declared application relays without a rule, and only with its own senders.
+func TestCompareRespectsApplications(t *testing.T) {
+	lines := strings.SplitAfter(postfixLog, "\n")
+	settings := strings.NewReplacer("    - {name: relay, do: reject, reply: 554 5.7.1 Relay access denied}\n", "", "10.0.0.5", "10.0.0.9").Replace(newConfig)
+	for applications, want := range map[string]string{
+		"": "refused with 550 5.7.1 Relaying denied now",
+		"applications: [{name: erp, clients: [10.0.0.7]}]":                           "of 1 recipients, 1 would get the same result",
+		"applications: [{name: erp, clients: [10.0.0.7], senders: [erp@ours.test]}]": "refused with 553 5.7.1 Application erp is not authorized",
+	} {
+		dir := writeGenerated(t, generated{files: map[string]string{
+			"new.yaml": settings + applications, "mail.log": strings.Join(lines[5:8], ""), "ca.pem": "", "n1.pem": "", "n1.key": "",
+		}})
+		var out bytes.Buffer
+		c := compareCmd{Config: filepath.Join(dir, "new.yaml"), Logs: []string{filepath.Join(dir, "mail.log")}}
+		if err := c.Run(t.Context(), cli.Streams{Out: &out, Err: &out}); !strings.Contains(out.String(), want) {
+			t.Errorf("%s: Run() = %v, want %q in\n%s", applications, err, want, &out)
+		}
 	}
 }

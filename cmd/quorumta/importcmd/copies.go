@@ -61,7 +61,9 @@ func (m *mergedConfig) copyFiles(w *nodeWriter, keepPaths bool) error {
 			if _, err := w.add(filepath.Join(nodeDir, name, relativePath), content); err != nil {
 				return err
 			}
-			m.copies = append(m.copies, store.ImportedTable{Source: filepath.Join(ref.Path, relativePath), Name: filepath.Join(name, relativePath), Sum: store.ImportedTableSum(content)})
+			m.copies = append(m.copies, store.ImportedTable{
+				Source: filepath.Join(ref.Path, relativePath), Name: filepath.Join(name, relativePath), Sum: store.ImportedTableSum(content),
+			})
 		}
 		m.sections[i].text = reference.ReplaceAllString(m.sections[i].text, "${1}"+name+"${2}")
 	}

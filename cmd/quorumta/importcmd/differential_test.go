@@ -71,11 +71,13 @@ func (g generated) agreeing(t *testing.T, m migration, all []probeResult) (same 
 		if p.outcome == migrate.ProbeSame {
 			same = append(same, p)
 		} else if !slices.ContainsFunc(g.excuses, func(e excuse) bool { return e.covers(p) && reports(m.report, e.reported) }) {
-			invalid = append(invalid, fmt.Sprintf("%v\n  %s: %v, sender %s, %v\n  import: %v, sender %s, %v (%s)", p.Probe, m.program, p.before, p.before.Sender, p.before.Outbound, p.after, p.after.Sender, p.after.Outbound, p.decidedBy))
+			invalid = append(invalid, fmt.Sprintf("%v\n  %s: %v, sender %s, %v\n  import: %v, sender %s, %v (%s)",
+				p.Probe, m.program, p.before, p.before.Sender, p.before.Outbound, p.after, p.after.Sender, p.after.Outbound, p.decidedBy))
 		}
 	}
 	if len(invalid) > 0 {
-		t.Errorf("%d of %d answers differ without being reported:\n%s\n%s", len(invalid), len(all), strings.Join(invalid[:min(3, len(invalid))], "\n"), g.files[filepath.Base(m.path)])
+		t.Errorf("%d of %d answers differ without being reported:\n%s\n%s",
+			len(invalid), len(all), strings.Join(invalid[:min(3, len(invalid))], "\n"), g.files[filepath.Base(m.path)])
 	}
 	return same
 }

@@ -12,35 +12,35 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
-
-	"go.opentelemetry.io/otel/metric/noop"
 
 	"quorumta/config"
+	"quorumta/config/value"
 	"quorumta/delivery/outgoing"
-	"quorumta/delivery/recipient"
 	"quorumta/delivery/route"
-	"quorumta/delivery/verify"
-	"quorumta/dns"
 	"quorumta/mail"
 	"quorumta/migrate"
-	"quorumta/node/compile"
 	"quorumta/policy"
-	"quorumta/policy/rewrite"
-	"quorumta/smtp/rules"
+	"quorumta/queue/event"
+	"quorumta/queue/intake"
+	"quorumta/smtp"
+	"quorumta/toolchain/compile"
+	"quorumta/toolchain/inbound"
+	"quorumta/toolchain/simulation"
 )
 
-// evaluator determines what a configuration would do with a probe or a logged recipient. It is not safe for
-// concurrent use.
+// evaluator runs probes and logged recipients through a node's SMTP session, up to the content, and through its routers. It is
+// not safe for concurrent use.
 type evaluator struct {
 	file     *config.File
 	resolver *resolver
-	opened   *compile.OpenedTables
-	// connect and rcpt are the policy rules of those two SMTP stages.
-	connect, rcpt []rules.Rule
-	table         *route.Table
-	rewrites      rewrite.Rules
-	sources       policy.Sources
+	tables   *compile.OpenedTables
+	routers  *route.Table
+	// releaseLogins closes logins.
+	logins        *compile.Logins
+	releaseLogins func()
+	// network serves the clients of listeners, and local the programs on the old relay, whose accounts the logs do not show.
+	network, local *smtp.Replayer
+	listeners      []smtp.Listener
 	// outgoing holds the rewrites and header edits, and message the content of the current probe, if there is one.
 	outgoing outgoing.Rules
 	message  string
@@ -51,58 +51,75 @@ type evaluator struct {
 	unknowns map[string]bool
 }
 
-// newEvaluator builds the policy rules, rewrite rules and routers of f. Evaluation performs DNS queries but
-// sends no mail. For probing, blocklists and SPF are queried and the routers do not resolve next hops.
-func newEvaluator(f *config.File, probing bool) (*evaluator, error) {
-	j := &evaluator{file: f, unknowns: map[string]bool{}, resolver: &resolver{canonical: map[string]string{}}}
-	settings, err := compile.DNS(f)
+// newEvaluator builds the inbound side and the routers of f. Evaluation performs DNS queries but sends no mail. For probing,
+// blocklists and SPF are queried and the routers do not resolve next hops.
+func newEvaluator(f *config.File, probing bool) (e *evaluator, err error) {
+	e = &evaluator{file: f, unknowns: map[string]bool{}, resolver: &resolver{canonical: map[string]string{}}}
+	e.resolver.Resolver, err = compile.OpenResolver(f)
 	if err != nil {
 		return nil, err
 	}
-	meter := noop.NewMeterProvider().Meter("")
-	j.resolver.Resolver, err = dns.New(settings, 0, meter)
+	e.tables, err = compile.OpenTables(f)
 	if err != nil {
 		return nil, err
 	}
-	tables, err := compile.NewTableCache(meter)
+	e.logins, e.releaseLogins, err = compile.OpenLogins(f)
 	if err != nil {
 		return nil, err
 	}
-	j.opened, err = tables.Open(f)
-	if err != nil {
-		return nil, err
-	}
-	j.connect, err = compile.Stage(f, f.Policy.Connect, config.ConnectVariableGroups()...)
-	if err != nil {
-		return nil, err
-	}
-	j.rcpt, err = compile.Stage(f, f.Policy.RCPT)
-	if err != nil {
-		return nil, err
-	}
-	j.rewrites, err = compile.Rewrites(f)
-	if err != nil {
-		return nil, err
-	}
-	j.outgoing.Rewrites = j.rewrites
-	j.outgoing.Edits, err = compile.HeaderEdits(f)
-	if err != nil {
-		return nil, err
-	}
-	options := route.Options{Resolver: j.resolver}
+	options := route.Options{Resolver: e.resolver}
 	if probing {
 		options.Resolver = stubResolver{}
 	}
-	j.table, err = compile.Routers(f, options, j.opened.Tables, slog.New(slog.DiscardHandler))
+	e.routers, err = compile.Routers(f, options, e.tables.Tables, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return nil, err
 	}
-	j.sources = j.policySources()
-	if probing { // the old server makes these queries now, too
-		j.sources.DNSBL = j.resolver.blocklists()
-		j.sources.SPF = j.resolver.checkSPF
+	e.outgoing.Edits, err = compile.HeaderEdits(f)
+	if err != nil {
+		return nil, err
 	}
-	return j, nil
+	return e, e.buildSessions(probing)
+}
+
+// sizeAllowanceBytes is the number of bytes that the old relay may have added to a message before logging its size.
+const sizeAllowanceBytes = 2_000
+
+// buildSessions sets the replayers. Their sessions leave out what the comparison does not cover.
+func (e *evaluator) buildSessions(probing bool) error {
+	// The listener without a name receives the mail of a service that the configuration lacks.
+	listeners := inbound.ListenerSet{Configured: append(slices.Clone(e.file.Listeners), value.Listener{})}
+	o, err := inbound.New(e.file, listeners, inbound.Answers{
+		Routers: func() *route.Table { return e.routers }, Logins: e.logins, Resolver: e.resolver.Resolver,
+		Assume: func(s inbound.Service, _ string) { e.unknowns[unknownServices[s]] = true },
+	})
+	if err != nil {
+		return err
+	}
+	e.listeners = o.Listeners
+	for i := range o.Listeners {
+		l := &o.Listeners[i].Options
+		if limit := cmp.Or(l.MaxMessageBytes, o.Limits.MaxMessageBytes); limit > 0 {
+			l.MaxMessageBytes = limit + sizeAllowanceBytes
+		}
+	}
+	p := &o.Policy
+	p.Inspection.Filters = nil
+	p.ReturnPaths = nil // those in the logs were signed by the old relay, and may have expired
+	e.outgoing.Rewrites = p.Rewrites
+	e.inferAnswers(&p.Sources)
+	if probing { // the old server makes these queries now, too
+		p.Sources.DNSBL = e.resolver.blocklists()
+		p.Sources.SPF = e.resolver.checkSPF
+	}
+	e.network, err = smtp.NewReplayer(o)
+	if err != nil {
+		return err
+	}
+	p.Connect = nil
+	p.Rcpt = smtp.Rules{{Verdict: policy.Accept}}
+	e.local, err = smtp.NewReplayer(o)
+	return err
 }
 
 // unknownPastDNS labels results that depend on DNS data that may have changed since the log was written.
@@ -111,56 +128,45 @@ const unknownPastDNS = "DNS records as they were at the time"
 // unknownRates labels results that depend on how much the client has sent.
 const unknownRates = "rate limits"
 
-// policySources returns stand-ins for the external checks that policy rules can call. They infer the answer
-// from the log where possible; otherwise they return a neutral answer and record it in unknowns.
-func (e *evaluator) policySources() policy.Sources {
+// unknownServices labels the results that depend on an assumed answer.
+var unknownServices = map[inbound.Service]string{inbound.Callout: "address verification callouts", inbound.PolicyService: "policy services"}
+
+// inferAnswers replaces the sources in s whose answers change over time. They infer the answer from the log where possible;
+// otherwise they return a neutral answer and record it in unknowns.
+func (e *evaluator) inferAnswers(s *policy.Sources) {
 	markUnknown := func(unknown string) { e.unknowns[unknown] = true }
-	return policy.Sources{
-		Rejection: func(ctx context.Context, f *policy.Input) (string, error) {
-			if e.current.Original == "" { // the client was rejected before it named a recipient
-				return "", nil
-			}
-			input := *f
-			input.Rcpt = e.rewriteAddress(f, f.Rcpt, rewrite.EnvelopeTo)
-			return verify.RoutingRejection(ctx, e.table, &input)
-		},
-		AcceptsMail: func(ctx context.Context, domain string) (bool, error) {
-			if strings.Contains(e.current.Rejection, "Domain not found") {
-				return false, nil
-			}
-			accepts, err := e.resolver.TakesMail(ctx, domain)
-			if !accepts {
-				markUnknown(unknownPastDNS)
-			}
-			return accepts, err
-		},
-		DNSBL: func(_ context.Context, zone, _ string) (string, error) {
-			if strings.Contains(e.current.Rejection, zone) {
-				return "listed at the time", nil
-			}
-			markUnknown("block lists")
+	rejection := s.Rejection
+	s.Rejection = func(ctx context.Context, f *policy.Input) (string, error) {
+		if e.current.Original == "" { // the client was rejected before it named a recipient
 			return "", nil
-		},
-		SPF: func(context.Context, *policy.Input) (string, error) { markUnknown("SPF"); return "none", nil },
-		RcptVerified: func(context.Context, *policy.Input) (bool, error) {
-			markUnknown("address verification callouts")
-			return true, nil
-		},
-		SenderVerified: func(context.Context, *policy.Input) (bool, error) {
-			markUnknown("address verification callouts")
-			return true, nil
-		},
-		PolicyService: func(context.Context, string, *policy.Input) (string, error) {
-			markUnknown("policy services")
-			return "DUNNO", nil
-		},
-		RateUsage: func(context.Context, string, *policy.Input) (int64, error) { markUnknown(unknownRates); return 0, nil },
+		}
+		return rejection(ctx, f)
 	}
+	s.AcceptsMail = func(ctx context.Context, domain string) (bool, error) {
+		if strings.Contains(e.current.Rejection, "Domain not found") {
+			return false, nil
+		}
+		accepts, err := e.resolver.TakesMail(ctx, domain)
+		if !accepts {
+			markUnknown(unknownPastDNS)
+		}
+		return accepts, err
+	}
+	s.DNSBL = func(_ context.Context, zone, _ string) (string, error) {
+		if strings.Contains(e.current.Rejection, zone) {
+			return "listed at the time", nil
+		}
+		markUnknown("block lists")
+		return "", nil
+	}
+	s.SPF = func(context.Context, *policy.Input) (string, error) { markUnknown("SPF"); return "none", nil }
+	s.RateUsage = func(context.Context, string, *policy.Input) (int64, error) { markUnknown(unknownRates); return 0, nil }
 }
 
-// close releases the lookup tables and the resolver.
+// close releases the logins, the lookup tables and the resolver.
 func (e *evaluator) close() {
-	e.opened.Discard()
+	e.releaseLogins()
+	e.tables.Discard()
 	e.resolver.Close()
 }
 
@@ -195,187 +201,122 @@ func (e *evaluator) listenerFor(r *migrate.LogRecipient) string {
 	return ""
 }
 
-// policyInput builds the policy variables for a logged recipient.
-func (e *evaluator) policyInput(ctx context.Context, r *migrate.LogRecipient) (*policy.Input, error) {
-	f := &policy.Input{ClientName: strings.ToLower(r.Name), Helo: r.Helo, Login: strings.ToLower(r.Login), TLS: r.TLS, Listener: e.listenerFor(r), Size: r.Size, Recipients: 1}
-	f.ClientIP, _ = netip.ParseAddr(r.IP)
-	if f.Helo == "" && r.Rejection == "" { // the log omits the HELO name, but it was accepted
-		f.Helo = r.Name
-		if f.Helo == "" {
-			f.Helo = "[" + r.IP + "]"
-		}
+// describeMail returns a logged recipient as a session replays it.
+func (e *evaluator) describeMail(r *migrate.LogRecipient) (*smtp.RecordedMail, error) {
+	client := event.Client{IP: r.IP, Name: strings.ToLower(r.Name), Helo: r.Helo, Login: strings.ToLower(r.Login), Listener: e.listenerFor(r)}
+	if r.TLS {
+		client.TLS = "TLS"
 	}
-	var err error
-	f.Sender, err = mail.ParseAddress(r.Sender)
+	if r.Rejection == "" { // the log may omit the HELO name, but it was accepted
+		client.Helo = cmp.Or(r.Helo, r.Name, "["+r.IP+"]")
+	}
+	from, err := mail.ParseAddress(r.Sender)
 	if err != nil {
 		return nil, err
 	}
-	f.Rcpt = mail.Address(e.file.Postmaster)
-	if r.Original != "" {
-		f.Rcpt, err = mail.ParseAddress(r.Original)
-		if err != nil {
-			return nil, err
-		}
+	to, err := mail.ParseAddress(cmp.Or(r.Original, mail.Address(e.file.Postmaster).String()))
+	if err != nil {
+		return nil, err
 	}
-	for _, a := range []*mail.Address{&f.Sender, &f.Rcpt} {
+	for _, a := range []*mail.Address{&from, &to} {
 		if a.Domain == "" && a.Local != "" {
 			a.Domain = e.file.Hostname
 		}
 	}
-	f.Queries = policy.NewQueryCache(ctx, 10*time.Second, &e.sources)
-	return f, nil
+	return smtp.NewLoggedMail(client, from, to, r.Size), nil
 }
 
-// evaluate runs the policy rules and routers for a logged recipient and returns the result.
-func (e *evaluator) evaluate(ctx context.Context, r *migrate.LogRecipient) (routingResult, error) {
+// evaluate runs the session and the routers for a logged recipient. An error other than mail.ErrBadAddress would make a node
+// defer the mail.
+func (e *evaluator) evaluate(ctx context.Context, r *migrate.LogRecipient) (out routingResult, err error) {
 	clear(e.unknowns)
+	defer func() { out.unknowns = slices.Sorted(maps.Keys(e.unknowns)) }()
 	e.current = r
-	out := routingResult{nextHops: map[string][]hop{}}
-	f, err := e.policyInput(ctx, r)
+	out.nextHops = map[string][]hop{}
+	m, err := e.describeMail(r)
 	if err != nil {
 		return out, err
 	}
-	isPostmaster := strings.EqualFold(f.Rcpt.Local, "postmaster") && strings.EqualFold(f.Rcpt.Domain, e.file.Hostname)
-	if isPostmaster { // always accepted (RFC 5321, section 4.5.1)
-		f.Rcpt = mail.Address(e.file.Postmaster)
-		out.decidedBy = "rule postmaster"
+	sessions := e.network
+	if _, err := netip.ParseAddr(r.IP); err != nil {
+		sessions = e.local
 	}
-	to := []mail.Recipient{{Address: f.Rcpt}}
-	if !f.ClientIP.IsValid() && !isPostmaster { // mail from a local program has no client to check
-		to[0].Address = e.rewriteAddress(f, f.Rcpt, rewrite.EnvelopeTo)
-	} else if !isPostmaster {
-		to, err = e.applyPolicy(f, &out)
-		if err != nil || out.reply != "" {
-			out.unknowns = e.sortedUnknowns()
-			return out, err
-		}
+	l := &e.listeners[slices.IndexFunc(e.listeners, func(l smtp.Listener) bool { return l.Name == m.Client.Listener })]
+	if simulation.AssumeLogin(ctx, e.file, e.logins, l, m.Client.Login) {
+		e.unknowns["the backend that authenticates the user"] = true
 	}
-	f.Sender = e.rewriteAddress(f, f.Sender, rewrite.EnvelopeFrom)
-	out.sender = f.Sender.String()
-	for _, x := range to {
-		input := *f
-		input.Rcpt = x.Address
-		if r.Rejection == "" {
-			err = cmp.Or(err, e.routeRecipient(ctx, &out, route.Request{Input: &input}, map[string]bool{}))
-		}
+	result := sessions.Replay(ctx, m)
+	d := result.GivenRecipients[0].Decision
+	out.decidedBy = "rule " + d.Rule
+	switch {
+	case d.Verdict == policy.Defer && d.Rule == "":
+		return out, errors.New(d.Reply.Text)
+	case d.Rule == smtp.SizeLimitRule && l.Options.MaxMessageBytes > 0:
+		out.decidedBy = d.Rule
+		out.reply = fmt.Sprintf("552 5.3.4 more than %d bytes", l.Options.MaxMessageBytes-sizeAllowanceBytes)
+		return out, nil
+	case d.Verdict == policy.Reject, d.Verdict == policy.Defer:
+		out.reply = d.Reply.String()
+		return out, nil
 	}
-	out.unknowns = e.sortedUnknowns()
-	return out, err
+	out.sender = result.Sender.String()
+	out.held = slices.ContainsFunc(result.PolicyActions, func(a event.PolicyAction) bool { return a.Hold })
+	if r.Rejection != "" || len(result.Recipients) == 0 {
+		return out, nil
+	}
+	submission := intake.Submission{
+		Envelope: mail.Envelope{From: result.Sender, Recipients: result.Recipients, UTF8: m.UTF8()}, Client: m.Client, PolicyActions: result.PolicyActions,
+	}
+	if result.Application != "" {
+		submission.AssignedApplication = mail.NamedApplication(result.Application)
+	}
+	message := simulation.NewMessage(ctx, submission, nil, []byte(cmp.Or(e.message, "\r\n")))
+	message.Accepted.Size = r.Size
+	routes, err := message.Route(ctx, func(r *simulation.Route) route.Decision { return e.routers.Route(ctx, r.Request) })
+	return out, cmp.Or(err, e.addRoutes(ctx, &out, routes))
 }
 
-// sizeAllowanceBytes is the number of bytes that the old relay may have added to a message before logging its size.
-const sizeAllowanceBytes = 2_000
-
-// applyPolicy applies the size limit and the connect and RCPT rules, and records the decision in out. It
-// returns the recipients to route, or none if the mail is rejected, deferred or discarded.
-func (e *evaluator) applyPolicy(f *policy.Input, out *routingResult) ([]mail.Recipient, error) {
-	if limit := int64(e.file.Limits.MessageSize); limit > 0 && f.Size > limit+sizeAllowanceBytes {
-		out.decidedBy = "limits.message"
-		out.reply = fmt.Sprintf("552 5.3.4 more than %d bytes", limit)
-		return nil, nil
-	}
-	outcome, err := rules.Decide(e.connect, &policy.Input{ClientIP: f.ClientIP, ClientName: f.ClientName, Listener: f.Listener, Fields: policy.Fields{Queries: f.Queries}}, nil)
-	decisions := [][]rules.EvaluatedEffects{outcome.Effects}
-	if err == nil && outcome.Verdict != policy.Reject && outcome.Verdict != policy.Defer {
-		f.Rcpt = e.rewriteAddress(f, f.Rcpt, rewrite.SMTP)
-		f.Vars = outcome.Vars
-		outcome, err = rules.Decide(e.rcpt, f, nil)
-		// A recipient that no rule accepts is rejected.
-		if outcome.Verdict == "" {
-			outcome.Decision = outcome.IfRejected
-			if outcome.Verdict == "" {
-				outcome.Verdict = policy.Reject
-			}
+// addRoutes records the next hops or the failures of routes and their expansions in out.
+func (e *evaluator) addRoutes(ctx context.Context, out *routingResult, routes []*simulation.Route) (err error) {
+	for _, r := range routes {
+		if r.Duplicate {
+			continue
 		}
-		decisions[0] = append(decisions[0], outcome.Effects...)
-	}
-	if err != nil {
-		return nil, err
-	}
-	out.decidedBy = "rule " + outcome.Rule
-	out.held = outcome.Verdict == policy.Hold
-	switch outcome.Verdict {
-	case policy.Reject, policy.Defer:
-		if outcome.Reply.Code == 0 {
-			outcome.Reply = outcome.Verdict.Reply()
+		d := &r.Decision
+		out.decidedBy = "router " + d.Router
+		switch d.Kind {
+		case route.Deliver:
+			err = cmp.Or(err, e.addDelivery(ctx, out, r.Request.Input, d))
+		case route.Expand:
+			err = cmp.Or(err, e.addRoutes(ctx, out, r.Children))
+		default:
+			out.failure = d.Reply.String()
+			out.deferred = d.Kind == route.Defer
+			out.routes = append(out.routes, migrate.ProbeRoute{Hop: map[bool]string{false: migrate.HopBounced, true: migrate.HopDeferred}[out.deferred]})
 		}
-		out.reply = outcome.Reply.String()
-		return nil, nil
-	case policy.Discard:
-		return nil, nil
 	}
-	to := rules.Message{Recipients: []mail.Recipient{{Address: e.rewriteAddress(f, f.Rcpt, rewrite.EnvelopeTo)}}}
-	return to.WithRedirects(decisions).Recipients, nil
+	return err
 }
 
-// rewriteAddress returns a as rewritten by the rules for the given place. It returns a unchanged if no rule
-// matches or rewriting fails.
-func (e *evaluator) rewriteAddress(f *policy.Input, a mail.Address, in rewrite.Place) mail.Address {
-	if steps, err := e.rewrites.Rewrite(f, a, in, true); err == nil && len(steps) > 0 {
-		return steps[len(steps)-1].Address
+// addDelivery records the next hops of a final recipient in out.
+func (e *evaluator) addDelivery(ctx context.Context, out *routingResult, f *policy.Input, d *route.Decision) error {
+	name := strings.ToLower(f.Rcpt.String())
+	for _, h := range d.Target.Hosts {
+		port := strconv.Itoa(int(h.Port))
+		out.nextHops[name] = append(out.nextHops[name], hop{strings.ToLower(strings.TrimSuffix(h.Name, ".")), port}, hop{h.Addr.String(), port})
+		if e.current.Program != "" && d.Target.Configured { // a log may have the canonical name
+			out.nextHops[name] = append(out.nextHops[name], hop{e.resolver.canonicalName(ctx, h.Name), port})
+		}
 	}
-	return a
-}
-
-// sortedUnknowns returns, in sorted order, the missing information on which the last result depended.
-func (e *evaluator) sortedUnknowns() []string { return slices.Sorted(maps.Keys(e.unknowns)) }
-
-// maxRouted limits the addresses that are routed for one recipient.
-const maxRouted = 10_000
-
-// errLoop is returned when alias expansion is too deep or too large.
-var errLoop = errors.New("alias loop detected")
-
-// routeRecipient routes a recipient, expanding aliases recursively, and records the next hops or the failure in out.
-// seen holds the recipients that expansions have produced, so that duplicates are skipped.
-func (e *evaluator) routeRecipient(ctx context.Context, out *routingResult, q route.Request, seen map[string]bool) error {
-	out.routedCount++
-	if len(q.Ancestors) > 30 || out.routedCount > maxRouted {
-		return errLoop
+	if len(d.Target.Hosts) == 0 {
+		out.nextHops[name] = append(out.nextHops[name], hop{})
 	}
-	decision := e.table.Route(ctx, q)
-	name := strings.ToLower(q.Input.Rcpt.String())
-	switch decision.Kind {
-	case route.Deliver:
-		out.decidedBy = "router " + decision.Router
-		for _, h := range decision.Target.Hosts {
-			port := strconv.Itoa(int(h.Port))
-			out.nextHops[name] = append(out.nextHops[name], hop{strings.ToLower(strings.TrimSuffix(h.Name, ".")), port}, hop{h.Addr.String(), port})
-			if e.current.Program != "" && decision.Target.Configured { // a log may have the canonical name
-				out.nextHops[name] = append(out.nextHops[name], hop{e.resolver.canonicalName(ctx, h.Name), port})
-			}
-		}
-		if len(decision.Target.Hosts) == 0 {
-			out.nextHops[name] = append(out.nextHops[name], hop{})
-		}
-		out.usedDNS = out.usedDNS || !decision.Target.Configured
-		out.routes = append(out.routes, migrate.ProbeRoute{Address: name, Hop: e.firstHop(decision.Target)})
-		if e.message != "" && len(decision.Target.Hosts) > 0 {
-			return e.addOutboundForm(ctx, out, q.Input, &decision)
-		}
-	case route.Expand:
-		out.decidedBy = "router " + decision.Router
-		delete(seen, recipient.DedupKey(q.Input.Rcpt, q.Item)) // as on a node, an expanded address may appear again
-		for _, c := range decision.Children {
-			key := recipient.DedupKey(c.Address, c.Item)
-			if !c.Self && seen[key] {
-				continue
-			}
-			seen[key] = true
-			input := *q.Input
-			input.Rcpt = c.Address
-			next := route.Request{Input: &input, Item: c.Item, Ancestors: append([]route.Ancestor{{Address: q.Input.Rcpt, Router: decision.Router}}, q.Ancestors...)}
-			if err := e.routeRecipient(ctx, out, next, seen); err != nil {
-				return err
-			}
-		}
-	default:
-		out.decidedBy = "router " + decision.Router
-		out.failure = decision.Reply.String()
-		out.deferred = decision.Kind == route.Defer
-		out.routes = append(out.routes, migrate.ProbeRoute{Hop: map[bool]string{false: migrate.HopBounced, true: migrate.HopDeferred}[out.deferred]})
+	out.usedDNS = out.usedDNS || !d.Target.Configured
+	out.routes = append(out.routes, migrate.ProbeRoute{Address: name, Hop: e.firstHop(d.Target)})
+	if e.message == "" || len(d.Target.Hosts) == 0 {
+		return nil
 	}
-	return nil
+	return e.addOutboundForm(ctx, out, f, d)
 }
 
 // addOutboundForm records what the next hop receives for a recipient. The sender and the header are those for the

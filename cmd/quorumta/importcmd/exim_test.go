@@ -20,9 +20,11 @@ func generateExim(r *rand.Rand) generated {
 	list := func(items ...string) string {
 		return strings.Join(append(c.subset(2, items...), c.one(items...)), " : ")
 	}
-	text := "SMARTHOST = smtp.isp.example\n" + c.lines(2, "primary_hostname = mail.corp.example", "qualify_domain = corp.example", "daemon_smtp_ports = 25 : 587") +
+	text := "SMARTHOST = smtp.isp.example\n" +
+		c.lines(2, "primary_hostname = mail.corp.example", "qualify_domain = corp.example", "daemon_smtp_ports = 25 : 587") +
 		"domainlist local_domains = " + list("@", "corp.example", "@/domains", "lsearch;@/domains") + " : corp.example\n" +
-		"domainlist relay_domains = " + list("branch.example", "*.branch.example", "!sub.branch.example", "*branch.example", "partial-lsearch;@/routes") + "\n" +
+		"domainlist relay_domains = " +
+		list("branch.example", "*.branch.example", "!sub.branch.example", "*branch.example", "partial-lsearch;@/routes") + "\n" +
 		"hostlist relay_hosts = " + list("localhost", "10.1.0.1/16", "!10.1.255.0/24", "@/hosts", "*.friend.example", "net-iplsearch;@/nets") + "\n" +
 		"acl_smtp_rcpt = rcpt\n" + c.lines(1, "acl_smtp_mail = mail") +
 		"begin acl\nmail:\n  deny senders = " + list("*@spam.example", "@/senders") + "\n  accept\nrcpt:\n  accept hosts = :\n" + generateStatements(c, list) +
@@ -61,9 +63,10 @@ begin retry
 		"nets":        "192.168.9.0/24: office\n",
 		"senders":     c.lines(2, "ann@spam.example", "*@junk.example", "junk.example", `^unlisted.*@sub\.`, "!ann@junk.example"),
 		"senders.map": "ann: ann.lee@public.example\n",
-		"aliases":     c.lines(3, "ann: ann@home.example", "staff: root, ben@branch.example", "gone: :fail: No longer here", "quiet: :blackhole:", "root: admin@home.example", "later: :defer: Moving"),
-		"virtual":     c.lines(2, "info@shop.example: ann@home.example", "*@shop.example: root", "ben@corp.example: staff"),
-		"routes":      c.lines(2, "branch.example: 10.0.0.5", "*.branch.example: hub.corp.example::2525", "partner.example: 10.0.0.6:10.0.0.7"),
+		"aliases": c.lines(3, "ann: ann@home.example", "staff: root, ben@branch.example",
+			"gone: :fail: No longer here", "quiet: :blackhole:", "root: admin@home.example", "later: :defer: Moving"),
+		"virtual": c.lines(2, "info@shop.example: ann@home.example", "*@shop.example: root", "ben@corp.example: staff"),
+		"routes":  c.lines(2, "branch.example: 10.0.0.5", "*.branch.example: hub.corp.example::2525", "partner.example: 10.0.0.6:10.0.0.7"),
 	}}
 }
 
@@ -76,7 +79,9 @@ func generateStatements(c chooser, list func(...string) string) string {
 		"  deny senders = :\n       domains = +relay_domains",
 		"  deny dnslists = bl.example\n       message = 203.0.113.66 is listed",
 		"  discard sender_domains = junk.example",
-		"  accept condition = ${if "+c.one("eq{$sender_helo_name}{workstation}", `match{$local_part}{\N^an\N}`, "match_domain{$sender_address_domain}{+relay_domains}")+"}\n         domains = +local_domains",
+		"  accept condition = ${if "+
+			c.one("eq{$sender_helo_name}{workstation}", `match{$local_part}{\N^an\N}`, "match_domain{$sender_address_domain}{+relay_domains}")+
+			"}\n         domains = +local_domains",
 		"  require verify = sender",
 	) + "  accept hosts = +relay_hosts\n" + c.lines(1, "         control = submission") + c.one(
 		"  require domains = +local_domains : +relay_domains\n  require verify = recipient\n  accept\n",
@@ -89,8 +94,10 @@ func generateStatements(c chooser, list func(...string) string) string {
 func generateRouters(c chooser) string {
 	more := func() string { return c.one("", "\n  no_more", "\n  more = no") }
 	return c.lines(3,
-		"virtual:\n  driver = redirect\n  data = ${lookup{$local_part@$domain}lsearch*@{@/virtual}}"+c.one("", "\n  qualify_preserve_domain", "\n  qualify_domain = $domain"),
-		"hubs:\n  driver = manualroute\n  route_data = ${lookup{$domain}"+c.one("lsearch", "partial-lsearch")+"{@/routes}}\n  transport = "+c.one("smtp", "submit"),
+		"virtual:\n  driver = redirect\n  data = ${lookup{$local_part@$domain}lsearch*@{@/virtual}}"+
+			c.one("", "\n  qualify_preserve_domain", "\n  qualify_domain = $domain"),
+		"hubs:\n  driver = manualroute\n  route_data = ${lookup{$domain}"+
+			c.one("lsearch", "partial-lsearch")+"{@/routes}}\n  transport = "+c.one("smtp", "submit"),
 		"listed:\n  driver = manualroute\n  domains = +relay_domains\n  route_list = branch.example 10.0.0.5 ; *.branch.example hub.corp.example::26 byname\n  transport = smtp"+more(),
 		"archive:\n  driver = redirect\n  domains = partner.example\n  data = archive@vault.example\n  unseen = yes",
 		"inside:\n  driver = accept\n  local_parts = ben : *-user\n  domains = +local_domains\n  transport = inside",

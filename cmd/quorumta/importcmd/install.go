@@ -17,8 +17,8 @@ import (
 	"quorumta/config/schema"
 	"quorumta/internal/fileutil"
 	"quorumta/internal/runas"
-	"quorumta/node/compile"
 	"quorumta/node/sandbox"
+	"quorumta/toolchain/compile"
 )
 
 // installCmd implements "quorumta import install". It moves a reviewed configuration from the trial node to the real
@@ -85,11 +85,15 @@ func (c *installCmd) Run(s cli.Streams, checker Checker) error {
 	if err := m.recordCopies(w); err != nil {
 		return err
 	}
-	installed, err := config.Decode(text, c.Config, config.Options{})
+	installed, err := readConfiguration(c.Config)
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(s.Out, "%s.\n%s%s\n", done, m.describeChanges(installed), nextStep(node.File, defects))
+	removed, err := describeRemoved(node.allSections(), installed.allSections())
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(s.Out, "%s.\n%s%s%s\n", done, removed, m.describeChanges(installed.File), nextStep(node.File, defects))
 	return err
 }
 
@@ -99,11 +103,8 @@ func nextStep(node *config.File, defects int) string {
 	if defects > 0 && node.Cluster.ManagedBy != "files" { // a restart would keep the accepted settings
 		return "It has the defects listed above. Correct them, or accept them with --force, and run: quorumta apply && systemctl restart quorumta"
 	}
-	switch node.Cluster.ManagedBy {
-	case "files":
+	if node.Cluster.ManagedBy == "files" {
 		return "To use it, deploy these files to every node, and run on each: systemctl restart quorumta"
-	case "push": // a restart would bring back the stored version
-		return "To use it on all nodes, run: quorumta apply && systemctl restart quorumta"
 	}
 	return "To use it on all nodes, run: systemctl restart quorumta && quorumta apply"
 }
@@ -135,7 +136,8 @@ func (c *installCmd) check(m *mergedConfig, w *nodeWriter, checker Checker, out 
 	for _, problem := range problems {
 		fmt.Fprintln(&findings, problem)
 	}
-	fmt.Fprint(out, strings.ReplaceAll(m.relocate(sandbox.RetargetRemedies(findings.String(), candidate.Name(), m.imported.Path()), candidate.Name()), candidate.Name(), c.Config))
+	fmt.Fprint(out, strings.ReplaceAll(m.relocate(sandbox.RetargetRemedies(findings.String(), candidate.Name(), m.imported.Path()), candidate.Name()),
+		candidate.Name(), c.Config))
 	if !passed {
 		return 0, fmt.Errorf("%s is unchanged, because the node cannot run with %s; correct the errors above and run this command again", c.Config, c.File)
 	}

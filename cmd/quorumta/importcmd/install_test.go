@@ -26,9 +26,11 @@ func TestInstallKeepsTheNodeIdentity(t *testing.T) {
 	}
 	original := strings.Replace(newConfig, "listeners: [", "listeners: [{name: local, address: /run/mail/in, submission: {}}, ", 1)
 	trial, real := node(newConfig), node(original)
-	dir := writeGenerated(t, generated{files: map[string]string{"main.cf": "myhostname = old.test\nmydestination =\nmynetworks = 127.0.0.0/8\nrelayhost = [10.0.0.9]\n"}})
+	dir := writeGenerated(t, generated{
+		files: map[string]string{"main.cf": "myhostname = old.test\nmydestination =\nmynetworks = 127.0.0.0/8\nrelayhost = [10.0.0.9]\n"},
+	})
 	s, imported := cli.Streams{Out: io.Discard, Err: io.Discard}, filepath.Join(dir, "new.yaml")
-	if err := (&postfixCmd{Main: filepath.Join(dir, "main.cf"), outputFlags: outputFlags{Node: trial, Out: imported}}).Run(s, passesCheck); err != nil {
+	if err := (&postfixCmd{Main: filepath.Join(dir, "main.cf"), Node: trial, Out: imported}).Run(s, passesCheck); err != nil {
 		t.Fatal(err)
 	}
 	install := installCmd{File: imported, Config: real}
@@ -115,7 +117,8 @@ func TestInstallReadsAnyLayout(t *testing.T) {
 			continue
 		}
 		f, err := config.LoadAny(x.Config, "")
-		if err != nil || f.Hostname != "old.test" || filepath.Base(f.Admin.Socket) != "own.sock" || !strings.Contains(out, "removed: dsn\n") || !strings.Contains(x.nodeFiles()["quorumta.yaml"], "history: 3d") {
+		if err != nil || f.Hostname != "old.test" || filepath.Base(f.Admin.Socket) != "own.sock" ||
+			!strings.Contains(out, "removed: dsn\n") || !strings.Contains(x.nodeFiles()["quorumta.yaml"], "history: 3d") {
 			t.Errorf("%s: %v: %s\n%s", name, err, out, x.nodeFiles()["quorumta.yaml"])
 		}
 	}
@@ -164,11 +167,11 @@ func TestRepeatedInstallLosesNothing(t *testing.T) {
 	}
 }
 
-// A restart would undo the installation on a node that is managed by pushes.
+// A node that is managed by pushes needs the restart first, because it may lack the groups that can read the new files.
 func TestInstallPreparesAPush(t *testing.T) {
 	x := newInstallation(t, strings.Replace(newConfig, "cluster: {", "cluster: {managed_by: push, ", 1), newConfig, nil, nil)
-	if out, err := x.run(); err != nil || !strings.Contains(out, "run: quorumta apply") || !strings.Contains(x.nodeFiles()["quorumta.yaml"], "old.test") {
-		t.Errorf("Run() = %v: %s; want the file installed, and a push as the next step", err, out)
+	if out, err := x.run(); err != nil || !strings.Contains(out, "restart quorumta && quorumta apply") || !strings.Contains(x.nodeFiles()["quorumta.yaml"], "old.test") {
+		t.Errorf("Run() = %v: %s; want the file installed, and a restart and a push as the next steps", err, out)
 	}
 }
 
@@ -297,5 +300,17 @@ func TestInstallDropsExceptionsForReplacedRouters(t *testing.T) {
 		if check := f.NextHopCheck; check.Interval == 0 || !slices.Equal(check.Except, want) || strings.Contains(out, "except: branch") != (len(want) == 0) {
 			t.Errorf("with the router %s, the check is %+v, and the output %s", router, check, out)
 		}
+	}
+}
+
+func TestInstallListsWhatItRemoves(t *testing.T) {
+	node := strings.Replace(newConfig, `address: ":25"}`, `address: ":25", fallback_queue: scanners}, {name: second, address: ":2526"}`, 1)
+	x := newInstallation(t, node+"nets: {scanners: [10.9.0.0/16], office: [10.1.0.0/16]}\n", newConfig+"nets: {office: [10.1.0.0/16]}\n", nil, nil)
+	const want = "removed or replaced:\n  hostname\n  postmaster\n  in listeners[smtp]: fallback_queue\n  listeners[second], with its address\n  nets.scanners\nT"
+	if out, err := x.run(); err != nil || !strings.Contains(out, want) {
+		t.Errorf("Run() = %v: %s; want %q", err, out, want)
+	}
+	if out, err := x.run(); err != nil || strings.Contains(out, "removed") {
+		t.Errorf("the second Run() = %v: %s; want nothing removed", err, out)
 	}
 }

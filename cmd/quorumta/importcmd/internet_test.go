@@ -241,7 +241,8 @@ func send(t *testing.T, p migrate.Probe, number int) (class int) {
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(time.Minute))
 	header := []string{
-		"Return-Path: <old@unrelated.example>", "From: " + p.Author(), "To: " + p.Recipient, "Cc: Ben <ben@branch.example>,\r\n root@hub.corp.example", "Bcc: hidden@unrelated.example",
+		"Return-Path: <old@unrelated.example>", "From: " + p.Author(), "To: " + p.Recipient,
+		"Cc: Ben <ben@branch.example>,\r\n root@hub.corp.example", "Bcc: hidden@unrelated.example",
 		"Reply-To: joe@far.example", fmt.Sprintf("Subject: message-%d-", number), "X-Internal-Id: 7", "X-Mailer: test",
 		"Disposition-Notification-To: " + p.Author(), "Return-Receipt-To: ben@branch.example", "Mail-Followup-To: root@hub.corp.example",
 	}
@@ -250,7 +251,8 @@ func send(t *testing.T, p migrate.Probe, number int) (class int) {
 	}
 	text := textproto.NewConn(conn)
 	for i, command := range []string{
-		"", "EHLO " + p.Helo, "MAIL FROM:<" + p.Sender + ">", "RCPT TO:<" + p.Recipient + ">", "DATA", fmt.Sprintf("%s\r\n\r\nThe body of message-%d-\r\n.", strings.Join(header, "\r\n"), number),
+		"", "EHLO " + p.Helo, "MAIL FROM:<" + p.Sender + ">", "RCPT TO:<" + p.Recipient + ">",
+		"DATA", fmt.Sprintf("%s\r\n\r\nThe body of message-%d-\r\n.", strings.Join(header, "\r\n"), number),
 	} {
 		if i > 0 {
 			_ = text.PrintfLine("%s", command) // reading the reply fails too

@@ -40,7 +40,8 @@ func isolated(t *testing.T, body func(), env ...string) {
 	testenv.RequireRoot(t, "creates network and mount namespaces")
 	testenv.RequireProgram(t, "iproute2", "ip")
 	cmd := exec.CommandContext(t.Context(), "unshare", "--mount", "--net", "--uts", "/bin/sh", "-c", isolation, "sh", os.Args[0],
-		"-test.run=^"+t.Name()+"$", fmt.Sprint("-configurations=", *configurations), fmt.Sprint("-mailed=", *mailed), fmt.Sprint("-first-seed=", *firstSeed), "-test.v")
+		"-test.run=^"+t.Name()+"$",
+		fmt.Sprint("-configurations=", *configurations), fmt.Sprint("-mailed=", *mailed), fmt.Sprint("-first-seed=", *firstSeed), "-test.v")
 	cmd.Env = append(append(os.Environ(), env...), isolatedVariable+"=1")
 	out, err := cmd.CombinedOutput()
 	for line := range strings.Lines(string(out)) {
@@ -78,7 +79,8 @@ func serveDNS(t *testing.T) {
 			address = net.IPv4(127, 0, 0, 1)
 		case name == "66.113.0.203.bl.example." || name == "2.0.0.127.bl.example.":
 			address = net.IPv4(127, 0, 0, 2)
-		case name[0] <= '9' || strings.Count(name, ".") < 2 || strings.Contains(name, "nx.example.") || strings.Contains(name, ".example.corp.") || strings.HasSuffix(name, ".arpa."):
+		case name[0] <= '9' || strings.Count(name, ".") < 2 || strings.Contains(name, "nx.example.") ||
+			strings.Contains(name, ".example.corp.") || strings.HasSuffix(name, ".arpa."):
 			m.Rcode, kind = dns.RcodeNameError, dns.TypeNone
 		}
 		switch kind {
@@ -132,7 +134,7 @@ func (c chooser) subset(n int, choices ...string) (chosen []string) {
 	return chosen
 }
 
-// lines is like some, but returns the choices as the lines of a file.
+// lines is like subset, but returns the choices as the lines of a file.
 func (c chooser) lines(n int, choices ...string) string {
 	return strings.Join(append(c.subset(n, choices...), ""), "\n")
 }

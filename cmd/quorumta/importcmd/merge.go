@@ -17,8 +17,8 @@ import (
 	"quorumta/config/store"
 	"quorumta/config/value"
 	"quorumta/internal/textfile"
-	"quorumta/node/compile"
 	"quorumta/node/sandbox"
+	"quorumta/toolchain/compile"
 )
 
 var (
@@ -97,7 +97,8 @@ func newMergedConfig(imported, node configuration) *mergedConfig {
 	nodeSections := node.allSections()
 	// Keep the node's section unless the imported one was edited after it was generated.
 	for _, key := range operatingKeys {
-		if text := strings.TrimSpace(importedSections.only(key).String()); len(nodeSections.only(key)) > 0 && (text == "" || text == strings.TrimSpace(generated.only(key).String())) {
+		if text := strings.TrimSpace(importedSections.only(key).String()); len(nodeSections.only(key)) > 0 &&
+			(text == "" || text == strings.TrimSpace(generated.only(key).String())) {
 			m.keptKeys = append(m.keptKeys, key)
 		}
 	}
@@ -143,7 +144,8 @@ func (m *mergedConfig) problems(f *config.File) (lines []string) {
 	refs := f.FileRefs()
 	for _, n := range append(slices.Clone(refs), f.IndirectFileRefs()...) {
 		if m.trialDir != "" && sandbox.IsBelow(n.Path, m.trialDir) {
-			lines = append(lines, fmt.Sprintf("%s: %s belongs to the trial node; copy it to %s, and change its path in %s", n.Key, n.Path, filepath.Dir(f.Path()), m.imported.Path()))
+			lines = append(lines, fmt.Sprintf("%s: %s belongs to the trial node; copy it to %s, and change its path in %s",
+				n.Key, n.Path, filepath.Dir(f.Path()), m.imported.Path()))
 		}
 		origin := m.imported
 		if slices.Contains(m.keptKeys, sectionOf(n.Key)) {
@@ -180,19 +182,9 @@ func missingCopies(key string, files []string, from, to string) (lines []string)
 	return lines
 }
 
-// describeChanges returns the lines that tell what the node has lost, and what remains to be done. f is the
+// describeChanges returns the lines that tell what has been adapted, and what remains to be done. f is the
 // installed configuration.
 func (m *mergedConfig) describeChanges(f *config.File) (text string) {
-	var dropped []string
-	current := append(m.imported.allSections(), m.sections...)
-	for _, s := range m.node.allSections() {
-		if len(current.only(s.key)) == 0 && s.key != config.PushedFilesKey {
-			dropped = append(dropped, s.key)
-		}
-	}
-	if dropped != nil {
-		text = "These sections of the original were removed: " + strings.Join(dropped, ", ") + "\n"
-	}
 	if m.droppedExceptions != nil {
 		text += "These routers no longer exist, and were removed from next_hop_check.except: " + strings.Join(m.droppedExceptions, ", ") + "\n"
 	}
@@ -213,6 +205,9 @@ func (m *mergedConfig) describeChanges(f *config.File) (text string) {
 	}
 	if len(m.node.Cluster.Members) > 1 && !f.SharesSection("listeners") {
 		text += "The other nodes keep their own listeners.\n"
+	}
+	if len(m.node.Cluster.Members) > 1 && f.TLS.Cert != m.node.TLS.Cert {
+		text += "The other nodes keep their own certificates. On each, install " + f.TLS.Cert + " and its key, copy the section tls and restart the node.\n"
 	}
 	if readsAccounts(f) {
 		text += "In a cluster, " + accountsAdvice + ".\n"

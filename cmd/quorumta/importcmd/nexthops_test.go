@@ -137,7 +137,7 @@ smtp_sasl_password_maps = texthash:@/passwords
 		files["transport"] += perHost("", "ID."+name+".example "+name+":[HOST]")
 	}
 	files["transport"] += perHost("", "ID.mx.example verify:HOST")
-	compareNextHops(t, runningPostfix, hopScenario{generated: generated{files: files}, policies: append(policies, "mx")})
+	compareNextHops(t, runningPostfix, hopScenario{files: files, policies: append(policies, "mx")})
 }
 
 func TestNextHopSecurityAsInExim(t *testing.T) {
@@ -154,16 +154,18 @@ func TestNextHopSecurityAsInExim(t *testing.T) {
 	routers := "table:\ndriver = manualroute\nroute_data = ${lookup{$domain}lsearch{@/routes}}\ntransport = try\n"
 	transports := "" // Exim would reuse a connection that it has verified under another name
 	for _, name := range policies {
-		routers += fmt.Sprintf("%s:\ndriver = manualroute\ntransport = %[1]s\nroute_list = %sunused.example 10.0.0.1\n", name, perHost("", "ID."+name+`.example HOST ; \`))
+		routers += fmt.Sprintf("%s:\ndriver = manualroute\ntransport = %[1]s\nroute_list = %sunused.example 10.0.0.1\n",
+			name, perHost("", "ID."+name+`.example HOST ; \`))
 		transports += name + ":\ndriver = smtp\nconnection_max_messages = 1\ntls_verify_certificates = " + hopCA + "\n" + options[name] + "\n"
 	}
-	compareNextHops(t, runningExim, hopScenario{policies: append(policies, "table"), generated: generated{defect: leak, files: map[string]string{
-		"exim.conf": "acl_smtp_rcpt = rcpt\nbegin acl\nrcpt:\naccept hosts = 127.0.0.1\nbegin routers\n" + routers + "rest:\ndriver = redirect\ndata = :blackhole:\n" +
+	compareNextHops(t, runningExim, hopScenario{policies: append(policies, "table"), defect: leak, files: map[string]string{
+		"exim.conf": "acl_smtp_rcpt = rcpt\nbegin acl\nrcpt:\naccept hosts = 127.0.0.1\nbegin routers\n" +
+			routers + "rest:\ndriver = redirect\ndata = :blackhole:\n" +
 			"begin transports\n" + transports + "begin retry\n* * F,4d,1h\nbegin authenticators\nplain:\ndriver = plaintext\npublic_name = PLAIN\n" +
 			"client_send = ^${lookup{$host}nwildlsearch{@/users}}^sesame\n",
 		"routes": perHost("", "ID.table.example: HOST"),
 		"users":  perHost("hop", "HOST: ID"),
-	}}})
+	}})
 }
 
 func TestNextHopSecurityAsInSendmail(t *testing.T) { compareSendmailHops(t, "[HOST]") }
@@ -180,13 +182,13 @@ func compareSendmailHops(t *testing.T, form string) {
 	compareNextHops(t, runningSendmail, hopScenario{
 		policies:  []string{"host"},
 		deferrals: map[string]string{"login-plain": "does not offer both TLS and AUTH"},
-		generated: generated{prepare: prepareSendmail, files: map[string]string{
+		prepare:   prepareSendmail, files: map[string]string{
 			"sendmail.mc": "include(`/usr/share/sendmail/cf/m4/cf.m4')dnl\ndefine(`MAIL_SETTINGS_DIR', `@/')dnl\nOSTYPE(`linux')dnl\n" +
 				"FEATURE(`mailertable')dnl\nFEATURE(`access_db')dnl\nMAILER(`smtp')dnl\n",
 			"mailertable": perHost("", "ID.host.example esmtp:"+form),
 			"access":      strings.ReplaceAll(perHost("login", `AuthInfo:HOST "U:ID" "P:sesame" "M:PLAIN"`), "login.alias", "unused"),
 			"aliases":     "", "virtusertable": "", "genericstable": "",
-		}},
+		},
 	})
 }
 
@@ -209,7 +211,10 @@ func compareNextHops(t *testing.T, old oldProgram, s hopScenario) {
 		var probes []migrate.Probe
 		for _, policy := range s.policies {
 			for to := range strings.FieldsSeq(perHost("", "ann@ID."+policy+".example")) {
-				probes = append(probes, migrate.Probe{Listener: ":25", Client: netip.MustParseAddr("127.0.0.1"), Name: "localhost", Helo: "pc.corp.example", Sender: "ben@corp.example", Recipient: to})
+				probes = append(probes, migrate.Probe{
+					Listener: ":25", Client: netip.MustParseAddr("127.0.0.1"), Name: "localhost",
+					Helo: "pc.corp.example", Sender: "ben@corp.example", Recipient: to,
+				})
 			}
 		}
 		s.agreeing(t, m, m.compare(t, probes[:4]))

@@ -87,7 +87,8 @@ func postfixReply(ctx context.Context, r *migrate.LogRecipient) string {
 // probeRecipient runs an SMTP dialogue up to RCPT on the standard input of cmd, starting with the commands in
 // first. It returns the first negative reply, or else the reply to RCPT.
 func probeRecipient(cmd *exec.Cmd, first string, r *migrate.LogRecipient) string {
-	cmd.Stdin = strings.NewReader(first + "EHLO " + cmp.Or(r.Helo, r.Name, "localhost") + "\r\nMAIL FROM:<" + r.Sender + ">\r\nRCPT TO:<" + cmp.Or(r.Original, "postmaster") + ">\r\nQUIT\r\n")
+	cmd.Stdin = strings.NewReader(first + "EHLO " + cmp.Or(r.Helo, r.Name, "localhost") + "\r\nMAIL FROM:<" +
+		r.Sender + ">\r\nRCPT TO:<" + cmp.Or(r.Original, "postmaster") + ">\r\nQUIT\r\n")
 	out, _ := cmd.Output() // the output shows whether it failed
 	replies := finalReplyLine.FindAllString(string(out), -1)
 	for _, line := range replies {

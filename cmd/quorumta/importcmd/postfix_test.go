@@ -68,7 +68,7 @@ func (g *postfixGenerator) file(kind, name string, lines ...string) string {
 // generatePostfix returns a configuration made of common constructs. Apart from a few reported
 // differences, all of them must convert exactly.
 func generatePostfix(r *rand.Rand) generated {
-	g := &postfixGenerator{Rand: r, generated: generated{files: map[string]string{}}, main: map[string]string{"myhostname": "mx.corp.example", "append_dot_mydomain": "no"}}
+	g := &postfixGenerator{Rand: r, files: map[string]string{}, main: map[string]string{"myhostname": "mx.corp.example", "append_dot_mydomain": "no"}}
 	g.master = "smtp inet n - n - - smtpd\nslow unix - - n - 1 smtp\n"
 	g.addDomains()
 	g.addRestrictions()
@@ -89,8 +89,7 @@ func generatePostfix(r *rand.Rand) generated {
 		}},
 		excuse{"^content filter", func(p probeResult) bool {
 			return p.outcome == migrate.RouteDiffers && goesToContentFilter(p)
-		}},
-		excuse{"entries without a next hop", func(p probeResult) bool { return p.decidedBy == "router by_sender" }})
+		}})
 	g.defect = openRelayPattern // the restrictions are combined at random
 	g.files["master.cf"] = g.master
 	for _, name := range slices.Sorted(maps.Keys(g.main)) {
@@ -114,8 +113,10 @@ func (g *postfixGenerator) addDomains() {
 	g.maybe(1, "mynetworks", "127.0.0.0/8", "127.0.0.0/8, 10.1.0.0/16 [2001:db8::]/64", "!10.1.2.0/24 10.0.0.0/8 127.0.0.1",
 		"127.0.0.0/8 "+g.file("cidr", "trusted", "10.4.0.0/22 OK"), g.file("", "networks", "127.0.0.0/8, 10.5.0.0/24", "10.6.0.1"))
 	g.maybe(1, "mydestination", "", "$myhostname, localhost", "$myhostname $mydomain", g.file("", "local", "mx.corp.example", "corp.example"))
-	g.main["alias_maps"] = g.file("texthash", "aliases", append(g.subset("sales ann@far.example, root", "news daemon", "old ben@branch.example", "trash /dev/null"), "postmaster root")...)
-	g.maybe(2, "relay_domains", "branch.example", "branch.example, .shop.example corp.example", "!sub.branch.example branch.example", g.table("relays", "branch.example OK", "shop.example OK"))
+	g.main["alias_maps"] = g.file("texthash",
+		"aliases", append(g.subset("sales ann@far.example, root", "news daemon", "old ben@branch.example", "trash /dev/null"), "postmaster root")...)
+	g.maybe(2, "relay_domains", "branch.example", "branch.example, .shop.example corp.example", "!sub.branch.example branch.example",
+		g.table("relays", "branch.example OK", "shop.example OK"))
 	g.maybe(3, "relay_recipient_maps", g.table("recipients", "ben@branch.example x", "@shop.example x", "cat@corp.example x"))
 	g.maybe(3, "virtual_alias_domains", "alias.example", "alias.example corp.example")
 	if g.IntN(3) == 0 {
@@ -128,11 +129,13 @@ func (g *postfixGenerator) addDomains() {
 // addRestrictions sets the restriction lists, and may add a second listener.
 func (g *postfixGenerator) addRestrictions() {
 	action := func() string {
-		return g.pick("OK", "REJECT", "reject go away", "450 later", "DUNNO", "HOLD", "DISCARD", "DEFER_IF_PERMIT", "550 5.7.1 no", "inside_only", "permit_mynetworks, reject", "REDIRECT trap@far.example")
+		return g.pick("OK", "REJECT", "reject go away", "450 later", "DUNNO", "HOLD", "DISCARD", "DEFER_IF_PERMIT",
+			"550 5.7.1 no", "inside_only", "permit_mynetworks, reject", "REDIRECT trap@far.example")
 	}
 	g.main["smtpd_restriction_classes"], g.main["inside_only"] = "inside_only", "permit_mynetworks, defer"
 	checks := []string{
-		"check_client_access " + g.table("clients", "10.7.1 "+action(), "203.0.113.9 "+action(), "bad.example "+action(), ".dotted.example "+action(), "unknown "+action()),
+		"check_client_access " +
+			g.table("clients", "10.7.1 "+action(), "203.0.113.9 "+action(), "bad.example "+action(), ".dotted.example "+action(), "unknown "+action()),
 		"check_client_access " + g.file("cidr", "clients.cidr", "10.8.1.0/24 "+action(), "10.8.0.0/16 "+action()),
 		"check_client_access " + g.file("regexp", "clients.re", `/^unknown$/ `+action(), `/\.dsl\.example$/ `+action()),
 		"check_helo_access " + g.table("helos", "corp.example "+action(), "workstation "+action()),
@@ -140,30 +143,40 @@ func (g *postfixGenerator) addRestrictions() {
 		"check_recipient_access " + g.table("rcpts", "ben@branch.example "+action(), "far.example "+action(), "root@ "+action()),
 		"check_recipient_access " + g.file("pcre", "rcpts.re", `/^noreply@/ `+action(), `/@shop\.example$/ `+action()),
 		"permit_mynetworks", "PERMIT_MYNETWORKS", "permit_sasl_authenticated", "reject_non_fqdn_helo_hostname", "reject_invalid_helo_hostname",
-		"reject_non_fqdn_sender", "reject_unknown_client_hostname", "warn_if_reject reject_non_fqdn_helo_hostname", "reject_unlisted_recipient", "permit_auth_destination",
+		"reject_non_fqdn_sender", "reject_unknown_client_hostname", "warn_if_reject reject_non_fqdn_helo_hostname",
+		"reject_unlisted_recipient", "permit_auth_destination",
 	}
 	for _, list := range []string{"client", "helo", "sender", "recipient"} {
 		g.maybe(2, "smtpd_"+list+"_restrictions", strings.Join(g.subset(checks...), ", "))
 	}
-	g.maybe(2, "smtpd_relay_restrictions", "permit_mynetworks, reject_unauth_destination", "permit_mynetworks permit_auth_destination Reject", checks[1]+" permit_mynetworks defer_unauth_destination")
+	g.maybe(2, "smtpd_relay_restrictions", "permit_mynetworks, reject_unauth_destination", "permit_mynetworks permit_auth_destination Reject",
+		checks[1]+" permit_mynetworks defer_unauth_destination")
 	if g.IntN(3) == 0 {
 		g.files["mx.pem"], g.files["mx.key"] = "", ""
-		maps.Copy(g.main, map[string]string{"smtpd_sasl_auth_enable": "yes", "smtpd_sasl_type": "dovecot", "smtpd_tls_security_level": "may", "smtpd_tls_cert_file": "@/mx.pem", "smtpd_tls_key_file": "@/mx.key"})
-		g.master += "submission inet n - n - - smtpd\n  -o smtpd_client_restrictions=" + g.pick("permit_sasl_authenticated,reject", "reject_sender_login_mismatch") + "\n"
+		maps.Copy(g.main, map[string]string{
+			"smtpd_sasl_auth_enable": "yes", "smtpd_sasl_type": "dovecot", "smtpd_tls_security_level": "may",
+			"smtpd_tls_cert_file": "@/mx.pem", "smtpd_tls_key_file": "@/mx.key",
+		})
+		g.master += "submission inet n - n - - smtpd\n  -o smtpd_client_restrictions=" +
+			g.pick("permit_sasl_authenticated,reject", "reject_sender_login_mismatch") + "\n"
 		g.main["smtpd_sender_login_maps"] = g.table("owners", "ben@branch.example ben@branch.example", "@corp.example ann@far.example, news@mx.corp.example")
 	}
 	g.maybe(8, "unknown_local_recipient_reject_code", "450")
 	if g.IntN(3) == 0 {
-		g.master += "2525 inet n - n - - smtpd\n  -o " + g.pick("smtpd_relay_restrictions=permit_mynetworks,reject", "mynetworks=10.9.0.0/24", "smtpd_client_restrictions=", "{ smtpd_sender_restrictions = inside_only }") + "\n"
+		g.master += "2525 inet n - n - - smtpd\n  -o " +
+			g.pick("smtpd_relay_restrictions=permit_mynetworks,reject", "mynetworks=10.9.0.0/24",
+				"smtpd_client_restrictions=", "{ smtpd_sender_restrictions = inside_only }") + "\n"
 	}
 }
 
 // addRewriting sets the tables that change or add addresses.
 func (g *postfixGenerator) addRewriting() {
-	g.maybe(2, "virtual_alias_maps", g.table("virtual", "info@alias.example ann@far.example, ben@branch.example", "@alias.example cat@corp.example", "cat@corp.example cat@hub.corp.example",
+	g.maybe(2, "virtual_alias_maps", g.table("virtual", "info@alias.example ann@far.example, ben@branch.example",
+		"@alias.example cat@corp.example", "cat@corp.example cat@hub.corp.example",
 		"ben@branch.example ben@branch.example, root", "abuse root@far.example", "@shop.example @branch.example", "alias.example anything"),
 		g.file("regexp", "virtual.re", `/^(.*)@alias\.example$/ $1@far.example`))
-	g.maybe(4, "canonical_maps", g.table("canonical", "joe@far.example joseph@far.example", "@old.example @corp.example", "joseph@far.example j@branch.example"))
+	g.maybe(4, "canonical_maps",
+		g.table("canonical", "joe@far.example joseph@far.example", "@old.example @corp.example", "joseph@far.example j@branch.example"))
 	g.maybe(4, "sender_canonical_maps", g.table("from", "root noreply@corp.example", "ann@far.example ann"), "static:noreply@corp.example")
 	g.maybe(5, "recipient_canonical_maps", g.table("to", "ben@branch.example benjamin@branch.example", "gone@far.example root"))
 	g.maybe(5, "masquerade_domains", "corp.example", "!sub.corp.example corp.example", "hub.corp.example corp.example")
@@ -178,12 +191,16 @@ func (g *postfixGenerator) addRewriting() {
 // addHeaderChanges sets what changes headers, and the addresses of outbound mail.
 func (g *postfixGenerator) addHeaderChanges() {
 	checks := func(name string) string {
-		return g.file(g.pick("regexp", "pcre"), name, g.subset(`/^Subject: (.*)/ REPLACE Subject: [corp] $1`, `/^X-Internal/ IGNORE`, `/^X-Internal-Id: 7/ DUNNO`, `/^From:.*@far\.example/ PREPEND X-External: yes`,
-			`/^From: (.*)@corp\.example/ REPLACE From: ${1}@public.example`, "if /^X-/\n!/^X-Mailer/ IGNORE\nendif", `/^to: (.*)/i PREPEND X-Never: $1`, `/^(Cc|Reply-To):/ IGNORE`)...)
+		return g.file(g.pick("regexp", "pcre"), name,
+			g.subset(`/^Subject: (.*)/ REPLACE Subject: [corp] $1`, `/^X-Internal/ IGNORE`,
+				`/^X-Internal-Id: 7/ DUNNO`, `/^From:.*@far\.example/ PREPEND X-External: yes`,
+				`/^From: (.*)@corp\.example/ REPLACE From: ${1}@public.example`, "if /^X-/\n!/^X-Mailer/ IGNORE\nendif",
+				`/^to: (.*)/i PREPEND X-Never: $1`, `/^(Cc|Reply-To):/ IGNORE`)...)
 	}
 	g.maybe(3, "header_checks", checks("headers"))
 	g.maybe(3, "smtp_header_checks", checks("outbound"))
-	g.maybe(3, "smtp_generic_maps", g.table("generic", "@mx.corp.example @public.example", "ben@branch.example ben@public.example", "joe@far.example joe", "@corp.example office@public.example"))
+	g.maybe(3, "smtp_generic_maps", g.table("generic", "@mx.corp.example @public.example",
+		"ben@branch.example ben@public.example", "joe@far.example joe", "@corp.example office@public.example"))
 	g.maybe(4, "local_header_rewrite_clients", "static:all", "permit_mynetworks", "", "permit_inet_interfaces, permit_mynetworks")
 	g.maybe(8, "message_drop_headers", "", "bcc, x-mailer")
 }
@@ -191,15 +208,19 @@ func (g *postfixGenerator) addHeaderChanges() {
 // addRouting sets the next hops.
 func (g *postfixGenerator) addRouting() {
 	hop := func() string {
-		return g.pick("smtp:[10.0.0.5]", "smtp:hub.example:2525", "relay:[gw.example]:587", "slow:", "slow:[10.0.0.6]:26", "smtp:10.0.0.7", "error:5.1.1 closed", "discard:", "retry:busy", ":", "lmtp:inet:10.0.0.24:24", "local:")
+		return g.pick("smtp:[10.0.0.5]", "smtp:hub.example:2525", "relay:[gw.example]:587", "slow:", "slow:[10.0.0.6]:26",
+			"smtp:10.0.0.7", "error:5.1.1 closed", "discard:", "retry:busy", ":", "lmtp:inet:10.0.0.24:24", "local:")
 	}
 	g.maybe(2, "relayhost", "[smtp.isp.example]:587", "isp.example", "[10.0.0.9]", "10.0.0.9:2525", "[smtp.isp.example]:submission")
-	g.maybe(2, "transport_maps", g.table("transport", "branch.example "+hop(), ".branch.example "+hop(), "ann@far.example "+hop(), "corp.example "+hop(), "* "+hop()),
+	g.maybe(2, "transport_maps", g.table("transport", "branch.example "+hop(),
+		".branch.example "+hop(), "ann@far.example "+hop(), "corp.example "+hop(), "* "+hop()),
 		g.file("regexp", "transport.re", `/@far\.example$/ `+hop()))
 	g.maybe(6, "relay_transport", "smtp:[10.0.0.11]", "slow")
 	g.maybe(8, "default_transport", "smtp:[10.0.0.12]:2525", "slow", "error:no outside mail")
-	g.maybe(5, "sender_dependent_relayhost_maps", g.table("relayhosts", "@corp.example [10.0.0.13]:587", "joe@far.example other.example", "ann@corp.example DUNNO"))
-	g.maybe(8, "sender_dependent_default_transport_maps", g.table("by-sender", "@shop.example smtp:[10.0.0.14]", "joe@far.example slow:[10.0.0.15]", "ann@corp.example slow:"))
+	g.maybe(5, "sender_dependent_relayhost_maps",
+		g.table("relayhosts", "@corp.example [10.0.0.13]:587", "joe@far.example other.example", "ann@corp.example DUNNO"))
+	g.maybe(8, "sender_dependent_default_transport_maps",
+		g.table("by-sender", "@shop.example smtp:[10.0.0.14]", "joe@far.example slow:[10.0.0.15]", "ann@corp.example slow:"))
 	g.maybe(8, "mailbox_transport", "lmtp:unix:private/dovecot-lmtp")
 	g.maybe(10, "content_filter", "slow:[10.0.0.16]:10024")
 }
@@ -215,20 +236,22 @@ func TestCompareAsksInstalledPostfix(t *testing.T) {
 		"ca.pem":  "", "n1.pem": "", "n1.key": "",
 	}})
 	path := filepath.Join(dir, "new.yaml")
-	if err := (&postfixCmd{Main: filepath.Join(dir, "main.cf"), outputFlags: outputFlags{Out: path}}).Run(cli.Streams{Out: io.Discard, Err: io.Discard}, passesCheck); err != nil {
+	if err := (&postfixCmd{Main: filepath.Join(dir, "main.cf"), Out: path}).Run(cli.Streams{Out: io.Discard, Err: io.Discard}, passesCheck); err != nil {
 		t.Fatal(err)
 	}
 	compare := func(wantErr error, want string) {
 		t.Helper()
 		var out strings.Builder
-		if err := (&compareCmd{Config: path}).Run(t.Context(), cli.Streams{Out: &out, Err: &out}); !errors.Is(err, wantErr) || !strings.Contains(out.String(), want) {
+		if err := (&compareCmd{Config: path}).Run(t.Context(), cli.Streams{Out: &out, Err: &out}); !errors.Is(err, wantErr) ||
+			!strings.Contains(out.String(), want) {
 			t.Errorf("Run() = %v, want %v and %q in:\n%s", err, wantErr, want, &out)
 		}
 	}
 	compare(nil, "would get the same result")
 	edit(t, path, "10.1.0.0/16", "10.0.0.0/14")
 	compare(exitDiffers, "client.unrelated.example[10.2.0.0]")
-	edit(t, path, "10.0.0.0/14", "10.1.0.0/16", "routers:", "header_edits: [{name: tag, match: ['/^Subject:/'], do: replace, text: 'Subject: other'}]\nrouters:")
+	edit(t, path, "10.0.0.0/14", "10.1.0.0/16", "routers:",
+		"header_edits: [{name: tag, match: ['/^Subject:/'], do: replace, text: 'Subject: other'}]\nrouters:")
 	compare(exitDiffers, "sent with Subject: probe by the old relay, sent with Subject: other now")
 	edit(t, path, "  rcpt:\n", "  rcpt:\n    - {name: ask, verdict: 'policy_service(\"127.0.0.1:9\")'}\n")
 	compare(exitDiffers, "could not be compared: the result depends on policy services")

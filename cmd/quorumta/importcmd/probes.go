@@ -134,7 +134,7 @@ func (e *evaluator) evaluateProbe(ctx context.Context, p migrate.Probe) (migrate
 	}
 	e.message = strings.Join(p.Header(), "\r\n") + "\r\n\r\n"
 	from := migrate.LogClient{IP: p.Client.String(), Name: p.Name, Helo: p.Helo, Login: p.Login, Service: listener}
-	result, err := e.evaluate(ctx, &migrate.LogRecipient{LogEnvelope: migrate.LogEnvelope{LogClient: from, Sender: p.Sender}, Original: p.Recipient})
+	result, err := e.evaluate(ctx, &migrate.LogRecipient{LogClient: from, Sender: p.Sender, Original: p.Recipient})
 	unknowns := slices.DeleteFunc(result.unknowns, func(unknown string) bool { return unknown == unknownPastDNS || unknown == unknownRates })
 	switch failed := e.resolver.checkAndClearFailed(); {
 	case failed:

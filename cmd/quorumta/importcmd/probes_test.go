@@ -24,7 +24,8 @@ func TestPostmasterDifferenceIsExpected(t *testing.T) {
 		p := migrate.Probe{Recipient: c.recipient}
 		result := probeResult{p, c.before, c.after, "", migrate.CompareProbeResults(c.before, c.after), isPostmasterDifference(f, p, c.before, c.after)}
 		var out strings.Builder
-		if err := summarizeProbes([]probeResult{result}, "main.cf").print(&out); err != nil || !strings.Contains(out.String(), "Verdict: "+c.want) || !strings.Contains(out.String(), c.recipient) {
+		if err := summarizeProbes([]probeResult{result}, "main.cf").print(&out); err != nil ||
+			!strings.Contains(out.String(), "Verdict: "+c.want) || !strings.Contains(out.String(), c.recipient) {
 			t.Errorf("%v: %s; want %s", err, &out, c.want)
 		}
 	}

@@ -63,7 +63,8 @@ func offer(t *testing.T, server, client, sender string, to ...string) (refused i
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err = fmt.Fprintf(w, "From: <%s>\r\nSubject: hello\r\n\r\n%s", sender, strings.Repeat("hello\r\n", 1+2000*strings.Count(sender, "large"))); err == nil {
+	if _, err = fmt.Fprintf(w, "From: <%s>\r\nSubject: hello\r\n\r\n%s",
+		sender, strings.Repeat("hello\r\n", 1+2000*strings.Count(sender, "large"))); err == nil {
 		err = w.Close()
 	}
 	if err != nil {
@@ -175,13 +176,16 @@ func TestCompareWithRealPostfix(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	server := smtptest.StartPostfix(t, hop, "relay_domains = ours.example", "mynetworks = 127.0.0.1/32, 127.0.0.4/32", "maillog_file = "+file("log"), "maillog_file_prefixes = "+tables,
+	server := smtptest.StartPostfix(t, hop,
+		"relay_domains = ours.example", "mynetworks = 127.0.0.1/32, 127.0.0.4/32", "maillog_file = "+file("log"), "maillog_file_prefixes = "+tables,
 		"virtual_alias_maps = texthash:"+file("aliases"), "relay_recipient_maps = texthash:"+file("recipients"), "transport_maps = texthash:"+file("transport"),
 		"recipient_canonical_maps = texthash:"+file("canonical"),
 		"smtpd_recipient_restrictions = check_sender_access texthash:"+file("senders")+", permit_mynetworks, reject_unauth_destination")
 	n := 0
 	for i := range 20 {
-		external := []string{"info@ours.example", "all@ours.example", "cat@ours.example", "old@ours.example", "nobody@ours.example", fmt.Sprintf("x%d@far.example", i)}
+		external := []string{
+			"info@ours.example", "all@ours.example", "cat@ours.example", "old@ours.example", "nobody@ours.example", fmt.Sprintf("x%d@far.example", i),
+		}
 		if refused := offer(t, server.Address, "127.0.0.2", "joe@a.example", external...); refused != 2 {
 			t.Fatalf("%d recipients of an outside client were rejected, want 2", refused)
 		}
@@ -216,7 +220,7 @@ func TestCompareWithRealPostfix(t *testing.T) {
 
 	t.Setenv("MAIL_CONFIG", filepath.Dir(server.Config))
 	for client, want := range map[string]string{"127.0.0.4": "250 ", "127.0.0.2": "454 "} {
-		r := migrate.LogRecipient{Program: "Postfix", LogEnvelope: migrate.LogEnvelope{LogClient: migrate.LogClient{IP: client}, Sender: "joe@a.example"}, Original: "y@far.example"}
+		r := migrate.LogRecipient{Program: "Postfix", IP: client, Sender: "joe@a.example", Original: "y@far.example"}
 		if got := queryOldServer(t.Context(), &r); !strings.HasPrefix(got, want) {
 			t.Errorf("queryOldServer() for client %s = %q, want prefix %q", client, got, want)
 		}
@@ -247,7 +251,8 @@ func TestCompareWithRealExim(t *testing.T) {
 		text, _ := os.ReadFile(config)
 		t.Fatalf("want no differences, got:\n%s\n%s", strings.Join(got, "\n"), text)
 	}
-	edit(t, config, `"no@them.example"`, `"none@them.example"`, "routers:\n", "routers:\n  - {name: near, if: rcpt.domain == \"near.example\", hosts: [127.0.0.9]}\n")
+	edit(t, config, `"no@them.example"`, `"none@them.example"`,
+		"routers:\n", "routers:\n  - {name: near, if: rcpt.domain == \"near.example\", hosts: [127.0.0.9]}\n")
 	checkDifferences(t, awaitComparison(t, config, logs+"/mainlog", n),
 		"refused with 550 by the old relay, accepted now (rule accept 23)",
 		"sent to "+hop+" by the old relay, sent to 127.0.0.9 now (router near)",

@@ -140,7 +140,8 @@ func compareOneConfiguration(t *testing.T, old oldProgram, in *internet, r *rand
 		a, b := before[strconv.Itoa(i)], after[strconv.Itoa(i)]
 		if arrived += len(a); classesBefore[i] != classesAfter[i] || !slices.Equal(a, b) {
 			if !slices.ContainsFunc(mailExcuses, func(e mailExcuse) bool { return reports(m.report, e.reported) && e.covers(a, b) }) {
-				t.Errorf("%v\n%s replies %dxx and sends\n  %s\nthe node replies %dxx and sends\n  %s", p, old.name, classesBefore[i], strings.Join(a, "\n  "), classesAfter[i], strings.Join(b, "\n  "))
+				t.Errorf("%v\n%s replies %dxx and sends\n  %s\nthe node replies %dxx and sends\n  %s",
+					p, old.name, classesBefore[i], strings.Join(a, "\n  "), classesAfter[i], strings.Join(b, "\n  "))
 			}
 		}
 	}

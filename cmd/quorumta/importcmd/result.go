@@ -42,8 +42,6 @@ type routingResult struct {
 	sender string
 	// form is what the remote next hops receive, if the content is known.
 	form *migrate.OutboundMessage
-	// routedCount counts the addresses that have been routed.
-	routedCount int
 	// usedDNS is set if the next hops came from DNS.
 	usedDNS bool
 	// failure is the routing error for the recipient or one of its expansions.

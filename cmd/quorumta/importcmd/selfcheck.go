@@ -18,8 +18,8 @@ import (
 	"quorumta/config/schema"
 	"quorumta/config/strict"
 	"quorumta/migrate"
-	"quorumta/node/compile"
 	"quorumta/node/sandbox"
+	"quorumta/toolchain/compile"
 )
 
 // Checker runs "quorumta check" on the file at path, writes its messages to w, and reports whether it has no
@@ -71,12 +71,15 @@ func (o *outputFlags) validate(r *migrate.Result, checker Checker, nodeSection s
 			r.AddEntry(migrate.ReportEntry{File: name, Line: 1, Option: "local accounts", Outcome: migrate.Rerouted, Reason: accountsAdvice})
 		}
 		for _, warning := range compile.UnusableEntries(f) {
-			unusable = append(unusable, strings.ReplaceAll(warning, temp.path, name))
+			unusable = append(unusable, strings.ReplaceAll(warning.String(), temp.path, name))
 		}
 	}
 	r.ReportTableWarnings(check, unusable, name)
 	if valid && temp.mayBeOpenRelay(r.Format("", nodeSection)) {
-		r.AddEntry(migrate.ReportEntry{File: name, Line: 1, Option: "policy.rcpt", Outcome: migrate.MorePermissive, Reason: "the rules let any client send to any recipient; unless a firewall keeps untrusted clients out, restrict them to trusted networks or authenticated users"})
+		r.AddEntry(migrate.ReportEntry{
+			File: name, Line: 1, Option: "policy.rcpt",
+			Outcome: migrate.MorePermissive, Reason: "the rules let any client send to any recipient; unless a firewall keeps untrusted clients out, restrict them to trusted networks or authenticated users",
+		})
 	}
 	return check, temp.err
 }
@@ -85,7 +88,8 @@ func (o *outputFlags) validate(r *migrate.Result, checker Checker, nodeSection s
 // that "import install" replaces, and temporary ones.
 func (o *outputFlags) reportSandboxLimits(r *migrate.Result, f *config.File, name string) {
 	refs := slices.DeleteFunc(compile.FileRefs(f), func(n config.FileRef) bool {
-		return n.Kind == schema.Output || n.NodeSpecific || strings.HasPrefix(n.Path, absolutePath(name)+".") || (o.Node != "" && filepath.Dir(n.Path) == o.nodeDir())
+		return n.Kind == schema.Output || n.NodeSpecific || strings.HasPrefix(n.Path, absolutePath(name)+".") ||
+			(o.Node != "" && filepath.Dir(n.Path) == o.nodeDir())
 	})
 	for _, blocked := range sandbox.PackagedUnit().BlockedPaths(append(refs, f.IndirectFileRefs()...)) {
 		if !sandbox.IsBelow(blocked.Path, os.TempDir(), "/tmp") || (blocked.Kind == schema.Socket && filepath.Dir(blocked.Path) == "/tmp") {
@@ -94,7 +98,9 @@ func (o *outputFlags) reportSandboxLimits(r *migrate.Result, f *config.File, nam
 	}
 	for _, t := range f.Transports {
 		if t.Pipe != nil && len(t.Pipe.Command) > 0 {
-			r.AddEntry(migrate.ReportEntry{File: name, Line: 1, Option: "the command of the transport " + t.Name, Outcome: migrate.Stricter, Reason: migrate.SandboxedReason})
+			r.AddEntry(migrate.ReportEntry{
+				File: name, Line: 1, Option: "the command of the transport " + t.Name, Outcome: migrate.Stricter, Reason: migrate.SandboxedReason,
+			})
 		}
 	}
 }

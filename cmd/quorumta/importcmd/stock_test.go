@@ -61,7 +61,10 @@ type stockConfiguration struct {
 var stockConfigurations = []stockConfiguration{
 	{"Debian Postfix", "localhost", "", "postfix /etc/postfix/main.cf /etc/postfix/master.cf"},
 	{"Debian Exim", "localhost", "type=internet\n" + debianExim, "exim /etc/exim4/update-exim4.conf.conf"},
-	{"Debian Exim with a smarthost", "localhost", "type=smarthost smarthost=smtp.isp.example split=true\n" + debianExim, "exim /etc/exim4/update-exim4.conf.conf"},
+	{
+		"Debian Exim with a smarthost", "localhost", "type=smarthost smarthost=smtp.isp.example split=true\n" + debianExim,
+		"exim /etc/exim4/update-exim4.conf.conf",
+	},
 	{"upstream Exim", "relay.corp.example", `cp "$exim/usr/share/doc/exim4-base/examples/example.conf" /etc/exim.conf`, "exim /etc/exim.conf"},
 	{"Debian Sendmail", "localhost", `mkdir -p /etc/mail/m4
 cp /usr/share/sendmail/cf/debian/sendmail.mc /usr/share/sendmail/examples/db/access /etc/mail
@@ -86,7 +89,8 @@ func TestStockConfigurationsRelayMail(t *testing.T) {
 	binary := testenv.Binary(t)
 	isolated(t, func() {
 		runScript(t, stockMachine)
-		startProcess(t, "ip", "netns", "exec", "far", testenv.RequireProgram(t, "postfix", "smtp-sink"), "-u", "nobody", "-d", "/mnt/received/", "203.0.113.10:25", "10")
+		startProcess(t, "ip", "netns", "exec", "far", testenv.RequireProgram(t, "postfix", "smtp-sink"),
+			"-u", "nobody", "-d", "/mnt/received/", "203.0.113.10:25", "10")
 		awaitScript(t, "ip netns exec far ss -Hltn | grep :25")
 		for _, c := range stockConfigurations {
 			t.Run(c.name, func(t *testing.T) { runStock(t, binary, c) })

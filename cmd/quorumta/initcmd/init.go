@@ -91,7 +91,9 @@ func (c *Command) Run(ctx context.Context, s cli.Streams) error {
 		return err
 	}
 	if len(nodes)%2 == 0 && !c.Force {
-		return cli.UsageError{Text: fmt.Sprintf("%d nodes tolerate no more failures than %d; choose an odd number of nodes, or use --force", len(nodes), len(nodes)-1)}
+		return cli.UsageError{
+			Text: fmt.Sprintf("%d nodes tolerate no more failures than %d; choose an odd number of nodes, or use --force", len(nodes), len(nodes)-1),
+		}
 	}
 	if err := placeInZones(nodes, c.Zone); err != nil {
 		return err

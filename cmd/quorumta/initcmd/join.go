@@ -58,7 +58,7 @@ func (c *Command) join(ctx context.Context, s cli.Streams) error {
 	if c.keepalived != nil {
 		options.Members = c.keepalived
 	}
-	admission, joined, err := c.joinOnce(joinCtx, options)
+	admission, joined, err := c.joinOrVerify(joinCtx, options)
 	if err != nil {
 		return explainJoinError(err)
 	}
@@ -81,7 +81,7 @@ func (c *Command) join(ctx context.Context, s cli.Streams) error {
 	}
 	if joined && !c.JSON {
 		fmt.Fprintf(s.Out, "%s is a member of cluster %s now; it has %d members\n", admission.Node, admission.Cluster, len(admission.Members))
-		cli.WarnOfSingleCopy(s.Err, admission)
+		cli.WarnAfterJoin(s.Err, admission)
 	}
 	changed, err := c.startServices(ctx, s, admission.Config, joined)
 	if err != nil {
@@ -125,9 +125,9 @@ func explainJoinError(err error) error {
 	return err
 }
 
-// joinOnce adds the node to the cluster. With --ensure, it verifies an existing node instead, without using the
-// token.
-func (c *Command) joinOnce(ctx context.Context, n setup.JoinOptions) (a *setup.Admission, joined bool, err error) {
+// joinOrVerify adds the node to the cluster. With --ensure, it verifies an existing node instead, without using the
+// token. joined is set only if this call has added the node.
+func (c *Command) joinOrVerify(ctx context.Context, n setup.JoinOptions) (a *setup.Admission, joined bool, err error) {
 	existing := filepath.Join(settingsDir, configFile)
 	if c.Dir != "" {
 		existing = filepath.Join(c.Dir, c.Name, configFile)
@@ -145,5 +145,5 @@ func (c *Command) joinOnce(ctx context.Context, n setup.JoinOptions) (a *setup.A
 	default:
 		a, err = n.Join(ctx)
 	}
-	return a, true, err
+	return a, err == nil, err
 }

@@ -104,19 +104,13 @@ func (c *Command) setUpLocalNode(ctx context.Context, s cli.Streams) error {
 	return nil
 }
 
-// hasSystemd reports whether the machine runs systemd.
-func hasSystemd() bool {
-	_, err := os.Stat("/run/systemd/system")
-	return err == nil
-}
-
 // startService enables and starts quorumta.service. Without systemd, it prints how to start the node instead.
 // written says whether config is new. The result says whether that or the service has changed.
 func (c *Command) startService(ctx context.Context, s cli.Streams, config string, written bool) (changed bool, err error) {
 	systemctl := func(args ...string) *exec.Cmd { return exec.CommandContext(ctx, "systemctl", args...) }
 	const unit = "quorumta.service"
 	_ = os.Remove(failedStartFile) // it usually does not exist
-	if !written && (!hasSystemd() || (systemctl("is-enabled", unit).Run() == nil && systemctl("is-active", unit).Run() == nil)) {
+	if !written && (!cli.HasSystemd() || (systemctl("is-enabled", unit).Run() == nil && systemctl("is-active", unit).Run() == nil)) {
 		_, err = fmt.Fprintln(s.Out, cli.UnchangedPrefix, config, "is already set up")
 		return false, err
 	}
@@ -124,7 +118,7 @@ func (c *Command) startService(ctx context.Context, s cli.Streams, config string
 	if written {
 		done = "wrote " + config
 	}
-	if !hasSystemd() {
+	if !cli.HasSystemd() {
 		_, err = fmt.Fprintf(s.Out, "%s; start the node with quorumta serve\n", done)
 		return true, err
 	}
@@ -132,7 +126,8 @@ func (c *Command) startService(ctx context.Context, s cli.Streams, config string
 		if !written { // new files have just been checked
 			c.warnIfRejected(ctx, s.Err, config)
 		}
-		err = fmt.Errorf("%s, but the node failed to start: %w: %s; see journalctl -u quorumta, correct the cause and repeat the command", done, err, mail.Printable(strings.TrimSpace(string(out))))
+		err = fmt.Errorf("%s, but the node failed to start: %w: %s; see journalctl -u quorumta, correct the cause and repeat the command",
+			done, err, mail.Printable(strings.TrimSpace(string(out))))
 		return true, errors.Join(err, os.WriteFile(failedStartFile, nil, 0o600))
 	}
 	// The node now forwards the mail spooled on this host. Restart the client service so that it notices that
@@ -160,7 +155,8 @@ func joinLocalNode(ctx context.Context, n setup.JoinOptions) (*setup.Admission, 
 	n.Dir = dir
 	n.FilesDir = settingsDir
 	n.InstallDirs = setup.InstallDirs{State: setup.StateDir, Run: setup.RunDir}
-	if name, err := migrate.FullHostname(); err == nil && value.IsHostName(name) && !strings.HasPrefix(name, "localhost") && (n.Name == "" || strings.Contains(name, ".")) {
+	if name, err := migrate.FullHostname(); err == nil && value.IsHostName(name) &&
+		!strings.HasPrefix(name, "localhost") && (n.Name == "" || strings.Contains(name, ".")) {
 		n.Hostname = name
 	}
 	a, err := n.Join(ctx)
@@ -251,7 +247,7 @@ func (c *Command) localHostname() (string, error) {
 // planLocalNode returns the setup plan for this machine, built from the flags, the host name and the system's
 // alias file.
 func (c *Command) planLocalNode(ctx context.Context, s cli.Streams) (m setup.Machine, err error) {
-	m = setup.Machine{User: serviceAccount, InstallDirs: setup.InstallDirs{State: setup.StateDir, Run: setup.RunDir}}
+	m = setup.Machine{User: serviceAccount, State: setup.StateDir, Run: setup.RunDir}
 	m.Hostname, err = c.localHostname()
 	if err != nil {
 		return m, err

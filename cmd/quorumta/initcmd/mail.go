@@ -23,7 +23,10 @@ import (
 
 // buildPlan returns the settings that a new cluster has wherever its files are written. It may prompt for secrets.
 func (c *Command) buildPlan(ctx context.Context, s cli.Streams) (p setup.Plan, err error) {
-	p = setup.Plan{Dir: c.Dir, Domain: c.Domain, Postmaster: c.Postmaster, Signed: c.Signed, Submission: c.Submission, Web: c.Web, FallbackQueue: c.FallbackQueue, OpenRelay: c.OpenRelay, Now: time.Now()}
+	p = setup.Plan{
+		Dir: c.Dir, Domain: c.Domain, Postmaster: c.Postmaster, Signed: c.Signed, Submission: c.Submission,
+		Web: c.Web, FallbackQueue: c.FallbackQueue, OpenRelay: c.OpenRelay, Now: time.Now(),
+	}
 	p.Trust, err = c.parseTrustedNetworks()
 	if err != nil {
 		return p, err
@@ -218,7 +221,7 @@ func (c *Command) certifyJoinedNode(ctx context.Context, w io.Writer, path strin
 		fmt.Fprintln(w, "--letsencrypt has no effect, because the cluster's configuration has no acme section")
 	case len(configcmd.UncoveredCertificates(f)) == 0:
 		return false, nil
-	case c.Signed && c.Dir == "" && hasSystemd():
+	case c.Signed && c.Dir == "" && cli.HasSystemd():
 		if err := c.checkPublicHostnames([]string{f.Hostname}); err != nil {
 			return false, err
 		}

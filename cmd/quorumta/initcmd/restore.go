@@ -204,9 +204,12 @@ func (r *restoreRun) install() (*recovery.Restored, error) {
 	if err := r.commit(); err != nil {
 		return nil, err
 	}
-	fmt.Fprintf(r.log, "restored the backup of %s; its %d queued messages wait for quorumta queue release --restored\n", done.BackupTime.Format(time.RFC3339), done.Messages)
+	fmt.Fprintf(r.log, "restored the backup of %s; its %d queued messages wait for quorumta queue release --restored\n",
+		done.BackupTime.Format(time.RFC3339), done.Messages)
+	done.Credentials.Print(r.log)
 	if r.saved.Members > 1 {
-		fmt.Fprintf(r.log, "the cluster had %d nodes; add the others with quorumta cluster token and quorumta init --join %s%s\n", r.saved.Members, r.machine.Nodes[0].Address(), r.joinSuffix())
+		fmt.Fprintf(r.log, "the cluster had %d nodes; add the others with quorumta cluster token and quorumta init --join %s%s\n",
+			r.saved.Members, r.machine.Nodes[0].Address(), r.joinSuffix())
 	}
 	if f.Cluster.AcknowledgesAcrossZones() {
 		fmt.Fprintln(r.log, "cluster.acknowledge is zones, so new mail is deferred until a node in another zone has joined")
@@ -393,7 +396,7 @@ func (r *restoreRun) start(ctx context.Context, s cli.Streams, written bool) (ch
 	}
 	switch {
 	case len(missing) > 0:
-		if r.Dir == "" && hasSystemd() {
+		if r.Dir == "" && cli.HasSystemd() {
 			err = exec.CommandContext(ctx, "systemctl", "enable", "quorumta.service").Run()
 		}
 		return written, errors.Join(fmt.Errorf("the mail is restored, but before you start the node you must supply %s", strings.Join(missing, ", ")), err)

@@ -83,7 +83,7 @@ func (c *Command) createLocalNode(ctx context.Context, w io.Writer, m setup.Mach
 		if err := c.checkConfig(ctx, w, path, false); err != nil {
 			return err
 		}
-		if c.Force || !hasSystemd() {
+		if c.Force || !cli.HasSystemd() {
 			return nil
 		}
 		return checkPortsAreFree(path)

@@ -41,7 +41,8 @@ func workDir(t *testing.T) string {
 
 // passesCheck implements Command.Check.
 func passesCheck(ctx context.Context, path string, noSecrets, allowDefects bool, w io.Writer) bool {
-	_, err := node.Check(ctx, node.CheckOptions{Path: path, Force: true, NoSecrets: noSecrets, AllowDefects: allowDefects}, w)
+	result, err := node.Check(ctx, node.CheckOptions{Path: path, Force: true, NoSecrets: noSecrets, AllowDefects: allowDefects})
+	result.Print(w)
 	return err == nil
 }
 
@@ -74,7 +75,8 @@ var flagChoices = map[string]struct{ valid, invalid []string }{
 			"--node=a=10.0.0.1", "--node=mx-1=10.0.0.1 --node=mx-2=mx2.corp.example --node=mx-3=2001:db8::3"},
 		[]string{"--host=10.0.0.1:7900", "--host=10.0.0.1/24", "--host=10.0.0.256", "--host=[::1]", "--host=mx1:7900", "--host=10.0.0.1,10.0.0.2",
 			"--node=mx=10.0.0.1", "--node=ca=10.0.0.1", "--node=admin=10.0.0.1", "--node=a:b=10.0.0.1", "--node=a=10.0.0.1:7900",
-			"--node=a=10.0.0.1 --node=b=10.0.0.1 --node=c=10.0.0.3", "--node=a=10.0.0.1 --port=25", "--node=a=10.0.0.1 --port=65500", "--node=a=10.0.0.1 --port=0"},
+			"--node=a=10.0.0.1 --node=b=10.0.0.1 --node=c=10.0.0.3", "--node=a=10.0.0.1 --port=25",
+			"--node=a=10.0.0.1 --port=65500", "--node=a=10.0.0.1 --port=0"},
 	},
 	"trust": {
 		[]string{"", "--trust=10.0.0.7", "--trust=10.0.0.0/24,2001:db8::/32", "--trust=127.0.0.0/8 --trust=::1 --fallback-queue"},
@@ -101,7 +103,9 @@ var flagChoices = map[string]struct{ valid, invalid []string }{
 	},
 	"features": {
 		[]string{"", "--submission", "--web --zone=fra", "--submission --web", "--zone=1", "--dkim=corp.example"},
-		[]string{"--dkim=@corp.example", "--floating-address=10.0.0.10", "--router-id=7", "--zone=a~b", "--tls-name=a/b", "--tls-cert=DIR/empty --tls-key=DIR/empty"},
+		[]string{
+			"--dkim=@corp.example", "--floating-address=10.0.0.10", "--router-id=7", "--zone=a~b", "--tls-name=a/b", "--tls-cert=DIR/empty --tls-key=DIR/empty",
+		},
 	},
 }
 
@@ -143,9 +147,8 @@ func expectValidCluster(t *testing.T, dir, flags string) {
 	}
 	paths, _ := filepath.Glob(dir + "/*/" + configFile) // --ensure has found them all
 	for _, path := range paths {
-		var findings strings.Builder
-		if _, err := node.Check(t.Context(), node.CheckOptions{Path: path, Force: true, AllowDefects: true}, &findings); err != nil {
-			t.Errorf("check after init %s: %v: %s", flags, err, &findings)
+		if result, err := node.Check(t.Context(), node.CheckOptions{Path: path, Force: true, AllowDefects: true}); err != nil {
+			t.Errorf("check after init %s: %v: %s", flags, err, result.Findings)
 		}
 	}
 }

@@ -38,7 +38,7 @@ func TestZoneFlagsAssignNodesToZones(t *testing.T) {
 // --witness without --join must fail instead of setting up the local node. The invalid postmaster ensures that
 // nothing is written even if that check is broken.
 func TestWitnessRequiresJoin(t *testing.T) {
-	c := Command{Postmaster: "no address", JoinFlags: JoinFlags{Witness: true}}
+	c := Command{Postmaster: "no address", Witness: true}
 	if err := c.Run(t.Context(), cli.Streams{}); err == nil || !strings.Contains(err.Error(), "--witness is for a node that joins") {
 		t.Errorf("Run() = %v, want an error about --witness", err)
 	}

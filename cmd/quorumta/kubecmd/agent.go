@@ -79,7 +79,7 @@ func (a agent) runRound(ctx context.Context) error {
 	if isSuperseded(a.file, state.Data) {
 		return a.deleteOwnPod(ctx, "a recovery has replaced its node's cluster")
 	}
-	status, err := a.node.Status(ctx)
+	status, err := a.node.Call(ctx, api.ProcClusterStatus, struct{}{})
 	if err != nil {
 		return err
 	}
@@ -136,7 +136,7 @@ func (a agent) grantTokens(ctx context.Context) error {
 	if len(grants) == 0 {
 		return nil
 	}
-	err = a.api.Patch(ctx, kubeSecret{ObjectMeta: ObjectMeta{Name: requests.Name, ResourceVersion: requests.ResourceVersion}, Data: grants})
+	err = a.api.Patch(ctx, kubeSecret{Name: requests.Name, ResourceVersion: requests.ResourceVersion, Data: grants})
 	if errors.Is(err, errConflict) {
 		return nil // another agent was faster, or the next round retries
 	}

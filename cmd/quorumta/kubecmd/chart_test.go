@@ -52,7 +52,8 @@ func TestChartRendersValidConfigurations(t *testing.T) {
 		if strings.Contains(out, "QUORUMTA_ZONE_LABEL") {
 			f.release.ZoneLabel = "zone"
 		}
-		f.write(f.release.Source, yamlChild(yamlChild(yamlChild(yamlChild(yamlChild(&set, "spec"), "template"), "metadata"), "annotations"), "quorumta/config").Value)
+		f.write(f.release.Source,
+			yamlChild(yamlChild(yamlChild(yamlChild(yamlChild(&set, "spec"), "template"), "metadata"), "annotations"), "quorumta/config").Value)
 		file, err := f.release.inspect(f.release.configDir())
 		f.must(err)
 		if err := f.release.validateConfig(t.Context(), passesCheck, file, CheckRequest{}); err != nil {

@@ -282,5 +282,5 @@ func (r *release) keepOldConfig(ctx context.Context) (trusts bool, err error) {
 	keep := map[string]string{
 		"helm.sh/resource-policy": "keep", argoSyncOptions: "Prune=false", argoCompareOptions: "IgnoreExtraneous",
 	}
-	return hasOldTrust(old.Data[configFile]), r.api.Patch(ctx, configMap{ObjectMeta: ObjectMeta{Name: old.Name, Annotations: keep}})
+	return hasOldTrust(old.Data[configFile]), r.api.Patch(ctx, configMap{Name: old.Name, Annotations: keep})
 }

@@ -18,10 +18,10 @@ const (
 func (r *release) protectClaim(ctx context.Context) error {
 	claim, err := getObject[volumeClaim](ctx, r.api, "data-"+r.Node)
 	if err == nil {
-		err = r.api.Patch(ctx, volumeClaim{ObjectMeta: ObjectMeta{Name: claim.Name, Annotations: map[string]string{
+		err = r.api.Patch(ctx, volumeClaim{Name: claim.Name, Annotations: map[string]string{
 			argoSyncOptions:    addOptions(claim.Annotations[argoSyncOptions], "Prune=false", "Delete=false"),
 			argoCompareOptions: addOptions(claim.Annotations[argoCompareOptions], "IgnoreExtraneous"),
-		}}})
+		}})
 	}
 	if err != nil {
 		return fmt.Errorf("cannot protect the volume from pruning: %w", err)

@@ -183,7 +183,7 @@ func (p *preparation) joinWithGrant(ctx context.Context, g joinGrant, dir string
 
 // setRequest sets the pod's entry in the join Secret. nil deletes it.
 func (p *preparation) setRequest(ctx context.Context, value []byte) error {
-	return p.api.Patch(ctx, kubeSecret{ObjectMeta: ObjectMeta{Name: p.joinName()}, Data: fileContents{p.Node: value}})
+	return p.api.Patch(ctx, kubeSecret{Name: p.joinName(), Data: fileContents{p.Node: value}})
 }
 
 // withdrawRequest deletes the pod's entry in the join Secret. A failure must not undo a join.

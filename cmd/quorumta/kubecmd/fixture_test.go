@@ -47,11 +47,10 @@ type fixture struct {
 
 func newFixture(t *testing.T) *fixture {
 	f, dir := &fixture{t: t, objects: map[string]object{}}, t.TempDir()
-	server := httptest.NewServer(f)
-	t.Cleanup(server.Close)
+	server := httptest.NewTestServer(t, f)
 	f.release = release{
 		Name: "mail", Namespace: "relay", Nodes: 3, Node: "mail-0", Source: filepath.Join(dir, configFile), Volume: t.TempDir(), log: io.Discard,
-		api: &kubeClient{URL: server.URL, Namespace: "relay", HTTP: server.Client(), TokenFile: os.DevNull},
+		api: &kubeClient{URL: "http://kubernetes", Namespace: "relay", HTTP: server.Client(), TokenFile: os.DevNull},
 	}
 	f.write(f.release.Source, testConfig)
 	return f
@@ -145,7 +144,8 @@ func (f *fixture) check() error {
 
 // passesCheck implements Checker.
 func passesCheck(ctx context.Context, q CheckRequest, w io.Writer) bool {
-	_, err := node.Check(ctx, node.CheckOptions{Path: q.Path, Baseline: q.Baseline, NoSecrets: q.NoSecrets, AllowDefects: q.AllowDefects}, w)
+	result, err := node.Check(ctx, node.CheckOptions{Path: q.Path, Baseline: q.Baseline, NoSecrets: q.NoSecrets, AllowDefects: q.AllowDefects})
+	result.Print(w)
 	return err == nil
 }
 
@@ -170,7 +170,7 @@ func (f *fixture) secret(name string) fileContents {
 }
 
 func (f *fixture) patchSecret(name string, data fileContents) {
-	f.must(f.release.api.Patch(f.t.Context(), kubeSecret{ObjectMeta: ObjectMeta{Name: name}, Data: data}))
+	f.must(f.release.api.Patch(f.t.Context(), kubeSecret{Name: name, Data: data}))
 }
 
 // etc returns the path of a file in the node's directory.

@@ -75,8 +75,8 @@ func (p *preparation) recordRecovery(ctx context.Context) error {
 		note = "another node was recovered first, so this one will move its data aside and join it"
 	}
 	change := configMap{
-		ObjectMeta: ObjectMeta{Name: state.Name, ResourceVersion: state.ResourceVersion},
-		Data:       map[string]string{keyRecoveries: strings.TrimSpace(state.Data[keyRecoveries] + " " + pair)},
+		Name: state.Name, ResourceVersion: state.ResourceVersion,
+		Data: map[string]string{keyRecoveries: strings.TrimSpace(state.Data[keyRecoveries] + " " + pair)},
 	}
 	if err := p.api.Patch(ctx, change); err != nil {
 		return fmt.Errorf("cannot record the recovery: %w", err)

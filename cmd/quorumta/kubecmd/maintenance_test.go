@@ -74,7 +74,9 @@ func TestSupersededDataDoesNotRun(t *testing.T) {
 
 func TestClaimKeepsItsOtherOptions(t *testing.T) {
 	f := newFixture(t)
-	f.put("persistentvolumeclaims/data-mail-0", object{"metadata": object{"name": "data-mail-0", "annotations": object{argoSyncOptions: "Validate=false, Prune=false"}}})
+	f.put("persistentvolumeclaims/data-mail-0", object{
+		"metadata": object{"name": "data-mail-0", "annotations": object{argoSyncOptions: "Validate=false, Prune=false"}},
+	})
 	f.must(f.release.protectClaim(t.Context()))
 	claim, err := getObject[volumeClaim](t.Context(), f.release.api, "data-mail-0")
 	if got := claim.Annotations[argoSyncOptions]; got != "Validate=false,Prune=false,Delete=false" {

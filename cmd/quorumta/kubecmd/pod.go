@@ -119,7 +119,7 @@ func (r *release) newMeta(name string) ObjectMeta {
 
 // setState changes keys of the state ConfigMap.
 func (r *release) setState(ctx context.Context, data map[string]string) error {
-	return r.api.Patch(ctx, configMap{ObjectMeta: ObjectMeta{Name: r.stateName()}, Data: data})
+	return r.api.Patch(ctx, configMap{Name: r.stateName(), Data: data})
 }
 
 // logf writes one line to the log.

@@ -17,8 +17,8 @@ type stopCmd struct {
 	Wait    time.Duration `default:"4m" help:"Maximum time to wait."`
 }
 
-// Run waits while stopping the node would interrupt mail. Neither a rolling update nor the deletion of a pod
-// respects the disruption budget.
+// Run waits while stopping the node would interrupt mail, and then reserves it. Neither a rolling update nor the
+// deletion of a pod respects the disruption budget.
 func (c *stopCmd) Run(ctx context.Context, s cli.Streams) error {
 	r := &c.Release
 	r.log = s.Err
@@ -36,27 +36,37 @@ func (c *stopCmd) Run(ctx context.Context, s cli.Streams) error {
 		}
 		callCtx, cancel := context.WithTimeout(ctx, roundTimeout)
 		defer cancel()
-		status, err := node.Status(callCtx)
+		status, err := node.Call(callCtx, api.ProcClusterStatus, struct{}{})
 		if err != nil {
 			return nil // a node that does not respond carries no shards
 		}
-		if impact := stopImpact(status, r.Node); impact != "" && !r.isUninstalled(callCtx) {
-			return fmt.Errorf("%s cannot be stopped, because %s", r.Node, impact)
+		if err := reserveStop(callCtx, node, status, r.Node); err != nil && !r.isUninstalled(ctx) {
+			return err
 		}
 		return nil
 	})
 }
 
-// stopImpact returns why the node should keep running, or "" if waiting gains nothing.
-func stopImpact(status *api.Status, node string) string {
+// reserveStop reserves the named node, or returns why it should keep running. A node whose stop costs the cluster
+// nothing needs no reservation.
+func reserveStop(ctx context.Context, client *api.Client, status *api.Status, node string) error {
 	isServing := slices.ContainsFunc(status.Nodes, func(n api.Node) bool {
 		// A node whose filter is down, or that refuses clients, still votes and delivers.
 		return n.Name == node && (n.NotReady == nil || n.NotReady.Reason == "dependency" || n.NotReady.Reason == "overloaded")
 	})
-	if !isServing || len(status.Nodes) == 1 {
-		return status.KeyLoss(node)
+	isNeeded := isServing && len(status.Nodes) > 1
+	impact := status.KeyLoss(node)
+	if isNeeded {
+		impact = status.StopImpact(node)
 	}
-	return status.StopImpact(node)
+	if impact != "" {
+		return fmt.Errorf("%s cannot be stopped, because %s", node, impact)
+	}
+	if !isNeeded {
+		return nil
+	}
+	_, err := client.Change(ctx, api.ProcClusterReserve, api.ReserveRequest{Node: node})
+	return err
 }
 
 // isUninstalled reports whether the headless Service is gone.

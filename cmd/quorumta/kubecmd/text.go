@@ -75,7 +75,7 @@ func (r *release) parse(path string) (*yaml.Node, error) {
 	case len(d.Errors) > 0:
 		return nil, d.Errors.Sorted()
 	case len(tree.Warnings) > 0: // "quorumta check" does not see the include, so it cannot warn
-		return nil, errors.New(strings.Join(tree.Warnings, "\n"))
+		return nil, errors.New(strings.Join(strict.Lines(tree.Warnings), "\n"))
 	case tree.Root == nil || tree.Root.Tag == "!!null":
 		return &yaml.Node{Kind: yaml.MappingNode}, nil
 	case tree.Root.Kind != yaml.MappingNode:

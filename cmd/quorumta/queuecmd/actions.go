@@ -33,7 +33,7 @@ type actionSender func(client *api.Client, id mail.MessageID, sel api.Selection)
 // apply performs an action on the messages selected by the command line and prints the result.
 func (c *actionArgs) apply(ctx context.Context, s cli.Streams, action api.Action) error {
 	return c.run(s, string(action), func(client *api.Client, id mail.MessageID, sel api.Selection) (api.Result, error) {
-		return client.ApplyAction(ctx, c.actionRequest(action, id, sel))
+		return client.Change(ctx, api.ProcQueueAction, c.actionRequest(action, id, sel))
 	})
 }
 
@@ -100,7 +100,7 @@ func (c *actionArgs) run(s cli.Streams, name string, send actionSender) error {
 	if err == nil || total.Changed > 0 || len(ids) > 1 {
 		text = formatResult(name, &total)
 	}
-	return cli.PrintResult(s, c.JSON, total, text, err)
+	return cli.PrintResult(s, c.JSON, total, text, cmp.Or(err, total.Drops.Err()))
 }
 
 // withMessageID returns err with the message ID in front, instead of at the start or end, where a node may have put it.
@@ -169,13 +169,13 @@ func (c *releaseCmd) Run(ctx context.Context, s cli.Streams) error {
 	if len(c.IDs) == 0 && c.selectionFlags == (selectionFlags{}) && !c.DryRun {
 		cli.PrintSelection(s, c.scopeName, nil)
 		return cli.RunChange(ctx, &c.Target, s, "delivery of restored mail has resumed", func(client *api.Client, ctx context.Context) (api.Result, error) {
-			return client.ResumeRestored(ctx, api.ResumeRequest{By: cli.CurrentUser(), Reason: c.Reason})
+			return client.Change(ctx, api.ProcQueueResume, api.ResumeRequest{By: cli.CurrentUser(), Reason: c.Reason})
 		})
 	}
 	c.All = c.All || len(c.IDs) == 0 // --restored is a selection in itself
 	return c.run(s, "release", func(client *api.Client, id mail.MessageID, sel api.Selection) (api.Result, error) {
 		sel.Restored = id == ""
-		return client.ApplyAction(ctx, c.actionRequest(api.ActionResume, id, sel))
+		return client.Change(ctx, api.ProcQueueAction, c.actionRequest(api.ActionResume, id, sel))
 	})
 }
 
@@ -187,7 +187,7 @@ func (c *releaseCmd) releaseRecipients(ctx context.Context, s cli.Streams) error
 	return c.run(s, "release", func(client *api.Client, id mail.MessageID, sel api.Selection) (api.Result, error) {
 		q := c.actionRequest(api.ActionRelease, id, sel)
 		q.Recipients = c.Recipient
-		return client.ApplyAction(ctx, q)
+		return client.Change(ctx, api.ProcQueueAction, q)
 	})
 }
 
@@ -215,6 +215,8 @@ func (c *bounceCmd) Help() string {
 // Run returns the selected messages to their senders.
 func (c *bounceCmd) Run(ctx context.Context, s cli.Streams) error {
 	return c.run(s, "bounce", func(client *api.Client, id mail.MessageID, sel api.Selection) (api.Result, error) {
-		return client.Bounce(ctx, api.BounceRequest{ID: id, Selection: sel, All: c.All, DryRun: c.DryRun, By: cli.CurrentUser(), Reason: c.Reason})
+		return client.Change(ctx, api.ProcQueueBounce, api.BounceRequest{
+			ID: id, Selection: sel, All: c.All, DryRun: c.DryRun, By: cli.CurrentUser(), Reason: c.Reason,
+		})
 	})
 }

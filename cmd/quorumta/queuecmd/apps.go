@@ -21,7 +21,9 @@ type AppCommands struct {
 	List   appListCmd   `cmd:"" help:"List the applications that you may see, with their mail of the last 24 hours."`
 	Show   appShowCmd   `cmd:"" help:"Show an application's volume, quota in use, failures, suppressions and webhooks." example:"quorumta app show billing"`
 	Pause  appPauseCmd  `cmd:"" help:"Keep an application's mail in the queue. If you are an operator for all applications, this is a suspension that its team cannot end." example:"quorumta app pause billing --for 2h --reason 'wrong invoices'"`
-	Resume appResumeCmd `cmd:"" help:"End the pause of an application. Only an operator for all applications also ends its suspension." example:"quorumta app resume billing"`
+	Resume appResumeCmd `cmd:"" help:"End your pause or suspension of an application, and list those of other people, which stay in effect." example:"quorumta app resume billing\nquorumta app resume billing --by lena"`
+
+	Credential credentialCommands `cmd:"" help:"Add, list and revoke the secrets with which applications log in."`
 }
 
 // unknownFigure is printed for a figure that could not be read.
@@ -31,10 +33,9 @@ type appListCmd struct{ cli.Target }
 
 // Run prints one line for each application.
 func (c *appListCmd) Run(ctx context.Context, s cli.Streams) error {
-	query := func(client *api.Client, ctx context.Context) (*api.ApplicationList, error) {
-		return client.Applications(ctx, "")
-	}
-	return cli.RunQuery(ctx, &c.Target, s, query, func(list *api.ApplicationList) error {
+	query := cli.Request(api.ProcApplicationList, api.ApplicationsRequest{})
+	stale := func(list *api.ApplicationList) []uint16 { return list.Stale }
+	return cli.RunShardQuery(ctx, &c.Target, s, query, stale, func(list *api.ApplicationList) error {
 		w := cli.NewTable(s.Out, 0)
 		fmt.Fprintln(w, "APPLICATION\tSTATE\tMESSAGES\tRECIPIENTS\tFAILED\tREJECTIONS\tSUPPRESSED\tWEBHOOKS")
 		for i := range list.Applications {
@@ -60,6 +61,7 @@ type appShowCmd struct{ appArgument }
 type appDetails struct {
 	api.ApplicationStatus
 	Unknown []string `json:"unknown,omitempty"`
+	Stale   []uint16 `json:"stale,omitempty"`
 }
 
 // Run prints the state of one application.
@@ -68,13 +70,14 @@ func (c *appShowCmd) Run(ctx context.Context, s cli.Streams) error {
 		return cli.UsageError{Text: err.Error()}
 	}
 	query := func(client *api.Client, ctx context.Context) (*appDetails, error) {
-		list, err := client.Applications(ctx, c.Name)
+		list, err := client.Call(ctx, api.ProcApplicationList, api.ApplicationsRequest{Name: c.Name})
 		if err != nil {
 			return nil, err
 		}
-		return &appDetails{list.Applications[0], list.Unknown}, nil
+		return &appDetails{list.Applications[0], list.Unknown, list.Stale}, nil
 	}
-	return cli.RunQuery(ctx, &c.Target, s, query, func(a *appDetails) error {
+	stale := func(a *appDetails) []uint16 { return a.Stale }
+	return cli.RunShardQuery(ctx, &c.Target, s, query, stale, func(a *appDetails) error {
 		w := cli.NewTable(s.Out, 0)
 		printApplication(w, &a.ApplicationStatus)
 		defer printUnknownFigures(s.Err, a.Unknown)
@@ -95,19 +98,17 @@ func printApplication(w io.Writer, a *api.ApplicationStatus) {
 			label = ""
 		}
 	}
-	var states, quotas, failures, suppressions, webhooks []string
-	for _, x := range a.Suspensions {
-		states = append(states, strings.TrimSuffix(x.State()+" by "+x.By+formatUntil(x.Until)+": "+x.Reason, ": "))
-	}
-	if len(states) == 0 {
-		states = []string{formatAppState(a)}
+	var alerts, quotas, failures, suppressions, webhooks []string
+	for _, x := range a.Alerts {
+		alerts = append(alerts, x.Summary)
 	}
 	for _, q := range a.Quotas {
 		quotas = append(quotas, fmt.Sprintf("%s of %d %s per %s", formatOptional(q.Used), q.Limit, q.Unit, q.Period()))
 	}
 	for i := range a.Failures {
 		m := &a.Failures[i]
-		failures = append(failures, strings.TrimSuffix(fmt.Sprintf("%s %s %s: %s", m.ID, m.At.UTC().Format(time.RFC3339), strings.Join(m.To, ", "), m.Reply), ": "))
+		failures = append(failures,
+			strings.TrimSuffix(fmt.Sprintf("%s %s %s: %s", m.ID, m.At.UTC().Format(time.RFC3339), strings.Join(m.To, ", "), m.Reply), ": "))
 	}
 	for _, x := range a.SuppressedRecipients[:min(len(a.SuppressedRecipients), maxPrintedSuppressions)] {
 		suppressions = append(suppressions, strings.TrimSuffix(x.Address+": "+x.Reason, ": "))
@@ -124,7 +125,13 @@ func printApplication(w io.Writer, a *api.ApplicationStatus) {
 	}
 	v := formatAppVolume(a)
 	section("application:", true, a.Name)
-	section("state:", true, states...)
+	section("state:", true, describeAppStates(a)...)
+	if len(alerts) > 0 {
+		section("alerts:", true, alerts...)
+	}
+	if a.Sandbox != nil {
+		section("sandbox:", true, describeAppSandbox(a.Sandbox)...)
+	}
 	section("last 24 hours:", a.Volume != nil, fmt.Sprintf("%s messages, %s recipients, %s bytes", v.messages, v.recipients, v.bytes),
 		fmt.Sprintf("%s delivered, %s failed, %s rejections", v.delivered, v.failed, v.rejected))
 	section("queued:", a.Queue != nil, queue)
@@ -132,6 +139,7 @@ func printApplication(w io.Writer, a *api.ApplicationStatus) {
 	section("latest failures:", a.Failures != nil, failures...)
 	section("suppressions:", a.Suppressed != nil, suppressions...)
 	section("webhooks:", a.Webhooks != nil, webhooks...)
+	section("credentials:", a.Credentials != nil, describeCredentials(a.Credentials)...)
 	section("API keys:", true, formatOptional(a.Keys))
 }
 
@@ -167,44 +175,54 @@ func formatOptional[T int | int64](n *T) string {
 	return strconv.FormatInt(int64(*n), 10)
 }
 
-// formatAppState returns active, paused, suspended or unknown.
+// formatAppState returns an application's states as one word, such as "active" or "paused,over-quota".
 func formatAppState(a *api.ApplicationStatus) string {
-	switch {
-	case a.Suspensions == nil:
-		return unknownFigure
-	case len(a.Suspensions) == 0:
-		return "active"
+	var words []string
+	for _, state := range a.States() {
+		words = append(words, string(state))
 	}
-	return a.Suspensions[0].State()
+	return strings.Join(words, ",")
 }
 
-// summarizeWebhooks returns the number of webhooks, and of those that are failing.
-func summarizeWebhooks(all []api.ApplicationWebhook) string {
-	if all == nil {
-		return unknownFigure
+// describeAppStates returns a line for each reason why an application's mail is stopped, or else its state.
+func describeAppStates(a *api.ApplicationStatus) (lines []string) {
+	for _, x := range a.Suspensions {
+		lines = append(lines, strings.TrimSuffix(x.State()+" by "+x.By+formatUntil(x.Until)+": "+x.Reason, ": "))
 	}
-	failing := 0
-	for i := range all {
-		if all[i].IsFailing() {
-			failing++
+	if a.IsOverQuota() {
+		state := string(api.ApplicationOverQuota)
+		if x := a.Exceeded; x != nil {
+			state += " (rate limit " + x.Name + ")" + formatUntil(x.Until)
 		}
+		lines = append(lines, state+": "+a.DescribeQuotaEffect())
 	}
-	if failing > 0 {
-		return fmt.Sprintf("%d (%d failing)", len(all), failing)
+	if len(lines) == 0 {
+		return []string{formatAppState(a)}
 	}
-	return strconv.Itoa(len(all))
+	return lines
+}
+
+// summarizeWebhooks returns the number of webhooks, and their states.
+func summarizeWebhooks(all []api.ApplicationWebhook) string {
+	switch {
+	case all == nil:
+		return unknownFigure
+	case len(all) == 0:
+		return "0"
+	}
+	return fmt.Sprintf("%d (%s)", len(all), api.CountWebhookStates(all))
 }
 
 // describeWebhook returns a webhook's name, host and state.
 func describeWebhook(w *api.ApplicationWebhook) string {
-	state := "OK"
+	state := string(w.State())
 	switch {
+	case w.Stopped:
+		state += ", because the application has no API key"
 	case w.Waiting > 0:
-		state = strings.TrimSuffix(fmt.Sprintf("failing, the events of %d messages are waiting: %s", w.Waiting, w.Failure), ": ")
-	case w.IsFailing():
-		state = "failing: " + w.LastResponse
-	case w.At == nil:
-		state = "no events yet"
+		state += strings.TrimSuffix(fmt.Sprintf(", the events of %d messages are waiting: %s", w.Waiting, w.Failure), ": ")
+	case w.State() == api.WebhookFailing:
+		state += ": " + w.LastResponse
 	}
 	return w.Name + " (" + w.Host + "): " + state
 }
@@ -218,13 +236,14 @@ func printUnknownFigures(w io.Writer, notes []string) {
 
 type appResumeCmd struct {
 	appArgument
+	By     string `help:"End the pause or suspension of this person. Only an operator for all applications can end a suspension. Default: your own." placeholder:"NAME"`
 	Reason string `help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
 
 // Run resumes delivery of the application's mail.
 func (c *appResumeCmd) Run(ctx context.Context, s cli.Streams) error {
 	args := suspensionArgs{Target: c.Target, Name: c.Name, Application: true, Reason: c.Reason}
-	return args.sendSuspension(ctx, s, api.SuspendRequest{Resume: true}, "resumed")
+	return args.sendSuspension(ctx, s, api.SuspendRequest{Resume: true, Owner: c.By}, "resumed")
 }
 
 type appPauseCmd struct {

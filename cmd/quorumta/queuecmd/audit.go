@@ -26,7 +26,7 @@ type auditCmd struct {
 	Cursor     string `help:"Print the records after the one with this cursor, in the format of --follow. A cursor is valid on every node, and after a restore or recovery." xor:"cursor" placeholder:"CURSOR"`
 	CursorFile string `help:"Like --cursor, but read the cursor from this file and update it after printing. A missing file starts with the oldest record. If the command is killed between printing and updating, it repeats those records." xor:"cursor" placeholder:"FILE"`
 
-	Words []string `arg:"" optional:"" help:"Show only the audit log entries that contain all of these words, such as a user name, message ID or command." placeholder:"WORD"`
+	Words []string `arg:"" optional:"" help:"Show only the audit log entries that contain all of these words, such as a user name, message ID or command. An address or domain also finds the entries that name a message from or to it." placeholder:"WORD"`
 }
 
 // Validate rejects an empty cursor, which would repeat the whole log.
@@ -57,7 +57,7 @@ func (c *auditCmd) Run(ctx context.Context, s cli.Streams) error {
 	all := &api.AuditResponse{Records: []api.AuditRecord{}, More: true}
 	for all.More && len(all.Records) < c.Limit {
 		q.Limit = min(1000, c.Limit-len(all.Records))
-		page, err := client.Audit(ctx, q)
+		page, err := client.Call(ctx, api.ProcAuditList, q)
 		if err != nil {
 			return err
 		}

@@ -12,12 +12,14 @@ import (
 // advice returns sentences that say which rules to remove, and what the entries do not cover.
 func (l *lockDown) advice() (notes []string) {
 	for _, name := range slices.Sorted(maps.Keys(l.additions)) {
-		notes = append(notes, fmt.Sprintf("Add to the existing entry %s, with their senders: %s. Only a rule assigns them to it.", name, strings.Join(l.additions[name], ", ")))
+		notes = append(notes, fmt.Sprintf("Add to the existing entry %s, with their senders: %s. Only a rule assigns them to it.",
+			name, strings.Join(l.additions[name], ", ")))
 	}
 	notes = append(notes, l.describeDisallowed()...)
 	if len(l.entries) == 0 {
 		notes = append(notes, "No client needs a new entry.")
 	}
+	notes = append(notes, l.describeLosses()...)
 	notes = append(notes, l.ruleAdvice()...)
 	if len(l.renamed) > 0 {
 		notes = append(notes, "Rules name other applications for the mail of "+listSome(l.renamed)+

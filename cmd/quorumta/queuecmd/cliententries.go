@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
 	"quorumta/admin/api"
 	"quorumta/admin/stats"
@@ -93,6 +94,8 @@ type lockDown struct {
 	additions map[string][]string
 	// renamed describes the identities whose entry overrides the names that rules assign.
 	renamed []string
+	// comments holds the comments of the trusted networks.
+	comments map[netip.Prefix]string
 }
 
 // writeApplications writes the entries for the clients in list as a YAML list, and returns what else the administrator
@@ -105,6 +108,10 @@ func writeApplications(w io.Writer, list *api.ClientList, selected stats.ClientS
 		return nil, errors.New("this node runs a version without applications; upgrade it, or connect to another node")
 	}
 	l := &lockDown{list: list, selected: selected, clients: map[entryIdentity][]*api.MailClient{}, additions: map[string][]string{}}
+	l.comments = map[netip.Prefix]string{}
+	for _, n := range list.Relay.Networks {
+		l.comments[n.Network] = n.Comment
+	}
 	l.selectClients()
 	l.groupClients()
 	l.nameEntries()
@@ -275,7 +282,7 @@ func (l *lockDown) writeEntry(b *strings.Builder, e *proposedEntry) {
 			fmt.Fprintf(b, "  %s:\n", key.name)
 		}
 		for _, id := range members {
-			fmt.Fprintf(b, "    - %s  # %s\n", yamlString(id.text), describeMember(id, e.clients[id]))
+			fmt.Fprintf(b, "    - %s  # %s\n", yamlString(id.text), l.describeMember(id, e.clients[id]))
 		}
 	}
 	senders := allowedSenders(rows, l.list.Hostnames)
@@ -303,10 +310,12 @@ func describeUse(rows []*api.MailClient) string {
 }
 
 // describeMember returns a comment that helps to recognize a client.
-func describeMember(id entryIdentity, rows []*api.MailClient) string {
+func (l *lockDown) describeMember(id entryIdentity, rows []*api.MailClient) string {
 	origin := clientDisplayName(rows[0])
 	if id.kind == byUser {
 		origin = "from " + cmp.Or(rows[0].Address, "sendmail")
+	} else if comment := l.networkComment(id.text); comment != "" {
+		origin = comment + "; " + origin
 	}
 	return commentText(origin + "; " + describeUse(rows))
 }
@@ -314,7 +323,7 @@ func describeMember(id entryIdentity, rows []*api.MailClient) string {
 // commentText returns text without anything that could end a YAML comment.
 func commentText(text string) string {
 	return strings.Map(func(r rune) rune {
-		if r < ' ' || r > '~' {
+		if !unicode.IsPrint(r) {
 			return '?'
 		}
 		return r

@@ -1,6 +1,7 @@
 package queuecmd
 
 import (
+	"net/netip"
 	"reflect"
 	"strings"
 	"testing"
@@ -90,5 +91,40 @@ func TestRuleIsKeptForAClientWithoutAnEntry(t *testing.T) {
 	)
 	if len(entries) != 1 || strings.Contains(advice, "Remove rule") || !strings.Contains(advice, "192.0.2.1 certificate press") {
 		t.Errorf("entries = %+v with the advice %q; want one, and the rule to be narrowed", entries, advice)
+	}
+}
+
+func TestEntriesNameWhatLosesAccess(t *testing.T) {
+	network := func(text, comment string) api.TrustedNetwork {
+		return api.TrustedNetwork{Network: netip.MustParsePrefix(text), Source: "nets.trusted", Comment: comment}
+	}
+	list := &api.ClientList{
+		Clients: []api.MailClient{
+			relayed(api.MailClient{Address: "10.1.0.7"}, "scan@corp.example"),
+			relayed(api.MailClient{Address: "10.2.0.1"}, "crm@corp.example"),
+			relayed(api.MailClient{Address: "10.4.0.1", Login: "erp"}, "erp@corp.example"),
+		},
+		Relay: &api.RelayPolicy{
+			Declared: []string{"billing"}, Keys: []string{"billing", "shop"}, Logins: []string{"erp", "old"},
+			Networks: []api.TrustedNetwork{
+				network("10.1.0.0/24", "printers, Jörg"), network("10.2.0.1/32", "CRM"), network("10.3.0.0/24", "quarterly report"), network("10.4.0.0/24", ""),
+			},
+		},
+	}
+	var out strings.Builder
+	if _, err := writeApplications(&out, list, stats.ClientSelection{}); err != nil {
+		t.Fatal(err)
+	}
+	for _, text := range []string{
+		"10.1.0.0/24 (nets.trusted: printers, Jörg) is narrowed to the addresses that sent mail: 10.1.0.7.", "- 10.2.0.1  # CRM; ",
+		"10.3.0.0/24 (nets.trusted: quarterly report) sent nothing", "10.4.0.0/24 (nets.trusted) sent no mail that depends on its address",
+		"API keys sent nothing, and get no entry: shop.", "logins sent nothing, and get no entry: old.",
+	} {
+		if !strings.Contains(out.String(), text) {
+			t.Errorf("the output lacks %q:\n%s", text, &out)
+		}
+	}
+	if strings.Contains(out.String(), "10.2.0.1/32") {
+		t.Errorf("an address that keeps its access is reported:\n%s", &out)
 	}
 }

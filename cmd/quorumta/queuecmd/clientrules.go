@@ -112,7 +112,9 @@ func (r *clientRuleSet) trafficByIdentity() []*clientTraffic {
 		name, condition := identifyClient(c)
 		g := byCondition[condition]
 		if g == nil {
-			g = &clientTraffic{name: name, condition: condition, example: c, addresses: map[string]bool{}, domains: map[string]bool{}, hostnames: r.list.Hostnames}
+			g = &clientTraffic{
+				name: name, condition: condition, example: c, addresses: map[string]bool{}, domains: map[string]bool{}, hostnames: r.list.Hostnames,
+			}
 			byCondition[condition] = g
 		}
 		g.messages += c.Messages

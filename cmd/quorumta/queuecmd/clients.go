@@ -24,7 +24,7 @@ type ClientsCommand struct {
 	Listener     []string `help:"List and restrict only the clients of this listener. Can be repeated." placeholder:"NAME"`
 	Network      []string `help:"List and restrict only the clients in this network, such as 10.0.0.0/8. Can be repeated." placeholder:"CIDR"`
 	MaxSenders   int      `help:"If a client uses more senders than this in one domain, list and allow the whole domain." default:"100" placeholder:"N"`
-	Applications bool     `help:"Print entries for the applications section, for the clients that have relayed and have none yet, and name the rules to remove. Clients with the same senders share an entry." aliases:"entries"`
+	Applications bool     `help:"Print entries for the applications section, for the clients that have relayed and have none yet, and name the rules to remove and the trusted networks, logins and keys that would lose access. Clients with the same senders share an entry." aliases:"entries"`
 	Rules        bool     `help:"Print rules for the start of policy.rcpt that reject all other clients, and all other senders of these clients. A client is identified by its API key or login, or else its certificate, or else its IP address. It must use TLS if it always has."`
 	DryRun       bool     `help:"With --rules: set dry_run, so that the rules only log what they would reject."`
 }
@@ -55,9 +55,9 @@ func (c *ClientsCommand) Run(ctx context.Context, s cli.Streams) error {
 	if c.MaxSenders < 1 {
 		return cli.UsageError{Text: "--max-senders must be at least 1"}
 	}
-	request := func(client *api.Client, ctx context.Context) (*api.ClientList, error) {
-		return client.Clients(ctx, api.ClientsRequest{Since: since, Listeners: c.Listener, Networks: c.Network, MaxSenders: c.MaxSenders, Relay: c.Applications})
-	}
+	request := cli.Request(api.ProcClientList, api.ClientsRequest{
+		Since: since, Listeners: c.Listener, Networks: c.Network, MaxSenders: c.MaxSenders, Relay: c.Applications,
+	})
 	return cli.RunQuery(ctx, &c.Target, s, request, func(list *api.ClientList) (err error) {
 		notes := list.DescribeCoverage(time.Local)
 		switch {
@@ -91,8 +91,10 @@ func printClientTable(out io.Writer, list []api.MailClient) error {
 	for i := range list {
 		c := &list[i]
 		login := cmp.Or(c.Credential(), "-")
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\n", cmp.Or(c.Address, "local"), mail.Printable(clientDisplayName(c)), mail.Printable(login), c.TLSUse(),
-			c.Messages, c.Recipients, c.Last.Local().Format("2006-01-02 15:04"), mail.Printable(cmp.Or(c.Owner, "-")), mail.Printable(summarizeSenders(c.Senders)))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\n",
+			cmp.Or(c.Address, "local"), mail.Printable(clientDisplayName(c)), mail.Printable(login), c.TLSUse(),
+			c.Messages, c.Recipients, c.Last.Local().Format("2006-01-02 15:04"),
+			mail.Printable(cmp.Or(c.Owner, "-")), mail.Printable(summarizeSenders(c.Senders)))
 	}
 	return w.Flush()
 }

@@ -80,12 +80,18 @@ func (r *eventRow) due() time.Time {
 // concatenated, at least one is empty.
 var EventColumns = []EventColumn{
 	{"number", ColumnText, "unique ID of the event; null for `refused`", func(r *eventRow) any { return r.Number }},
-	{"event", ColumnText, "event type, such as `accepted`, `claimed`, `delivered`, `deferred`, `failed` or `refused`", func(r *eventRow) any { return r.Event.Event }},
+	{
+		"event", ColumnText, "event type, such as `accepted`, `claimed`, `delivered`, `deferred`, `failed` or `refused`",
+		func(r *eventRow) any { return r.Event.Event },
+	},
 	{"at", ColumnTime, "time of the event", func(r *eventRow) any { return r.At.Time }},
 	{"id", ColumnText, "message ID", func(r *eventRow) any { return string(r.ID) }},
 	{"recipient", ColumnText, "recipient that the event concerns", func(r *eventRow) any { return r.Recipient }},
 	{"node", ColumnText, "node that performed the action", func(r *eventRow) any { return r.Node }},
-	{"sender", ColumnText, "envelope sender; null for a DSN. This column and those down to `count` are set only for `accepted` and `refused`, and with `--deliveries`", func(r *eventRow) any { return r.accepted.From + r.rejection.From }},
+	{
+		"sender", ColumnText, "envelope sender; null for a DSN. This column and those down to `count` are set only for `accepted` and `refused`, and with `--deliveries`",
+		func(r *eventRow) any { return r.accepted.From + r.rejection.From },
+	},
 	{"recipients", ColumnList, "envelope recipients", func(r *eventRow) any { return firstNonEmpty(r.accepted.To, r.rejection.To) }},
 	{"size", ColumnNumber, "message size in bytes", func(r *eventRow) any { return r.accepted.Size }},
 	{"subject", ColumnText, "beginning of the Subject header", func(r *eventRow) any { return r.accepted.Subject }},
@@ -104,13 +110,22 @@ var EventColumns = []EventColumn{
 	{"host", ColumnText, "name of the next hop", func(r *eventRow) any { return r.attempt.Host }},
 	{"ip", ColumnText, "IP address of the next hop", func(r *eventRow) any { return r.attempt.IP }},
 	{"tls", ColumnText, "TLS version, cipher and verification method", func(r *eventRow) any { return r.attempt.TLS }},
-	{"reply", ColumnText, "reply from the next hop; for `refused`, the reply to the client", func(r *eventRow) any { return r.attempt.Reply + r.rejection.Reply }},
+	{
+		"reply", ColumnText, "reply from the next hop; for `refused`, the reply to the client",
+		func(r *eventRow) any { return r.attempt.Reply + r.rejection.Reply },
+	},
 	{"took_ms", ColumnNumber, "duration of the attempt in milliseconds", func(r *eventRow) any { return r.attempt.DurationMS }},
 	{"error", ColumnText, "error category, such as `connect`", func(r *eventRow) any { return r.attempt.Error }},
 	{"due", ColumnTime, "time of the next attempt", func(r *eventRow) any { return r.due() }},
 	{"targets", ColumnList, "new addresses for `expanded`, new hosts for `rerouted`", func(r *eventRow) any { return firstNonEmpty(r.Into, r.Hosts) }},
 	{"operator", ColumnText, "user who performed the action", func(r *eventRow) any { return r.By }},
-	{"why", ColumnText, "reason given for the action", func(r *eventRow) any { return r.Reason }},
+	{"why", ColumnText, "reason given for the action; for `dropped` and `sandboxed`, the cause", func(r *eventRow) any { return r.Reason }},
 	{"owner", ColumnText, "same as `application`", (*eventRow).application},
-	{"api_key", ColumnText, "name of the API key that submitted the message; set only for `accepted` and `refused`", func(r *eventRow) any { return r.accepted.Application + r.rejection.Application }},
+	{
+		"api_key", ColumnText, "name of the API key that submitted the message; set only for `accepted` and `refused`", func(r *eventRow) any {
+			return r.accepted.Application + r.rejection.Application
+		},
+	},
+	{"remark", ColumnText, "the relay's own comment on `reply`", func(r *eventRow) any { return r.attempt.Remark }},
+	{"doubt", ColumnText, "cause of `in_doubt`, such as `hang_up`", func(r *eventRow) any { return string(r.Doubt) }},
 }

@@ -35,7 +35,7 @@ func (c *countCmd) Run(ctx context.Context, s cli.Streams) error {
 	query := func() (*api.QueueTotals, error) {
 		return from.Count(ctx, api.CountRequest{Selection: selected, GroupBy: expandApp(c.By), Limit: c.Limit})
 	}
-	t, err := retryWhileStale(ctx, query, func(t *api.QueueTotals) []uint16 { return t.Stale })
+	t, err := cli.RetryWhileStale(ctx, query, func(t *api.QueueTotals) []uint16 { return t.Stale })
 	switch {
 	case err != nil:
 		return err
@@ -43,8 +43,9 @@ func (c *countCmd) Run(ctx context.Context, s cli.Streams) error {
 		err = cli.PrintJSON(s.Out, t)
 	default:
 		err = printTotals(s, t)
+		printDrops(s, t.Drops)
 	}
-	return errors.Join(err, staleShardsError(t.Stale))
+	return errors.Join(err, cli.StaleShardsError(t.Stale))
 }
 
 // printTotals prints the queue totals or the age table, after a notice for each shard whose restored mail is

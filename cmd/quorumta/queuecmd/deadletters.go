@@ -22,9 +22,7 @@ func (c *deadLettersCmd) Run(ctx context.Context, s cli.Streams) error {
 	if err != nil {
 		return err
 	}
-	list := func(client *api.Client, ctx context.Context) (*api.DeadLetters, error) {
-		return client.DeadLetters(ctx, api.DeadLetterRequest{Selection: selected, Limit: c.Limit})
-	}
+	list := cli.Request(api.ProcDeadLetterList, api.DeadLetterRequest{Selection: selected, Limit: c.Limit})
 	return cli.RunQuery(ctx, &c.Target, s, list, func(found *api.DeadLetters) error { return printDeadLetters(s, found) })
 }
 
@@ -63,6 +61,8 @@ func (c *dismissCmd) Help() string {
 func (c *dismissCmd) Run(ctx context.Context, s cli.Streams) error {
 	c.scopeName = "dead letters"
 	return c.run(s, "dismiss", func(client *api.Client, id mail.MessageID, sel api.Selection) (api.Result, error) {
-		return client.Dismiss(ctx, api.DismissRequest{ID: id, Selection: sel, All: c.All, DryRun: c.DryRun, By: cli.CurrentUser(), Reason: c.Reason})
+		return client.Change(ctx, api.ProcDeadLetterDismiss, api.DismissRequest{
+			ID: id, Selection: sel, All: c.All, DryRun: c.DryRun, By: cli.CurrentUser(), Reason: c.Reason,
+		})
 	})
 }

@@ -13,7 +13,7 @@ import (
 // deliveryRecord is the outcome of one attempt for one recipient. It uses the field names of cPanel's "Track
 // Delivery" reports, which other control panels also read.
 type deliveryRecord struct {
-	// Type is success, defer, failure or inprogress.
+	// Type is success, defer, failure, inprogress, dropped or sandboxed.
 	Type  string         `json:"type"`
 	MsgID mail.MessageID `json:"msgid"`
 
@@ -33,7 +33,7 @@ type deliveryRecord struct {
 	IP        string `json:"ip,omitempty"`
 
 	Size int64 `json:"size"`
-	// Message is the server's reply, or else the error category.
+	// Message is the server's reply, or else the error category or why the mail was not sent.
 	Message    string `json:"message,omitempty"`
 	SendTime   int64  `json:"sendunixtime"`
 	ActionTime int64  `json:"actionunixtime"`
@@ -44,6 +44,7 @@ type deliveryRecord struct {
 // deliveryTypes maps event types to delivery types. Other events are not reported.
 var deliveryTypes = map[string]string{
 	"delivered": "success", "deferred": "defer", "failed": "failure", "expired": "failure", "in_doubt": "inprogress",
+	"dropped": "dropped", "sandboxed": "sandboxed",
 }
 
 // maxCachedMessages limits the reporter's cache of "accepted" events. Evicted events are fetched again.
@@ -58,7 +59,7 @@ type deliveryConverter struct {
 // newDeliveryConverter returns a reporter that uses client to fetch message histories.
 func newDeliveryConverter(ctx context.Context, client *api.Client) *deliveryConverter {
 	return &deliveryConverter{accepted: map[mail.MessageID]api.Event{}, show: func(id mail.MessageID) ([]api.Event, error) {
-		response, err := client.Show(ctx, api.ShowRequest{ID: id})
+		response, err := client.Call(ctx, api.ProcQueueShow, api.ShowRequest{ID: id})
 		if err != nil {
 			return nil, err
 		}
@@ -109,7 +110,7 @@ func (r *deliveryConverter) toDelivery(e *api.Event) (*deliveryRecord, error) {
 		d.Transport = a.Transport
 		d.Host = a.Host
 		d.IP = a.IP
-		d.Message = cmp.Or(a.Reply, a.Error)
+		d.Message = cmp.Or(a.Reply, a.Error, e.Reason)
 	}
 	if b := accepted.Acceptance; b != nil {
 		d.Sender = b.From

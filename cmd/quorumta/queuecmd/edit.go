@@ -33,7 +33,9 @@ func (c *rerouteCmd) Run(ctx context.Context, s cli.Streams) error {
 		}
 	}
 	return c.run(s, "reroute", func(client *api.Client, id mail.MessageID, sel api.Selection) (api.Result, error) {
-		return client.Reroute(ctx, api.RerouteRequest{ID: id, Selection: sel, All: c.All, DryRun: c.DryRun, Hosts: event.HostsWithTLSMode(c.Host, c.TLS), By: cli.CurrentUser(), Reason: c.Reason})
+		return client.Change(ctx, api.ProcQueueReroute, api.RerouteRequest{
+			ID: id, Selection: sel, All: c.All, DryRun: c.DryRun, Hosts: event.HostsWithTLSMode(c.Host, c.TLS), By: cli.CurrentUser(), Reason: c.Reason,
+		})
 	})
 }
 
@@ -72,11 +74,11 @@ func (c *editCmd) Run(ctx context.Context, s cli.Streams) error {
 	if c.DryRun {
 		args := actionArgs{Target: c.Target, IDs: []string{c.ID}, DryRun: true}
 		return args.run(s, "edit", func(client *api.Client, _ mail.MessageID, _ api.Selection) (api.Result, error) {
-			return client.Edit(ctx, q)
+			return client.Change(ctx, api.ProcQueueEdit, q)
 		})
 	}
 	return cli.RunChange(ctx, &c.Target, s, "edit: "+string(id), func(client *api.Client, ctx context.Context) (api.Result, error) {
-		done, err := client.Edit(ctx, q)
+		done, err := client.Change(ctx, api.ProcQueueEdit, q)
 		if err != nil {
 			err = fmt.Errorf("%s: %w", id, err)
 		}

@@ -54,10 +54,10 @@ func allowedSenders(rows []*api.MailClient, hostnames []string) senderList {
 		items[domain] = true
 	}
 	for address := range addresses {
-		at := strings.LastIndexByte(address, '@')
-		switch local := address[:at]; {
-		case domains[address[at+1:]]:
-		case !isHostname(hostnames, address[at+1:]):
+		local, domain, _ := strings.CutLast(address, "@")
+		switch {
+		case domains[domain]:
+		case !isHostname(hostnames, domain):
 			items[address] = true
 		case strings.ContainsAny(local, `.@"`):
 			items[local+"@"] = true

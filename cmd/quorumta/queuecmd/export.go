@@ -74,7 +74,7 @@ func forEachSelectedEvent(ctx context.Context, client *api.Client, q api.EventsR
 // forEachEvent fetches all pages of events for q and calls f for each event. It fails if a page is incomplete.
 func forEachEvent(ctx context.Context, client *api.Client, q api.EventPageRequest, f func(*api.NumberedEvent) error) error {
 	for {
-		page, err := client.EventPage(ctx, q)
+		page, err := client.Call(ctx, api.ProcEventPage, q)
 		if err != nil {
 			return err
 		}

@@ -44,14 +44,8 @@ func (c *importCmd) Run(ctx context.Context, s cli.Streams) error {
 		return err
 	}
 	defer client.Close()
-	awaitCluster(ctx, client)
 	out := importOutput{DryRun: c.DryRun}
-	out.Directories, err = mailimport.Run(ctx, dirs, mailimport.Options{Cluster: client, By: cli.CurrentUser(), DryRun: c.DryRun})
-	if !c.JSON {
-		for _, r := range out.Directories {
-			c.printResult(s, r)
-		}
-	}
+	out.Directories, err = Import(ctx, s, dirs, mailimport.Options{Cluster: client, By: cli.CurrentUser(), DryRun: c.DryRun}, c.JSON)
 	if err != nil {
 		err = fmt.Errorf("the import did not finish: %w; you can safely repeat it. If the cluster has permanently lost quorum, run quorumta recover first", err)
 	} else {
@@ -64,6 +58,18 @@ func (c *importCmd) Run(ctx context.Context, s cli.Streams) error {
 		fmt.Fprintln(s.Err, "the imported mail may already have been delivered; review it with quorumta queue list --state restored, then run quorumta queue release --restored")
 	}
 	return err
+}
+
+// Import waits briefly for the cluster, imports the directories, and prints the results unless quiet is set.
+func Import(ctx context.Context, s cli.Streams, dirs []string, o mailimport.Options, quiet bool) ([]*mailimport.Result, error) {
+	awaitCluster(ctx, o.Cluster)
+	results, err := mailimport.Run(ctx, dirs, o)
+	if !quiet {
+		for _, r := range results {
+			printImportResult(s, r, o.DryRun)
+		}
+	}
+	return results, err
 }
 
 // incompleteError returns an error with the next steps if some data was not imported.
@@ -87,7 +93,7 @@ func awaitCluster(ctx context.Context, client *api.Client) {
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		if t, err := client.Count(ctx, api.CountRequest{}); err == nil && len(t.Stale) == 0 {
+		if t, err := client.Call(ctx, api.ProcQueueCount, api.CountRequest{}); err == nil && len(t.Stale) == 0 {
 			return
 		}
 		select {
@@ -113,22 +119,26 @@ func (c *importCmd) sources() (dirs []string, err error) {
 	return dirs, nil
 }
 
-// printResult prints the counts for one directory, and each message that needs attention.
-func (c *importCmd) printResult(s cli.Streams, r *mailimport.Result) {
+// printImportResult prints the counts for one directory, and each message that needs attention.
+func printImportResult(s cli.Streams, r *mailimport.Result, dryRun bool) {
 	if r.InUse {
 		fmt.Fprintf(s.Out, "NOT READ: %s\n", mail.Printable(r.Problems[0]))
 		return
 	}
 	verb := "imported"
-	if c.DryRun {
+	if dryRun {
 		verb = "to import"
 	}
-	fmt.Fprintf(s.Out, "%s: %d messages %s, %d already accepted by the cluster, %d incomplete\n", r.Directory, len(r.Imported), verb, r.Skipped, len(r.Incomplete))
+	fmt.Fprintf(s.Out, "%s: %d messages %s, %d already accepted by the cluster, %d incomplete\n",
+		r.Directory, len(r.Imported), verb, r.Skipped, len(r.Incomplete))
 	if n := len(r.Completed); n > 0 {
 		fmt.Fprintf(s.Out, "  left out because another directory shows them as delivered, failed or removed: %d\n", n)
 	}
 	if n := len(r.Updated); n > 0 {
 		fmt.Fprintf(s.Out, "  restored messages with newer outcomes %s: %d\n", verb, n)
+	}
+	if r.Recorded > 0 {
+		fmt.Fprintf(s.Out, "  completed messages added to the history, so that no other disk queues them again: %d\n", r.Recorded)
 	}
 	for _, id := range r.Unfinished {
 		fmt.Fprintf(s.Out, "  %s is an unfinished upload, which this directory does not show as accepted\n", id)

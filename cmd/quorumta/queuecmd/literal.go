@@ -30,7 +30,7 @@ func escapeCEL(text string) string {
 // celString returns text as a CEL string that is safe inside a single-quoted YAML string.
 func celString(text string) string { return `"` + escapeCEL(text) + `"` }
 
-// celStringList is like literal for a list of strings.
+// celStringList is like celString for a list of strings.
 func celStringList(texts []string) string {
 	items := make([]string, len(texts))
 	for i, text := range texts {

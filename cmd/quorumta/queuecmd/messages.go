@@ -3,6 +3,7 @@
 package queuecmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,7 +74,7 @@ func (c *listCmd) Run(ctx context.Context, s cli.Streams) error {
 			limit = min(limit, c.Limit-len(combined.Messages))
 		}
 		q := api.ListRequest{Selection: selected, Cursor: combined.Cursor, Limit: limit, WaitReasons: !c.JSON && len(combined.Messages) == 0, At: at}
-		page, err := retryWhileStale(ctx, func() (*api.ListResponse, error) { return client.List(ctx, q) }, func(l *api.ListResponse) []uint16 {
+		page, err := cli.RetryWhileStale(ctx, func() (*api.ListResponse, error) { return client.List(ctx, q) }, func(l *api.ListResponse) []uint16 {
 			if len(combined.Stale) > 0 {
 				return nil // an earlier page has already waited for a leader
 			}
@@ -85,6 +86,7 @@ func (c *listCmd) Run(ctx context.Context, s cli.Streams) error {
 		combined.Messages = append(combined.Messages, page.Messages...)
 		combined.Cursor = page.Cursor
 		combined.Stale = page.Stale
+		combined.Drops = cmp.Or(combined.Drops, page.Drops)
 		if page.Cursor == "" || (c.Limit > 0 && len(combined.Messages) >= c.Limit) {
 			break
 		}
@@ -93,40 +95,12 @@ func (c *listCmd) Run(ctx context.Context, s cli.Streams) error {
 		err = cli.PrintJSON(s.Out, combined)
 	} else {
 		err = printMessages(s.Out, combined.Messages, asOf(client, at))
+		printDrops(s, combined.Drops)
 		if err == nil && combined.Cursor != "" {
 			fmt.Fprintf(s.Err, "more results: repeat the command with --cursor %s\n", combined.Cursor)
 		}
 	}
-	return errors.Join(err, staleShardsError(combined.Stale))
-}
-
-// staleShardsError returns an error that warns that the output for these leaderless shards may be out of date,
-// or nil if there are none.
-func staleShardsError(stale []uint16) error {
-	if len(stale) == 0 {
-		return nil
-	}
-	return fmt.Errorf("%w, so the output may be out of date; these shards have no reachable leader: %s", api.ErrNoQuorum, strings.Trim(fmt.Sprint(stale), "[]"))
-}
-
-// failoverWait is how long a command waits for shards to elect a new leader.
-const failoverWait = 3 * time.Second
-
-// retryWhileStale calls query until stale finds no leaderless shards in the result, query fails or
-// failoverWait has passed. It returns the last result.
-func retryWhileStale[A any](ctx context.Context, query func() (A, error), stale func(A) []uint16) (A, error) {
-	end := time.Now().Add(failoverWait)
-	for {
-		a, err := query()
-		if err != nil || len(stale(a)) == 0 || time.Now().After(end) {
-			return a, err
-		}
-		select {
-		case <-time.After(failoverWait / 10):
-		case <-ctx.Done():
-			return a, err
-		}
-	}
+	return errors.Join(err, cli.StaleShardsError(combined.Stale))
 }
 
 // printMessages prints a table with one row for each recipient of each message.
@@ -137,7 +111,7 @@ func printMessages(out io.Writer, messages []api.Message, now time.Time) error {
 		age := now.Sub(m.At.Time).Round(time.Second)
 		for _, r := range m.Recipients {
 			fmt.Fprintf(w, "%s\t%v\t%d\t%s\t%d\t<%s>\t%s\t%s\t%s\n", m.ID, age, m.Size, recipientState(&m, &r, now), attemptCount(&r), m.From, r.Address,
-				mail.Printable(r.Reply), mail.Printable(waitReason(&m, &r, now)))
+				formatReply(r.Reply, r.Remark), mail.Printable(waitReason(&m, &r, now)))
 		}
 	}
 	return w.Flush()
@@ -198,7 +172,10 @@ func (c *showCmd) Run(ctx context.Context, s cli.Streams) error {
 		return err
 	}
 	defer from.Close()
-	show, err := from.Show(ctx, api.ShowRequest{ID: id, Routes: c.Routes, At: at})
+	query := func() (*api.ShowResponse, error) {
+		return from.Show(ctx, api.ShowRequest{ID: id, Routes: c.Routes, At: at})
+	}
+	show, err := cli.RetryWhileStale(ctx, query, func(show *api.ShowResponse) []uint16 { return show.Stale })
 	if err == nil && c.Content != "" {
 		err = saveContent(ctx, from, id, c.Content, c.KeyFile)
 	}
@@ -206,9 +183,11 @@ func (c *showCmd) Run(ctx context.Context, s cli.Streams) error {
 		return err
 	}
 	if c.JSON {
-		return cli.PrintJSON(s.Out, show)
+		err = cli.PrintJSON(s.Out, show)
+	} else {
+		err = printMessageHistory(s, id, show, asOf(from, at))
 	}
-	return printMessageHistory(s, id, show, asOf(from, at))
+	return errors.Join(err, cli.StaleShardsError(show.Stale))
 }
 
 // printMessageHistory prints a message's recipients, the reasons that they are waiting, and its events.
@@ -251,6 +230,7 @@ func formatEventDetails(e api.Event) string {
 		add("by ", a.Router)
 		add("at ", a.Host)
 		add("said ", a.Reply)
+		add("our remark: ", a.Remark)
 		add("", a.TLS) // it starts with the protocol's name
 		add("DKIM ", a.DKIM)
 		add("forwarded to ", a.FinalRecipient)
@@ -260,6 +240,7 @@ func formatEventDetails(e api.Event) string {
 		add("from ", "<"+b.From+">")
 		add("client ", b.Client)
 		add("login ", b.Login)
+		add("credential ", b.Credential)
 		add("application ", b.Owner)
 		if b.Priority != 0 {
 			add("priority ", strconv.Itoa(b.Priority))
@@ -283,6 +264,9 @@ func formatEventDetails(e api.Event) string {
 	}
 	if e.Due != nil {
 		add("due ", e.Due.Format(time.RFC3339))
+	}
+	if e.Doubt != "" && e.Reason == "" {
+		add("because ", e.Doubt.Describe())
 	}
 	add("delegated to ", e.Helper)
 	add("as ", string(e.ResentAs))

@@ -7,13 +7,16 @@ import (
 
 	"quorumta/admin/api"
 	"quorumta/mail"
+	"quorumta/queue/search/syntax"
 )
 
 // printOmitted prints a line for each recipient of a message that was rejected or discarded.
 func printOmitted(w io.Writer, a *api.Acceptance) {
 	for _, x := range a.Omitted {
 		line := x.State + ": " + x.Address
-		if x.Rule != "" {
+		if x.State == syntax.Suppressed {
+			line += ", by the suppression list of its application"
+		} else if x.Rule != "" {
 			line += ", by rule " + x.Rule
 		}
 		if x.Reply != "" {

@@ -19,7 +19,7 @@ func printOutcomes(out io.Writer, recipients []api.RecipientState) error {
 	w := cli.NewTable(out, 0)
 	fmt.Fprintln(w, "STATE\tTRIES\tTO\tLAST REPLY")
 	for _, r := range recipients {
-		state := r.State
+		state := string(r.State)
 		if r.ReplacedBy != "" {
 			state = "replaced"
 		}
@@ -76,6 +76,8 @@ func describeBounce(b api.Bounce) string {
 	switch b.State {
 	case api.BounceDelivered:
 		return "was delivered to " + b.To
+	case api.BounceDropped:
+		return "was dropped by the configuration, so " + b.To + " was not notified"
 	case api.BounceQueued:
 		return "is still queued for " + b.To
 	case api.BounceFailed:

@@ -3,7 +3,6 @@ package queuecmd
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -59,10 +58,10 @@ func (c *searchCmd) findPartial(ctx context.Context, client *api.Client, exact *
 	if exact.Cursor != "" || exact.OnlyRejected || !c.mayBePartial() {
 		return nil
 	}
-	found, err := client.Search(ctx, api.SearchRequest{Query: c.queryText(), Zone: cli.LocalTimeZone(), Limit: min(1000, c.Limit), Partial: true})
+	found, err := client.Call(ctx, api.ProcMessageSearch, api.SearchRequest{
+		Query: c.queryText(), Zone: cli.LocalTimeZone(), Limit: min(1000, c.Limit), Partial: true,
+	})
 	switch {
-	case errors.Is(err, api.ErrInvalidRequest): // an older node matches only whole names
-		return nil
 	case err != nil:
 		return &api.Search{Messages: []api.Found{}, Missing: []string{err.Error()}}
 	case len(found.Messages)+len(found.Missing) == 0 && found.Cursor == "":
@@ -72,12 +71,14 @@ func (c *searchCmd) findPartial(ctx context.Context, client *api.Client, exact *
 }
 
 // findPartialRejections returns about limit further rejections that match parts of names. It returns none if the exact
-// matches fill several pages, or if the request fails, as it does on an older node.
+// matches fill several pages, or if the request fails.
 func (c *searchCmd) findPartialRejections(ctx context.Context, client *api.Client, exact *api.Rejections, limit int) api.Rejections {
 	if c.Cursor != "" || exact.Cursor != "" || exact.MoreDiscards || !c.mayBePartial() {
 		return api.Rejections{}
 	}
-	found, err := client.Rejections(ctx, api.SearchRequest{Query: c.queryText(), Zone: cli.LocalTimeZone(), Limit: min(1000, limit+len(exact.All())), Partial: true})
+	found, err := client.Call(ctx, api.ProcRejectionSearch, api.SearchRequest{
+		Query: c.queryText(), Zone: cli.LocalTimeZone(), Limit: min(1000, limit+len(exact.All())), Partial: true,
+	})
 	if err != nil {
 		return api.Rejections{}
 	}

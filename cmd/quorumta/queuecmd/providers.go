@@ -51,7 +51,8 @@ func (c *siteKnownCmd) Run(s cli.Streams) error {
 	if c.JSON {
 		return cli.PrintJSON(s.Out, row)
 	}
-	fmt.Fprintf(s.Out, "rule %s, for %s\nmeaning %s: %s\nscope %s\naction %s: %s\n", row.Name, cmp.Or(row.Provider, "any host"), row.Meaning, row.Meaning.Text(), row.Scope, row.Action, row.Action.Text())
+	fmt.Fprintf(s.Out, "rule %s, for %s\nmeaning %s: %s\nscope %s\naction %s: %s\n",
+		row.Name, cmp.Or(row.Provider, "any host"), row.Meaning, row.Meaning.Text(), row.Scope, row.Action, row.Action.Text())
 	if row.Note != "" {
 		fmt.Fprintln(s.Out, row.Note)
 	}

@@ -19,27 +19,28 @@ const maxExtraRejections = 10
 
 // findRejections returns the rejections and discards that match the search. If onlyRejections is set, it returns up to --limit of
 // them. Otherwise it returns a few to accompany the first page of messages, or nil if there are none or the
-// request fails, as it does on an older node.
+// request fails.
 func (c *searchCmd) findRejections(ctx context.Context, client *api.Client, onlyRejections bool) (*api.Rejections, error) {
 	q := api.SearchRequest{Query: c.queryText(), Cursor: c.Cursor, Zone: cli.LocalTimeZone(), Limit: min(c.Limit, maxExtraRejections)}
 	if !onlyRejections {
 		if c.Cursor != "" {
 			return nil, nil
 		}
-		found, err := client.Rejections(ctx, q)
-		if err != nil || len(found.All())+len(found.Missing) == 0 {
+		found, err := client.Call(ctx, api.ProcRejectionSearch, q)
+		if err != nil || len(found.All())+len(found.Missing)+found.Unlisted == 0 {
 			return nil, nil
 		}
 		return found, nil
 	}
 	for all := (&api.Rejections{Rejections: []api.Rejection{}}); ; {
 		q.Limit = min(1000, c.Limit-len(all.All()))
-		page, err := client.Rejections(ctx, q)
+		page, err := client.Call(ctx, api.ProcRejectionSearch, q)
 		if err != nil {
 			return nil, err
 		}
 		page.Rejections = append(all.Rejections, page.Rejections...)
 		page.Discards = append(all.Discards, page.Discards...)
+		page.Unlisted = max(page.Unlisted, all.Unlisted) // pages can count the same flood
 		all = page
 		q.Cursor = page.Cursor
 		if page.Cursor == "" || len(all.All()) >= c.Limit {
@@ -63,6 +64,9 @@ func printRejections(s cli.Streams, found *api.Rejections, search *api.Search, n
 	}
 	for _, reason := range found.Missing {
 		fmt.Fprintln(s.Err, "results may be incomplete:", reason)
+	}
+	if note := found.SamplingNote(); note != "" {
+		fmt.Fprintln(s.Err, "results may be incomplete:", note)
 	}
 	if found.MoreDiscards && !search.OnlyRejected {
 		fmt.Fprintln(s.Err, "more discarded mail matches; add is:discarded to list it")
@@ -99,7 +103,9 @@ func printRejectionTable(out io.Writer, heading string, list []api.Rejection, no
 			to += " (changed to " + strings.Join(r.Rewritten, ", ") + ")"
 		}
 		fmt.Fprintf(w, "%s\t%d", formatShortTime(r.At.Local(), now), r.Count)
-		for _, text := range []string{strings.TrimSpace(r.Client + " " + cmp.Or(r.Login, r.ClientName, r.Helo)), r.From, to, r.Rule, cmp.Or(r.Reply, r.QueueID)} {
+		for _, text := range []string{
+			strings.TrimSpace(r.Client + " " + cmp.Or(r.Login, r.ClientName, r.Helo)), r.From, to, r.Rule, cmp.Or(r.Reply, r.QueueID),
+		} {
 			fmt.Fprint(w, "\t", mail.Printable(cmp.Or(text, "-")))
 		}
 		fmt.Fprintln(w)

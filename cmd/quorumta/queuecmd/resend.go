@@ -1,6 +1,7 @@
 package queuecmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,14 +25,14 @@ type resendCmd struct {
 	Reason      string   `help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 	Failed      bool     `help:"Send only to the recipients that failed. Without another selection, this selects all retained messages that have one." xor:"recipients"`
 	DeadLetters bool     `help:"Like --failed, but only if the bounce did not reach the sender either." xor:"recipients"`
-	To          []string `help:"Send to this address. Requires exactly one message ID. Can be repeated. Default: all of the original recipients." placeholder:"ADDRESS" sep:"none" xor:"recipients"`
+	To          []string `help:"Send to this address. Requires exactly one message ID. Can be repeated. Default: all recipients, except those that were removed, replaced or dropped." placeholder:"ADDRESS" sep:"none" xor:"recipients"`
 }
 
 // Help implements kong.HelpProvider.
 func (c *resendCmd) Help() string {
 	return "The selection flags select retained messages instead of queued ones. --domain and --search also restrict the recipients. " +
-		"Recipients that have been resent before are skipped, as are messages that have been resent to another address, so it is safe to repeat the command. " +
-		"Held mail and recipients that an operator has bounced are skipped too. " +
+		"Recipients that have been resent before are skipped, even if the resend went to a corrected address, so it is safe to repeat the command. " +
+		"Held mail and recipients that an operator has bounced or dismissed are skipped too. " +
 		"The exception is a single message ID without --failed or --dead-letters, which is sent again; the command names earlier resends, and asks first on a terminal. " +
 		"Recipients that have unsubscribed or complained are always skipped."
 }
@@ -69,7 +70,7 @@ func (c *resendCmd) Run(ctx context.Context, s cli.Streams) error {
 		args.All = true
 	}
 	return args.run(s, "resend", func(client *api.Client, id mail.MessageID, sel api.Selection) (api.Result, error) {
-		return client.ResendAll(ctx, api.ResendAllRequest{
+		return client.Change(ctx, api.ProcQueueResendAll, api.ResendAllRequest{
 			ID: id, Selection: sel, All: args.All, Only: only, DryRun: c.DryRun, By: cli.CurrentUser(), Reason: c.Reason,
 		})
 	})
@@ -94,7 +95,7 @@ func (c *resendCmd) resendOne(ctx context.Context, s cli.Streams, args *actionAr
 				return nil, err
 			}
 		}
-		resent, err := client.Resend(ctx, q)
+		resent, err := client.Call(ctx, api.ProcQueueResend, q)
 		if err != nil {
 			return nil, err
 		}
@@ -111,7 +112,8 @@ func (c *resendCmd) resendOne(ctx context.Context, s cli.Streams, args *actionAr
 			_, err := fmt.Fprintf(s.Out, "resend would queue %s again for %s (dry run)\n", q.ID, mail.Printable(strings.Join(resent.To, ", ")))
 			return err
 		}
-		_, err := fmt.Fprintf(s.Out, "resend: %s was queued again as %s\n", q.ID, resent.ID)
+		copies := cmp.Or(strings.Trim(fmt.Sprint(resent.IDs), "[]"), string(resent.ID))
+		_, err := fmt.Fprintf(s.Out, "resend: %s was queued again as %s\n", q.ID, copies)
 		return err
 	})
 }
@@ -119,7 +121,7 @@ func (c *resendCmd) resendOne(ctx context.Context, s cli.Streams, args *actionAr
 // confirmRepetition returns an error if the message has been resent before, and the user does not want to repeat that.
 func confirmRepetition(ctx context.Context, s cli.Streams, client *api.Client, q api.ResendRequest) error {
 	q.DryRun = true
-	preview, err := client.Resend(ctx, q)
+	preview, err := client.Call(ctx, api.ProcQueueResend, q)
 	if err != nil || len(preview.Earlier) == 0 {
 		return err
 	}

@@ -47,7 +47,7 @@ To search one field, write KEY:VALUE. The keys are to, from, subject, host, hop,
 
 application:NAME (also app:NAME) finds all of an application's mail, as --app does. api-key:NAME finds the mail that API keys with that name can see, which excludes bounces and resent copies.
 
-is:STATE finds a message if one of its recipients is in that state. is:failed and is:bounced both find all mail that was rejected, has expired or was bounced. If you name a recipient or host, is: and reply: test only the matching recipients.
+is:STATE finds a message if one of its recipients is in that state. is:failed and is:bounced both find all mail that was rejected, has expired or was bounced. is:dropped finds mail that a router or transport has thrown away, and is:sandboxed mail that a sandbox has kept from its recipients. If you name a recipient or host, is: and reply: test only the matching recipients.
 
 host:NAME finds mail that has been tried at a host. hop:NAME finds mail that waits for it, and also takes a quoted name from "site list".
 
@@ -55,7 +55,7 @@ Mail that matches only part of a name, such as harbour in harbour-foods.example,
 
 Words match regardless of case, character width and accents. Names cannot contain wildcards. subject:*sale* matches the whole word, and commands that only read also accept subject:sale*. Write a literal * as in 'to:<a*b@shop.example>' or 'subject:"a*b"'. Display names, message bodies and attachments are not searched.
 
-The most recent matching rejections are listed too, and so is mail that a rule or filter has discarded. Use is:refused or is:discarded to list only these.`
+The most recent matching rejections are listed too, and so is mail that a rule or filter has discarded. Use is:refused or is:discarded to list only these, and is:suppressed for the recipients that a suppression list has left out.`
 }
 
 // EscapeNegatedTerms returns args with the leading hyphen of negated search terms, such as "-is:delivered", replaced so
@@ -133,7 +133,7 @@ func (c *searchCmd) Run(ctx context.Context, s cli.Streams) error {
 	all := &api.Search{Messages: []api.Found{}}
 	for {
 		q.Limit = min(1000, c.Limit-len(all.Messages))
-		page, err := client.Search(ctx, q)
+		page, err := client.Call(ctx, api.ProcMessageSearch, q)
 		if err != nil {
 			return err
 		}
@@ -204,6 +204,7 @@ func printSearchResult(s cli.Streams, found *api.Search, now time.Time) error {
 		scope := ""
 		if len(found.Missing) > 0 {
 			scope = " in the available data"
+			since = "whether other messages match is unknown"
 		}
 		fmt.Fprintf(s.Err, "no messages found%s; searched for %s; %s\n", scope, searched, since)
 	}
@@ -220,13 +221,22 @@ func printFound(out io.Writer, messages []api.Found, now time.Time) error {
 		if m.Recipients > 1 && len(m.To) > 0 {
 			to = fmt.Sprintf("%s and %d more", m.To[0], m.Recipients-1)
 		}
-		state := strings.TrimSuffix(m.State+", "+m.Note(), ", ")
+		state := strings.TrimSuffix(string(m.State)+", "+m.Note(), ", ")
 		if m.Next != nil && m.Next.After(now) {
 			state += ", next at " + formatShortTime(m.Next.Local(), now)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t<%s>\t%s\t%s\t%s\n", m.ID, formatShortTime(m.At.Local(), now), state, m.From, to+omittedNote(m), mail.Printable(m.Subject), mail.Printable(m.Reply))
+		fmt.Fprintf(w, "%s\t%s\t%s\t<%s>\t%s\t%s\t%s\n", m.ID, formatShortTime(m.At.Local(), now), state, m.From, to+omittedNote(m),
+			mail.Printable(m.Subject), formatReply(m.Reply, m.Explanation()))
 	}
 	return w.Flush()
+}
+
+// formatReply returns a reply, followed by the relay's own words in brackets.
+func formatReply(reply, explanation string) string {
+	if explanation != "" {
+		reply = strings.TrimSpace(reply + " [quorumta: " + explanation + "]")
+	}
+	return mail.Printable(reply)
 }
 
 // formatShortTime formats t, omitting the date if it is the same as that of now.

@@ -44,8 +44,10 @@ func TestSearchOutputExplainsEmptyAndPartialResults(t *testing.T) {
 		"no messages found; searched for any message; the history is empty":       {},
 		"no matches so far; continue the search with --cursor 07":                 {Cursor: "07"},
 		"results may be incomplete: shard 3 does not answer":                      {Missing: []string{"shard 3 does not answer"}},
-		"deferred, next at ":                          {Messages: []api.Found{{ID: "1", At: *at(-time.Hour), State: "deferred", Next: at(time.Minute)}}},
-		"r@x.example and 6 more  a\\u001bb  452 full": {Messages: []api.Found{{ID: "1", To: []string{"r@x.example", "s@x.example"}, Recipients: 7, Subject: "a\x1bb", Reply: "452 full"}}},
+		"deferred, next at ": {Messages: []api.Found{{ID: "1", At: *at(-time.Hour), State: "deferred", Next: at(time.Minute)}}},
+		"r@x.example and 6 more  a\\u001bb  452 full": {
+			Messages: []api.Found{{ID: "1", To: []string{"r@x.example", "s@x.example"}, Recipients: 7, Subject: "a\x1bb", Reply: "452 full"}},
+		},
 	} {
 		var out strings.Builder
 		if err := printSearchResult(cli.Streams{Out: &out, Err: &out}, &found, now); err != nil || !strings.Contains(out.String(), want) {

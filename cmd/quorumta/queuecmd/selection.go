@@ -34,7 +34,9 @@ func (*selectionFlags) Validate(k *kong.Context) error {
 
 // parseSelection converts the selection flags into an api.Selection.
 func (c *selectionFlags) parseSelection() (api.Selection, error) {
-	s := api.Selection{Query: c.Search, App: c.App, Login: c.Login, State: c.State, Domain: strings.ToLower(c.Domain), Sender: c.Sender, EncryptionKey: c.Key, If: c.If}
+	s := api.Selection{
+		Query: c.Search, App: c.App, Login: c.Login, State: c.State, Domain: strings.ToLower(c.Domain), Sender: c.Sender, EncryptionKey: c.Key, If: c.If,
+	}
 	if s.Query != "" {
 		s.Zone = cli.LocalTimeZone()
 	}

@@ -85,7 +85,8 @@ func TestRulesAllowACompletedSenderOnEveryNode(t *testing.T) {
 	} {
 		client := api.MailClient{Address: "10.0.0.1", Login: "scan", Senders: []api.ClientSender{past}}
 		for sender, want := range map[mail.Address]bool{
-			{Local: next, Domain: "mx2.corp.example"}: true, {Local: next, Domain: "corp.example"}: false, {Local: "ceo", Domain: "mx1.corp.example"}: past.Domain != "",
+			{Local: next, Domain: "mx2.corp.example"}: true, {Local: next, Domain: "corp.example"}: false,
+			{Local: "ceo", Domain: "mx1.corp.example"}: past.Domain != "",
 		} {
 			if marks(t, client, &policy.Input{Login: "scan", TLS: true, Sender: sender}) != want {
 				t.Errorf("after %s, %s is allowed: %t", past, sender, !want)

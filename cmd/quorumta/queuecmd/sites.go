@@ -1,6 +1,7 @@
 package queuecmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"quorumta/admin/api"
+	"quorumta/admin/sitestate"
 	"quorumta/cmd/quorumta/cli"
 	"quorumta/internal/timeutil"
 	"quorumta/mail"
@@ -27,7 +29,7 @@ type SiteCommands struct {
 	Known   siteKnownCmd   `cmd:"" help:"Print the delivery settings for known mail providers, or show how an SMTP reply is classified. Exits with status 1 if no rule matches the reply." example:"quorumta site known '421 4.7.28 Too fast' --host gmail-smtp-in.l.google.com"`
 	Suspend siteSuspendCmd `cmd:"" help:"Suspend delivery for a destination, recipient domain, sender or authenticated user." example:"quorumta site suspend --domain slow.example --for 4h --reason 'their disk is full'"`
 	Resume  siteResumeCmd  `cmd:"" help:"End a suspension, or retry a failing destination immediately." example:"quorumta site resume --domain slow.example"`
-	Reroute siteRerouteCmd `cmd:"" help:"Send all queued and future mail for a domain to a different next hop, overriding the routers." example:"quorumta site reroute slow.example --host mail.corp.example:25 --for 1d"`
+	Reroute siteRerouteCmd `cmd:"" help:"Send all queued and future mail for a domain or next hop to other hosts, overriding the routers." example:"quorumta site reroute slow.example --host mail.corp.example:25 --for 1d"`
 }
 
 type siteListCmd struct{ cli.Target }
@@ -55,16 +57,19 @@ func printSites(ctx context.Context, s cli.Streams, t cli.Target, name string) e
 		return err
 	}
 	defer client.Close()
-	all, err := client.Sites(ctx, name)
+	all, err := client.Call(ctx, api.ProcSiteList, api.SitesRequest{Name: name})
 	if err != nil {
 		return err
 	}
-	if len(all.Cluster) == 0 { // the node runs an older version, or knows no destination
+	if len(all.Cluster) == 0 { // the node knows no destination
 		all.Cluster = all.Sites
 	}
 	all.Cluster = api.WithWaitingHops(all.Cluster, all.Waiting)
 	if name != "" && len(all.Suspensions)+len(all.Reroutes)+len(all.Throttles)+len(all.Sites)+len(all.Cluster)+len(all.WarmUps) == 0 {
 		err = fmt.Errorf("this node has no deliveries, suspensions or throttling for %s; run quorumta site list to see the known destinations", mail.Printable(name))
+		if len(all.Stale) > 0 {
+			err = fmt.Errorf("the state of %s is unknown: %w", mail.Printable(name), api.ErrNoQuorum)
+		}
 	}
 	if t.JSON {
 		return errors.Join(err, cli.PrintJSON(s.Out, all))
@@ -75,10 +80,11 @@ func printSites(ctx context.Context, s cli.Streams, t cli.Target, name string) e
 	w := cli.NewTable(s.Out, 0)
 	for _, o := range all.Suspensions {
 		fmt.Fprintf(w, "%s %s\t%s by %s%s\t%s%s\n", o.Subject, mail.Printable(o.Name), o.State(), mail.Printable(o.By), formatUntil(o.Until),
-			mail.Printable(o.Reason), formatWaitingCount(all, all.Waiting.ForSuspension(o)))
+			mail.Printable(o.Reason), formatWaitingCount(all.Waiting.ForSuspension(o)))
 	}
 	for _, r := range all.Reroutes {
-		fmt.Fprintf(w, "domain %s\trerouted to %s by %s%s\t%s\n", mail.Printable(r.Domain), mail.Printable(strings.Join(r.Hosts, ", ")), mail.Printable(r.By), formatUntil(r.Until), mail.Printable(r.Reason))
+		fmt.Fprintf(w, "%s\trerouted to %s by %s%s\t%s\n",
+			mail.Printable(r.Subject()), mail.Printable(strings.Join(r.Hosts, ", ")), mail.Printable(r.By), formatUntil(r.Until), mail.Printable(r.Reason))
 	}
 	for _, l := range all.Throttles {
 		fmt.Fprintf(w, "throttled\t%s\t%s\n", strings.TrimSpace(formatUntil(l.Until)), mail.Printable(string(l.Details)))
@@ -87,6 +93,9 @@ func printSites(ctx context.Context, s cli.Streams, t cli.Target, name string) e
 		fmt.Fprintf(w, "warm-up %s at %s\t%s\t\n", x.Address, x.Provider, formatWarmUp(x))
 	}
 	printDestinations(w, all, name != "")
+	if len(all.Stale) > 0 {
+		fmt.Fprintln(s.Err, "warning: the latest suspensions and routing overrides are unknown, because this node lacks contact with the leader of a shard")
+	}
 	if all.Waiting != nil && len(all.Waiting.Missing) > 0 {
 		fmt.Fprintln(s.Err, "warning: more mail may be waiting:", mail.Printable(strings.Join(all.Waiting.Missing, "; ")))
 	}
@@ -107,7 +116,7 @@ func printDestinations(w io.Writer, all *api.Sites, includeIdle bool) {
 	}
 	for i := range list {
 		x := &list[i]
-		if x.State() == api.SiteIdle && !includeIdle && all.Waiting.ForHop(x.Key).Messages == 0 {
+		if sitestate.Of(x) == sitestate.Idle && !includeIdle && all.Waiting.ForHop(x.Key).Messages == 0 {
 			continue
 		}
 		usage := "not used by this node, " + formatWaiting(all, x)
@@ -121,19 +130,15 @@ func printDestinations(w io.Writer, all *api.Sites, includeIdle bool) {
 // formatWaiting returns the number of messages that wait for a destination's next hop.
 func formatWaiting(all *api.Sites, site *api.Site) string {
 	a := all.Waiting.ForHop(site.Key)
-	if all.Waiting == nil { // an older version counts only the active queues
-		a.Messages = uint64(site.Waiting)
-	}
 	if a.AtLeast {
 		return fmt.Sprintf("at least %d waiting", a.Messages)
 	}
 	return fmt.Sprintf("%d waiting", a.Messages)
 }
 
-// formatWaitingCount returns an amount of waiting mail in parentheses. It returns "" if there is none, or the node runs an
-// older version.
-func formatWaitingCount(all *api.Sites, a api.WaitingCount) string {
-	if all.Waiting == nil || !a.MayHaveMail() {
+// formatWaitingCount returns an amount of waiting mail in parentheses. It returns "" if there is none.
+func formatWaitingCount(a api.WaitingCount) string {
+	if !a.MayHaveMail() {
 		return ""
 	}
 	return " (" + a.String() + ")"
@@ -141,13 +146,13 @@ func formatWaitingCount(all *api.Sites, a api.WaitingCount) string {
 
 // formatSiteState returns a destination's state, followed by the failure that explains it.
 func formatSiteState(site *api.Site) string {
-	state := site.State()
+	state := sitestate.Of(site)
 	reason := site.Reason
-	if last := site.LastFailure(); reason == "" && last != nil && state != api.SiteHealthy {
+	if last := sitestate.LastFailure(site); reason == "" && last != nil && state != sitestate.Healthy {
 		reason = strings.TrimPrefix(last.Host+": "+last.Reply, ": ")
 	}
-	if state == api.SiteUnknown {
-		reason = "its last attempt failed: " + strings.TrimPrefix(site.LastReason(), ": ")
+	if state == sitestate.Unknown {
+		reason = "its last attempt failed: " + strings.TrimPrefix(sitestate.LastReason(site), ": ")
 	}
 	if site.Recent == nil {
 		return reason
@@ -197,9 +202,9 @@ func formatRestrictions(site api.Site) string {
 // says otherwise.
 type suspensionArgs struct {
 	cli.Target
-	Name        string `arg:"" help:"Destination to suspend or resume: a name from \"site list\", or a host name with an optional port. With --sender, this is a sender address or domain; with --domain, a recipient domain; with --login, a user name; with --application, an application such as billing, login:bob or client:192.0.2.1."`
-	Application bool   `aliases:"app" help:"Treat <name> as an application, as \"top --by application\" shows it." xor:"subject"`
-	Sender      bool   `help:"Treat <name> as a sender address or sender domain." xor:"subject"`
+	Name        string `arg:"" help:"Destination to suspend or resume: a name from \"site list\", or a host name with an optional port. With --sender, this is a sender address, or a domain with its subdomains; with --domain, a recipient domain; with --login, a user name; with --app, an application such as billing, login:bob or client:192.0.2.1."`
+	Application bool   `name:"app" aliases:"application" help:"Treat <name> as an application, as \"top --by application\" shows it." xor:"subject"`
+	Sender      bool   `help:"Treat <name> as a sender address, or a sender domain including its subdomains." xor:"subject"`
 	Domain      bool   `help:"Treat <name> as a recipient domain." xor:"subject"`
 	Login       bool   `help:"Treat <name> as an authenticated user." xor:"subject"`
 	Reason      string `help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
@@ -227,10 +232,14 @@ func (c *suspensionArgs) sendSuspension(ctx context.Context, s cli.Streams, q ap
 		return err
 	}
 	defer client.Close()
-	result, err := client.Suspend(ctx, q)
+	result, err := client.Change(ctx, api.ProcSiteSuspend, q)
 	text := ""
-	if err == nil && result.Matched > 0 {
-		text = fmt.Sprintf("%s %s: %s (%d)", q.Subject, c.Name, confirmation, result.Changed)
+	switch {
+	case err != nil, result.Matched == 0:
+	case q.Resume && result.State != "":
+		text = fmt.Sprintf("%s %s: ended %d, but it is still %s", q.Subject, c.Name, result.Changed, result.State)
+	default:
+		text = fmt.Sprintf("%s %s: %s (%d)", q.Subject, c.Name, cmp.Or(result.State, confirmation), result.Changed)
 	}
 	return cli.PrintResult(s, c.JSON, result, text, err)
 }
@@ -264,24 +273,28 @@ func parseEndTime(text string) (*api.Time, error) {
 	return &api.Time{Time: time.Now().Add(d)}, nil
 }
 
-type siteResumeCmd struct{ suspensionArgs }
+type siteResumeCmd struct {
+	suspensionArgs
+	By string `help:"With --app: end the pause or suspension of this person. Default: your own." placeholder:"NAME"`
+}
 
 // Run resumes delivery of the selected mail.
 func (c *siteResumeCmd) Run(ctx context.Context, s cli.Streams) error {
-	return c.sendSuspension(ctx, s, api.SuspendRequest{Resume: true}, "resumed")
+	return c.sendSuspension(ctx, s, api.SuspendRequest{Resume: true, Owner: c.By}, "resumed")
 }
 
 type siteRerouteCmd struct {
 	cli.Target
-	Domain string   `arg:"" help:"Recipient domain whose mail to reroute."`
-	Host   []string `help:"Next hop to use: HOST, HOST:PORT, [IP]:PORT, or DOMAIN/mx to use the MX hosts of a domain. Repeat the flag to add fallback hosts." placeholder:"HOST"`
-	TLS    string   `name:"tls" help:"TLS mode for these hosts: off, try, require or verify. Default: what the normal route requires, so that mail waits if the hosts do not meet it." enum:",off,try,require,verify" default:"" placeholder:"MODE"`
-	Clear  bool     `help:"Undo an earlier reroute and return to normal routing."`
-	For    string   `help:"How long to reroute the mail, such as 30m, 4h or 7d. Default: until removed with --clear." placeholder:"DURATION"`
-	Reason string   `help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
+	Domain  string   `arg:"" help:"Recipient domain whose mail to reroute. With --next-hop, a host that a router names, with an optional port."`
+	NextHop bool     `help:"Treat <domain> as a next hop, such as a smarthost, and reroute all mail that the routers would send to it."`
+	Host    []string `help:"Next hop to use: HOST, HOST:PORT, [IP]:PORT, or DOMAIN/mx to use the MX hosts of a domain. Repeat the flag to add fallback hosts." placeholder:"HOST"`
+	TLS     string   `name:"tls" help:"TLS mode for these hosts: off, try, require or verify. Default: what the normal route requires, so that mail waits if the hosts do not meet it." enum:",off,try,require,verify" default:"" placeholder:"MODE"`
+	Clear   bool     `help:"Undo an earlier reroute and return to normal routing."`
+	For     string   `help:"How long to reroute the mail, such as 30m, 4h or 7d. Default: until removed with --clear." placeholder:"DURATION"`
+	Reason  string   `help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
 
-// Run sets or clears the routing override for a domain.
+// Run sets or clears the routing override for a domain or next hop.
 func (c *siteRerouteCmd) Run(ctx context.Context, s cli.Streams) error {
 	if (len(c.Host) > 0) == c.Clear {
 		return cli.UsageError{Text: "specify either --host or --clear, but not both"}
@@ -299,9 +312,16 @@ func (c *siteRerouteCmd) Run(ctx context.Context, s cli.Streams) error {
 	} else if c.TLS == "" {
 		destination += ", with the TLS requirements of its normal route"
 	}
-	text := fmt.Sprintf("domain %s: mail now goes %s; queued mail follows at its next attempt (to retry now: quorumta queue retry --domain %[1]s)", c.Domain, destination)
+	q := api.Reroute{Domain: c.Domain, Hosts: event.HostsWithTLSMode(c.Host, c.TLS), Until: end, By: cli.CurrentUser(), Reason: c.Reason}
+	selection := "--domain " + c.Domain
+	if c.NextHop {
+		q.Domain = ""
+		q.NextHop = c.Domain
+		selection = "--all"
+	}
+	text := fmt.Sprintf("%s: mail now goes %s; queued mail follows at its next attempt (to retry now: quorumta queue retry %s)", q.Subject(), destination, selection)
 	return cli.RunChange(ctx, &c.Target, s, text, func(client *api.Client, ctx context.Context) (api.Result, error) {
-		return client.RerouteDomain(ctx, api.Reroute{Domain: c.Domain, Hosts: event.HostsWithTLSMode(c.Host, c.TLS), Until: end, By: cli.CurrentUser(), Reason: c.Reason})
+		return client.Change(ctx, api.ProcSiteReroute, q)
 	})
 }
 

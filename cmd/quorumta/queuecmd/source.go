@@ -29,12 +29,46 @@ type queueReader interface {
 	Close()
 }
 
+// nodeReader is the queueReader of a running node.
+type nodeReader struct{ *api.Client }
+
+// Count implements queueReader.
+func (r nodeReader) Count(ctx context.Context, q api.CountRequest) (*api.QueueTotals, error) {
+	q.WithDrops = true
+	totals, err := r.Call(ctx, api.ProcQueueCount, q)
+	if errors.Is(err, api.ErrInvalidRequest) { // an older node
+		q.WithDrops = false
+		return r.Call(ctx, api.ProcQueueCount, q)
+	}
+	return totals, err
+}
+
+// List implements queueReader.
+func (r nodeReader) List(ctx context.Context, q api.ListRequest) (*api.ListResponse, error) {
+	q.WithDrops = q.Cursor == "" && q.At == nil
+	page, err := r.Client.List(ctx, q)
+	if q.WithDrops && errors.Is(err, api.ErrInvalidRequest) { // an older node
+		q.WithDrops = false
+		return r.Client.List(ctx, q)
+	}
+	return page, err
+}
+
+// Show implements queueReader.
+func (r nodeReader) Show(ctx context.Context, q api.ShowRequest) (*api.ShowResponse, error) {
+	return r.Call(ctx, api.ProcQueueShow, q)
+}
+
 // openReader opens the backup file if --backup is set, and connects to the target node otherwise.
 func (s *sourceFlags) openReader() (queueReader, error) {
 	if s.Backup != "" {
 		return backup.Open(s.Backup)
 	}
-	return s.Dial()
+	client, err := s.Dial()
+	if err != nil {
+		return nil, err
+	}
+	return nodeReader{client}, nil
 }
 
 // asOf returns the time that the results describe: at if it is set, the creation time of a backup, or else the
@@ -72,7 +106,7 @@ func saveContent(ctx context.Context, from queueReader, id mail.MessageID, path,
 // copyContent writes a message's content from a node or a backup to the writer. It fails if the node returns
 // only part of the message.
 func copyContent(ctx context.Context, from queueReader, id mail.MessageID, to io.Writer) error {
-	client, isNode := from.(*api.Client)
+	client, isNode := from.(nodeReader)
 	if !isNode {
 		err := from.(*backup.File).WriteContent(ctx, id, to)
 		if missing, ok := errors.AsType[*encryption.MissingKeyError](err); ok {
@@ -80,7 +114,7 @@ func copyContent(ctx context.Context, from queueReader, id mail.MessageID, to io
 		}
 		return err
 	}
-	c, err := client.Content(ctx, api.ContentRequest{ID: id, By: cli.CurrentUser()})
+	c, err := client.Call(ctx, api.ProcQueueContent, api.ContentRequest{ID: id, By: cli.CurrentUser()})
 	if err != nil {
 		return err
 	}

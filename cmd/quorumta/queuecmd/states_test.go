@@ -34,7 +34,10 @@ func TestListAndStateFlagUseSameNames(t *testing.T) {
 		{selectionFlags{State: "in_flight"}, api.Selection{State: "in_flight"}},
 		{selectionFlags{State: "restored"}, api.Selection{Restored: true}},
 		{selectionFlags{State: "pending"}, api.Selection{If: `state in ["due", "deferred"] // pending recipient`}},
-		{selectionFlags{State: "pending", If: "size > 1 || tries > 1"}, api.Selection{If: `state in ["due", "deferred"] && (size > 1 || tries > 1) // pending recipient`}},
+		{
+			selectionFlags{State: "pending", If: "size > 1 || tries > 1"},
+			api.Selection{If: `state in ["due", "deferred"] && (size > 1 || tries > 1) // pending recipient`},
+		},
 	} {
 		if got, err := x.flags.parseSelection(); err != nil || got != x.want {
 			t.Errorf("parseSelection(%+v) = %+v, %v; want %+v", x.flags, got, err, x.want)

@@ -33,11 +33,7 @@ func (c *topCmd) Run(ctx context.Context, s cli.Streams) error {
 	}
 	defer client.Close()
 	c.By = expandApp(c.By)
-	by := c.By
-	if by == "api-key" {
-		by = "app" // the name that older nodes know too
-	}
-	top, err := client.Top(ctx, api.TopRequest{GroupBy: by, Period: c.Last, Order: c.Order, Limit: c.Limit})
+	top, err := client.Call(ctx, api.ProcTopList, api.TopRequest{GroupBy: c.By, Period: c.Last, Order: c.Order, Limit: c.Limit})
 	if err != nil {
 		return err
 	}
@@ -55,7 +51,8 @@ func (c *topCmd) Run(ctx context.Context, s cli.Streams) error {
 	fmt.Fprintln(w, strings.ToUpper(c.By)+"\tMESSAGES\tRECIPIENTS\tBYTES\tREFUSED\tDELIVERED\tDEFERRED\tFAILED\tBOUNCES\tCOMPLAINTS\tMEDIAN TIME")
 	for _, r := range top.Rows {
 		fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%s\n",
-			mail.Printable(r.Name), r.Messages, r.Recipients, r.Bytes, r.Rejected, r.Delivered, r.Deferred, r.Failed, r.Bounces, r.Complaints, formatLatencyClass(r.MedianMS))
+			mail.Printable(r.Name), r.Messages, r.Recipients, r.Bytes, r.Rejected, r.Delivered,
+			r.Deferred, r.Failed, r.Bounces, r.Complaints, formatLatencyClass(r.MedianMS))
 	}
 	if top.Partial {
 		defer fmt.Fprintln(s.Err, "there were too many distinct names to track them all, so small counts may be too low")

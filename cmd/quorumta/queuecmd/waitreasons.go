@@ -1,6 +1,7 @@
 package queuecmd
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -27,6 +28,18 @@ var waitDescriptions = map[string]string{
 	"sweep":      "is due",
 }
 
+// describeWait says what a recipient waits for, with the details in parentheses.
+func describeWait(w *api.WaitReason) string {
+	description := cmp.Or(waitDescriptions[w.Kind], "waits: "+w.Kind)
+	if w.Pause {
+		description = "waits for a pause to end"
+	}
+	if w.Reason != "" {
+		description += " (" + w.Reason + ")"
+	}
+	return description
+}
+
 // printWaits prints, for each waiting recipient, why it is waiting and when it will be retried, warned about
 // or bounced.
 func printWaits(out io.Writer, m *api.Message) error {
@@ -39,19 +52,13 @@ func printWaits(out io.Writer, m *api.Message) error {
 		if err != nil {
 			return err
 		}
-		description := waitDescriptions[w.Kind]
-		if description == "" {
-			description = "waits: " + w.Kind
-		}
-		if w.Reason != "" {
-			description += " (" + w.Reason + ")"
-		}
-		lines := []string{description}
+		lines := []string{describeWait(w)}
 		if w.Until != nil {
 			lines = append(lines, "next at "+formatTime(w.Until))
 		}
 		if r.FirstFailed != nil {
-			lines = append(lines, fmt.Sprintf("first failure %s, last failure %s: %s", formatTime(r.FirstFailed), formatTime(r.LastFailed), formatLastFailure(r)))
+			lines = append(lines, fmt.Sprintf("first failure %s, last failure %s: %s",
+				formatTime(r.FirstFailed), formatTime(r.LastFailed), formatLastFailure(r)))
 		}
 		if w.Expires != nil && r.FirstFailed == nil {
 			lines = append(lines, "will bounce at "+formatTime(w.Expires)+", the deadline that the sender requested")
@@ -137,13 +144,7 @@ func waitReason(m *api.Message, r *api.Recipient, now time.Time) string {
 	case state == "restored":
 		reason = "restored from a backup; waits for queue release --restored"
 	case r.WaitReason != nil:
-		reason = waitDescriptions[r.WaitReason.Kind]
-		if reason == "" {
-			reason = "waits: " + r.WaitReason.Kind
-		}
-		if r.WaitReason.Reason != "" {
-			reason += " (" + r.WaitReason.Reason + ")"
-		}
+		reason = describeWait(r.WaitReason)
 		switch until := r.WaitReason.Until; {
 		case until != nil && r.WaitReason.Kind == "time":
 			reason += " at " + formatShortTime(until.Local(), now)

@@ -13,12 +13,16 @@ import (
 func TestPrintWaits(t *testing.T) {
 	at := func(hour int) *api.Time { return &api.Time{Time: time.Date(2026, 11, 24, hour, 0, 0, 0, time.UTC)} }
 	m := &api.Message{Recipients: []api.Recipient{
-		{Address: "a@far.example", State: "pending", Error: "refused", Host: "mx", Reply: "connection\nrefused", FirstFailed: at(1), LastFailed: at(3), WaitReason: &api.WaitReason{
-			Kind: "host", Until: at(4), Reason: "mx 192.0.2.1:25 has failed", Rule: "default", Step: "F 2h 15m", Expires: at(23), WarnAt: at(5),
-		}, Route: json.RawMessage(`{"steps":[{"router":"r","verdict":"accepted"}],"result":"fail","reply":"550 no"}`)},
+		{Address: "a@far.example", State: "pending", Error: "refused", Host: "mx",
+			Reply: "connection\nrefused", FirstFailed: at(1), LastFailed: at(3), WaitReason: &api.WaitReason{
+				Kind: "host", Until: at(4), Reason: "mx 192.0.2.1:25 has failed", Rule: "default", Step: "F 2h 15m", Expires: at(23), WarnAt: at(5),
+			}, Route: json.RawMessage(`{"steps":[{"router":"r","verdict":"accepted"}],"result":"fail","reply":"550 no"}`)},
 		{Address: "b@far.example", State: "in_flight", WaitReason: &api.WaitReason{Kind: "answer"}},
 		{Address: "c@far.example", State: "delivered"},
-		{Address: "d@far.example", State: "pending", Error: "recipient", Reply: "450 later", FirstFailed: at(1), LastFailed: at(1), WaitReason: &api.WaitReason{Kind: "elsewhere", Expires: at(2)}},
+		{
+			Address: "d@far.example", State: "pending", Error: "recipient", Reply: "450 later",
+			FirstFailed: at(1), LastFailed: at(1), WaitReason: &api.WaitReason{Kind: "elsewhere", Expires: at(2)},
+		},
 	}}
 	var out bytes.Buffer
 	if err := printWaits(&out, m); err != nil {
@@ -49,12 +53,18 @@ func TestListShowsWaitReason(t *testing.T) {
 		m api.Message
 		r api.Recipient
 	}{
-		"put on hold: in doubt":                                       {m: api.Message{Held: true, HeldReason: "in doubt"}, r: api.Recipient{State: "pending"}},
-		"put on hold by lena: looks odd":                              {m: api.Message{Held: true, HeldBy: "lena", HeldReason: "looks odd"}, r: api.Recipient{State: "pending"}},
-		"held by a policy rule or rate limit until released":          {r: api.Recipient{State: "held"}},
-		"held by the policy rule or rate limit hourly until released": {r: api.Recipient{State: "held", PolicyActions: []api.PolicyAction{{Rule: "hourly", Hold: true}}}},
-		"waits for its next attempt at ":                              {r: api.Recipient{State: "pending", Due: later}},
-		"waits for a suspension to end (moving house) until":          {r: api.Recipient{State: "pending", WaitReason: &api.WaitReason{Kind: "order", Reason: "moving house", Until: later}}},
+		"put on hold: in doubt": {m: api.Message{Held: true, HeldReason: "in doubt"}, r: api.Recipient{State: "pending"}},
+		"put on hold by lena: looks odd": {
+			m: api.Message{Held: true, HeldBy: "lena", HeldReason: "looks odd"}, r: api.Recipient{State: "pending"},
+		},
+		"held by a policy rule or rate limit until released": {r: api.Recipient{State: "held"}},
+		"held by the policy rule or rate limit hourly until released": {
+			r: api.Recipient{State: "held", PolicyActions: []api.PolicyAction{{Rule: "hourly", Hold: true}}},
+		},
+		"waits for its next attempt at ": {r: api.Recipient{State: "pending", Due: later}},
+		"waits for a suspension to end (moving house) until": {
+			r: api.Recipient{State: "pending", WaitReason: &api.WaitReason{Kind: "order", Reason: "moving house", Until: later}},
+		},
 		"is due":             {r: api.Recipient{State: "pending"}},
 		"is being delivered": {r: api.Recipient{State: "in_flight"}},
 	} {

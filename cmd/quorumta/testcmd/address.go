@@ -12,8 +12,6 @@ import (
 	"slices"
 	"strings"
 
-	"go.opentelemetry.io/otel/metric/noop"
-
 	"quorumta/cmd/quorumta/cli"
 	"quorumta/config"
 	"quorumta/delivery/explain"
@@ -24,9 +22,9 @@ import (
 	"quorumta/mail"
 	"quorumta/mail/header"
 	"quorumta/node"
-	"quorumta/node/compile"
-	"quorumta/node/simulation"
 	"quorumta/policy"
+	"quorumta/toolchain/compile"
+	"quorumta/toolchain/simulation"
 )
 
 // The exit statuses of "test address". They follow Exim's -bt.
@@ -146,12 +144,12 @@ func (c *addressCmd) Run(ctx context.Context, s cli.Streams) error {
 		return err
 	}
 	if c.JSON {
-		if err := cli.PrintJSON(s.Out, a); err != nil {
-			return err
-		}
-	} else if err := printTree(s.Out, a, ""); err != nil {
+		return cmp.Or(cli.PrintJSON(s.Out, a), a.exitStatus())
+	}
+	if err := printTree(s.Out, a, ""); err != nil {
 		return err
 	}
+	fmt.Fprintln(s.Err, "this result ignores active reroutes and suspensions, which only the running nodes know")
 	return a.exitStatus()
 }
 
@@ -217,17 +215,13 @@ type simulator struct {
 
 // newSimulator builds the resolver, lookup tables and routers of f. The caller must close the resolver.
 func newSimulator(f *config.File, warnings io.Writer) (*simulator, error) {
-	settings, err := compile.DNS(f)
+	resolver, err := compile.OpenResolver(f)
 	if err != nil {
 		return nil, err
 	}
-	t := &simulator{}
-	t.resolver, err = dns.New(settings, 0, noop.NewMeterProvider().Meter(""))
-	if err != nil {
-		return nil, err
-	}
+	t := &simulator{resolver: resolver}
 	log := slog.New(slog.NewTextHandler(warnings, nil))
-	opened, err := openTables(f)
+	opened, err := compile.OpenTables(f)
 	if err != nil {
 		return nil, err
 	}

@@ -90,16 +90,26 @@ func TestAddress(t *testing.T) {
 		"a delay":              {addressCmd{Address: "later@corp.example"}, 1, "  → defers: 451 4.3.0 tomorrow\n"},
 		"one of several fails": {addressCmd{Address: "mixed@corp.example"}, 2, "    later@corp.example\n"},
 		"a null MX":            {addressCmd{Address: "x@null.far.example"}, 2, "does not accept mail (null MX)\n"},
-		"by sender and client": {addressCmd{Address: "ann@corp.example", messageFlags: messageFlags{Sender: "x@robot.example", Client: "10.1.2.3"}}, 0, "  robots: accepted\n  → delivered by transport nowhere\n"},
-		"by the header":        {addressCmd{Address: "ann@far.example", messageFlags: messageFlags{Header: []string{"X-Other: 1", "X-Team: sales"}}}, 0, "  team: accepted\n  → delivered by transport nowhere\n"},
-		"what is said":         {addressCmd{Address: "ann@corp.example"}, 0, "  aliases: declined, no entry for this address\n"},
-		"data":                 {addressCmd{Address: "ann@corp.example"}, 0, "  local: accepted\n  → delivered by transport nowhere\n    removes X-*\n    data ann\n"},
+		"by sender and client": {
+			addressCmd{Address: "ann@corp.example", Sender: "x@robot.example", Client: "10.1.2.3"}, 0,
+			"  robots: accepted\n  → delivered by transport nowhere\n",
+		},
+		"by the header": {
+			addressCmd{Address: "ann@far.example", Header: []string{"X-Other: 1", "X-Team: sales"}}, 0,
+			"  team: accepted\n  → delivered by transport nowhere\n",
+		},
+		"what is said": {addressCmd{Address: "ann@corp.example"}, 0, "  aliases: declined, no entry for this address\n"},
+		"data": {
+			addressCmd{Address: "ann@corp.example"}, 0, "  local: accepted\n  → delivered by transport nowhere\n    removes X-*\n    data ann\n",
+		},
 		"a list": {addressCmd{Address: "list@corp.example"}, 2, `    bounces go to <owner@corp.example>
 `},
 		"a list's fields": {addressCmd{Address: "list@corp.example"}, 2, "adds X-List: 1\n"},
 		"nobody":          {addressCmd{Address: "void@far.example"}, 0, "  → discarded\n"},
-		"a copy":          {addressCmd{Address: "boss@corp.example"}, 0, "    boss@corp.example\n      journal: skipped, it has already handled this address\n"},
-		"postmaster":      {addressCmd{Address: "postmaster"}, 0, "postmaster@corp.example\n"},
+		"a copy": {
+			addressCmd{Address: "boss@corp.example"}, 0, "    boss@corp.example\n      journal: skipped, it has already handled this address\n",
+		},
+		"postmaster": {addressCmd{Address: "postmaster"}, 0, "postmaster@corp.example\n"},
 	} {
 		test.c.Config = path
 		var out bytes.Buffer
@@ -142,14 +152,15 @@ batv: {if: 'sender.domain == "corp.example"', keys: {"1": batv.key}, key: "1"}
 		}
 	}
 	var out bytes.Buffer
-	c := addressCmd{Address: "x@far.example", messageFlags: messageFlags{Sender: "ann@corp.example"}, Config: path}
+	c := addressCmd{Address: "x@far.example", Sender: "ann@corp.example", Config: path}
 	if err := c.Run(t.Context(), cli.Streams{Out: &out, Err: t.Output()}); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
 		"site mx1.far.example:25|mx2.far.example:25 out require helo=out.corp.example\n      outbound: EHLO out.corp.example\n      rule slow: 2 connections\n",
 		"return path <prvs=1", "=ann@corp.example>\n", "signed: DKIM-Signature a=ed25519-sha256 d=corp.example s=s1\n    signed: DKIM-Signature a=ed25519-sha256 d=corp.example s=s2\n",
-		"retry rule quick for refused, refused_A, refused_MX, timeout, timeout_A", "F 1h 5m\n", "default retry schedule for *: F 2h 15m, G 16h 1h 1.5, F 4d 6h\n",
+		"retry rule quick for refused, refused_A, refused_MX, timeout, timeout_A",
+		"F 1h 5m\n", "default retry schedule for *: F 2h 15m, G 16h 1h 1.5, F 4d 6h\n",
 	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("no %q in\n%s", want, out.String())
@@ -171,7 +182,8 @@ func TestAddressAsJSON(t *testing.T) {
 		t.Fatalf("output = %s, want router list to expand to 3 addresses in 3 steps", out.String())
 	}
 	ann, bob, again := a.Children[0], a.Children[1], a.Children[2]
-	if ann.Result != "deliver" || len(ann.Hosts) != 3 || ann.ErrorsTo == nil || *ann.ErrorsTo != "owner@corp.example" || bob.Result != "fail" || again.Result != "duplicate" {
+	if ann.Result != "deliver" || len(ann.Hosts) != 3 || ann.ErrorsTo == nil ||
+		*ann.ErrorsTo != "owner@corp.example" || bob.Result != "fail" || again.Result != "duplicate" {
 		t.Errorf("output = %s, want one delivery with errors_to, one failure and one duplicate", out.String())
 	}
 }
@@ -189,7 +201,8 @@ func TestLoopsOfAliases(t *testing.T) {
 	for _, to := range []string{"c", "a", "n0"} {
 		var out bytes.Buffer
 		err := (&addressCmd{Address: to + "@corp.example", Config: path}).Run(t.Context(), cli.Streams{Out: &out, Err: t.Output()})
-		if got := out.String(); err != nil || !strings.Contains(got, "it has already handled this address") || !strings.Contains(got, "delivered by transport nowhere") {
+		if got := out.String(); err != nil || !strings.Contains(got, "it has already handled this address") ||
+			!strings.Contains(got, "delivered by transport nowhere") {
 			t.Errorf("Run(%s) = %v, want the loop skipped and the mail delivered:\n%.3000s", to, err, got)
 		}
 	}
@@ -220,7 +233,8 @@ func TestAddressShowsOnlyHostsOfTransportFamily(t *testing.T) {
 	}
 	changed := strings.Replace(string(text), "discard: {}}]", "discard: {}}, {name: out, smtp: {ip: \"4\"}}]", 1)
 	changed = strings.Replace(changed, "mx: {}, tls: require}", "mx: {}, tls: require, transport: out}", 1)
-	changed = strings.Replace(changed, "  - {name: internet", "  - {name: six, if: rcpt.local == \"six\", hosts: [\"2001:db8::9\"], transport: out}\n  - {name: internet", 1)
+	changed = strings.Replace(changed, "  - {name: internet",
+		"  - {name: six, if: rcpt.local == \"six\", hosts: [\"2001:db8::9\"], transport: out}\n  - {name: internet", 1)
 	if err := os.WriteFile(path, []byte(changed), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -263,7 +277,9 @@ func TestRouteToOwnListenerIsDeferred(t *testing.T) {
 func TestAddressRejectsInvalidArguments(t *testing.T) {
 	path := routedFile(t)
 	for name, c := range map[string]addressCmd{
-		"no address": {Address: "a b"}, "null": {}, "client": {Address: "a@b.example", messageFlags: messageFlags{Client: "x"}}, "sender": {Address: "a@b.example", messageFlags: messageFlags{Sender: "x y"}}, "header": {Address: "a@b.example", messageFlags: messageFlags{Header: []string{"X Team: 1"}}},
+		"no address": {Address: "a b"}, "null": {}, "client": {Address: "a@b.example", messageFlags: messageFlags{Client: "x"}},
+		"sender": {Address: "a@b.example", messageFlags: messageFlags{Sender: "x y"}},
+		"header": {Address: "a@b.example", messageFlags: messageFlags{Header: []string{"X Team: 1"}}},
 	} {
 		c.Config = path
 		if err := c.Run(t.Context(), cli.Streams{Out: t.Output(), Err: t.Output()}); cli.ExitStatus(err) != cli.ExitUsage {
@@ -283,7 +299,7 @@ func TestExpressions(t *testing.T) {
 		`rcpt.local.split("@")[3]`:                       "!evaluate",
 	} {
 		var out bytes.Buffer
-		c := expressionCmd{Expression: expr, Rcpt: "ann@corp.example", Config: path, messageFlags: messageFlags{Sender: "robot@x.example", Client: "192.0.2.1"}}
+		c := expressionCmd{Expression: expr, Rcpt: "ann@corp.example", Config: path, Sender: "robot@x.example", Client: "192.0.2.1"}
 		err := c.Run(cli.Streams{Out: &out, Err: t.Output()})
 		if compileErr, ok := strings.CutPrefix(want, "!"); ok {
 			if err == nil || !strings.Contains(err.Error(), compileErr) {
@@ -292,5 +308,14 @@ func TestExpressions(t *testing.T) {
 		} else if err != nil || out.String() != want {
 			t.Errorf("Run(%s) = %q, %v; want %q", expr, out.String(), err, want)
 		}
+	}
+}
+
+// The note stays out of the standard output, which scripts read.
+func TestAddressSaysThatItIgnoresReroutes(t *testing.T) {
+	var out, notes bytes.Buffer
+	err := (&addressCmd{Address: "ann@far.example", Config: routedFile(t)}).Run(t.Context(), cli.Streams{Out: &out, Err: &notes})
+	if err != nil || !strings.Contains(notes.String(), "ignores active reroutes and suspensions") || strings.Contains(out.String(), "reroutes") {
+		t.Errorf("Run() = %v with the output %q and the notes %q", err, &out, &notes)
 	}
 }

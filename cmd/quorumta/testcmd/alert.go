@@ -15,7 +15,7 @@ import (
 
 // alertCmd implements "quorumta test alert".
 type alertCmd struct {
-	Channel  string `arg:"" optional:"" help:"Name of a channel in alerts.channels, or heartbeat. Default: all of them."`
+	Channel  string `arg:"" optional:"" help:"Name of a channel in alerts.channels, or heartbeat. Default: all of them. application:NAME tests the contacts of an application."`
 	AllNodes bool   `help:"Send one notification from every full node, to find a node that cannot reach a channel."`
 	cli.Target
 }
@@ -24,7 +24,7 @@ type alertCmd struct {
 func (c *alertCmd) Run(ctx context.Context, s cli.Streams) error {
 	var test *api.AlertTest
 	err := cli.RunQuery(ctx, &c.Target, s, func(client *api.Client, ctx context.Context) (_ *api.AlertTest, err error) {
-		test, err = client.TestAlert(ctx, api.AlertTestRequest{Channel: c.Channel, AllNodes: c.AllNodes})
+		test, err = client.Call(ctx, api.ProcAlertTest, api.AlertTestRequest{Channel: c.Channel, AllNodes: c.AllNodes})
 		return test, err
 	}, func(t *api.AlertTest) error { return printAlertTest(s.Out, t) })
 	has := func(outcome api.AlertTestOutcome) bool {

@@ -5,7 +5,7 @@ package testcmd
 
 // Commands holds the subcommands of "quorumta test" other than "session".
 type Commands struct {
-	Address  addressCmd    `cmd:"" help:"Show how mail to an address would be routed. With --client or --login, it first goes through policy. Exits with status 0 if it would be delivered, 1 if deferred and 2 if rejected or bounced." example:"quorumta test address bob@else.example --sender ann@corp.example --client 127.0.0.1"`
+	Address  addressCmd    `cmd:"" help:"Show how mail to an address would be routed. With --client or --login, it first goes through policy. Active reroutes and suspensions are ignored. Exit status: 0 if delivered, 1 if deferred, 2 if rejected or bounced." example:"quorumta test address bob@else.example --sender ann@corp.example --client 127.0.0.1"`
 	Alert    alertCmd      `cmd:"" help:"Send a test notification to the alert channels. Exits with status 1 if a channel fails, and 75 if a node does not respond." example:"quorumta test alert --all-nodes"`
 	Delivery deliveryCmd   `cmd:"" help:"Try the route to an address from every running node: DNS, connection, TLS, login, sender and recipient. Sends no mail without --send. Exits with status 1 if a step fails, and 75 if a result is unknown." example:"quorumta test delivery bob@else.example --sender ann@corp.example --client 10.20.0.7"`
 	Domain   domainCmd     `cmd:"" help:"Check a domain's DNS records against all running nodes, and print the records to add or remove. Exits with status 1 if there are errors, and 75 if a node or a lookup failed." example:"quorumta test domain corp.example"`

@@ -23,7 +23,9 @@ func TestAddressFailsForMissingFiles(t *testing.T) {
 		"computed key":            {"{}", computed, messageFlags{Sender: "ann@corp.example"}, 1, "corp.example.pem"},
 		"key for the From header": {"{}", computed, messageFlags{Header: []string{"From: Ann <ann@corp.example>"}}, 1, "corp.example.pem"},
 		"key of another domain":   {"{}", computed, messageFlags{Sender: "ann@else.example"}, 0, "→ delivered"},
-		"optional key":            {"{}", strings.Replace(computed, "name:", "optional: true, name:", 1), messageFlags{Sender: "ann@corp.example"}, 0, "→ delivered"},
+		"optional key": {
+			"{}", strings.Replace(computed, "name:", "optional: true, name:", 1), messageFlags{Sender: "ann@corp.example"}, 0, "→ delivered",
+		},
 		"constant key":            {"{}", `dkim: [{name: ours, selector: '"s1"', key: '"gone.pem"'}]`, messageFlags{}, 1, "gone.pem"},
 		"password":                {"{auth: [{hosts: ['*.far.example'], user: u, password_file: empty}]}", "", messageFlags{}, 1, "is empty"},
 		"password of other hosts": {"{auth: [{hosts: [relay.example], user: u, password_file: empty}]}", "", messageFlags{}, 0, "→ delivered"},

@@ -54,7 +54,7 @@ func (c *deliveryCmd) Run(ctx context.Context, s cli.Streams) error {
 		return err
 	}
 	defer client.Close()
-	report, err := client.TestDelivery(ctx, api.DeliveryTestRequest{
+	report, err := client.Call(ctx, api.ProcDeliveryTest, api.DeliveryTestRequest{
 		Address: c.Address, Sender: c.Sender, Client: c.Client, Login: c.Login, Listener: c.Listener, Application: c.App, Send: c.Send, By: cli.CurrentUser(),
 	})
 	if errors.Is(err, api.ErrUnreachable) {
@@ -98,7 +98,7 @@ func (c *deliveryCmd) follow(ctx context.Context, client *api.Client, m *api.Tes
 	defer cancel()
 	fmt.Fprintf(w, "\nQueued the test message %s.\n", m.ID)
 	for ctx.Err() == nil {
-		shown, err := client.Show(ctx, api.ShowRequest{ID: m.ID})
+		shown, err := client.Call(ctx, api.ProcQueueShow, api.ShowRequest{ID: m.ID})
 		if err != nil && ctx.Err() == nil {
 			m.Error = "cannot follow the test message: " + err.Error()
 		}
@@ -128,7 +128,7 @@ func finalResult(recipients []api.RecipientState) api.TestResult {
 		switch r.State {
 		case "delivered":
 			result = api.TestOK
-		case "expanded": // the alias's targets decide the result
+		case "expanded", "sandboxed": // the alias's targets or the sandbox's mailbox decide the result
 		default:
 			return api.TestFailed
 		}

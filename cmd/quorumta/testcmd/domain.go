@@ -30,7 +30,7 @@ func (c *domainCmd) Run(ctx context.Context, s cli.Streams) error {
 	}
 	var report *api.DomainReport
 	err = cli.RunQuery(ctx, &c.Target, s, func(client *api.Client, ctx context.Context) (_ *api.DomainReport, err error) {
-		report, err = client.CheckDomain(ctx, api.DomainRequest{Domain: domain})
+		report, err = client.Call(ctx, api.ProcDomainCheck, api.DomainRequest{Domain: domain})
 		return report, err
 	}, func(r *api.DomainReport) error { return printDomainReport(s.Out, r) })
 	switch {

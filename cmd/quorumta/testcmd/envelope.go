@@ -7,16 +7,14 @@ import (
 	"strings"
 
 	"quorumta/config"
-	"quorumta/delivery/explain"
 	"quorumta/delivery/route"
 	"quorumta/mail"
-	"quorumta/node"
-	"quorumta/node/compile"
-	"quorumta/node/simulation"
 	"quorumta/policy"
 	"quorumta/policy/rewrite"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
+	"quorumta/toolchain/compile"
+	"quorumta/toolchain/simulation"
 )
 
 // envelopeRewrite is a change to the envelope before routing.
@@ -69,7 +67,7 @@ func (s *simulator) routeMail(ctx context.Context, f *config.File, m *simulation
 	if !m.Client.IsValid() && m.Login == "" {
 		return s.routeWithoutPolicy(ctx, f, m, input)
 	}
-	accepted, policyErr := node.SimulateAcceptance(ctx, f, s.table, s.resolver, m)
+	accepted, policyErr := simulation.Accept(ctx, f, s.table, s.resolver, m)
 	if policyErr == nil {
 		return s.routeAccepted(ctx, f, m, input, accepted)
 	}
@@ -94,7 +92,7 @@ func (s *simulator) rewriteEnvelope(f *config.File, m *simulation.Mail, input *p
 func (s *simulator) routeWithoutPolicy(ctx context.Context, f *config.File, m *simulation.Mail, input *policy.Input) (*routeResult, error) {
 	requested := input.Rcpt
 	changes, err := s.rewriteEnvelope(f, m, input)
-	a := &routeResult{Trace: explain.Trace{Steps: []route.Step{}, Result: "defer"}}
+	a := &routeResult{Steps: []route.Step{}, Result: "defer"}
 	if err != nil {
 		a.Reply = "451 4.3.5 " + err.Error()
 		a.addEnvelope(requested, input.Rcpt, changes)
@@ -118,9 +116,11 @@ func (s *simulator) routeWithoutPolicy(ctx context.Context, f *config.File, m *s
 }
 
 // routeAccepted shows the result of a session, and routes the message that it would queue.
-func (s *simulator) routeAccepted(ctx context.Context, f *config.File, m *simulation.Mail, input *policy.Input, accepted *simulation.Acceptance) (*routeResult, error) {
+func (s *simulator) routeAccepted(
+	ctx context.Context, f *config.File, m *simulation.Mail, input *policy.Input, accepted *simulation.Acceptance,
+) (*routeResult, error) {
 	p := &policyResult{Result: "discard", Application: accepted.Application.String(), Note: accepted.DescribeAssumption()}
-	a := &routeResult{Address: input.Rcpt.String(), Trace: explain.Trace{Steps: []route.Step{}, Result: "discard"}, Policy: p}
+	a := &routeResult{Address: input.Rcpt.String(), Steps: []route.Step{}, Result: "discard", Policy: p}
 	if reply := accepted.Replies[0]; reply.Code >= 400 {
 		a.addRejection(reply)
 	}

@@ -52,7 +52,7 @@ func TestAddressIsRewrittenBeforeRouting(t *testing.T) {
 }
 
 func TestAddressAcceptsAScannersSender(t *testing.T) {
-	c := addressCmd{Address: "ann@corp.example", messageFlags: messageFlags{Client: "10.50.0.1", Sender: "scanner"}}
+	c := addressCmd{Address: "ann@corp.example", Client: "10.50.0.1", Sender: "scanner"}
 	got, _ := runAddress(t, c, "", "listeners: [{name: smtp, address: \"127.0.0.1:2525\", tls: \"off\"}]\napplications: [{name: scanners, clients: [10.50.0.1]}]\n")
 	if !strings.Contains(got, "the sender <scanner> becomes <scanner@") {
 		t.Errorf("the sender is not completed:\n%s", got)
@@ -110,7 +110,7 @@ policy:
 		{"10.30.0.7", "", "old@far.example", 0, "rewrite own: the recipient <old@far.example> becomes <new@far.example>"},
 		{"192.0.2.1", "", "b@far.example", 2, "policy: reject\n  → fails: 550 5.7.1"},
 	} {
-		got, status := runAddress(t, addressCmd{Address: test.to, messageFlags: messageFlags{Client: test.client, Sender: test.sender}}, routers, sections)
+		got, status := runAddress(t, addressCmd{Address: test.to, Client: test.client, Sender: test.sender}, routers, sections)
 		if status != test.status || !strings.Contains(got, test.want) {
 			t.Errorf("%+v: got status %d and\n%s", test, status, got)
 		}

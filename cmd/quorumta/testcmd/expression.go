@@ -6,6 +6,7 @@ import (
 	"quorumta/cmd/quorumta/cli"
 	"quorumta/config"
 	"quorumta/mail"
+	"quorumta/toolchain/compile"
 )
 
 // expressionCmd implements "quorumta test expr", the equivalent of Exim's -be.
@@ -32,7 +33,7 @@ func (c *expressionCmd) Run(s cli.Streams) error {
 	if err != nil {
 		return err
 	}
-	opened, err := openTables(f)
+	opened, err := compile.OpenTables(f)
 	if err != nil {
 		return err
 	}

@@ -5,13 +5,11 @@ import (
 	"fmt"
 	"io"
 
-	"go.opentelemetry.io/otel/metric/noop"
-
 	"quorumta/cmd/quorumta/cli"
 	"quorumta/config"
 	"quorumta/mail"
-	"quorumta/node/compile"
 	"quorumta/policy/table"
+	"quorumta/toolchain/compile"
 )
 
 // exitNotFound is the exit status if the key is not found, as with postmap -q.
@@ -43,7 +41,7 @@ func (c *lookupCmd) Run(ctx context.Context, s cli.Streams) error {
 	if err != nil {
 		return err
 	}
-	opened, err := openTables(f)
+	opened, err := compile.OpenTables(f)
 	if err != nil {
 		return err
 	}
@@ -90,13 +88,4 @@ func (a *lookupResult) print(w io.Writer) error {
 	}
 	_, err := fmt.Fprintf(w, "%s\n  matched key %s%s\n", mail.Printable(a.Text), mail.Printable(a.Key), location)
 	return err
-}
-
-// openTables opens the lookup tables of a configuration and makes them available to its expressions.
-func openTables(f *config.File) (*compile.OpenedTables, error) {
-	directories, err := compile.NewTableCache(noop.NewMeterProvider().Meter(""))
-	if err != nil {
-		return nil, err
-	}
-	return directories.Open(f)
 }

@@ -22,10 +22,10 @@ import (
 	"quorumta/delivery/site"
 	"quorumta/mail"
 	"quorumta/mail/header"
-	"quorumta/node/compile"
 	"quorumta/policy"
 	"quorumta/security/mtasts"
 	"quorumta/security/tlspolicy"
+	"quorumta/toolchain/compile"
 )
 
 // deliveryPreview describes how a message would be sent, and how it would be retried after a failure.
@@ -116,7 +116,8 @@ func (s *simulator) previewDelivery(ctx context.Context, q route.Request, handli
 	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(text)), nil }
 	forwarded := len(q.Ancestors) > 0 && q.Ancestors[len(q.Ancestors)-1].Address != q.Input.Rcpt
 	form, err := s.outgoing.Prepare(ctx, outgoing.Input{
-		Content: bytes.NewReader(text), Open: open, Size: int64(len(text)), PolicyInput: q.Input, From: from, Forwarded: forwarded, FinalDelivery: local, Now: time.Now(), Transport: transport,
+		Content: bytes.NewReader(text), Open: open, Size: int64(len(text)), PolicyInput: q.Input,
+		From: from, Forwarded: forwarded, FinalDelivery: local, Now: time.Now(), Transport: transport,
 		UTF8: s.utf8, Untrusted: func() bool { return s.isUntrusted(q.Input) },
 	})
 	if err != nil {

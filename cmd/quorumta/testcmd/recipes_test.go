@@ -16,9 +16,10 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"quorumta/config"
+	"quorumta/config/strict"
 	"quorumta/delivery/route"
 	"quorumta/mail"
-	"quorumta/node/compile"
+	"quorumta/toolchain/compile"
 )
 
 // recipeBase is what the initial setup of the recipes provides.
@@ -132,9 +133,11 @@ func writeRecipeFiles(t *testing.T) string {
 	}
 	for name, text := range map[string]string{
 		"zone": zone, "ses.password": "sesame\n", "key.pem": key, "dkim/corp.example.pem": key,
-		"isp.password": "sesame\n", "microsoft.secret": "sesame\n", "google.json": key, "passwords": "ann@corp.example:x\n", "aliases": "info@shop.example ann@else.example\n",
+		"isp.password": "sesame\n", "microsoft.secret": "sesame\n", "google.json": key,
+		"passwords": "ann@corp.example:x\n", "aliases": "info@shop.example ann@else.example\n",
 		// The tables also have credentials for a sender without a relay.
-		"relays": "@shop.example [smtp.shop.example]:587\n", "users": "@shop.example news@shop.example\n@corp.example news@shop.example\n", "secrets": "* open\n",
+		"relays": "@shop.example [smtp.shop.example]:587\n",
+		"users":  "@shop.example news@shop.example\n@corp.example news@shop.example\n", "secrets": "* open\n",
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -182,7 +185,7 @@ func unsafeBehavior(t *testing.T, path string, seen map[string]int) (problems []
 	if err != nil {
 		return []string{err.Error()}
 	}
-	problems = f.Warnings()
+	problems = strict.Lines(f.Warnings())
 	stage, err := compile.Stage(f, f.Policy.RCPT)
 	if err != nil {
 		t.Fatal(err)

@@ -11,7 +11,7 @@ import (
 	"quorumta/config"
 	"quorumta/delivery/retry"
 	"quorumta/mail"
-	"quorumta/node/compile"
+	"quorumta/toolchain/compile"
 )
 
 // retryCmd implements "quorumta test retry", the equivalent of Exim's -brt.

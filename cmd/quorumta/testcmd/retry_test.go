@@ -95,7 +95,8 @@ func TestRetryTextOutput(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		"never: passes, if: rcpt.domain == \"gone.example\" is false\ngreylisted: passes, errors: the rule applies only to rcpt_45x, mail_450\nslow: fits\nrule slow for lost_connection: F 2h 1h, G 2d 2h 2\n", "after 1h0m0s  F 2h 1h\n", "gets a delay warning at the first attempt after 4h0m0s\n", "bounces at the first failure after 48h0m0s\n",
+		"never: passes, if: rcpt.domain == \"gone.example\" is false\ngreylisted: passes, errors: the rule applies only to rcpt_45x, mail_450\nslow: fits\nrule slow for lost_connection: F 2h 1h, G 2d 2h 2\n",
+		"after 1h0m0s  F 2h 1h\n", "gets a delay warning at the first attempt after 4h0m0s\n", "bounces at the first failure after 48h0m0s\n",
 	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("no %q in\n%s", want, out.String())

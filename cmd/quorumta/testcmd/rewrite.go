@@ -9,8 +9,8 @@ import (
 	"quorumta/cmd/quorumta/cli"
 	"quorumta/config"
 	"quorumta/mail"
-	"quorumta/node/compile"
 	"quorumta/policy/rewrite"
+	"quorumta/toolchain/compile"
 )
 
 // rewriteCmd implements "quorumta test rewrite", the equivalent of Exim's -brw.
@@ -52,7 +52,7 @@ func (c *rewriteCmd) Run(s cli.Streams) error {
 	if err != nil {
 		return err
 	}
-	opened, err := openTables(f)
+	opened, err := compile.OpenTables(f)
 	if err != nil {
 		return err
 	}

@@ -46,7 +46,8 @@ func TestRewrite(t *testing.T) {
 			t.Errorf("Run(%+v) = %v\n%s\nwant %s", c, err, out, want)
 		}
 	}
-	if out, err := run(rewriteCmd{Address: "a@old.example"}); err != nil || strings.Count(out, "a@new.example  canonical") != 8 || strings.Count(out, "\n") != 9 {
+	if out, err := run(rewriteCmd{Address: "a@old.example"}); err != nil ||
+		strings.Count(out, "a@new.example  canonical") != 8 || strings.Count(out, "\n") != 9 {
 		t.Errorf("Run() = %v, want 9 rows, 8 of them rewritten:\n%s", err, out)
 	}
 	for _, c := range []rewriteCmd{{Address: "nobody"}, {Address: "a@b.example", In: "date"}} {
@@ -149,7 +150,7 @@ func TestExpandedAddressesAreRewritten(t *testing.T) {
 	path := writeConfig(t, rewritingLists)
 	query := func(address string) (routeResult, string) {
 		var out bytes.Buffer
-		c := addressCmd{Address: address, Config: path, JSON: true, messageFlags: messageFlags{Sender: "ann@corp.example"}}
+		c := addressCmd{Address: address, Config: path, JSON: true, Sender: "ann@corp.example"}
 		if err := c.Run(t.Context(), cli.Streams{Out: &out, Err: t.Output()}); cli.ExitStatus(err) > 1 {
 			t.Fatal(err)
 		}
@@ -182,7 +183,8 @@ func TestExpandedAddressesAreRewritten(t *testing.T) {
 			t.Errorf("%s is routed to %s, but Exim routes it to %s\n%s", c.address, ours, got, out)
 		}
 	}
-	if a, text := query("bad@corp.example"); a.Result != "defer" || !strings.Contains(text, "4.3.5") || !strings.Contains(text, "rewrite rule broken, broken@new.example") {
+	if a, text := query("bad@corp.example"); a.Result != "defer" || !strings.Contains(text, "4.3.5") ||
+		!strings.Contains(text, "rewrite rule broken, broken@new.example") {
 		t.Errorf("output = %s, want a 4.3.5 deferral by rule broken", text)
 	}
 }

@@ -333,7 +333,8 @@ func TestIncludes(t *testing.T) {
 func TestNotesDescribeDifferencesFromPostfixAndExim(t *testing.T) {
 	table, _ := ParseTable("a: b\nowner-a: boss\nowner-none: boss\nx: y, :fail: gone\nz: :fail: gone, ask y\nc: d\nowner-c: boss\nq: \":defer: later\"\n")
 	for owned, want := range map[bool]string{
-		false: "2: bounces for a go to the sender; Postfix and Sendmail, unlike Exim, send them to owner-a (likewise for 1 more). ", true: "4: x: this alias contains :fail: or :defer:",
+		false: "2: bounces for a go to the sender; Postfix and Sendmail, unlike Exim, send them to owner-a (likewise for 1 more). ",
+		true:  "4: x: this alias contains :fail: or :defer:",
 	} {
 		warnings := table.Warnings(owned)
 		if len(warnings) == 0 || !strings.HasPrefix(warnings[0].String(), want) || len(warnings) != map[bool]int{false: 2, true: 1}[owned] {

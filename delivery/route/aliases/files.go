@@ -17,7 +17,7 @@ const (
 	// maxFileBytes and maxListBytes are the maximum sizes in bytes of an alias file and an included file.
 	maxFileBytes = 256 << 20
 	maxListBytes = 64 << 20
-	// settleTime is how long a file must be unchanged before it is reloaded. The writer may not have finished,
+	// settleTime is how long a file must be unchanged before it is reloaded. A script may open it again for each line,
 	// and mail to a briefly missing address would bounce.
 	settleTime = time.Second
 	// reloadWait is how long after the start of a reload lookups wait for it. After that they use the old
@@ -308,6 +308,9 @@ func (f *Files) storeLocked(key fileKey, loaded *file) {
 // read loads and parses a file. previous is the previous version, or nil. It returns previous if the file is being
 // changed, or if Admit rejects the new version.
 func (f *Files) read(u fileKey, info os.FileInfo, previous *file) (*file, error) {
+	if previous != nil && fileutil.IsBeingWritten(u.path) {
+		return previous, nil
+	}
 	if previous != nil && !u.list && f.Admit != nil && f.Admit(u.path) != nil {
 		f.mu.Lock()
 		defer f.mu.Unlock()
@@ -320,7 +323,7 @@ func (f *Files) read(u fileKey, info os.FileInfo, previous *file) (*file, error)
 	}
 	if err != nil || p.size != info.Size() {
 		if previous == nil {
-			return nil, errors.New(u.path + ": the file changed while it was being read")
+			return nil, fmt.Errorf("%s: %w", u.path, memo.ErrChanging)
 		}
 		return previous, nil
 	}

@@ -32,7 +32,9 @@ func TestInvalidLinesAreSkippedUnlessMostAreInvalid(t *testing.T) {
 	if got := strings.Join(reported, "\n"); !strings.Contains(got, `list:3: "b@": not a mail address`) {
 		t.Errorf("want an error for line 3 of the list, got:\n%s", got)
 	}
-	for name, want := range map[string]string{"page": "a web page", "junk": `junk:2: "junk": expected an entry of the form name: targets (11 invalid lines, 1 valid)`} {
+	for name, want := range map[string]string{
+		"page": "a web page", "junk": `junk:2: "junk": expected an entry of the form name: targets (11 invalid lines, 1 valid)`,
+	} {
 		if _, _, _, err := f.Lookup(filepath.Join(dir, name), "a"); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", name, err, want)
 		}

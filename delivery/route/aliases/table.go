@@ -88,7 +88,9 @@ func ParseTable(text string) (*Table, []LineProblem) {
 		key, repeated := t.entryAt(t.index[i])
 		if first, ok := t.Find(key); ok && first.Line != int(t.index[i].line) {
 			message := fmt.Sprintf("duplicate entry for %s; the one on line %d is used", key, first.Line)
-			errs = append(errs, LineProblem{Line: repeated.Line, Message: message, Harmless: strings.TrimSpace(repeated.Items) == strings.TrimSpace(first.Items)})
+			errs = append(errs, LineProblem{
+				Line: repeated.Line, Message: message, Harmless: strings.TrimSpace(repeated.Items) == strings.TrimSpace(first.Items),
+			})
 		}
 	}
 	sortByLine(errs)

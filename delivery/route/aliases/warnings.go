@@ -27,8 +27,11 @@ func (t *Table) findWarnings(owned bool) []LineProblem {
 				owners = append(owners, LineProblem{Line: e.Line, Message: list})
 			}
 		}
-		if items, err := Parse(e.Items); err == nil && len(items) == 1 && (items[0].Kind == Fail || items[0].Kind == Defer) && !strings.HasPrefix(strings.TrimLeft(e.Items, ` "`), ":") {
-			warnings = append(warnings, LineProblem{Line: e.Line, Message: fmt.Sprintf("%s: this alias contains :fail: or :defer:, so its other addresses receive no mail; Exim would deliver to those listed before the directive", key)})
+		if items, err := Parse(e.Items); err == nil && len(items) == 1 &&
+			(items[0].Kind == Fail || items[0].Kind == Defer) && !strings.HasPrefix(strings.TrimLeft(e.Items, ` "`), ":") {
+			warnings = append(warnings, LineProblem{
+				Line: e.Line, Message: fmt.Sprintf("%s: this alias contains :fail: or :defer:, so its other addresses receive no mail; Exim would deliver to those listed before the directive", key),
+			})
 		}
 	}
 	sortByLine(owners)
@@ -37,7 +40,9 @@ func (t *Table) findWarnings(owned bool) []LineProblem {
 		if n := len(owners) - 1; n > 0 {
 			msg += fmt.Sprintf(" (likewise for %d more)", n)
 		}
-		warnings = append(warnings, LineProblem{Line: owners[0].Line, Message: msg + `. To do the same, add a separate router for lists with errors_to: '"owner-" + rcpt.local + "@" + rcpt.domain'`})
+		warnings = append(warnings, LineProblem{
+			Line: owners[0].Line, Message: msg + `. To do the same, add a separate router for lists with errors_to: '"owner-" + rcpt.local + "@" + rcpt.domain'`,
+		})
 	}
 	sortByLine(warnings)
 	return warnings

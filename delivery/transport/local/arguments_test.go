@@ -69,7 +69,8 @@ func TestFromLineNamesSender(t *testing.T) {
 		m := pipeMessage("Subject: x\r\n\r\nx\r\n")
 		m.From = from
 		res, err := pipeSend(t, t.Context(), o, m)
-		line := regexp.MustCompile(`:\nFrom ` + want + ` (Mon|Tue|Wed|Thu|Fri|Sat|Sun) [A-Z][a-z][a-z] [ 1-3][0-9] \d\d:\d\d:\d\d \d{4}\nReturn-Path: <` + from.String() + `>$`)
+		line := regexp.MustCompile(`:\nFrom ` + want +
+			` (Mon|Tue|Wed|Thu|Fri|Sat|Sun) [A-Z][a-z][a-z] [ 1-3][0-9] \d\d:\d\d:\d\d \d{4}\nReturn-Path: <` + from.String() + `>$`)
 		if err != nil || !line.MatchString(res.FinalOf(0).Text) {
 			t.Errorf("command input = %q, %v, want a From line for %s", res.FinalOf(0).Text, err, want)
 		}

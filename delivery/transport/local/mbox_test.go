@@ -174,7 +174,8 @@ func TestMailboxIsWrittenAsItsAccount(t *testing.T) {
 		}
 	}
 	secret := filepath.Join(t.TempDir(), "secret")
-	if err := errors.Join(os.WriteFile(secret, []byte("x"), 0o600), os.Symlink(secret, filepath.Join(dir, "daemon")), os.Link(secret, filepath.Join(dir, "bin"))); err != nil {
+	if err := errors.Join(os.WriteFile(secret, []byte("x"), 0o600),
+		os.Symlink(secret, filepath.Join(dir, "daemon")), os.Link(secret, filepath.Join(dir, "bin"))); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"daemon", "bin"} {

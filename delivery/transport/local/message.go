@@ -21,7 +21,8 @@ type Headers struct {
 
 // format returns the fields to prepend for recipient i.
 func (h Headers) format(m *transport.Message, i int) (string, error) {
-	head := "Return-Path: <" + m.From.String() + ">\r\n"
+	var head strings.Builder
+	head.WriteString("Return-Path: <" + m.From.String() + ">\r\n")
 	for _, field := range []struct {
 		name, address string
 		expression    *policy.Text
@@ -37,10 +38,10 @@ func (h Headers) format(m *transport.Message, i int) (string, error) {
 			}
 		}
 		if field.address != "" {
-			head += field.name + ": " + field.address + "\r\n"
+			head.WriteString(field.name + ": " + field.address + "\r\n")
 		}
 	}
-	return head, nil
+	return head.String(), nil
 }
 
 // WriteMessage writes the message for recipient i in the local format: LF line endings, with Return-Path and the

@@ -127,7 +127,9 @@ func TestAccountExpressionRejectsRootNumbersAndGroups(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cases := map[string]string{"root": "as root", "65534": "not a valid account", "nobody:root": "not a valid account", "": "not a valid account", "no-such-account": "does not exist"}
+	cases := map[string]string{
+		"root": "as root", "65534": "not a valid account", "nobody:root": "not a valid account", "": "not a valid account", "no-such-account": "does not exist",
+	}
 	if os.Getuid() == 0 {
 		cases["nobody"] = "I am nobody"
 	}

@@ -107,7 +107,10 @@ func TestCommandGetsMessageArgumentsAndCleanEnvironment(t *testing.T) {
 		t.Errorf("arguments and directory = %q, want %q", got, want)
 	}
 	env := read("got.env")
-	for _, want := range []string{"LOCAL_PART=anna; rm -rf /\n", "DOMAIN=them.example\n", "SENDER=me@us.example\n", "MESSAGE_ID=03e6nkxc0001w1vmbsd5\n", "LIST=all-them.example\n", "RECIPIENT="} {
+	for _, want := range []string{
+		"LOCAL_PART=anna; rm -rf /\n", "DOMAIN=them.example\n", "SENDER=me@us.example\n",
+		"MESSAGE_ID=03e6nkxc0001w1vmbsd5\n", "LIST=all-them.example\n", "RECIPIENT=",
+	} {
 		if !strings.Contains(env, want) {
 			t.Errorf("no %q in\n%s", want, env)
 		}

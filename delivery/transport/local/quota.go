@@ -78,7 +78,8 @@ func (q Quota) checkSpace(root *os.Root, size int64, now time.Time) error {
 		}
 	}
 	if q.exceededBy(u, size) {
-		return fmt.Errorf("%w: it holds %d bytes in %d messages; the Maildir++ quota is %s (S = size in bytes, C = message count); the new message has %d bytes", errMailboxFull, u.bytes, u.messages, q.definitionLine(), size)
+		return fmt.Errorf("%w: it holds %d bytes in %d messages; the Maildir++ quota is %s (S = size in bytes, C = message count); the new message has %d bytes",
+			errMailboxFull, u.bytes, u.messages, q.definitionLine(), size)
 	}
 	return nil
 }

@@ -70,7 +70,8 @@ func (c *Conn) resyncBeforeBDAT(m *transport.Message) error {
 	}
 	ext := parseExtensions(lines[1:])
 	if !ext.Chunking {
-		return c.fail(transport.PhaseMail, mail.Reply{}, fmt.Errorf("%w: it no longer advertises CHUNKING after a second %s: %q", transport.ErrProtocol, c.helloCommand(), textutil.Truncate(reply.Text, 80)))
+		return c.fail(transport.PhaseMail, mail.Reply{}, fmt.Errorf("%w: it no longer advertises CHUNKING after a second %s: %q",
+			transport.ErrProtocol, c.helloCommand(), textutil.Truncate(reply.Text, 80)))
 	}
 	c.ext = ext
 	c.used = false

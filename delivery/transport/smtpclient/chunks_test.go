@@ -214,7 +214,8 @@ func TestRejectedChunkFailsMessageAndKeepsConnection(t *testing.T) {
 				t.Fatalf("next Send() = %+v, %v, want success", res, err)
 			}
 		}
-		if _, _, received := s.seen(); strings.Count(received, "RSET") != 1 || strings.Count(received, "DATA") != 1 || strings.Count(received, "EHLO") != 2 || strings.Count(received, "LAST") != 1 {
+		if _, _, received := s.seen(); strings.Count(received, "RSET") != 1 || strings.Count(received, "DATA") != 1 ||
+			strings.Count(received, "EHLO") != 2 || strings.Count(received, "LAST") != 1 {
 			t.Errorf("want one RSET, DATA and LAST and two EHLO; commands: %s", received)
 		}
 	}
@@ -236,8 +237,14 @@ func TestFailureDuringBDATReportsPhaseAndDot(t *testing.T) {
 		"closed at LAST":    {resp: atLast("close"), phase: transport.PhaseDot, dot: true},
 		"junk at LAST":      {resp: atLast("junk"), phase: transport.PhaseDot, dot: true, is: transport.ErrProtocol},
 		"silence":           {resp: atLast("251-more to come"), phase: transport.PhaseDot, dot: true},
-		"the look":          {resp: acceptChunk, change: func(m *transport.Message) { m.BeforeDot = func() error { return stale } }, phase: transport.PhaseContent, ours: true, is: stale},
-		"the content":       {resp: acceptChunk, change: func(m *transport.Message) { m.Content = io.MultiReader(m.Content, errReader{stale}) }, phase: transport.PhaseContent, ours: true, is: stale},
+		"the look": {
+			resp: acceptChunk, change: func(m *transport.Message) { m.BeforeDot = func() error { return stale } },
+			phase: transport.PhaseContent, ours: true, is: stale,
+		},
+		"the content": {
+			resp: acceptChunk, change: func(m *transport.Message) { m.Content = io.MultiReader(m.Content, errReader{stale}) },
+			phase: transport.PhaseContent, ours: true, is: stale,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := &chunkServer{offers: "250-PIPELINING\r\n", respond: c.resp}
@@ -287,8 +294,10 @@ func TestReusedConnectionSendsEHLOBeforeBDAT(t *testing.T) {
 		size     int64  // the SIZE limit afterward
 		is       error
 	}{
-		"as before":       {"250-them\r\n250-PIPELINING\r\n250 CHUNKING\r\n", "EHLO MAIL RCPT BDAT BDAT EHLO MAIL RCPT BDAT BDAT", 0, nil},
-		"another size":    {"250-them\r\n250-PIPELINING\r\n250-SIZE 9999999\r\n250 CHUNKING\r\n", "EHLO MAIL RCPT BDAT BDAT EHLO MAIL RCPT BDAT BDAT", 9999999, nil},
+		"as before": {"250-them\r\n250-PIPELINING\r\n250 CHUNKING\r\n", "EHLO MAIL RCPT BDAT BDAT EHLO MAIL RCPT BDAT BDAT", 0, nil},
+		"another size": {
+			"250-them\r\n250-PIPELINING\r\n250-SIZE 9999999\r\n250 CHUNKING\r\n", "EHLO MAIL RCPT BDAT BDAT EHLO MAIL RCPT BDAT BDAT", 9999999, nil,
+		},
 		"refused":         {"503 5.5.1 we have met\r\n", "EHLO MAIL RCPT DATA MAIL RCPT DATA", 0, nil},
 		"not its answer":  {"250 ok\r\n", "EHLO", 0, transport.ErrProtocol},
 		"nor is this one": {"250-ok\r\n250 taken\r\n", "EHLO", 0, transport.ErrProtocol},

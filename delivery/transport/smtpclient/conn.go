@@ -281,6 +281,7 @@ func (c *Conn) fail(phase transport.Phase, reply mail.Reply, err error) *transpo
 	case err != nil && c.socket.stalled.Load() && !errors.Is(err, errStalled):
 		e.Err = errStalled
 	}
+	e.Unacknowledged = phase == transport.PhaseDot && e.Timeout() && c.socket.abortIfRetransmitting()
 	c.transcript.failure(e)
 	c.Close()
 	return e

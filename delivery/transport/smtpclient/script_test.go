@@ -247,7 +247,8 @@ func TestFailureAtEachStepReportsPhaseAndDot(t *testing.T) {
 				t.Fatalf("Send() = %+v, %v, want a remote error", res, err)
 			}
 			if e.Phase != c.phase || e.Reply.Code != c.code || res.DotSent != c.dot || !conn.Closed() {
-				t.Errorf("%v: got phase %s, reply %d, Dot %v, want %s, %d, %v and a closed connection", err, e.Phase, e.Reply.Code, res.DotSent, c.phase, c.code, c.dot)
+				t.Errorf("%v: got phase %s, reply %d, Dot %v, want %s, %d, %v and a closed connection",
+					err, e.Phase, e.Reply.Code, res.DotSent, c.phase, c.code, c.dot)
 			}
 		})
 	}

@@ -98,3 +98,16 @@ func (s *socket) Close() error {
 	}
 	return s.Conn.Close()
 }
+
+// abortIfRetransmitting reports whether the host has not acknowledged what was sent last, and if so makes sure that it is not
+// sent again.
+func (s *socket) abortIfRetransmitting() bool {
+	if s.flow == nil || s.stalled.Load() {
+		return s.stalled.Load()
+	}
+	if sample, ok := s.Sample(); !ok || sample.Timeouts == 0 {
+		return false
+	}
+	s.Abort()
+	return true
+}

@@ -36,9 +36,9 @@ func watchedPair(t *testing.T) (client, server *socket) {
 	return client, newSocket(accepted)
 }
 
-func TestLostPacketsAbortTheSession(t *testing.T) {
-	client, server := watchedPair(t)
-	_, err := server.Write([]byte("220 hello\r\n"))
+// writeAndDropPackets sends the server's last words, and makes it lose all packets that arrive afterward.
+func writeAndDropPackets(t *testing.T, server *socket, text string) {
+	_, err := server.Write([]byte(text))
 	var filterErr error
 	controlErr := server.raw.Control(func(fd uintptr) {
 		dropAll := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET}}
@@ -47,6 +47,30 @@ func TestLostPacketsAbortTheSession(t *testing.T) {
 	if err := errors.Join(err, controlErr, filterErr); err != nil {
 		t.Fatal(err)
 	}
+}
+
+func TestUnacknowledgedDataIsToldFromAMissingReply(t *testing.T) {
+	for _, lost := range []bool{false, true} {
+		client, server := watchedPair(t)
+		if lost {
+			writeAndDropPackets(t, server, "354 go\r\n")
+		}
+		if _, err := client.Write([]byte(".\r\n")); err != nil {
+			t.Fatal(err)
+		}
+		testenv.PollEvery(t, 10*time.Millisecond, time.Minute, "an acknowledgment or a retransmission", func() bool {
+			sample, open := client.Sample()
+			return !open || (lost && sample.Timeouts > 0) || (!lost && sample.AckedBytes > 1)
+		})
+		if got := client.abortIfRetransmitting(); got != lost {
+			t.Errorf("abortIfRetransmitting() = %v, want %v", got, lost)
+		}
+	}
+}
+
+func TestLostPacketsAbortTheSession(t *testing.T) {
+	client, server := watchedPair(t)
+	writeAndDropPackets(t, server, "220 hello\r\n")
 	if _, err := Greet(t.Context(), client, Options{Hostname: "us.example", Timeouts: Timeouts{Hello: time.Minute}}); !errors.Is(err, errStalled) {
 		t.Errorf("the session has ended with %v", err)
 	}
@@ -55,7 +79,9 @@ func TestLostPacketsAbortTheSession(t *testing.T) {
 func TestRetransmissionPauseIsLimited(t *testing.T) {
 	client, _ := watchedPair(t)
 	expect := func(state string, pauseMillis, userTimeoutMillis, linear int) {
-		for option, want := range map[int]int{unix.TCP_RTO_MAX_MS: pauseMillis, unix.TCP_USER_TIMEOUT: userTimeoutMillis, unix.TCP_THIN_LINEAR_TIMEOUTS: linear} {
+		for option, want := range map[int]int{
+			unix.TCP_RTO_MAX_MS: pauseMillis, unix.TCP_USER_TIMEOUT: userTimeoutMillis, unix.TCP_THIN_LINEAR_TIMEOUTS: linear,
+		} {
 			var got int
 			var optionErr error
 			if err := client.raw.Control(func(fd uintptr) { got, optionErr = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, option) }); err != nil {

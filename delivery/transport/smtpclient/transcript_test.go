@@ -16,17 +16,18 @@ func TestTranscriptWithholdsEchoes(t *testing.T) {
 		content  = sender + "S: 250 ok|C: RCPT TO:<b@y.example>|S: 250 fine by me|C: DATA|S: 354 go|C* .|"
 	)
 	for dialogue, want := range map[string]string{
-		"S: 535 5.7.8 Password hunter2 68756e74 has expired":                                    "C: AUTH PLAIN [withheld]|S: 535 5.7.8 Password … has expired|-- connection closed",
-		"S: 535-AGFub|S: 535 gBodW50ZXIy":                                                       "S: 535-…|S: 535 …",
-		"S: what is " + response:                                                                "C: AUTH PLAIN [withheld]|-- ",
-		"S: 334 " + response + "|C: *|S: 501 HUNTER2":                                           "S: 334 …|C: [withheld]|S: 501 …",
-		sender + "S: 550 ann/hunter2 (" + response[:12] + ") may not":                           "S: 550 ann/… … may not",
-		content + "S: 554 5.7.1 Rejected as spam: Layoffs|C* MAIL FROM:<me@us.example>|close":   "S: 250 fine by me|C: DATA|S: 354 go|C: [content withheld]|C: .|S: 554 5.7.1 Rejected as spam: …",
-		content + "S: Subject: Layoffs":                                                         "C: .|-- ",
+		"S: 535 5.7.8 Password hunter2 68756e74 has expired":          "C: AUTH PLAIN [withheld]|S: 535 5.7.8 Password … has expired|-- connection closed",
+		"S: 535-AGFub|S: 535 gBodW50ZXIy":                             "S: 535-…|S: 535 …",
+		"S: what is " + response:                                      "C: AUTH PLAIN [withheld]|-- ",
+		"S: 334 " + response + "|C: *|S: 501 HUNTER2":                 "S: 334 …|C: [withheld]|S: 501 …",
+		sender + "S: 550 ann/hunter2 (" + response[:12] + ") may not": "S: 550 ann/… … may not",
+		content +
+			"S: 554 5.7.1 Rejected as spam: Layoffs|C* MAIL FROM:<me@us.example>|close": "S: 250 fine by me|C: DATA|S: 354 go|C: [content withheld]|C: .|S: 554 5.7.1 Rejected as spam: …",
+		content + "S: Subject: Layoffs": "C: .|-- ",
 		content + "S: 250 ok|C: MAIL FROM:<me@us.example>|S: 500 Unknown command Layoffs|close": "S: 500 Unknown command …",
 	} {
 		var r transcript.Recorder
-		if err := r.Start(transcript.Capture{ID: "a", Selector: transcript.Selector{NextHop: "hop"}, Seconds: 600}); err != nil {
+		if err := r.Start(transcript.Capture{ID: "a", NextHop: "hop", Seconds: 600}); err != nil {
 			t.Fatal(err)
 		}
 		ctx := transcript.NewContext(t.Context(), r.Open(transcript.Peer{Host: "hop"}))

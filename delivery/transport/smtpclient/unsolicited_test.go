@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"net"
 	"strconv"
 	"strings"
@@ -129,16 +130,22 @@ func TestExtraRepliesAreNeverMatchedToLaterCommands(t *testing.T) {
 		doubt  bool
 		closed bool
 	}{
-		"the dot, twice":                     {replies: map[string]string{".": twice}, final: 250, closed: true},
-		"the last chunk, twice":              {replies: map[string]string{".": twice}, size: defaultMinBDATBytes, final: 250, closed: true},
-		"the last chunk, of two minds":       {replies: map[string]string{".": "250 chunk\r\n554 no\r\n"}, size: defaultMinBDATBytes, doubt: true, closed: true},
-		"the last chunk, then slowly":        {replies: map[string]string{".": "250 chunk\r\n250 well\r\n~554 no\r\n"}, size: defaultMinBDATBytes, doubt: true, closed: true},
-		"the dot, and it leaves":             {replies: map[string]string{".": "250 ok\r\n421 bye\r\nclose"}, final: 250, closed: true},
-		"the dot, of two minds":              {replies: map[string]string{".": "554 no\r\n250 ok\r\n"}, doubt: true, closed: true},
-		"the dot, twice, the second late":    {replies: map[string]string{".": "250 ok\r\n~250 ok\r\n"}, final: 250},
-		"the last chunk, and so":             {replies: map[string]string{".": "250 ok\r\n~250 ok\r\n"}, size: defaultMinBDATBytes, final: 250},
-		"and of two minds":                   {replies: map[string]string{".": "250 ok\r\n~554 no\r\n"}, size: defaultMinBDATBytes, final: 250},
-		"and of two lines":                   {replies: map[string]string{".": "250 ok\r\n~250-2.0.0 ok\r\n250 taken\r\n"}, size: defaultMinBDATBytes, final: 250},
+		"the dot, twice":        {replies: map[string]string{".": twice}, final: 250, closed: true},
+		"the last chunk, twice": {replies: map[string]string{".": twice}, size: defaultMinBDATBytes, final: 250, closed: true},
+		"the last chunk, of two minds": {
+			replies: map[string]string{".": "250 chunk\r\n554 no\r\n"}, size: defaultMinBDATBytes, doubt: true, closed: true,
+		},
+		"the last chunk, then slowly": {
+			replies: map[string]string{".": "250 chunk\r\n250 well\r\n~554 no\r\n"}, size: defaultMinBDATBytes, doubt: true, closed: true,
+		},
+		"the dot, and it leaves":          {replies: map[string]string{".": "250 ok\r\n421 bye\r\nclose"}, final: 250, closed: true},
+		"the dot, of two minds":           {replies: map[string]string{".": "554 no\r\n250 ok\r\n"}, doubt: true, closed: true},
+		"the dot, twice, the second late": {replies: map[string]string{".": "250 ok\r\n~250 ok\r\n"}, final: 250},
+		"the last chunk, and so":          {replies: map[string]string{".": "250 ok\r\n~250 ok\r\n"}, size: defaultMinBDATBytes, final: 250},
+		"and of two minds":                {replies: map[string]string{".": "250 ok\r\n~554 no\r\n"}, size: defaultMinBDATBytes, final: 250},
+		"and of two lines": {
+			replies: map[string]string{".": "250 ok\r\n~250-2.0.0 ok\r\n250 taken\r\n"}, size: defaultMinBDATBytes, final: 250,
+		},
 		"each chunk, twice":                  {replies: map[string]string{"BDAT": twice}, size: defaultMinBDATBytes, closed: true},
 		"EHLO, twice":                        {replies: map[string]string{"EHLO": "250-them\r\n250 PIPELINING\r\n250 them\r\n"}, closed: true},
 		"MAIL, twice":                        {replies: map[string]string{"MAIL": twice}, closed: true},
@@ -149,14 +156,13 @@ func TestExtraRepliesAreNeverMatchedToLaterCommands(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := &tableServer{replies: map[string]string{}}
 			for _, replies := range []map[string]string{refusesNext, c.replies} {
-				for k, v := range replies {
-					s.replies[k] = v
-				}
+				maps.Copy(s.replies, replies)
 			}
 			conn := s.open(t, Options{LMTP: c.lmtp, Timeouts: Timeouts{Quit: 200 * time.Millisecond}})
 			first := message(strings.Repeat("x\r\n", c.size/3+1), "a@them.example")
 			res, err := conn.Send(context.Background(), first)
-			if final := res.FinalOf(0).Code; final != c.final || (err == nil) != (final != 0) || conn.Closed() != c.closed || res.DotSent != (c.doubt || final != 0) {
+			if final := res.FinalOf(0).Code; final != c.final || (err == nil) != (final != 0) ||
+				conn.Closed() != c.closed || res.DotSent != (c.doubt || final != 0) {
 				t.Fatalf("Send() = %+v, %v, closed %v, want code %d, in doubt %v, closed %v", res, err, conn.Closed(), c.final, c.doubt, c.closed)
 			}
 			if conn.Closed() {
@@ -210,12 +216,15 @@ func TestRejectionCountsEvenIfServerDisconnects(t *testing.T) {
 		replies map[string]string
 		of      func(*transport.Result) int
 	}{
-		"MAIL":             {map[string]string{"MAIL": "550 5.7.1 not you\r\nclose"}, func(r *transport.Result) int { return r.Mail.Code }},
-		"MAIL, by 421":     {map[string]string{"MAIL": "550 5.7.1 not you\r\n421 bye\r\nclose"}, func(r *transport.Result) int { return r.Mail.Code }},
-		"RCPT":             {map[string]string{"RCPT": "550 5.1.1 who?\r\nclose"}, func(r *transport.Result) int { return r.Rcpts[0].Code }},
-		"in the content":   {map[string]string{"DATA": "354 go\r\n~550 5.3.4 too big\r\nclose"}, func(r *transport.Result) int { return r.Final.Code }},
-		"and stays":        {map[string]string{"DATA": "354 go\r\n~550 5.3.4 too big\r\n"}, func(r *transport.Result) int { return r.Final.Code }},
-		"in the 1st chunk": {map[string]string{"EHLO": "250-them\r\n250 CHUNKING\r\n", "BDAT": "550 5.3.4 too big\r\nclose"}, func(r *transport.Result) int { return r.Final.Code }},
+		"MAIL":           {map[string]string{"MAIL": "550 5.7.1 not you\r\nclose"}, func(r *transport.Result) int { return r.Mail.Code }},
+		"MAIL, by 421":   {map[string]string{"MAIL": "550 5.7.1 not you\r\n421 bye\r\nclose"}, func(r *transport.Result) int { return r.Mail.Code }},
+		"RCPT":           {map[string]string{"RCPT": "550 5.1.1 who?\r\nclose"}, func(r *transport.Result) int { return r.Rcpts[0].Code }},
+		"in the content": {map[string]string{"DATA": "354 go\r\n~550 5.3.4 too big\r\nclose"}, func(r *transport.Result) int { return r.Final.Code }},
+		"and stays":      {map[string]string{"DATA": "354 go\r\n~550 5.3.4 too big\r\n"}, func(r *transport.Result) int { return r.Final.Code }},
+		"in the 1st chunk": {
+			map[string]string{"EHLO": "250-them\r\n250 CHUNKING\r\n", "BDAT": "550 5.3.4 too big\r\nclose"},
+			func(r *transport.Result) int { return r.Final.Code },
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := &tableServer{replies: c.replies}

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"time"
 
+	"quorumta/internal/netutil"
 	"quorumta/mail"
 )
 
@@ -21,7 +22,8 @@ func (c *conn) responseReply(resp *http.Response, respBody string) mail.Reply {
 		return mail.Reply{Code: 250, Enhanced: "2.0.0", Text: "HTTP " + resp.Status}
 	case status/100 == 3:
 		deferral.Enhanced = "4.3.5"
-		deferral.Text = "HTTP " + resp.Status + " to " + redactTarget(resp.Header.Get("Location"), resp.Request.URL) + ": redirects are not followed; fix the transport's \"url\" setting"
+		deferral.Text = "HTTP " + resp.Status + " to " + netutil.RedactTarget(resp.Header.Get("Location"), resp.Request.URL) +
+			": redirects are not followed; fix the transport's \"url\" setting"
 	case status == http.StatusUnauthorized, status == http.StatusProxyAuthRequired:
 		deferral.Enhanced = "4.7.8"
 	case status == http.StatusRequestTimeout, status == http.StatusTooEarly: // temporary, unlike most 4xx statuses

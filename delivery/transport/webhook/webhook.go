@@ -16,6 +16,7 @@ import (
 
 	"quorumta/delivery/transport"
 	"quorumta/delivery/transport/local"
+	"quorumta/internal/netutil"
 	"quorumta/internal/tlsutil"
 	"quorumta/mail"
 	"quorumta/policy"
@@ -126,13 +127,13 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 	var respBody string
 	if err == nil {
 		text, _ := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
-		respBody = local.SanitizeOutput(redactTarget(string(text), request.URL))
+		respBody = local.SanitizeOutput(netutil.RedactTarget(string(text), request.URL))
 		_ = resp.Body.Close()
 	}
 	body.stopReads()
 	if err != nil {
 		res.DotSent = body.checked && body.err == nil
-		return res, c.requestError(ctx, body, withoutURL(err))
+		return res, c.requestError(ctx, body, netutil.WithoutURL(err))
 	}
 	res.Finals[0] = c.responseReply(resp, respBody)
 	if res.Finals[0].Positive() && !body.checked {
@@ -153,7 +154,7 @@ func (c *conn) newRequest(ctx context.Context, m *transport.Message, body *body)
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, to, body)
 	if err != nil {
-		return nil, fmt.Errorf("the transport's URL is invalid: %w", withoutURL(err))
+		return nil, fmt.Errorf("the transport's URL is invalid: %w", netutil.WithoutURL(err))
 	}
 	r.ContentLength = m.Size
 	for name, x := range c.o.Headers {

@@ -134,7 +134,8 @@ func TestPostSendsMessageAndMetadata(t *testing.T) {
 				t.Errorf("got %d connections, want 1", s.connections)
 			}
 			r := got[0]
-			if r.Proto != protocol || r.Method != "POST" || r.RequestURI != "/mail/a%2Fb%20%C3%BC?x=1" || r.ContentLength != int64(len(large)) || bodies[0] != large {
+			if r.Proto != protocol || r.Method != "POST" || r.RequestURI != "/mail/a%2Fb%20%C3%BC?x=1" ||
+				r.ContentLength != int64(len(large)) || bodies[0] != large {
 				t.Errorf("request = %s %s %s with %d octets, want a POST of the whole message to the escaped URL", r.Proto, r.Method, r.RequestURI, r.ContentLength)
 			}
 			for name, want := range map[string]string{
@@ -158,7 +159,8 @@ func TestHTTPStatusDeterminesReply(t *testing.T) {
 	for status, want := range map[int]string{
 		200: "250 2.0.0 HTTP 200 OK", 204: "250 2.0.0 HTTP 204 No Content",
 		400: "554 5.3.0 HTTP 400 Bad Request:\nno ?", 404: "554 5.3.0", 413: "552 5.3.4",
-		401: "451 4.7.8", 407: "451 4.7.8", 408: "451 4.3.0", 425: "451 4.3.0", 429: "451 4.3.0", 500: "451 4.3.0 HTTP 500 Internal Server Error:\nno ?", 503: "451 4.3.0",
+		401: "451 4.7.8", 407: "451 4.7.8", 408: "451 4.3.0", 425: "451 4.3.0", 429: "451 4.3.0",
+		500: "451 4.3.0 HTTP 500 Internal Server Error:\nno ?", 503: "451 4.3.0",
 		302: "451 4.3.5 HTTP 302 Found to /other: redirects are not followed",
 	} {
 		s := serve(t, false, func(w http.ResponseWriter, r *http.Request) {
@@ -328,7 +330,8 @@ func TestRetryAfterPausesTransport(t *testing.T) {
 			}
 			if now = start.Add(want - time.Second); want > 0 {
 				var e *transport.Error
-				if _, err := x.Open(t.Context()); !errors.As(err, &e) || e.Reply.Code != 451 || !strings.Contains(e.Reply.Text, "not to be retried until 2026-01-01T0") {
+				if _, err := x.Open(t.Context()); !errors.As(err, &e) || e.Reply.Code != 451 ||
+					!strings.Contains(e.Reply.Text, "not to be retried until 2026-01-01T0") {
 					t.Errorf("Retry-After %q: Open() during the pause = %v, want 451", after, err)
 				}
 			}

@@ -41,10 +41,6 @@
   ansible.builtin.slurp: {src: "{{ quorumta_share }}/keepalived/keepalived.conf"}
   register: shipped
 
-- name: Install the health check of an older package
-  ansible.builtin.copy: {src: "{{ quorumta_share }}/keepalived/quorumta-check", dest: "/etc/keepalived/", remote_src: true, mode: "0755"}
-  when: "'/etc/keepalived/quorumta-check' in shipped.content | b64decode"
-
 # This includes the hosts outside --limit, because nodes with different IDs would each take the address.
 - name: Read the address and router ID of every host
   ansible.builtin.command: sed -nE 's/^[$](ADDRESS|ROUTER_ID)=//p' /etc/keepalived/keepalived.conf

@@ -54,6 +54,7 @@ policy:
       do: accept
     - {name: require 43, if: "!sender.known", do: reject, reply: 550 5.7.1 Your domain takes no mail}
     - {name: accept 45, if: client.ip in nets.relay_from, do: accept}
+    - {name: applications, if: 'message.application in applications && client.login == ""', do: accept}
     - {name: accept 47, if: 'client.login != ""', do: accept}
     - name: deny 49
       if: '(dnsbl("zen.example", client.ip) != "" || dnsbl("black.example", client.ip) != "") && !(client.ip in nets.hosts2)'

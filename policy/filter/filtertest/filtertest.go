@@ -124,7 +124,9 @@ func CheckFailures(t *testing.T, open func(filter.ServersOptions) filter.Filter)
 		},
 	}
 	for name, serve := range servers {
-		for size, content := range map[string]string{"small": "Subject: a\r\n\r\nb\r\n", "large": "Subject: a\r\n\r\n" + strings.Repeat("a line of a text\r\n", 200_000)} {
+		for size, content := range map[string]string{
+			"small": "Subject: a\r\n\r\nb\r\n", "large": "Subject: a\r\n\r\n" + strings.Repeat("a line of a text\r\n", 200_000),
+		} {
 			t.Run(name+", "+size, func(t *testing.T) {
 				t.Parallel()
 				start := time.Now()

@@ -93,7 +93,8 @@ func StartRspamd(t testing.TB, worker, rules string) {
 	user := testenv.RequireUser(t, "rspamd", "_rspamd")
 	dir := sharedTempDir(t)
 	config := filepath.Join(dir, "rspamd.conf")
-	text := `options { pidfile = "` + dir + `/pid"; temp_dir = "` + dir + `"; control_socket = "` + dir + `/control"; filters = ""; disable_hyperscan = true; url_tld = "` + dir + `/domains"; dns { nameserver = "127.0.0.1"; } }
+	text := `options { pidfile = "` + dir + `/pid"; temp_dir = "` + dir + `"; control_socket = "` + dir +
+		`/control"; filters = ""; disable_hyperscan = true; url_tld = "` + dir + `/domains"; dns { nameserver = "127.0.0.1"; } }
 logging { type = "console"; level = "notice"; }
 lua = "` + dir + `/rules.lua";
 ` + worker + `

@@ -33,7 +33,8 @@ func New(o filter.ServersOptions, dir string) *Filter {
 	return &Filter{servers: filter.NewServers(o), dir: dir}
 }
 
-// Rcpt implements filter.RcptFilter.
+// Rcpt implements filter.RcptFilter. It sends the envelope, extended by to, and keeps the session for the next step.
+// A verdict on the whole message takes precedence over one on the recipient.
 func (f *Filter) Rcpt(ctx context.Context, m *filter.Mail, to mail.Recipient) (policy.Decision, error) {
 	copied := *m
 	copied.Envelope.Recipients = append(slices.Clip(m.Envelope.Recipients), to)

@@ -230,10 +230,12 @@ func TestAllModificationsAreRecorded(t *testing.T) {
 		t.Fatal(err)
 	}
 	edits := []filter.Edit{
-		{Kind: filter.EditAdd, Name: "X-New", Value: " one\n\ttwo", MaxFieldSize: 65535}, {Kind: filter.EditInsert, Index: 1, Name: "X-First", Value: "  1", MaxFieldSize: 65535},
+		{Kind: filter.EditAdd, Name: "X-New", Value: " one\n\ttwo", MaxFieldSize: 65535},
+		{Kind: filter.EditInsert, Index: 1, Name: "X-First", Value: "  1", MaxFieldSize: 65535},
 		{Kind: filter.EditReplace, Index: 2, Name: "Received", MaxFieldSize: 65535},
 	}
-	if !slices.Equal(found.Edits, edits) || found.Sender == nil || found.Sender.String() != "other@sender.example" || found.Decision.Verdict != policy.Hold || found.Found != "a bad thing" {
+	if !slices.Equal(found.Edits, edits) || found.Sender == nil || found.Sender.String() != "other@sender.example" ||
+		found.Decision.Verdict != policy.Hold || found.Found != "a bad thing" {
 		t.Errorf("Show() = %+v, want the edits %+v, the new sender and a hold", found, edits)
 	}
 	if got := fmt.Sprint(found.AddRcpt, found.RemoveRcpt); got != "[c@corp.example d@corp.example root@relay.corp.example] [bob@corp.example]" {
@@ -377,7 +379,10 @@ func TestLargeReplacementBodyCanBeReread(t *testing.T) {
 
 // This includes incomplete and excessive modifications.
 func TestInvalidResponsesFail(t *testing.T) {
-	for _, responses := range []string{"hX-New\x00", "h\x00a\x00", "hX Y\x00a\x00", "hA: b\r\nC\x00a\x00", "i\x00", "m\x00\x00\x00\x01", "+<>\x00", "+a@b@c d\x00", "ybad\x00", "y250 2.0.0 fine\x00", "y\x00", "z", "hA\x00" + strings.Repeat("a", 900_000) + "\x00"} {
+	for _, responses := range []string{
+		"hX-New\x00", "h\x00a\x00", "hX Y\x00a\x00", "hA: b\r\nC\x00a\x00", "i\x00", "m\x00\x00\x00\x01", "+<>\x00",
+		"+a@b@c d\x00", "ybad\x00", "y250 2.0.0 fine\x00", "y\x00", "z", "hA\x00" + strings.Repeat("a", 900_000) + "\x00",
+	} {
 		s := script{responses: map[byte][]string{'E': {responses, responses, "c"}}}
 		if found, err := filtertest.Scan(t, s.open(t), filtertest.SampleMail(), strings.NewReader(content)); err == nil {
 			t.Errorf("response %.20q: Show() = %.200v, want an error", responses, found)
@@ -385,7 +390,8 @@ func TestInvalidResponsesFail(t *testing.T) {
 	}
 	for _, version := range []uint32{1, 7} {
 		s := script{version: version}
-		if _, err := filtertest.Scan(t, s.open(t), filtertest.SampleMail(), strings.NewReader(content)); err == nil || !strings.Contains(err.Error(), "supported: 2 to 6") {
+		if _, err := filtertest.Scan(t, s.open(t), filtertest.SampleMail(), strings.NewReader(content)); err == nil ||
+			!strings.Contains(err.Error(), "supported: 2 to 6") {
 			t.Errorf("version %d: error = %v, want an unsupported version", version, err)
 		}
 	}

@@ -69,7 +69,8 @@ func TestLibmilter(t *testing.T) {
 		if got := changed(t, found, text); got != want {
 			t.Errorf("the message is\n%q\nwant\n%q", got, want)
 		}
-		if found.Sender == nil || found.Sender.String() != "new@sender.example" || len(found.AddRcpt) != 1 || len(found.RemoveRcpt) != 1 || found.Decision.Verdict != policy.Hold || found.Found != "looks odd" {
+		if found.Sender == nil || found.Sender.String() != "new@sender.example" || len(found.AddRcpt) != 1 ||
+			len(found.RemoveRcpt) != 1 || found.Decision.Verdict != policy.Hold || found.Found != "looks odd" {
 			t.Errorf("Show() = %+v, want a new sender, one added and one removed recipient, and a hold", found)
 		}
 	}
@@ -87,8 +88,9 @@ func TestOpenDKIM(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, text := range map[string]string{
-		"key":  string(pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(key)})),
-		"conf": "Domain sender.example\nSelector s\nKeyFile " + filepath.Join(dir, "key") + "\nCanonicalization simple/simple\nMode s\nRequireSafeKeys no\nSyslog no\n",
+		"key": string(pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(key)})),
+		"conf": "Domain sender.example\nSelector s\nKeyFile " + filepath.Join(dir, "key") +
+			"\nCanonicalization simple/simple\nMode s\nRequireSafeKeys no\nSyslog no\n",
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -99,7 +101,8 @@ func TestOpenDKIM(t *testing.T) {
 	filtertest.WaitUntilReady(t, f)
 	m := filtertest.SampleMail()
 	m.Client = filter.Client{Hostname: "relay.corp.example"} // a local client
-	text := "From: Ann  <ann@sender.example>\r\nSubject:  two\r\n\tlines \r\nTo:bob@corp.example\r\nDate: Mon, 23 Nov 2026 12:00:00 +0000\r\n\r\n" + strings.Repeat("a  line of text \r\n", 10_000) + "\r\n"
+	text := "From: Ann  <ann@sender.example>\r\nSubject:  two\r\n\tlines \r\nTo:bob@corp.example\r\nDate: Mon, 23 Nov 2026 12:00:00 +0000\r\n\r\n" +
+		strings.Repeat("a  line of text \r\n", 10_000) + "\r\n"
 	found, err := filtertest.Scan(t, f, m, strings.NewReader(text))
 	if err != nil || found.Decision.Verdict != "" {
 		t.Fatalf("Show() = %+v, %v; want no decision", found, err)
@@ -116,7 +119,8 @@ func TestOpenDKIM(t *testing.T) {
 // rspamd's milter proxy rejects spam and modifies headers.
 func TestRspamd(t *testing.T) {
 	port := strconv.Itoa(testenv.ReservePort(t))
-	filtertest.StartRspamd(t, `worker "rspamd_proxy" { bind_socket = "127.0.0.1:`+port+`"; count = 1; milter = yes; upstream "local" { default = yes; self_scan = yes; } }`,
+	filtertest.StartRspamd(t,
+		`worker "rspamd_proxy" { bind_socket = "127.0.0.1:`+port+`"; count = 1; milter = yes; upstream "local" { default = yes; self_scan = yes; } }`,
 		`rspamd_config:register_symbol{ name = "MARK", type = "postfilter", callback = function(task)
   task:set_milter_reply({ add_headers = { ["X-Looked-At"] = "yes" }, remove_headers = { ["X-Old"] = 0 } })
 end }

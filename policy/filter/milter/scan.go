@@ -173,7 +173,8 @@ func (sc *scan) sendBodyChunk(p []byte) error {
 	return nil
 }
 
-// Finish implements filter.Scan.
+// Finish implements filter.Scan. It sends any buffered header, ends the message unless the milter has already decided,
+// and keeps the session for reuse.
 func (sc *scan) Finish(ctx context.Context) (filter.Finding, error) {
 	sc.BindContext(ctx)
 	if sc.head != nil {

@@ -121,11 +121,11 @@ func (s *session) parseResponse(resp byte, text []byte) (response, error) {
 	case respSkip:
 		return response{skip: true}, nil
 	case respDiscard:
-		return response{Decision: policy.Decision{Verdict: policy.Discard}}, nil
+		return response{Verdict: policy.Discard}, nil
 	case respReject:
-		return response{Decision: policy.Decision{Verdict: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "Command rejected"}}}, nil
+		return response{Verdict: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "Command rejected"}}, nil
 	case respTempfail, respFail, respShutdown:
-		return response{Decision: policy.Decision{Verdict: policy.Defer, Reply: mail.Reply{Code: 451, Enhanced: "4.7.1", Text: "Service unavailable, try again later"}}}, nil
+		return response{Verdict: policy.Defer, Reply: mail.Reply{Code: 451, Enhanced: "4.7.1", Text: "Service unavailable, try again later"}}, nil
 	case respReply:
 		if d, ok := parseReply(splitCStrings(text)[0]); ok {
 			return response{Decision: d}, nil
@@ -194,7 +194,8 @@ func (s *session) sendClient(m *filter.Mail) error {
 			family = "6"
 		}
 		port := string(binary.BigEndian.AppendUint16(nil, c.Port))
-		x, err := s.command(noConnect, noReplyConnect, cmdConnect, s.macros(atConnect, m, mail.Address{}), cString(connectHostname(&c)), family, port, cString(a.String()))
+		x, err := s.command(noConnect, noReplyConnect, cmdConnect, s.macros(atConnect, m, mail.Address{}),
+			cString(connectHostname(&c)), family, port, cString(a.String()))
 		if err != nil {
 			return err
 		}

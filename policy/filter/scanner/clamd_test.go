@@ -74,7 +74,8 @@ func TestClamdResponsesAreParsed(t *testing.T) {
 // clamd closes the connection in the middle of an oversized stream.
 func TestSizeLimitIsNotRetried(t *testing.T) {
 	address, streams := clamdScripted(t, "INSTREAM size limit exceeded. ERROR", 100_000)
-	_, err := filtertest.Scan(t, openClamd(filtertest.Options(t, time.Minute, address)), filtertest.SampleMail(), strings.NewReader(strings.Repeat("a", 300_000)))
+	_, err := filtertest.Scan(t, openClamd(filtertest.Options(t, time.Minute, address)),
+		filtertest.SampleMail(), strings.NewReader(strings.Repeat("a", 300_000)))
 	if !errors.Is(err, filter.ErrCannotScan) || len(streams) != 1 {
 		t.Errorf("got %d streams and error %v, want 1 and ErrRefused", len(streams), err)
 	}

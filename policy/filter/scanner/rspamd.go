@@ -63,7 +63,7 @@ type rspamdScan struct {
 // Servers returns the filter's servers.
 func (f *Rspamd) Servers() *filter.Servers { return f.servers }
 
-// Begin implements filter.Filter.
+// Begin implements filter.Filter. It starts an HTTP request whose body will be the message, chunked if the size is unknown.
 func (f *Rspamd) Begin(ctx context.Context, m *filter.Mail) (filter.Scan, error) {
 	c, err := f.servers.Dial(ctx)
 	if err != nil {

@@ -60,7 +60,8 @@ func TestResponsesAreParsed(t *testing.T) {
 		{413, `{}`, 0, "", "max_message"},
 	} {
 		address, _ := scripted(t, c.status, c.response)
-		found, err := filtertest.Scan(t, open(filtertest.Options(t, time.Minute, address)), filtertest.SampleMail(), strings.NewReader("Subject: a\r\n\r\nb\r\n"))
+		found, err := filtertest.Scan(t, open(filtertest.Options(t, time.Minute, address)),
+			filtertest.SampleMail(), strings.NewReader("Subject: a\r\n\r\nb\r\n"))
 		if found.Score != c.score || found.Found != c.found || (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(), c.err) {
 			t.Errorf("response %d %.100s: Show() = %+v, %v; want score %v, found %q, error %q", c.status, c.response, found, err, c.score, c.found, c.err)
 		}
@@ -81,9 +82,12 @@ func TestRequestHeadersPreventInjection(t *testing.T) {
 		}
 		r := <-requests
 		if r.content != content || (r.ContentLength < 0) != (name == "large") {
-			t.Errorf("%s: rspamd received %d of %d octets with Content-Length %d, want all, chunked only if large", name, len(r.content), len(content), r.ContentLength)
+			t.Errorf("%s: rspamd received %d of %d octets with Content-Length %d, want all, chunked only if large",
+				name, len(r.content), len(content), r.ContentLength)
 		}
-		for field, want := range map[string]string{"Ip": "192.0.2.7", "Helo": "a IP: 127.0.0.1 b", "User": "ann", "From": "<ann@sender.example>", "Queue-Id": "tx1"} {
+		for field, want := range map[string]string{
+			"Ip": "192.0.2.7", "Helo": "a IP: 127.0.0.1 b", "User": "ann", "From": "<ann@sender.example>", "Queue-Id": "tx1",
+		} {
 			if got := r.Header[field]; len(got) != 1 || got[0] != want {
 				t.Errorf("%s: %s is %q, want %q", name, field, got, want)
 			}

@@ -91,7 +91,8 @@ func traceFields(m *filter.Mail, now time.Time) string {
 		from = "from " + sanitizeName(c.Helo) + " (" + sanitizeName(c.Name) + " [" + address + "])\r\n\t"
 	}
 	return "Return-Path: <" + mail.Printable(m.Envelope.From.String()) + ">\r\n" +
-		"Received: " + from + "by " + sanitizeName(c.Hostname) + " with " + protocol + " id " + sanitizeName(m.ID) + ";\r\n\t" + now.Format(time.RFC1123Z) + "\r\n"
+		"Received: " + from + "by " + sanitizeName(c.Hostname) + " with " + protocol +
+		" id " + sanitizeName(m.ID) + ";\r\n\t" + now.Format(time.RFC1123Z) + "\r\n"
 }
 
 // sanitizeName replaces characters that could break the syntax of a trace field with "?". An empty name

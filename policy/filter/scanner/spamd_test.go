@@ -41,8 +41,10 @@ func TestSpamdResponsesAreParsed(t *testing.T) {
 		"SPAMD/1": {0, "", "invalid response"},
 	} {
 		address, _ := spamdScripted(t, response)
-		found, err := filtertest.Scan(t, openSpamd(filtertest.Options(t, time.Minute, address)), filtertest.SampleMail(), strings.NewReader("Subject: a\r\n\r\nb\r\n"))
-		if found.Score != want.score || found.Found != want.found || (err == nil) != (want.err == "") || err != nil && !strings.Contains(err.Error(), want.err) {
+		found, err := filtertest.Scan(t, openSpamd(filtertest.Options(t, time.Minute, address)),
+			filtertest.SampleMail(), strings.NewReader("Subject: a\r\n\r\nb\r\n"))
+		if found.Score != want.score || found.Found != want.found || (err == nil) != (want.err == "") ||
+			err != nil && !strings.Contains(err.Error(), want.err) {
 			t.Errorf("response %q: Show() = %+v, %v; want %+v", response, found, err, want)
 		}
 	}
@@ -63,7 +65,8 @@ func TestTraceFieldsPreventInjection(t *testing.T) {
 		t.Errorf("request header = %q, want SYMBOLS and Content-length only", head)
 	}
 	trace, ok := strings.CutSuffix(message, content)
-	if lines := strings.Split(trace, "\r\n"); !ok || len(lines) != 5 || !strings.HasPrefix(lines[0], "Return-Path: <") || !strings.Contains(lines[1], "[192.0.2.7]") {
+	if lines := strings.Split(trace, "\r\n"); !ok || len(lines) != 5 ||
+		!strings.HasPrefix(lines[0], "Return-Path: <") || !strings.Contains(lines[1], "[192.0.2.7]") {
 		t.Errorf("message = %q, want Return-Path and Received on four lines before the content", message)
 	}
 }
@@ -85,7 +88,8 @@ func TestSpamAssassin(t *testing.T) {
 			t.Errorf("%s: Show() = %+v, %v; want a score of at least 900 for GTUBE, without NO_RECEIVED", name, found, err)
 		}
 	}
-	found, err := filtertest.Scan(t, f, filtertest.SampleMail(), strings.NewReader("Subject: lunch\r\nFrom: ann@sender.example\r\nDate: Mon, 23 Nov 2026 12:00:00 +0000\r\nMessage-ID: <a@sender.example>\r\n\r\nAt one?\r\n"))
+	found, err := filtertest.Scan(t, f, filtertest.SampleMail(),
+		strings.NewReader("Subject: lunch\r\nFrom: ann@sender.example\r\nDate: Mon, 23 Nov 2026 12:00:00 +0000\r\nMessage-ID: <a@sender.example>\r\n\r\nAt one?\r\n"))
 	if err != nil || found.Score > 5 {
 		t.Errorf("Show() = %+v, %v; want a score of at most 5 for a clean message", found, err)
 	}

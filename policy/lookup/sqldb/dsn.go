@@ -44,12 +44,12 @@ var dsnKeys = regexp.MustCompile(`[A-Za-z_]+(=|://)`)
 // redactDSN returns a driver's parse error without any part of the DSN. Drivers quote their input, which could
 // be a private key or any other file if dsn_file is wrong.
 func redactDSN(dsn string, err error) error {
-	if file := (*fs.PathError)(nil); errors.As(err, &file) {
+	if file, ok := errors.AsType[*fs.PathError](err); ok {
 		return file
 	}
 	reason := err.Error()
-	if i := strings.LastIndex(reason, "`: "); i >= 0 { // pgconn starts with the whole DSN
-		reason = reason[i+len("`: "):]
+	if _, cause, ok := strings.CutLast(reason, "`: "); ok { // pgconn starts with the whole DSN
+		reason = cause
 	}
 	// Use a generic message if the driver's still contains any word of three or more characters from the DSN's values.
 	values := strings.FieldsFunc(dsnKeys.ReplaceAllString(dsn, " "), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })

@@ -64,7 +64,8 @@ const byAddress = "SELECT goto FROM alias WHERE address = "
 func nextHost(t *testing.T, sockets string) {
 	quiet := func(c net.Conn) { _, _ = io.Copy(io.Discard, c) }
 	for _, mode := range []string{"disable", "prefer"} {
-		dsn := fmt.Sprintf("host=127.0.0.1,127.0.0.1,%s port=%d,%d,5432 user=asker dbname=postgres sslmode=%s", sockets, accept(t, quiet), accept(t, quiet), mode)
+		dsn := fmt.Sprintf("host=127.0.0.1,127.0.0.1,%s port=%d,%d,5432 user=asker dbname=postgres sslmode=%s",
+			sockets, accept(t, quiet), accept(t, quiet), mode)
 		s := source(t, Options{Driver: "postgres", DSN: dsn, Query: byAddress + "$1"})
 		if got, err := lookUp(t, s, "o'neil@corp.example", 5*time.Second); err != nil || !slices.Equal(got, []string{"o@corp.example"}) {
 			t.Errorf("sslmode=%s: Lookup() = %q, %v; want o@corp.example", mode, got, err)

@@ -69,7 +69,8 @@ func check(t *testing.T, o Options, bind func(int) string) {
 	for key, want := range map[string][]string{
 		"info@corp.example": {"a@corp.example", "b@corp.example, c@corp.example"}, "o'neil@corp.example": {"o@corp.example"},
 		"grüße@corp.example": {"g@corp.example"}, "%@corp.example": {"percent@corp.example"}, `back\slash@corp.example`: {"back@corp.example"},
-		"empty@corp.example": nil, "x@corp.example": nil, "' OR 1=1 --": nil, `" OR ""="`: nil, "x@corp.example'; DROP TABLE alias; --": nil, `\' OR 1=1 #`: nil,
+		"empty@corp.example": nil, "x@corp.example": nil, "' OR 1=1 --": nil, `" OR ""="`: nil,
+		"x@corp.example'; DROP TABLE alias; --": nil, `\' OR 1=1 #`: nil,
 	} {
 		for name, o := range map[string]Options{"key": o, "parts": parts} {
 			if got, err := query(o, key); err != nil || !slices.Equal(got, want) {

@@ -12,6 +12,7 @@ import (
 	"quorumta/mail/header"
 	"quorumta/queue/event"
 	"quorumta/queue/search/syntax"
+	"quorumta/queue/summary"
 )
 
 // The field that a hash belongs to. These letters are part of the hashed input.
@@ -44,6 +45,9 @@ func (m *termHasher) add(field byte, text string) {
 		m.hashes = append(m.hashes, xxhash.Sum64(m.text))
 	}
 }
+
+// addState adds the hash for a state that some recipient may have.
+func (m *termHasher) addState(s summary.State) { m.add(fieldState, string(s)) }
 
 // addWords adds a hash for each word of text.
 func (m *termHasher) addWords(field byte, text string) {
@@ -105,29 +109,37 @@ func (m *termHasher) eventHashes(e event.Event) []uint64 {
 	case *event.Accepted:
 		m.addAccepted(e)
 	case *event.Delivered:
+		if e.Attempt.IsDiscard() {
+			m.addState(summary.Dropped)
+		}
 		m.addAttempt(&e.Attempt)
 	case *event.Deferred:
 		m.addAttempt(&e.Attempt)
 	case *event.Failed:
-		m.add(fieldState, syntax.Failed)
+		m.addState(summary.Failed)
 		m.addAttempt(&e.Attempt)
 	case *event.Expired:
-		m.add(fieldState, syntax.Expired)
+		m.addState(summary.Expired)
 		m.addAttempt(&e.Attempt)
 	case *event.Bounced:
-		m.add(fieldState, syntax.Bounced)
+		m.addState(summary.Bounced)
 	case *event.BounceReceived:
-		m.add(fieldState, syntax.Bounced)
+		m.addState(summary.Bounced)
 		m.addAttempt(&event.Attempt{Host: e.Source.Reporter, Reply: e.Reply})
 	case *event.Removed:
-		m.add(fieldState, syntax.Removed)
+		m.addState(summary.Removed)
 	case *event.Expanded:
+		if e.Router == event.SandboxStep {
+			m.addState(summary.Sandboxed)
+		} else if summary.IsDrop(e) {
+			m.addState(summary.Dropped)
+		}
 		for i := range e.Children {
 			m.addAddress(fieldRecipient, e.Children[i].Address)
 		}
 	case *event.Edited:
 		if len(e.Drop) > 0 {
-			m.add(fieldState, syntax.Removed)
+			m.addState(summary.Removed)
 		}
 		for i := range e.Add {
 			m.addAddress(fieldRecipient, e.Add[i].Address)
@@ -180,6 +192,7 @@ func (m *termHasher) addAttempt(a *event.Attempt) {
 	}
 	m.addWords(fieldReply, a.Reply.Enhanced)
 	m.addWords(fieldReply, a.Reply.Text)
+	m.addWords(fieldReply, a.Remark)
 }
 
 // Clause is a condition that the index can evaluate.
@@ -199,7 +212,7 @@ func Clauses(q syntax.Query) []Clause {
 	for i := range q.Terms {
 		t := &q.Terms[i]
 		switch hashes := termHashes(t); {
-		case t.Kind == syntax.Is:
+		case t.IsState():
 			all = append(all, stateClause(t)...)
 		case t.Negated || len(hashes) == 0 || (q.Partial && t.MayBePartial()): // the index cannot narrow the search by this term
 		case slices.Contains(acceptedKinds, t.Kind):
@@ -226,8 +239,9 @@ var acceptedKinds = []syntax.Kind{syntax.From, syntax.Subject, syntax.HeaderID, 
 
 // fieldsByKind lists the fields that each kind of term searches.
 var fieldsByKind = map[syntax.Kind][]byte{
-	syntax.Address: {fieldSender, fieldRecipient, fieldHeaderID, fieldLogin}, syntax.DomainOrHost: {fieldSender, fieldRecipient, fieldClient, fieldHost, fieldLogin},
-	syntax.HeaderID: {fieldHeaderID}, syntax.To: {fieldRecipient}, syntax.From: {fieldSender}, syntax.Host: {fieldHost}, syntax.Client: {fieldClient},
+	syntax.Address:      {fieldSender, fieldRecipient, fieldHeaderID, fieldLogin},
+	syntax.DomainOrHost: {fieldSender, fieldRecipient, fieldClient, fieldHost, fieldLogin},
+	syntax.HeaderID:     {fieldHeaderID}, syntax.To: {fieldRecipient}, syntax.From: {fieldSender}, syntax.Host: {fieldHost}, syntax.Client: {fieldClient},
 	syntax.Login: {fieldLogin}, syntax.App: {fieldApp}, syntax.Application: {fieldOwner}, syntax.Tag: {fieldTag},
 	syntax.Text: {fieldSubject, fieldReply}, syntax.Subject: {fieldSubject}, syntax.Reply: {fieldReply},
 }
@@ -258,17 +272,17 @@ func termHashes(t *syntax.Term) (lists [][]uint64) {
 func stateClause(t *syntax.Term) []Clause {
 	var m termHasher
 	c := Clause{}
-	for _, name := range syntax.States() {
+	for _, name := range summary.States() {
 		if syntax.MatchesState(name, t.Text) == t.Negated {
 			continue
 		}
 		switch {
-		case name == syntax.Delivered:
+		case name == summary.Delivered:
 			return nil // nearly all messages match
-		case syntax.MatchesState(name, syntax.Queued):
+		case name.IsQueued():
 			c.MayMatchQueued = true
 		default:
-			m.add(fieldState, name)
+			m.addState(name)
 		}
 	}
 	c.Hashes = [][]uint64{m.hashes}

@@ -32,7 +32,7 @@ const (
 )
 
 // formatVersion is the version of the row layout.
-const formatVersion = "5"
+const formatVersion = "6"
 
 // shardKey returns the key prefix of a shard's rows of one type.
 func shardKey(row byte, shard uint16) []byte {

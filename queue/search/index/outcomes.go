@@ -70,6 +70,9 @@ func (l *outcomeCounter) count(r *state.Record, timeline state.Timeline) bool {
 	case *event.Accepted, *event.Expanded, *event.Edited:
 		return l.cacheDomains(r)
 	case *event.Delivered:
+		if e.Attempt.IsDiscard() {
+			return true
+		}
 		numbers = e.Recipients
 		counts.Delivered = 1
 	case *event.Deferred:

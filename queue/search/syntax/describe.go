@@ -8,7 +8,8 @@ import (
 // kindDescriptions holds the display prefix of each kind of term.
 var kindDescriptions = map[Kind]string{
 	Address: "sender or recipient ", DomainOrHost: "domain, host or client ", HeaderID: "Message-ID ", ID: "id ", Text: "subject or reply with ",
-	To: "recipient ", From: "sender ", Subject: "subject with ", Host: "host ", Reply: "reply with ", Client: "client ", Login: "login ", App: "API key ", Tag: "tag ", Is: "",
+	To: "recipient ", From: "sender ", Subject: "subject with ", Host: "host ", Reply: "reply with ",
+	Client: "client ", Login: "login ", App: "API key ", Tag: "tag ", Is: "",
 	Application: "application ", NextHop: "waiting for next hop ",
 }
 

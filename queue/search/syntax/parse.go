@@ -1,6 +1,7 @@
 package syntax
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"quorumta/internal/textutil"
 	"quorumta/mail"
+	"quorumta/queue/summary"
 )
 
 const (
@@ -44,11 +46,12 @@ func (w token) signedText() string {
 
 // joinWords returns the value of a term that consists of one or more words.
 func joinWords(list []token) string {
-	text := list[0].text
+	var text strings.Builder
+	text.WriteString(list[0].text)
 	for _, w := range list[1:] {
-		text += " " + w.signedText()
+		text.WriteString(" " + w.signedText())
 	}
-	return text
+	return text.String()
 }
 
 // Parse parses a search string. Times are interpreted relative to now, in its location. Errors explain how to
@@ -191,7 +194,8 @@ func parseKeyed(w token, now time.Time) (Term, error) {
 		if suggestion := nearestKey(w.key); suggestion != "" {
 			hint = "; did you mean " + suggestion + ":?"
 		}
-		return Term{}, syntaxErrorf("unknown search key %q%s The keys are %s. To search for text that contains a colon, put it in quotation marks", w.key, hintOrFullStop(hint), strings.Join(keys, ", "))
+		return Term{}, syntaxErrorf("unknown search key %q%s The keys are %s. To search for text that contains a colon, put it in quotation marks",
+			w.key, hintOrFullStop(hint), strings.Join(keys, ", "))
 	}
 	if strings.TrimSpace(w.text) == "" {
 		return Term{}, syntaxErrorf("the search key %q needs a value directly after the colon, as in %s", w.key, examples[w.key])
@@ -297,20 +301,20 @@ func textTerm(kind Kind, text string) (Term, error) {
 	return Term{Kind: kind, Text: plain}, nil
 }
 
+// stateSynonyms maps the names in queue listings and in the web UI to the values of "is:".
+var stateSynonyms = map[string]string{"in flight": string(summary.Sending), "waiting": string(summary.Due), "rejected": Rejected}
+
 // stateTerm parses the value of "is:", accepting synonyms.
 func stateTerm(text string) (Term, error) {
 	name := strings.Join(strings.FieldsFunc(strings.ToLower(text), func(r rune) bool { return r == '_' || r == '-' || r == ' ' }), " ")
-	if name == "in flight" { // the name in queue listings
-		name = Sending
+	name = cmp.Or(stateSynonyms[name], name)
+	var states []string
+	for _, s := range summary.States() {
+		states = append(states, string(s))
 	}
-	if name == "waiting" { // the name in the web UI
-		name = Due
-	}
-	if name == "rejected" {
-		name = Rejected
-	}
-	if !slices.Contains(append(States(), Queued, Completed, Rejected, Discarded), name) {
-		return Term{}, syntaxErrorf("unknown state %q. The states are %s. You can also use open (still queued), ended (completed), refused (not accepted) or discarded (dropped by a rule)", text, strings.Join(States(), ", "))
+	if !slices.Contains(append(states, Queued, Completed, Rejected, Discarded, Suppressed, Generated), name) {
+		return Term{}, syntaxErrorf("unknown state %q. The states are %s. You can also use open (still queued), ended (completed), refused (not accepted), "+
+			"discarded (by a rule, before it was queued), suppressed or generated (by the relay)", text, strings.Join(states, ", "))
 	}
 	return Term{Kind: Is, Text: name}, nil
 }

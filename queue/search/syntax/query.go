@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"quorumta/mail"
+	"quorumta/queue/summary"
 )
 
 // Kind is the message attribute that a term tests.
@@ -39,7 +40,7 @@ type Term struct {
 	// Negated negates the term.
 	Negated bool `json:"not,omitempty"`
 	// Text is the normalized value: an address or domain as returned by mail.Fold, words as returned by Normalize,
-	// or one of States.
+	// or the value of "is:".
 	Text string `json:"text,omitempty"`
 	// Word is set in a Text term that was typed without quotation marks. It is the word in lowercase, and also
 	// matches a local-part or a login.
@@ -61,7 +62,7 @@ type Query struct {
 	// widen it.
 	Scope *Scope `json:"scope,omitempty"`
 	// Partial asks for the messages that match only if terms are taken as parts of names; see Term.IsPartOf. It
-	// has no search syntax, so no command can select mail with it.
+	// has no search syntax, so a change can use it only for messages that a user has confirmed.
 	Partial bool `json:"partial,omitempty"`
 	// WithoutCopies hides blind copies even without a Scope.
 	WithoutCopies bool `json:"without_copies,omitempty"`
@@ -110,27 +111,9 @@ func (q Query) QueueID() mail.MessageID {
 // OnlyQueued reports whether only queued messages can match.
 func (q Query) OnlyQueued() bool {
 	return q.HasNextHop() || slices.ContainsFunc(q.Terms, func(t Term) bool {
-		return t.Kind == Is && !slices.ContainsFunc(States(), func(name string) bool { return !MatchesState(name, Queued) && MatchesState(name, t.Text) != t.Negated })
+		matchesCompleted := func(s summary.State) bool { return !s.IsQueued() && MatchesState(s, t.Text) != t.Negated }
+		return t.IsState() && !slices.ContainsFunc(summary.States(), matchesCompleted)
 	})
-}
-
-// The states of a recipient, as used by "is:" and in results.
-const (
-	Due       = "due"       // queued, and ready for its next attempt
-	Deferred  = "deferred"  // queued, with the next attempt scheduled
-	Sending   = "sending"   // queued, with an attempt in progress
-	InDoubt   = "in doubt"  // due or deferred, but an attempt may have succeeded
-	Held      = "held"      // queued, awaiting release
-	Delivered = "delivered" // accepted by the next hop
-	Failed    = "failed"    // rejected permanently
-	Expired   = "expired"   // not delivered in time
-	Bounced   = "bounced"   // bounced by an operator or by a later DSN
-	Removed   = "removed"   // removed or canceled
-)
-
-// States returns all recipient states.
-func States() []string {
-	return []string{Due, Deferred, Sending, InDoubt, Held, Delivered, Failed, Expired, Bounced, Removed}
 }
 
 // Queued and Completed match all queued and all completed states, as in "is:open".
@@ -139,11 +122,26 @@ const (
 	Completed = "ended"
 )
 
-// Rejected and Discarded select mail that was rejected or dropped during the SMTP session. No stored message has these states.
+// Rejected and Discarded select mail that was rejected or dropped during the SMTP session, and Suppressed the discards
+// that a suppression list has caused. No stored message has these states.
 const (
-	Rejected  = "refused"
-	Discarded = "discarded"
+	Rejected   = "refused"
+	Discarded  = "discarded"
+	Suppressed = "suppressed"
 )
+
+// Generated selects the messages that the relay has generated, such as bounces. An application's figures omit them.
+const Generated = "generated"
+
+// HasNewState reports whether the query has a value of "is:" that release 28b0bacb does not know.
+func (q *Query) HasNewState() bool {
+	return q != nil && slices.ContainsFunc(q.Terms, func(t Term) bool {
+		return t.Kind == Is && (t.Text == Generated || summary.State(t.Text).IsWithheld())
+	})
+}
+
+// IsState reports whether the term tests the states of recipients.
+func (t Term) IsState() bool { return t.Kind == Is && t.Text != Generated }
 
 // OnlyRejected reports whether the query asks for rejected or discarded mail, so that no stored message can match.
 func (q Query) OnlyRejected() bool {
@@ -152,19 +150,19 @@ func (q Query) OnlyRejected() bool {
 
 // OnlyDiscarded reports whether the query asks for discarded mail.
 func (q Query) OnlyDiscarded() bool {
-	return slices.Contains(q.Terms, Term{Kind: Is, Text: Discarded})
+	return slices.Contains(q.Terms, Term{Kind: Is, Text: Discarded}) || slices.Contains(q.Terms, Term{Kind: Is, Text: Suppressed})
 }
 
-// MatchesState reports whether state matches text, which is a state, Queued or Completed. Failed and Bounced each match all
+// MatchesState reports whether a state matches text, which is a state, Queued or Completed. Failed and Bounced each match all
 // states in which mail is returned to its sender, because users and statistics do not tell them apart.
-func MatchesState(state, text string) bool {
-	switch queued := slices.Contains([]string{Due, Deferred, Sending, InDoubt, Held}, state); text {
+func MatchesState(state summary.State, text string) bool {
+	switch text {
 	case Queued:
-		return queued
+		return state.IsQueued()
 	case Completed:
-		return !queued
-	case Failed, Bounced:
-		return state == Failed || state == Expired || state == Bounced
+		return !state.IsQueued()
+	case string(summary.Failed), string(summary.Bounced):
+		return state.HasFailed()
 	}
-	return state == text
+	return string(state) == text
 }

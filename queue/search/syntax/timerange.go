@@ -59,7 +59,8 @@ func parseTimeTerm(list []token, now time.Time) (t Term, consumed int, err error
 			s, _ = parseRange(list, now)
 			consumed++
 		} else if !list[consumed].negated && slices.Contains(clockSuffixes, digitPattern(suffix)) {
-			return t, consumed, syntaxErrorf("invalid time %q: use the 24-hour clock in your time zone or in UTC, as in 15:30 or 15:30 UTC", joinWords(list[:consumed+1]))
+			return t, consumed, syntaxErrorf("invalid time %q: use the 24-hour clock in your time zone or in UTC, as in 15:30 or 15:30 UTC",
+				joinWords(list[:consumed+1]))
 		}
 	}
 	t.Kind = Accepted

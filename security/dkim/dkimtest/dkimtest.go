@@ -45,20 +45,21 @@ func Main(m *testing.M) {
 // installed.
 func Run(t testing.TB, txt map[string]string, message []byte, command ...string) (string, error) {
 	t.Helper()
-	records := ""
+	var records strings.Builder
 	for name, value := range txt {
-		records += TXT(name, value)
+		records.WriteString(TXT(name, value))
 	}
-	return RunIn(t, records, message, command...)
+	return RunIn(t, records.String(), message, command...)
 }
 
 // TXT returns the master file line for a TXT record, splitting the value into 255-byte strings.
 func TXT(name, value string) string {
-	line := name + ". TXT"
+	var line strings.Builder
+	line.WriteString(name + ". TXT")
 	for ; len(value) > 255; value = value[255:] {
-		line += ` "` + value[:255] + `"`
+		line.WriteString(` "` + value[:255] + `"`)
 	}
-	return line + ` "` + value + "\"\n"
+	return line.String() + ` "` + value + "\"\n"
 }
 
 // RunIn is like Run, but takes records in master file format.
@@ -80,8 +81,7 @@ func RunIn(t testing.TB, records string, message []byte, command ...string) (str
 	cmd.Env = append(os.Environ(), taskEnv+"="+path)
 	cmd.Stdin = bytes.NewReader(message)
 	out, err := cmd.CombinedOutput()
-	var exit *exec.ExitError
-	if errors.As(err, &exit) && exit.ExitCode() == 99 {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == 99 {
 		t.Fatalf("%s", out)
 	}
 	return strings.TrimSpace(string(out)), err

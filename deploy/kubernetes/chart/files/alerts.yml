@@ -34,7 +34,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "Shard {{ $labels.shard }} has no leader: its mail is delayed"
-          description: "Restore quorum: start the nodes that are down, or repair the network between them. No accepted mail is lost."
+          description: "Restore quorum: start the nodes that are down, or repair the network between them. No accepted mail is lost. If no shard has a leader, quorumta cluster survive --for 3d keeps mail flowing from a remaining node."
           see: "docs/troubleshooting.md#no-quorum"
       - alert: QuorumtaNodeNotReady
         expr: quorumta_not_ready{reason!~"draining|disk_full|slow_disk|missing_key|dependency|overloaded"} > 0
@@ -269,14 +269,14 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "The replicas of shard {{ $labels.shard }} differ"
-          description: "Run quorumta cluster digest, and rejoin the node whose replica differs. Keep its data directory, and run quorumta queue import on it."
+          description: "Run quorumta cluster digest, then run quorumta cluster rejoin on the node whose replica differs."
           see: "docs/troubleshooting.md#replicas-differ"
       - alert: QuorumtaReplicaDiverged
         expr: quorumta_raft_diverged > 0
         labels: {severity: page}
         annotations:
           summary: "The replica of shard {{ $labels.shard }} has stopped because it differs from the others"
-          description: "Keep its data, which may be the only copy of some messages. If several nodes were rolled back, follow \"VM snapshots and file-level backups\" in docs/backup.md. Otherwise stop the node, move its data directory aside and rejoin, then run quorumta queue import on the old directory."
+          description: "Keep its data, which may be the only copy of some messages. If several nodes were rolled back, follow \"VM snapshots and file-level backups\" in docs/backup.md. Otherwise run quorumta cluster rejoin on the node."
           see: "docs/troubleshooting.md#replicas-differ"
       - alert: QuorumtaNodeRolledBack
         expr: (quorumta_raft_rolled_back > 0) unless on (job, instance) (quorumta_problem_seconds{alert="QuorumtaNodeRolledBack"} unless on (job, instance) quorumta_problem_seconds{alert="QuorumtaNodeRolledBack", severity!="notice"} > 0)
@@ -481,6 +481,13 @@ groups:
           summary: "Application {{ $labels.subject }} has fallen silent"
           description: "Check that it is running and can reach the relay; quorumta search is:refused shows whether it was rejected. If it has been retired, remove it from expect_mail."
           see: "docs/troubleshooting.md#an-application-is-silent"
+      - alert: QuorumtaCredentialExpiring
+        expr: max by (job, subject) (quorumta_problem_seconds{alert="QuorumtaCredentialExpiring", severity!="notice"}) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "A credential of application {{ $labels.subject }} must be replaced"
+          description: "Run quorumta app credential add NAME, give the new secret to the application, and then revoke the old credential."
+          see: "docs/troubleshooting.md#a-credential-expires"
       - alert: QuorumtaProgramsWait
         expr: quorumta_smtp_folder_waiting_seconds > 300
         labels: {severity: ticket}
@@ -517,6 +524,14 @@ groups:
         annotations:
           summary: "The edit of {{ $labels.file }} was rejected and is not in effect"
           description: "Run quorumta cluster status to see why. Correct the file, or run quorumta apply --discard on that node."
+          see: "docs/troubleshooting.md#a-configuration-change-has-no-effect"
+      - alert: QuorumtaEditNotApplied
+        expr: quorumta_config_unapplied > 0
+        for: 600s
+        labels: {severity: ticket}
+        annotations:
+          summary: "The edit of {{ $labels.file }} has not been applied and is not in effect"
+          description: "Run quorumta apply or quorumta apply --discard on that node. A job that writes the file must end with quorumta apply FILE."
           see: "docs/troubleshooting.md#a-configuration-change-has-no-effect"
       - alert: QuorumtaCannotRestart
         expr: quorumta_config_start_blocked > 0

@@ -5,7 +5,6 @@ postmaster: postmaster@uni.example
 tls: {cert: /etc/ssl/border.pem, key: /etc/ssl/border.key}
 limits: {message: 30000000}
 retry:
-  - {name: reports, if: 'sender.address == ""', steps: [F 4000s 300s, F 5d 4000s]}
   - {name: default, steps: [F 4000s 300s, F 3d 4000s]}
 dsn: {warn_after: [6h], return: full, warn_if: true, double_bounce: discard, return_edited: true}
 nets:
@@ -40,38 +39,44 @@ filters:
 policy:
   rcpt:
     - name: non-FQDN HELO (smtp)
-      if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && (!client.helo.contains(".") && !client.helo.startsWith("[") || isIP(client.helo))'
+      if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && !(message.application in applications) && (!client.helo.contains(".") && !client.helo.startsWith("[") || isIP(client.helo))'
       do: reject
       reply: 504 5.5.2 The HELO name must be fully qualified
     - name: "sender's domain (smtp)"
-      if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && !(sender.domain in lists.virtual_alias_domains) && !dns.takes_mail(sender.domain)'
+      if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && !(message.application in applications) && !(sender.domain in lists.virtual_alias_domains) && !dns.takes_mail(sender.domain)'
       do: reject
       reply: "550 5.1.8 Sender domain ${sender.domain} does not exist or does not accept mail"
-    - {name: sender (smtp), if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks)', verdict: lookups.senders.find(sender), final: false}
+    - name: sender (smtp)
+      if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && !(message.application in applications)'
+      verdict: lookups.senders.find(sender)
+      final: false
     - name: relay (smtp)
-      if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && client.login == "" && !(rcpt.domain in lists.virtual_alias_domains || rcpt.domain in lists.relay_domains)'
+      if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && !(message.application in applications && client.login == "") && client.login == "" && !(rcpt.domain in lists.virtual_alias_domains || rcpt.domain in lists.relay_domains)'
       do: defer
       reply: 454 4.7.1 Relay access denied
     - name: client without a name (smtp)
-      if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && client.name == ""'
+      if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && !(message.application in applications) && client.name == ""'
       do: defer
       reply: "450 4.7.25 ${client.ip} has no verified reverse DNS name"
-    - {name: client (smtp), if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks)', verdict: lookups.odd.find(client.ip), final: false}
+    - name: client (smtp)
+      if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && !(message.application in applications)'
+      verdict: lookups.odd.find(client.ip)
+      final: false
     - name: zen.example (smtp)
-      if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && !lookups.odd.find(client.ip).matches(r"(?i)^(ok|permit)\b") && dnsbl("zen.example", client.ip) != ""'
+      if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && !(message.application in applications) && !lookups.odd.find(client.ip).matches(r"(?i)^(ok|permit)\b") && dnsbl("zen.example", client.ip) != ""'
       do: reject
       reply: "554 5.7.1 ${client.ip} is listed at zen.example"
     - name: new.example (smtp)
-      if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && !lookups.odd.find(client.ip).matches(r"(?i)^(ok|permit)\b") && dnsbl("new.example", client.ip) != ""'
+      if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && !(message.application in applications) && !lookups.odd.find(client.ip).matches(r"(?i)^(ok|permit)\b") && dnsbl("new.example", client.ip) != ""'
       do: reject
       reply: "554 5.7.1 ${client.ip} is listed at new.example"
       dry_run: true
     - name: multi-recipient bounce (smtp)
-      if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && !lookups.odd.find(client.ip).matches(r"(?i)^(ok|permit)\b") && sender.address == "" && message.recipients > 0'
+      if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && !(message.application in applications) && !lookups.odd.find(client.ip).matches(r"(?i)^(ok|permit)\b") && sender.address == "" && message.recipients > 0'
       do: reject
       reply: 550 5.5.3 A bounce must have exactly one recipient
     - name: policy service (smtp)
-      if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && !lookups.odd.find(client.ip).matches(r"(?i)^(ok|permit)\b")'
+      if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && !(message.application in applications) && !lookups.odd.find(client.ip).matches(r"(?i)^(ok|permit)\b")'
       verdict: 'policy_service("127.0.0.1:10023")'
       final: false
     - name: unknown (smtp)
@@ -83,15 +88,15 @@ policy:
       reply: 550 5.1.1 User unknown in relay recipient table
     - {name: rest (smtp), if: 'client.listener == "smtp"', do: accept}
     - name: non-FQDN HELO (submission)
-      if: 'client.listener == "submission" && !(client.ip in nets.mynetworks) && (!client.helo.contains(".") && !client.helo.startsWith("[") || isIP(client.helo))'
+      if: 'client.listener == "submission" && !(client.ip in nets.mynetworks) && !(message.application in applications) && (!client.helo.contains(".") && !client.helo.startsWith("[") || isIP(client.helo))'
       do: reject
       reply: 504 5.5.2 The HELO name must be fully qualified
     - name: "sender's domain (submission)"
-      if: 'client.listener == "submission" && !(client.ip in nets.mynetworks) && !(sender.domain in lists.virtual_alias_domains) && !dns.takes_mail(sender.domain)'
+      if: 'client.listener == "submission" && !(client.ip in nets.mynetworks) && !(message.application in applications) && !(sender.domain in lists.virtual_alias_domains) && !dns.takes_mail(sender.domain)'
       do: reject
       reply: "550 5.1.8 Sender domain ${sender.domain} does not exist or does not accept mail"
     - name: sender (submission)
-      if: 'client.listener == "submission" && !(client.ip in nets.mynetworks)'
+      if: 'client.listener == "submission" && !(client.ip in nets.mynetworks) && !(message.application in applications)'
       verdict: lookups.senders.find(sender)
       final: false
     - name: unknown (submission)

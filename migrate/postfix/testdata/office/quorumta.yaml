@@ -29,7 +29,7 @@ policy:
       verdict: 'rcpt.address.matches("(?i)^noreply@") ? "550 Nobody reads this" : rcpt.address.matches("(?i)^(.*)-old@") ? rcpt.address.replaceMatches("(?s)^.*?(?:(?i)^(.*)-old@).*$", "REJECT Write to $1") : ""'
       final: false
     - name: relay
-      if: "!(client.ip in nets.mynetworks) && !(rcpt.domain in lists.mydestination || rcpt.domain in lists.relay_domains)"
+      if: "!(client.ip in nets.mynetworks) && !(message.application in applications) && !(rcpt.domain in lists.mydestination || rcpt.domain in lists.relay_domains)"
       do: reject
       reply: 554 5.7.1 Relay access denied
     - name: unknown local recipient
