@@ -27,6 +27,7 @@ func (h *testNode) suspend(s suspension.Subject, name string) {
 	if err := h.SetOperatorEntry(h.t.Context(), state.Entry{Key: suspension.Key(s, name), By: "op", Reason: "test"}); err != nil {
 		h.t.Fatal(err)
 	}
+	synctest.Wait() // for the watcher to read the entry
 }
 
 func (h *testNode) resume(s suspension.Subject, name string) {
@@ -34,6 +35,7 @@ func (h *testNode) resume(s suspension.Subject, name string) {
 	if err := h.DeleteEntry(h.t.Context(), suspension.Key(s, name), "op", "test"); err != nil {
 		h.t.Fatal(err)
 	}
+	synctest.Wait()
 }
 
 // Suspended mail is not claimed, and is delivered when the suspension ends without using up a retry step.
