@@ -79,7 +79,7 @@ func (d *Deliverer) Trace(ctx context.Context, id mail.MessageID) (all []explain
 			return d.lookupSuspension(key).Describe(key)
 		}
 		request := recipient.RoutingRequest(m, n, fields)
-		request.OverrideHosts = d.suspensions.OverrideHosts(m, n)
+		request.OverrideHosts, _ = d.suspensions.OverrideHosts(m, n)
 		trace, _ := t.Trace(ctx, request, &m.Accepted.Envelope)
 		all = append(all, explain.Traced{Recipient: n, Trace: trace})
 	}

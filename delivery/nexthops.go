@@ -62,7 +62,7 @@ func (l *locator) locate(ctx context.Context, m *state.Message) (waits []query.R
 		}
 		w := query.RecipientWait{Recipient: uint32(i)}
 		q := recipient.RoutingRequest(m, w.Recipient, fields)
-		q.OverrideHosts = l.suspensions.OverrideHosts(m, w.Recipient)
+		q.OverrideHosts, _ = l.suspensions.OverrideHosts(m, w.Recipient)
 		location := l.router.Locate(ctx, q)
 		w.Hops = location.Hops
 		w.Unrouted = location.Unresolved
@@ -83,11 +83,12 @@ func (l *locator) locate(ctx context.Context, m *state.Message) (waits []query.R
 }
 
 // normalHops implements suspension.Options.NormalHops.
-func (d *Deliverer) normalHops(m *state.Message, n uint32) []string {
+func (d *Deliverer) normalHops(m *state.Message, n uint32) (hops []string, known bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), normalHopsTimeout)
 	defer cancel()
 	q := recipient.RoutingRequest(m, n, recipient.HeaderLoader(replicaOpener{d.o.Queue}, &m.Accepted))
-	return d.rules.Load().Router.Locate(ctx, q).Hops
+	location := d.rules.Load().Router.Locate(ctx, q)
+	return location.Hops, !location.Unresolved
 }
 
 // NextHopsOf returns the keys of the next hops for a domain's mail, unless routers single it out by its sender or

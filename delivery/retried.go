@@ -64,7 +64,8 @@ func (l *locator) collectMisplaced(ctx context.Context, misplaced map[*activeque
 	for i, j := range jobs {
 		hasLeft := func(n uint32) bool {
 			if j.Ticket != nil { // the job is in the queue of a cause, not of a destination
-				return len(l.suspensions.OverrideHosts(m, n)) > 0
+				hosts, _ := l.suspensions.OverrideHosts(m, n)
+				return len(hosts) > 0
 			}
 			return len(hops[n]) > 0 && !slices.Contains(hops[n], netutil.NextHopKey(sites[i].Key()))
 		}

@@ -67,9 +67,9 @@ type RoutingRules struct {
 	// TransportUsesVars reports whether a transport's expressions use variables. If they do not, or TransportUsesVars is nil, recipients
 	// that differ only in variables share a group.
 	TransportUsesVars func(transport string) bool
-	// OverrideHosts returns the operator's routing override for a recipient. If nil, only the message's own override
-	// applies.
-	OverrideHosts func(m *state.Message, n uint32) []string
+	// OverrideHosts returns the operator's routing override for a recipient, and whether it could be determined. If
+	// nil, only the message's own override applies.
+	OverrideHosts func(m *state.Message, n uint32) (hosts []string, known bool)
 	// WithEgress adds a recipient's egress settings to a target. An error makes the target unusable for now.
 	WithEgress func(ctx context.Context, t route.Target, f *policy.Input, id mail.MessageID) (route.Target, error)
 }
@@ -91,10 +91,16 @@ func (r *RoutingRules) RouteAndGroup(ctx context.Context, opener Opener, m *stat
 	for _, n := range recipients {
 		q := RoutingRequest(m, n, fields)
 		q.Input.Span = span
+		overrideKnown := true
 		if r.OverrideHosts != nil {
-			q.OverrideHosts = r.OverrideHosts(m, n)
+			q.OverrideHosts, overrideKnown = r.OverrideHosts(m, n)
 		}
-		decision := r.applyEgress(ctx, r.Router.Route(ctx, q), q.Input, m.Accepted.ID)
+		decision := r.Router.Route(ctx, q)
+		if decision.Kind == route.Deliver && !overrideKnown { // the operator may have rerouted this next hop
+			reply := mail.Reply{Code: 451, Enhanced: "4.3.0", Text: "a lookup failed while checking whether the next hop is rerouted"}
+			decision = route.Decision{Kind: route.Defer, Router: decision.Router, Reply: reply}
+		}
+		decision = r.applyEgress(ctx, decision, q.Input, m.Accepted.ID)
 		handling := m.Handling(n).Merge(decision.Handling)
 		switch decision.Kind {
 		case route.Deliver:

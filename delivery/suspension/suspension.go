@@ -403,18 +403,18 @@ func (ls *List) OverrideHosts(domain string, now time.Time) []string {
 }
 
 // hopOverrideHosts returns the hosts of the routing override for one of the next hops that findHops returns, or nil if
-// there is none. It calls findHops only if a next hop is rerouted.
-func (ls *List) hopOverrideHosts(findHops func() []string, now time.Time) []string {
+// there is none. It calls findHops only if a next hop is rerouted. known is false if findHops has failed.
+func (ls *List) hopOverrideHosts(findHops func() ([]string, bool), now time.Time) (hosts []string, known bool) {
 	o := ls.current.Load()
 	if o == nil || len(o.hopReroutes) == 0 {
-		return nil
+		return nil, true
 	}
-	hops := findHops()
+	hops, known := findHops()
 	for _, n := range o.hopReroutes {
 		matches := func(hop string) bool { return netutil.NextHopMatches(hop, strings.TrimPrefix(n.Key, HopReroutePrefix)) }
 		if (n.Until.IsZero() || now.Before(n.Until)) && slices.ContainsFunc(hops, matches) {
-			return strings.Fields(n.Value)
+			return strings.Fields(n.Value), true
 		}
 	}
-	return nil
+	return nil, known
 }

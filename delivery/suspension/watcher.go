@@ -38,8 +38,9 @@ type Options struct {
 	Domains []string
 	// Accounts returns all known names of a login's account.
 	Accounts func(login string) []string
-	// NormalHops returns the keys of the configured next hops that the routers choose for recipient n.
-	NormalHops func(m *state.Message, n uint32) []string
+	// NormalHops returns the keys of the configured next hops that the routers choose for recipient n. known is false
+	// if a lookup has failed.
+	NormalHops func(m *state.Message, n uint32) (hops []string, known bool)
 	// OnChange is called when the entries have changed.
 	OnChange func()
 	// Spawn runs f in the background, with a context that lasts as long as delivery results are being
@@ -174,17 +175,18 @@ func (w *Watcher) Unsuspended(m *state.Message, recipients []uint32) []uint32 {
 }
 
 // OverrideHosts returns the routing override for recipient n: its own or that of the message, or else that of its
-// domain, or else that of its next hop, or nil. The last two do not apply to the commands and files of an alias.
-func (w *Watcher) OverrideHosts(m *state.Message, n uint32) []string {
-	hosts := m.HostsOf(n)
+// domain, or else that of its next hop, or nil. The last two do not apply to the commands and files of an alias. known
+// is false if the override of a next hop may apply, but a lookup has failed.
+func (w *Watcher) OverrideHosts(m *state.Message, n uint32) (hosts []string, known bool) {
+	hosts = m.HostsOf(n)
 	r := &m.Recipients[n]
 	if len(hosts) > 0 || r.Item != "" || w.list.IsEmpty() {
-		return hosts
+		return hosts, true
 	}
 	if domainHosts := w.list.OverrideHosts(r.Address.Domain, w.o.Now()); domainHosts != nil {
-		return domainHosts
+		return domainHosts, true
 	}
-	return w.list.hopOverrideHosts(func() []string { return w.o.NormalHops(m, n) }, w.o.Now())
+	return w.list.hopOverrideHosts(func() ([]string, bool) { return w.o.NormalHops(m, n) }, w.o.Now())
 }
 
 // IsSuspended reports whether the destination is suspended.

@@ -25,13 +25,17 @@ func (w *worker) untilRerouted(parent context.Context, a *Attempt) (ctx context.
 	leader := a.leader
 	recipients := a.recipients
 	first := recipients[0]
-	hosts := w.o.Suspensions.OverrideHosts(m, first)
+	hosts, wasKnown := w.o.Suspensions.OverrideHosts(m, first)
+	overrideChanged := func() bool {
+		current, known := w.o.Suspensions.OverrideHosts(m, first)
+		return wasKnown && known && !slices.Equal(hosts, current)
+	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(parent))
 	detach := context.AfterFunc(parent, cancel)
 	stopped := make(chan struct{})
 	result := make(chan bool, 1)
 	watch := time.AfterFunc(reroutePollInterval, func() {
-		for len(leader.ReroutedRecipients(m, recipients)) == 0 && slices.Equal(hosts, w.o.Suspensions.OverrideHosts(m, first)) {
+		for len(leader.ReroutedRecipients(m, recipients)) == 0 && !overrideChanged() {
 			select {
 			case <-stopped:
 				result <- false
