@@ -15,13 +15,17 @@ func peerAddr(r *http.Request) netip.Addr {
 	return at.Addr().Unmap().WithZone("")
 }
 
-// requireClientAddr returns an error for a request that submits mail from an unknown address, if that may be in a sandbox.
-func (s *Server) requireClientAddr(r *http.Request) error {
+// requireClientAddr refuses a request that submits mail from an unknown address, if that may be in a sandbox.
+func (s *Server) requireClientAddr(r *http.Request, origin *caller) error {
 	if !isSendPath(r.URL.Path) || clientlimit.RequestAddr(r).IsValid() || s.o.HidesSandbox == nil || !s.o.HidesSandbox(peerAddr(r)) {
 		return nil
 	}
-	return invalidArgumentf("the request has no valid X-Forwarded-For header, which the relay needs because a network has a sandbox; " +
-		"make the proxy set it to the client's IP address")
+	const reason = "the request has no valid X-Forwarded-For header, which the relay needs because a network has a sandbox; " +
+		"make the proxy set it to the client's IP address"
+	if s.o.KeyRefused != nil {
+		s.o.KeyRefused(origin.addr, origin.application, reason)
+	}
+	return invalidArgumentf(reason)
 }
 
 // requestTLS returns the parameters of the TLS session by which a request left its client, or nil if there was none.

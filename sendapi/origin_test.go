@@ -80,12 +80,19 @@ func TestProxyMustNameTheClientIfANetworkHasASandbox(t *testing.T) {
 		{sendPath, "192.0.2.1", "", true, true},
 		{"/v1/MessageShow", "127.0.0.1", "", true, true},
 	} {
-		s := &Server{o: Options{HidesSandbox: func(netip.Addr) bool { return x.hasSandbox }}}
+		refused := ""
+		s := &Server{o: Options{
+			HidesSandbox: func(netip.Addr) bool { return x.hasSandbox },
+			KeyRefused:   func(_ netip.Addr, application, _ string) { refused = application },
+		}}
 		r := httptest.NewRequest(http.MethodPost, x.path, nil)
 		r.RemoteAddr = x.peer + ":1234"
 		r.Header.Set("X-Forwarded-For", x.forwarded)
-		if err := s.requireClientAddr(r); (err == nil) != x.want {
+		if err := s.requireClientAddr(r, &caller{application: "shop"}); (err == nil) != x.want {
 			t.Errorf("%+v: the error is %v", x, err)
+		}
+		if (refused == "shop") == x.want {
+			t.Errorf("%+v: recorded a rejection for %q", x, refused)
 		}
 	}
 }

@@ -357,7 +357,7 @@ func (s *Server) authenticate(next http.Handler) http.Handler {
 			s.rejectRequest(w, r, unknownKeyError(), admitter.maxRequestBytes)
 			return
 		}
-		if err := s.requireClientAddr(r); err != nil {
+		if err := s.requireClientAddr(r, &origin); err != nil {
 			s.rejectRequest(w, r, err, rest)
 			return
 		}
