@@ -1,6 +1,12 @@
 package api
 
-import "strings"
+import (
+	"strings"
+	"time"
+
+	"quorumta/internal/lazyregexp"
+	"quorumta/internal/textutil"
+)
 
 // Wording maps the actions of audit records to their past tense.
 type Wording map[string]string
@@ -33,7 +39,7 @@ var argumentPhrases = []struct{ key, phrase string }{
 // DescribeArguments returns the arguments of a record in plain words. The web UI shows them, and a search of the audit log
 // finds them.
 func (a *AuditRecord) DescribeArguments() (phrases []string) {
-	arguments := a.Arguments
+	arguments := durationPattern.ReplaceAllStringFunc(a.Arguments, shortenDuration)
 	if a.Class == "admin" && !strings.HasPrefix(a.Action, "site ") && !strings.HasPrefix(a.Action, "app ") { // the keys mean other things there
 		return appendUnlessEmpty(nil, arguments)
 	}
@@ -44,6 +50,19 @@ func (a *AuditRecord) DescribeArguments() (phrases []string) {
 		phrases = appendUnlessEmpty(phrases, describeArgument(argument))
 	}
 	return phrases
+}
+
+// durationPattern matches an argument that ends in a duration of a minute or more, such as "for 24h0m0s".
+var durationPattern = lazyregexp.New(`(^|; )(for|older than|to be confirmed within) (\d+h)?\d+m\d+s\b`)
+
+// shortenDuration spells the duration in a match of durationPattern as the configuration does, such as "for 1d".
+func shortenDuration(argument string) string {
+	name, text, _ := strings.CutLast(argument, " ")
+	duration, err := time.ParseDuration(text)
+	if err != nil {
+		return argument
+	}
+	return name + " " + textutil.FormatPeriod(duration)
 }
 
 // describeArgument words one argument, or returns it unchanged if it has no phrase.

@@ -131,7 +131,7 @@ func errorPage(v *pageRequest, err error) page {
 	}
 	if isUnavailable(v, err) {
 		return problemPage(http.StatusServiceUnavailable, "The cluster is not responding",
-			err.Error(), "Check the Cluster page for the cause, or try again in a moment.")
+			"It has no quorum, is still electing a leader, or a node is unreachable.", "Check the Cluster page for the cause, or try again in a moment.")
 	}
 	return problemPage(http.StatusBadGateway, "The request failed", err.Error())
 }

@@ -19,7 +19,7 @@ func causeIssue(c Clock, s *api.Status, cause *alert.Cause) Issue {
 	a := &cause.Alert
 	advice, link := adviceFor(a)
 	issue := Issue{Class: "deferred", Advice: NewLine(c.Localize(advice)), Link: NewLine(link), Text: NewLine(" (", c.Since(a.Since.Time))}
-	if a.Critical || a.Name == NodeDownAlert {
+	if a.Critical || a.Name == NodeDownAlert || isQuotaAlert(a) {
 		issue.Class = "failed"
 	}
 	summary, quotesReply := strings.CutSuffix(a.Summary, a.Reply)

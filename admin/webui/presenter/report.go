@@ -55,7 +55,8 @@ func NewReportPage(c Clock, month time.Time, application string, report *api.Mon
 		out.Months = append(out.Months, MonthOption{Value: m.Format(api.MonthLayout), Name: m.Format(monthLayout), Current: m.Equal(month)})
 	}
 	for _, reason := range report.Missing {
-		out.Issues = append(out.Issues, Issue{Class: "deferred", Title: NewLine("The report is incomplete"), Text: NewLine(": ", c.Localize(reason), ".")})
+		text := NewLine(": ", plainWords(c.Localize(reason)), ".")
+		out.Issues = append(out.Issues, Issue{Class: "deferred", Title: NewLine("The report is incomplete"), Text: text})
 	}
 	if len(rows) == 0 {
 		return out
