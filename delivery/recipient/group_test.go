@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"quorumta/delivery/route"
-	"quorumta/dns/dnstest"
 	"quorumta/mail"
 	"quorumta/policy"
 	"quorumta/queue/state"
@@ -13,8 +12,8 @@ import (
 
 // If a lookup fails while the reroute of a next hop is matched, the mail must not go to that hop.
 func TestMailWaitsIfItsOverrideIsUnknown(t *testing.T) {
-	routers := []route.Router{{Name: "smarthost", Hosts: [][]string{{"192.0.2.25"}}}}
-	table, err := route.New(route.Options{Hostname: "us.example", Resolver: &dnstest.Zone{}, Routers: routers})
+	routers := []route.Router{{Name: "smarthost", Hosts: [][]string{{"192.0.2.25"}}}} // an address needs no resolver
+	table, err := route.New(route.Options{Hostname: "us.example", Resolver: struct{ route.Resolver }{}, Routers: routers})
 	if err != nil {
 		t.Fatal(err)
 	}
