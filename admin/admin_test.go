@@ -128,7 +128,7 @@ func openNode(t *testing.T, withRecords bool) *testNode {
 				return false
 			}
 		}
-		return true
+		return h.queue.EntriesLoaded()
 	})
 	// The socket file exists before the server listens on it and sets its mode, so wait for a response.
 	wait(t, func() bool {

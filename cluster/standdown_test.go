@@ -147,6 +147,7 @@ func TestStartupWaitsOnlyForSilentMembers(t *testing.T) {
 			t.Errorf("the node waited %v for members that respond or refuse, want no delay", waited)
 		}
 		w.start("n3")
+		w.awaitMember("n3") // until it listens, it refuses connections
 		w.net.Partition("n1", "n3")
 		if waited := restart(); waited < time.Second || waited > 2*time.Second {
 			t.Errorf("the node waited %v for a silent member, want 1 to 2 s", waited)

@@ -30,6 +30,7 @@ var noon = time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 type source struct {
 	t     *testing.T
 	dir   string
+	disk  *vfs.MemFS
 	store *store.Store
 	log   *raftlog.Log
 	state *store.State
@@ -47,9 +48,9 @@ func check(t *testing.T, err error) {
 }
 
 func newSource(t *testing.T) *source {
-	s := &source{t: t, dir: t.TempDir(), applies: true, content: map[mail.MessageID][]byte{}}
+	s := &source{t: t, dir: t.TempDir(), disk: vfs.NewCrashableMem(), applies: true, content: map[mail.MessageID][]byte{}}
 	var err error
-	s.store, err = store.Open(store.Options{Dir: s.dir, FS: vfs.Default, MemoryBytes: 64 << 20, Log: slog.New(slog.DiscardHandler), OnFatal: func(error) {}})
+	s.store, err = store.Open(store.Options{Dir: s.dir, FS: s.disk, MemoryBytes: 64 << 20, Log: slog.New(slog.DiscardHandler), OnFatal: func(error) {}})
 	check(t, err)
 	t.Cleanup(func() { check(t, s.store.Close()) })
 	s.log, err = s.store.Log(1)
@@ -113,8 +114,10 @@ func (s *source) deliver(id mail.MessageID, to ...uint32) {
 // image returns a copy of the store's files, as a crash would leave them.
 func (s *source) image() string {
 	check(s.t, s.store.FlushState())
+	frozen := s.disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(1, 1))})
 	dir := s.t.TempDir()
-	check(s.t, os.CopyFS(dir, os.DirFS(s.dir)))
+	_, err := vfs.Clone(frozen, vfs.Default, s.dir, dir)
+	check(s.t, err)
 	return dir
 }
 
@@ -215,13 +218,15 @@ func TestSetAsideReplicaOutlivesItsShard(t *testing.T) {
 			s.accept(size, nil)
 		}
 	}
-	dir, err := s.store.SetAside(1, noon)
+	aside, err := s.store.SetAside(1, noon)
 	check(t, err)
 	check(t, s.store.Drop(1))
+	image := s.image()
+	dir := filepath.Join(image, strings.TrimPrefix(aside, s.dir))
 	if found, reported := s.scan(dir); len(found) != 6 || reported {
 		t.Errorf("found %d messages (problems: %v), want 6", len(found), reported)
 	}
-	if dirs, err := Sources(s.dir); err != nil || !slices.Equal(dirs, []string{s.dir, dir}) {
+	if dirs, err := Sources(image); err != nil || !slices.Equal(dirs, []string{image, dir}) {
 		t.Errorf("Sources() = %v, %v, want the data directory and %s", dirs, err, dir)
 	}
 }

@@ -15,6 +15,9 @@ import (
 // rejects reports whether the node rejects mail from a domain.
 func (n editedNode) rejects(domain string) bool {
 	err := testSubmit(n.SMTP, "ann@"+domain, "bob@else.example", "\r\nhello\r\n")
+	if err != nil {
+		n.t.Logf("mail from %s to %s: %v", domain, n.Name, err)
+	}
 	return err != nil && strings.Contains(err.Error(), "5.7.1")
 }
 
