@@ -12,12 +12,14 @@ import (
 	"quorumta/smtp/smtptest"
 )
 
-// rejects reports whether the node rejects mail from a domain.
+// rejects reports whether the node rejects mail from a domain. Just after a table's file has changed, the node defers such
+// mail instead, so it waits for a final answer.
 func (n editedNode) rejects(domain string) bool {
-	err := testSubmit(n.SMTP, "ann@"+domain, "bob@else.example", "\r\nhello\r\n")
-	if err != nil {
-		n.t.Logf("mail from %s to %s: %v", domain, n.Name, err)
-	}
+	var err error
+	waitFor(n.t, n.Name+" to accept or reject mail from "+domain, func(context.Context) bool {
+		err = testSubmit(n.SMTP, "ann@"+domain, "bob@else.example", "\r\nhello\r\n")
+		return err == nil || !strings.Contains(err.Error(), "a table is being updated")
+	})
 	return err != nil && strings.Contains(err.Error(), "5.7.1")
 }
 
