@@ -97,17 +97,13 @@ func scanHistories(r state.Reader, s Span) (found []History, next mail.MessageID
 		})
 	}
 	scanned = 0
-	var queued []mail.MessageID
-	state.EachQueuedFrom(r, s.From, end, func(id mail.MessageID) bool {
-		more := hasSpace(id)
+	state.EachQueuedHistory(r, s.From, end, func(records []state.Record, _ func() *state.Message) bool {
+		more := hasSpace(records[0].ID)
 		if more {
-			queued = append(queued, id)
+			entries = append(entries, entry{records[0].ID, History{records, true}})
 		}
 		return more
 	})
-	for i, records := range state.QueuedHistories(r, queued) {
-		entries = append(entries, entry{queued[i], History{records, true}})
-	}
 	slices.SortFunc(entries, func(a, b entry) int { return strings.Compare(string(a.id), string(b.id)) })
 	for _, e := range entries {
 		if e.id < end && isMessage(e.Records) {

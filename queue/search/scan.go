@@ -361,16 +361,7 @@ func (s *shardScan) isDense(from, until time.Time) bool {
 func (s *shardScan) scanWindow(from, until time.Time) (scanned int) {
 	lo, hi := s.idRange(from, until)
 	s.found = nil
-	needs := requiredTraits(s.req.Query)
-	state.EachQueuedWith(s.r, lo, hi, needs, func(id mail.MessageID, possible bool) bool {
-		scanned++
-		if possible {
-			s.checkID(id)
-		} else {
-			s.step()
-		}
-		return s.ctx.Err() == nil
-	})
+	scanned = s.scanQueued(lo, hi)
 	for _, day := range s.days {
 		if !keys.DayEnd(day).After(from) {
 			continue
@@ -381,6 +372,30 @@ func (s *shardScan) scanWindow(from, until time.Time) (scanned int) {
 			return s.ctx.Err() == nil
 		})
 	}
+	return scanned
+}
+
+// scanQueued is scanWindow for the queued messages with an ID in [lo, hi). It loads them in batches, unless the status
+// rules out most of them.
+func (s *shardScan) scanQueued(lo, hi mail.MessageID) (scanned int) {
+	needs := requiredTraits(s.req.Query)
+	if needs == (state.Traits{}) {
+		state.EachQueuedHistory(s.r, lo, hi, func(history []state.Record, load func() *state.Message) bool {
+			scanned++
+			s.checkHistory(history, load())
+			return s.ctx.Err() == nil
+		})
+		return scanned
+	}
+	state.EachQueuedWith(s.r, lo, hi, needs, func(id mail.MessageID, possible bool) bool {
+		scanned++
+		if possible {
+			s.checkID(id)
+		} else {
+			s.step()
+		}
+		return s.ctx.Err() == nil
+	})
 	return scanned
 }
 

@@ -12,17 +12,26 @@ import (
 	"quorumta/queue/state/keys"
 )
 
-// envelopeCounter counts the lookups of envelopes.
+// envelopeCounter counts the envelopes that are looked up, and those that are scanned.
 type envelopeCounter struct {
 	state.Reader
-	lookups *int
+	lookups, scanned int
 }
 
-func (c envelopeCounter) Get(key []byte) ([]byte, bool) {
+func (c *envelopeCounter) Get(key []byte) ([]byte, bool) {
 	if key[0] == keys.Message {
-		*c.lookups++
+		c.lookups++
 	}
 	return c.Reader.Get(key)
+}
+
+func (c *envelopeCounter) Scan(lo, hi []byte, f func(key, value []byte) bool) {
+	c.Reader.Scan(lo, hi, func(key, value []byte) bool {
+		if key[0] == keys.Message {
+			c.scanned++
+		}
+		return f(key, value)
+	})
 }
 
 // A search loads neither many more messages than its page has, nor those whose status rules them out.
@@ -55,9 +64,9 @@ func TestSearchLoadsFewMessages(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		lookups := 0
+		counter := &envelopeCounter{Reader: rows}
 		shard := Shard{View: func(f func(state.Reader)) error {
-			f(envelopeCounter{rows, &lookups})
+			f(counter)
 			return nil
 		}}
 		p, err := shard.Find(t.Context(), Request{Query: q, Limit: 25}, now)
@@ -68,8 +77,11 @@ func TestSearchLoadsFewMessages(t *testing.T) {
 		if err != nil || !slices.Equal(got, want) {
 			t.Errorf("%q finds %v, %v, want %v", typed, got, err, want)
 		}
-		if lookups == 0 || lookups > 6*len(want) {
-			t.Errorf("%q has looked up %d envelopes for %d matches", typed, lookups, len(want))
+		if read := counter.lookups + counter.scanned; read == 0 || read > 3*len(want) {
+			t.Errorf("%q has read %d envelopes for %d matches", typed, read, len(want))
+		}
+		if requiredTraits(q) == (state.Traits{}) && counter.lookups > 0 {
+			t.Errorf("%q has looked up %d envelopes, want them scanned", typed, counter.lookups)
 		}
 	}
 }

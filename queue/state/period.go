@@ -1,9 +1,6 @@
 package state
 
-import (
-	"quorumta/mail"
-	"quorumta/queue/state/keys"
-)
+import "quorumta/mail"
 
 // Period is the common prefix of the message IDs that were generated within about four minutes. Summaries of the queue
 // are kept by period, so that a change to one message leaves most of them valid.
@@ -41,8 +38,7 @@ func QueuedPeriods(r Reader) func(yield func(Period) bool) {
 
 // EachPartInPeriod is like EachMessagePart for the queued messages of one period.
 func EachPartInPeriod(r Reader, p Period, f func(part *Message) bool) {
-	end := keys.IDKey(keys.Status, p.end())
-	eachPart(r, mail.MessageID(p), end, partSize, func(m *Message, _ bool) bool { return f(m) })
+	eachPart(r, mail.MessageID(p), p.end(), partSize, func(m *Message, _ bool) bool { return f(m) })
 }
 
 // PeriodCache holds the summaries that one pass over a shard has used, for the next pass. The zero value is empty. It is

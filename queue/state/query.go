@@ -310,10 +310,17 @@ func EachCompleted(r Reader, day uint32, lo, hi mail.MessageID, f func(Completed
 // History decodes the message's history records.
 func (p CompletedMessage) History() []Record {
 	completedRecords := decodeRow(p.key, p.row, describeHistoryRow)
-	history := make([]Record, len(completedRecords.rows))
-	for i, row := range completedRecords.rows {
-		history[i] = p.timeline.ConvertRecord(decodeRow(p.key, row, describeRecord))
-		history[i].ID = p.ID
+	return appendRecords(nil, p.timeline, p.ID, completedRecords.rows)
+}
+
+// appendRecords decodes history records of a message, and appends them to history.
+func appendRecords(history []Record, timeline Timeline, id mail.MessageID, rows [][]byte) []Record {
+	history = slices.Grow(history, len(rows))
+	key := []byte(id)
+	for _, row := range rows {
+		record := timeline.ConvertRecord(decodeRow(key, row, describeRecord))
+		record.ID = id
+		history = append(history, record)
 	}
 	return history
 }

@@ -28,13 +28,20 @@ func checkScans(t failer, r Reader) {
 	if err != nil || len(got) != len(want) || len(sent) != len(want) {
 		t.Fatalf("%d messages were scanned and %d decoded (error %v), want %d", len(got), len(sent), err, len(want))
 	}
-	histories := QueuedHistories(r, ids)
+	var histories [][]Record
+	EachQueuedHistory(r, "", endOfIDs, func(history []Record, load func() *Message) bool {
+		if m := load(); !reflect.DeepEqual(m, want[len(histories)]) {
+			t.Fatalf("EachQueuedHistory() loads %+v, want %+v", m, want[len(histories)])
+		}
+		histories = append(histories, history)
+		return true
+	})
 	for i, id := range ids {
 		if !reflect.DeepEqual(got[i], want[i]) || !reflect.DeepEqual(sent[i], want[i]) {
 			t.Fatalf("scanned %+v\ndecoded %+v\nwant    %+v", got[i], sent[i], want[i])
 		}
 		if history, _ := History(r, id); !reflect.DeepEqual(histories[i], history) {
-			t.Fatalf("QueuedHistories() has %+v for %s, want %+v", histories[i], id, history)
+			t.Fatalf("EachQueuedHistory() has %+v for %s, want %+v", histories[i], id, history)
 		}
 	}
 }
