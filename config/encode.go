@@ -15,7 +15,9 @@ import (
 
 // encodePart converts a mapping to a Part.
 func encodePart(keys *schema.Schema, d *strict.Decoder, n *yaml.Node) (Part, error) {
-	shared, err := memo.CacheOf[memo.Digest, Part](d.Memo).GetLarge(sha256.Sum256(appendTree(nil, n)), func() (*Part, error) { return marshalPart(keys, n) })
+	shared, err := memo.CacheOf[memo.Digest, Part](d.Memo).GetLarge(sha256.Sum256(appendTree(nil, n)), func() (*Part, error) {
+		return marshalPart(d.Memo, keys, n)
+	})
 	if err != nil {
 		return Part{}, err
 	}
@@ -44,7 +46,7 @@ func appendTree(to []byte, n *yaml.Node) []byte {
 }
 
 // marshalPart returns the texts and the digests of a mapping.
-func marshalPart(keys *schema.Schema, n *yaml.Node) (p *Part, err error) {
+func marshalPart(store *memo.Store, keys *schema.Schema, n *yaml.Node) (p *Part, err error) {
 	p = &Part{Digest: hashYAML(keys, n)}
 	p.SettingsDigest = hashYAML(keys, filterMapping(n, func(name string) bool { return name != PushedFilesKey }))
 	if len(n.Content) == 0 {
@@ -55,16 +57,18 @@ func marshalPart(keys *schema.Schema, n *yaml.Node) (p *Part, err error) {
 			p.FileSetID = n.Content[i+1].Value
 		}
 	}
-	p.originalText, err = MarshalYAML(n)
-	if err != nil {
-		return nil, err
-	}
 	p.Text, err = marshalLegacy(keys, n)
 	if err != nil {
 		return nil, err
 	}
-	var reparsed yaml.Node
-	if err := yaml.Unmarshal(p.originalText, &reparsed); err != nil || len(reparsed.Content) == 0 {
+	p.originalText = p.Text
+	if RenamedKeys(p.Text) != nil { // otherwise the texts are equal
+		p.originalText, err = MarshalYAML(n)
+		if err != nil {
+			return nil, err
+		}
+	}
+	if reparsed, err := strict.ParseRoot(store, p.originalText); err != nil || reparsed == nil {
 		return nil, fmt.Errorf("internal error: cannot extract the cluster-wide settings: the result is not valid YAML: %w", err)
 	}
 	return p, nil

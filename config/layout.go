@@ -5,6 +5,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"quorumta/config/strict"
+	"quorumta/internal/memo"
 	"quorumta/internal/textfile"
 )
 
@@ -17,7 +19,7 @@ func IncludeLayout(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	root := parseRoot(text)
+	root := parseRoot(nil, text)
 	isLocal := nodeSpecificKeyTest(Schema(), root)
 	kept := filterMapping(root, func(name string) bool { return !isLocal(name) && includesFiles(root, name) })
 	if len(kept.Content) == 0 {
@@ -30,7 +32,7 @@ func IncludeLayout(path string) (string, error) {
 // RestoreIncludes puts the include entries of layout back into text, a configuration for the file at path, and returns
 // the result. A top-level entry is restored only if its included files expand to exactly the settings that it replaces.
 func RestoreIncludes(path string, text, layout []byte) []byte {
-	entries := parseRoot(layout)
+	entries := parseRoot(nil, layout)
 	for i := 0; i+1 < len(entries.Content); i += 2 {
 		if !includesFiles(entries, entries.Content[i].Value) {
 			continue
@@ -39,8 +41,8 @@ func RestoreIncludes(path string, text, layout []byte) []byte {
 		if err != nil {
 			continue // the included files are not here
 		}
-		node, shared, err := SplitFile(path, text)
-		restoredNode, restoredShared, restoredErr := SplitFile(path, restored)
+		node, shared, err := SplitFile(nil, path, text)
+		restoredNode, restoredShared, restoredErr := SplitFile(nil, path, restored)
 		if err == nil && restoredErr == nil && node.Digest == restoredNode.Digest && shared.Digest == restoredShared.Digest {
 			text = restored
 		}
@@ -58,7 +60,7 @@ func restoreIncludeEntry(path string, text []byte, key, content *yaml.Node) ([]b
 	if err != nil {
 		return nil, err
 	}
-	root := parseRoot(text)
+	root := parseRoot(nil, text)
 	if old := MappingValue(root, key.Value); old != nil {
 		*old = *content
 		return MarshalYAML(root)
@@ -75,17 +77,17 @@ func restoreIncludeEntry(path string, text []byte, key, content *yaml.Node) ([]b
 }
 
 // parseRoot returns the top-level mapping of text without expanding includes. It is empty if text is invalid.
-func parseRoot(text []byte) *yaml.Node {
-	var doc yaml.Node
-	if yaml.Unmarshal(textfile.NormalizeUnquotedSpaces(text), &doc) != nil || len(doc.Content) == 0 {
+func parseRoot(store *memo.Store, text []byte) *yaml.Node {
+	root, err := strict.ParseRoot(store, textfile.NormalizeUnquotedSpaces(text))
+	if err != nil || root == nil {
 		return &yaml.Node{Kind: yaml.MappingNode}
 	}
-	return doc.Content[0]
+	return root
 }
 
 // HasIncludes reports whether the text of a configuration includes other files.
-func HasIncludes(text []byte) bool {
-	root := parseRoot(text)
+func HasIncludes(store *memo.Store, text []byte) bool {
+	root := parseRoot(store, text)
 	return MappingValue(root, "include") != nil || hasListInclude(root)
 }
 

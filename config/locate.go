@@ -43,10 +43,10 @@ func Locate(path string) (Location, error) {
 // locate returns the node name and the admin socket in text, the content of the file at path. If the file is invalid,
 // it uses the sections that can be parsed.
 func locate(text []byte, path string) (Location, error) {
-	f, err := DecodeLeniently(text, path, "")
+	f, err := DecodeLeniently(nil, text, path, "")
 	if err != nil {
 		text = parsableLocationSections(text, path)
-		f, _ = DecodeLeniently(text, path, "")
+		f, _ = DecodeLeniently(nil, text, path, "")
 	}
 	if f == nil {
 		return Location{}, err

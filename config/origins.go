@@ -26,7 +26,7 @@ func (p Part) originsByPosition() map[[2]int]string {
 	}
 	o.once.Do(func() {
 		o.byPosition = map[[2]int]string{}
-		o.record(p.source, p.tree, parseRoot(p.originalText))
+		o.record(p.source, p.tree, parseRoot(nil, p.originalText))
 	})
 	return o.byPosition
 }

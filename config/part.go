@@ -36,41 +36,31 @@ type Part struct {
 }
 
 // ReadParts reads a configuration file and returns its node-specific and shared parts. It does not validate the
-// values.
-func ReadParts(path string) (node, shared Part, err error) {
+// values. Like the other functions that take a store, it reuses the results in it. store may be nil.
+func ReadParts(store *memo.Store, path string) (node, shared Part, err error) {
 	text, err := textfile.Read(path)
 	if err != nil {
 		return node, shared, fmt.Errorf("cannot read the configuration: %w", err)
 	}
-	return SplitFile(path, text)
+	return SplitFile(store, path, text)
 }
 
 // receivedName replaces the path in messages about a configuration that was received as text.
 const receivedName = "the shared configuration"
 
 // ParseSharedPart parses a shared part received from another node. Node-specific keys are dropped.
-func ParseSharedPart(text []byte) (Part, error) {
-	return ParseCached(nil, text)
-}
-
-// ParseCached is like ParseSharedPart, but reuses the results in store.
-func ParseCached(store *memo.Store, text []byte) (Part, error) {
-	_, shared, err := SplitCached(store, receivedName, text)
+func ParseSharedPart(store *memo.Store, text []byte) (Part, error) {
+	_, shared, err := SplitText(store, text)
 	return shared, err
 }
 
 // SplitText is like ReadParts for a configuration that was received as text.
-func SplitText(text []byte) (node, shared Part, err error) {
-	return SplitFile(receivedName, text)
+func SplitText(store *memo.Store, text []byte) (node, shared Part, err error) {
+	return SplitFile(store, receivedName, text)
 }
 
 // SplitFile parses text, the content of the file at path, into its node-specific and shared parts.
-func SplitFile(path string, text []byte) (node, shared Part, err error) {
-	return SplitCached(nil, path, text)
-}
-
-// SplitCached splits the text of the file at path into its node-specific and shared parts. It reuses the results in store.
-func SplitCached(store *memo.Store, path string, text []byte) (node, shared Part, err error) {
+func SplitFile(store *memo.Store, path string, text []byte) (node, shared Part, err error) {
 	keys := Schema()
 	d, nodeKeys, sharedKeys, err := splitYAML(keys, path, text, store)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"quorumta/config/schema"
 	"quorumta/config/strict"
 	"quorumta/internal/lazyregexp"
+	"quorumta/internal/memo"
 )
 
 // A configuration that was pushed as a directory names its files by one ID, in the key PushedFilesKey. Replacing
@@ -125,13 +126,14 @@ func effectiveKeys(keys *schema.Schema, root *yaml.Node) *yaml.Node {
 
 // DecodeLeniently decodes as much of a configuration as it can, for listing its needs and secrets before its files are in
 // place or on a machine that is no node. An unset environment variable counts as an absolute path.
-func DecodeLeniently(text []byte, path, node string) (*File, error) {
+func DecodeLeniently(store *memo.Store, text []byte, path, node string) (*File, error) {
 	absolute, err := filepath.Abs(path)
 	if err != nil {
 		return nil, err
 	}
 	keys := Schema()
 	d := newDecoder(keys, path)
+	d.Memo = store
 	d.Environment.StandIn = func(string) (string, bool) { return "/unset", true }
 	f := decode(keys, strict.ReadTree(d, text), d)
 	if f == nil {

@@ -17,7 +17,7 @@ var pastedPosition = lazyregexp.New(pastedName + `:(\d+)(?::(\d+))?`)
 // SourcePositionMapper returns a function that rewrites the positions in the messages about a push of text to lines of that
 // text, and quotes the first such line in each message.
 func SourcePositionMapper(text string) func(message string) string {
-	_, shared, _ := SplitFile(pastedName, []byte(text)) // the position of this error already refers to the text
+	_, shared, _ := SplitFile(nil, pastedName, []byte(text)) // the position of this error already refers to the text
 	source := strings.Split(text, "\n")
 	return func(message string) string {
 		lines := strings.Split(shared.MapPositions(message), "\n")

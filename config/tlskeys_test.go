@@ -19,7 +19,7 @@ func TestNeededTLSKeys(t *testing.T) {
 			"}\ntls: {acme: {tls: ':443'}}": "map[tls.acme.http:false tls.acme.tls:true]",
 		acme + ", dns: {server: ns1.corp.example}}": "map[]",
 	} {
-		f, err := DecodeLeniently([]byte("listeners: [{name: mx, address: ':25'}]\n"+settings), "quorumta.yaml", "n1")
+		f, err := DecodeLeniently(nil, []byte("listeners: [{name: mx, address: ':25'}]\n"+settings), "quorumta.yaml", "n1")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -14,7 +14,7 @@ func (p Part) Secrets() ([]InlineSecret, error) {
 	if len(p.Text) == 0 {
 		return nil, nil
 	}
-	f, err := DecodeLeniently(p.Text, "the shared configuration", "")
+	f, err := DecodeLeniently(nil, p.Text, "the shared configuration", "")
 	if err != nil {
 		return nil, err
 	}

@@ -112,7 +112,7 @@ func (r *CheckResult) has(x strict.Finding) bool {
 // would run instead.
 func Check(ctx context.Context, o CheckOptions) (CheckResult, error) {
 	o.memo = &memo.Store{}
-	isCheckout := isInCheckout(o.Path, o.Node)
+	isCheckout := isInCheckout(o.memo, o.Path, o.Node)
 	if isCheckout { // its cluster exists, and it has none of a node's own files
 		o.NoSecrets = true
 		o.Force = true

@@ -11,9 +11,9 @@ import (
 )
 
 // isInCheckout reports whether the configuration file at path is in an export that has not been installed on a node.
-func isInCheckout(path, name string) bool {
+func isInCheckout(store *memo.Store, path, name string) bool {
 	text, _ := textfile.Read(path) // the check reports any error
-	f, _ := config.DecodeLeniently(text, path, name)
+	f, _ := config.DecodeLeniently(store, text, path, name)
 	return f != nil && f.IsCheckout()
 }
 
@@ -43,7 +43,7 @@ func withoutKeys(findings []strict.Finding, keys []string) []strict.Finding {
 // LoadForSimulation is like config.LoadAny, but gives a checkout stand-ins for the files that it lacks. cleanup, which is
 // never nil, removes them.
 func LoadForSimulation(path, name string) (f *config.File, cleanup func(), err error) {
-	if isInCheckout(path, name) {
+	if isInCheckout(nil, path, name) {
 		return loadForCheck(CheckOptions{Path: path, Node: name, NoSecrets: true})
 	}
 	f, err = config.LoadAny(path, name)

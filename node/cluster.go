@@ -201,12 +201,12 @@ func storeMemoryLimit(f *config.File) int64 {
 
 // joinServices returns the web UI and the HTTP API in the configuration file at path, for a joining node.
 func joinServices(path, name string) ([]setup.ServiceTemplate, error) {
-	own, shared, err := config.ReadParts(path)
+	own, shared, err := config.ReadParts(nil, path)
 	if err != nil {
 		return nil, err
 	}
 	text, _ := config.MergeParts(own, shared, "")
-	f, err := config.DecodeLeniently(text, path, name)
+	f, err := config.DecodeLeniently(nil, text, path, name)
 	if err != nil {
 		return nil, err
 	}

@@ -57,7 +57,7 @@ func (n *node) registerEncryptionMetrics() error {
 // encryptionSection returns the value of setup.ConfigTemplate.Encryption for the configuration at path. Relative paths and
 // environment variables stay as they are written.
 func encryptionSection(path string) (string, error) {
-	own, _, err := config.ReadParts(path)
+	own, _, err := config.ReadParts(nil, path)
 	if err != nil {
 		return "", err
 	}
@@ -87,7 +87,7 @@ func (n *joinService) restrictJoinTemplate(p *setup.ConfigTemplate) error {
 	if !n.cluster.Map().Encrypted() {
 		return nil
 	}
-	shared, err := config.ParseSharedPart([]byte(p.Shared))
+	shared, err := config.ParseSharedPart(nil, []byte(p.Shared))
 	if err == nil {
 		shared, err = shared.ForWitness()
 	}

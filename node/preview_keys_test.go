@@ -92,7 +92,7 @@ func checkReported(t *testing.T, k *schema.Key, class preview.Coverage) {
 		}
 		text = "{" + strings.Replace(name, "NAME", "some", 1) + ": " + text + "}"
 	}
-	own, shared, err := config.SplitText([]byte(text))
+	own, shared, err := config.SplitText(nil, []byte(text))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -110,7 +110,7 @@ func (n *node) auditRollback(ctx context.Context, number uint64, failure string)
 // groups with which it has started, so its user may already have the permission.
 func explainUnreadableFiles(w io.Writer, path string) {
 	text, _ := textfile.Read(path) // the check has reported any error
-	f, _ := config.DecodeLeniently(text, path, "")
+	f, _ := config.DecodeLeniently(nil, text, path, "")
 	if f == nil {
 		return
 	}

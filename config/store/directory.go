@@ -64,7 +64,7 @@ func openDirectoryOf(main string, isCheckout bool) (*Directory, error) {
 		return nil, fmt.Errorf("the directory must contain the configuration as %s: %w", MainFile, err)
 	}
 	d := &Directory{files: map[string]File{}, pushed: map[string]string{}, isCheckout: isCheckout}
-	d.config, err = config.DecodeLeniently(text, main, "")
+	d.config, err = config.DecodeLeniently(nil, text, main, "")
 	if err != nil {
 		return nil, err
 	}

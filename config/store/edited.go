@@ -29,7 +29,7 @@ func fileSetIDOf(f *config.File) string {
 // OpenEditedDirectory is like openDirectory for a changed version of the configuration of a node. text replaces the file at
 // path, and secrets holds new or changed files by their relative paths. All others are those of its version.
 func OpenEditedDirectory(path string, text []byte, secrets map[string][]byte) (*Directory, error) {
-	f, err := config.DecodeLeniently(text, path, "")
+	f, err := config.DecodeLeniently(nil, text, path, "")
 	if err != nil {
 		return nil, err
 	}

@@ -74,7 +74,7 @@ func (c *WorkingCopy) CurrentVersion() (InstallOptions, error) {
 	if err != nil {
 		return InstallOptions{}, err
 	}
-	_, shared, err := config.SplitFile(c.path, text)
+	_, shared, err := config.SplitFile(c.Memo, c.path, text)
 	return InstallOptions{Shared: shared, Provenance: cmp.Or(config.Provenance(text), "the cluster-wide settings")}, err
 }
 

@@ -19,11 +19,11 @@ func (c *WorkingCopy) SetMembers(members map[string]string) error {
 	if err != nil {
 		return err
 	}
-	_, before, err := config.SplitFile(c.path, old)
+	_, before, err := config.SplitFile(c.Memo, c.path, old)
 	if err != nil {
 		return err
 	}
-	_, after, err := config.SplitFile(c.path, text)
+	_, after, err := config.SplitFile(c.Memo, c.path, text)
 	if err != nil {
 		return err
 	}

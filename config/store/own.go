@@ -68,7 +68,7 @@ func ReadIncludes(f *config.File) (in Includes, err error) {
 
 // readIncluded returns the value of Includes.files.
 func readIncluded(f *config.File) (map[string][]byte, error) {
-	own, _, err := config.ReadParts(f.Path())
+	own, _, err := config.ReadParts(f.Memo(), f.Path())
 	if err != nil {
 		return nil, err
 	}
@@ -113,7 +113,7 @@ func (d *Directory) include(in Includes) {
 // replaces the file main, and earlier holds the former content of other files, by their relative paths. overrides
 // adds the files that node-specific settings name.
 func OpenLoadedDirectory(main string, text []byte, in Includes, earlier map[string][]byte, overrides bool) (*Directory, error) {
-	f, err := config.DecodeLeniently(text, main, "")
+	f, err := config.DecodeLeniently(nil, text, main, "")
 	if err != nil {
 		return nil, err
 	}
@@ -156,7 +156,7 @@ func ChownReferencedToNode(main string) error {
 	if err != nil {
 		return err
 	}
-	f, err := config.DecodeLeniently(text, main, "")
+	f, err := config.DecodeLeniently(nil, text, main, "")
 	if err != nil {
 		return err
 	}

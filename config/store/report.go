@@ -40,7 +40,7 @@ func (c *WorkingCopy) ReportEdits() (r EditReport) {
 	}
 	state := c.State()
 	text, _ := textfile.Read(c.path)
-	f, _ := config.DecodeLeniently(text, c.path, "") // nil if the file is invalid
+	f, _ := config.DecodeLeniently(c.Memo, text, c.path, "") // nil if the file is invalid
 	err := c.withConfinedDir(func(t confinedDir) error {
 		r.Saved = t.list(SavedEditsDir, maxReported)
 		switch {
@@ -82,7 +82,7 @@ func (c *WorkingCopy) differences(t confinedDir, f *config.File, id string) (nam
 // than those of m. A file of m may be missing if the settings do not use it. A nil m stands for any files.
 func (c *WorkingCopy) Matches(digest string, m *Manifest) (matches bool) {
 	text, _ := textfile.Read(c.path)
-	f, _ := config.DecodeLeniently(text, c.path, "") // nil if the file is invalid
+	f, _ := config.DecodeLeniently(c.Memo, text, c.path, "") // nil if the file is invalid
 	if f == nil || f.Digest() != digest {
 		return false
 	}

@@ -64,7 +64,7 @@ func (c *WorkingCopy) DiscardOffline() (changed bool, err error) {
 	if len(state.Sources) > 0 {
 		v.Provenance = state.Sources[len(state.Sources)-1]
 	}
-	v.Shared, err = config.ParseSharedPart([]byte(state.Text))
+	v.Shared, err = config.ParseSharedPart(c.Memo, []byte(state.Text))
 	if err != nil {
 		return changed, err
 	}
@@ -83,11 +83,11 @@ func (c *WorkingCopy) restoreLastGood() (changed bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	nodePart, shared, err := config.SplitFile(c.path, text)
+	nodePart, shared, err := config.SplitFile(c.Memo, c.path, text)
 	if err != nil {
 		return false, fmt.Errorf("the last accepted copy of %s is damaged: %w", filepath.Base(c.path), err)
 	}
-	if currentNode, currentShared, err := config.ReadParts(c.path); err != nil ||
+	if currentNode, currentShared, err := config.ReadParts(c.Memo, c.path); err != nil ||
 		currentNode.Digest != nodePart.Digest || currentShared.Digest != shared.Digest {
 		changed, err = c.Restore(c.path, text)
 		if err != nil {

@@ -25,7 +25,7 @@ func (in *installation) planSettings() (err error) {
 	if in.KeepEdits {
 		return in.planNewID(text)
 	}
-	nodePart, current, err := config.SplitFile(in.path, text)
+	nodePart, current, err := config.SplitFile(in.Memo, in.path, text)
 	if err != nil {
 		if !in.DiscardEdits || len(in.NodePart.Text) == 0 {
 			return err
@@ -33,12 +33,12 @@ func (in *installation) planSettings() (err error) {
 		nodePart = in.NodePart
 	}
 	in.current = current
-	in.old, _ = config.DecodeLeniently(text, in.path, "") // nil if the file is invalid
+	in.old, _ = config.DecodeLeniently(in.Memo, text, in.path, "") // nil if the file is invalid
 	in.newText, _ = config.MergeParts(nodePart, in.Shared, in.Provenance)
 	if current.SettingsDigest == in.Shared.SettingsDigest {
 		in.keepFormatting(text)
 	}
-	in.next, err = config.DecodeLeniently(textfile.Decode(in.newText), in.path, "")
+	in.next, err = config.DecodeLeniently(in.Memo, textfile.Decode(in.newText), in.path, "")
 	return err
 }
 
@@ -50,7 +50,7 @@ func (in *installation) keepFormatting(text []byte) {
 		in.newText = config.WithProvenance(in.oldText, in.Provenance)
 	case config.Provenance(text) != "" && in.old != nil && len(in.old.Files()) == 1:
 		patched := config.WithProvenance([]byte(WithFileSetID(string(text), in.Shared.FileSetID)), in.Provenance)
-		if shared, err := config.ParseSharedPart(patched); err == nil && shared.Digest == in.Shared.Digest {
+		if shared, err := config.ParseSharedPart(in.Memo, patched); err == nil && shared.Digest == in.Shared.Digest {
 			in.newText = patched
 		}
 	}
@@ -63,7 +63,7 @@ func (in *installation) planNewID(text []byte) (err error) {
 		in.newText = config.WithProvenance(in.newText, in.Provenance)
 	}
 	version, _ := config.MergeParts(in.NodePart, in.Shared, in.Provenance)
-	in.next, err = config.DecodeLeniently(version, in.path, "")
+	in.next, err = config.DecodeLeniently(in.Memo, version, in.path, "")
 	return err
 }
 
@@ -134,7 +134,7 @@ func (in *installation) restoreIncludes() (merged []string, err error) {
 	text = config.RestoreIncludes(in.path, text, textfile.Decode(in.oldText))
 	f := in.next
 	if !bytes.Equal(text, in.newText) {
-		f, err = config.DecodeLeniently(text, in.path, "")
+		f, err = config.DecodeLeniently(in.Memo, text, in.path, "")
 		if err != nil {
 			return nil, err
 		}

@@ -17,13 +17,13 @@ func ReadParsableSettings(main string) ([]byte, *config.File, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("cannot read the configuration: %w", err)
 	}
-	f, err := config.DecodeLeniently(text, main, "")
+	f, err := config.DecodeLeniently(nil, text, main, "")
 	if err == nil {
 		return text, f, nil
 	}
 	text, failure := OpenLastGood(main, "").ReadSettings()
 	if failure == nil {
-		f, failure = config.DecodeLeniently(text, main, "")
+		f, failure = config.DecodeLeniently(nil, text, main, "")
 	}
 	if failure != nil {
 		return nil, nil, err
@@ -34,7 +34,7 @@ func ReadParsableSettings(main string) ([]byte, *config.File, error) {
 // OpenUpdate is like OpenDirectoryOf for a version that differs from the node's only in the named files. text replaces the
 // file main, and base is the manifest of the node's stored set. A name may be that of a directory.
 func OpenUpdate(main string, text []byte, base *Manifest, names []string) (*Directory, error) {
-	f, err := config.DecodeLeniently(text, main, "")
+	f, err := config.DecodeLeniently(nil, text, main, "")
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 
 	"quorumta/config"
 	"quorumta/internal/fileutil"
+	"quorumta/internal/memo"
 )
 
 // PreviousSuffix is appended to the name of the latest edited configuration file that a version has replaced.
@@ -33,6 +34,8 @@ const PreviousSuffix = ".before"
 type WorkingCopy struct {
 	// AfterStep, if set, is called after each change to the disk, so that tests can crash or edit there.
 	AfterStep func()
+	// Memo, if set, shares the parsed settings with the rest of the node.
+	Memo *memo.Store
 
 	// path is the absolute path of the configuration file, and dir its directory.
 	path, dir string

@@ -61,14 +61,14 @@ func (n node) version(files map[string]string) InstallOptions {
 	}
 	id, err := n.store.Add(m, func(name string) (io.ReadCloser, error) { return io.NopCloser(strings.NewReader(files[name])), nil })
 	n.must(err)
-	shared, err := config.ParseSharedPart([]byte(WithFileSetID(text, id)))
+	shared, err := config.ParseSharedPart(nil, []byte(WithFileSetID(text, id)))
 	n.must(err)
 	return InstallOptions{Shared: shared, Provenance: "a test"}
 }
 
 // runs returns the tables that the node would load now.
 func (n node) runs() map[string]string {
-	f, err := config.DecodeLeniently([]byte(n.read(MainFile)), n.path, "")
+	f, err := config.DecodeLeniently(nil, []byte(n.read(MainFile)), n.path, "")
 	n.must(err)
 	files := map[string]string{}
 	for _, need := range f.FileRefs() {
@@ -197,11 +197,11 @@ func TestIncludedFilesReachOtherNodes(t *testing.T) {
 	n.must(errors.Join(err, dir.Close()))
 	v, err := author.CurrentVersion()
 	n.must(err)
-	v.Shared, err = config.ParseSharedPart([]byte(WithFileSetID(string(v.Shared.Text), id)))
+	v.Shared, err = config.ParseSharedPart(nil, []byte(WithFileSetID(string(v.Shared.Text), id)))
 	n.must(err)
 	n.must(n.Install(v))
 	text := []byte(n.read(MainFile))
-	f, err := config.DecodeLeniently(text, n.path, "")
+	f, err := config.DecodeLeniently(nil, text, n.path, "")
 	n.must(err)
 	if len(f.Files()) != 3 || f.Digest() != v.Shared.Digest || config.Provenance(text) != v.Provenance || len(n.ReportEdits().EditedNames()) > 0 {
 		t.Errorf("the node reads %q, reports %+v and has\n%s", f.Files(), n.ReportEdits(), text)
@@ -214,7 +214,7 @@ func TestSharedSections(t *testing.T) {
 		n := newNode(t)
 		n.write(MainFile, ownText+own)
 		for _, text := range []string{"shared: [listeners]\nlisteners: [{name: common}]\n", "submit_wait: 9s\nlisteners: [{name: ignored}]\n"} {
-			shared, err := config.ParseSharedPart([]byte(text))
+			shared, err := config.ParseSharedPart(nil, []byte(text))
 			n.must(err)
 			n.must(n.Install(InstallOptions{Shared: shared, Provenance: "a test"}))
 			f, err := config.Decode([]byte(n.read(MainFile)), n.path, config.Options{})

@@ -19,6 +19,13 @@ type document struct {
 	continues bool
 }
 
+// ParseRoot returns the root of the first document in text, or nil if there is none. It does not expand includes. store
+// may be nil.
+func ParseRoot(store *memo.Store, text []byte) (*yaml.Node, error) {
+	doc, err := parseYAML(store, text)
+	return doc.root, err
+}
+
 // parseYAML parses the text of a file. The caller may modify the result.
 func parseYAML(store *memo.Store, text []byte) (document, error) {
 	shared, err := memo.CacheOf[memo.Digest, document](store).GetLarge(sha256.Sum256(text), func() (*document, error) { return decodeYAML(text) })

@@ -76,7 +76,7 @@ func (g *Validator) NewDefectsInFile(f *config.File, defects []strict.Finding) [
 	owner := NewValidator(o)
 	r := owner.newReview(triggerStart, settings{})
 	r.previous = accepted
-	installed, err := readSettings(owner.path)
+	installed, err := g.readSettings(owner.path)
 	unedited := err == nil && installed.digest == accepted.Settings
 	if last, ok := owner.lastAccepted(); ok {
 		r.previousText = last.text

@@ -68,7 +68,7 @@ func (g *Validator) loadRecord() bool {
 	if _, ok := g.lastAccepted(); ok {
 		return true
 	}
-	if s, err := readSettings(g.o.Path); err == nil {
+	if s, err := g.readSettings(g.o.Path); err == nil {
 		if r := readRecord(s.dataDir); r.describes(g.path) && (r.Node == "" || r.Node == g.o.Node) {
 			g.store = store.OpenLastGood(g.path, r.Node)
 			return true

@@ -66,9 +66,9 @@ func (g *Validator) newReview(trigger Trigger, s settings) *review {
 
 // run validates the files and then the settings. It returns an error if the settings must not be loaded.
 func (r *review) run() error {
-	declared, err := config.DecodeLeniently(r.settings.text, r.path, r.node)
+	declared, err := config.DecodeLeniently(r.validator.o.Memo, r.settings.text, r.path, r.node)
 	if err == nil && r.validator.readsEdits && r.settings.managedByPush {
-		declared, err = config.Decode(r.settings.text, r.path, config.Options{Node: r.node})
+		declared, err = config.Decode(r.settings.text, r.path, config.Options{Node: r.node, Memo: r.validator.o.Memo})
 	}
 	if err != nil {
 		return err

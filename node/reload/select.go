@@ -35,7 +35,7 @@ type startChoice struct {
 // or the last confirmed ones during a trial. try returns an error if some settings are unusable; unless choose fails,
 // the last ones that it has approved are chosen.
 func (g *Validator) choose(try func(StartSource, settings) error) (c startChoice, err error) {
-	s, err := readSettings(g.o.Path)
+	s, err := g.readSettings(g.o.Path)
 	if applied, edited := g.withoutUnappliedEdits(s); edited && try(SourceFile, applied) == nil {
 		c.substitute = applied.text
 		s = applied
@@ -82,13 +82,13 @@ func (g *Validator) withoutUnappliedEdits(s settings) (applied settings, edited 
 	if !ok || !accepted.managedByPush || !accepted.hasPushedFiles || accepted.dataDir != s.dataDir {
 		return s, false
 	}
-	own, shared, err := config.SplitFile(g.o.Path, s.text)
-	_, version, secondErr := config.SplitFile(g.o.Path, accepted.text)
+	own, shared, err := config.SplitFile(g.o.Memo, g.o.Path, s.text)
+	_, version, secondErr := config.SplitFile(g.o.Memo, g.o.Path, accepted.text)
 	if err != nil || secondErr != nil || shared.Digest == version.Digest {
 		return s, false
 	}
 	text, _ := config.MergeParts(own, version, cmp.Or(config.Provenance(accepted.text), "the last accepted configuration"))
-	applied, err = parseSettings(g.o.Path, text)
+	applied, err = g.parseSettings(g.o.Path, text)
 	return applied, err == nil
 }
 
@@ -126,7 +126,7 @@ func (g *Validator) PredictStart() (p StartPrediction) {
 	defer g.mu.Unlock()
 	s, err := g.selectLocked(false)
 	if accepted, ok := g.lastAccepted(); ok && err == nil {
-		if previous, failure := config.Decode(accepted.text, g.o.Path, config.Options{Node: g.o.Node}); failure == nil {
+		if previous, failure := config.Decode(accepted.text, g.o.Path, config.Options{Node: g.o.Node, Memo: g.o.Memo}); failure == nil {
 			err = checkIdentity(s.File, previous)
 		}
 	}

@@ -22,21 +22,21 @@ type settings struct {
 }
 
 // readSettings reads the configuration file at path.
-func readSettings(path string) (settings, error) {
+func (g *Validator) readSettings(path string) (settings, error) {
 	text, err := textfile.Read(path)
 	if err != nil {
 		return settings{}, fmt.Errorf("cannot read the configuration: %w", err)
 	}
-	return parseSettings(path, text)
+	return g.parseSettings(path, text)
 }
 
 // parseSettings parses text as the content of the file at path. It validates only the syntax.
-func parseSettings(path string, text []byte) (settings, error) {
-	f, err := config.DecodeLeniently(text, path, "") // reports errors as loading does
+func (g *Validator) parseSettings(path string, text []byte) (settings, error) {
+	f, err := config.DecodeLeniently(g.o.Memo, text, path, "") // reports errors as loading does
 	if err != nil {
 		return settings{}, err
 	}
-	own, shared, err := config.SplitFile(path, text)
+	own, shared, err := config.SplitFile(g.o.Memo, path, text)
 	if err != nil {
 		return settings{}, err
 	}
@@ -44,7 +44,7 @@ func parseSettings(path string, text []byte) (settings, error) {
 		text: text, expandedText: text, digest: own.Digest + shared.Digest, dataDir: f.DataDir,
 		externallyManaged: f.Cluster.ManagedBy == "files", managedByPush: f.Cluster.ManagedBy == "push", hasPushedFiles: f.PushedFiles != "",
 	}
-	if config.HasIncludes(text) {
+	if config.HasIncludes(g.o.Memo, text) {
 		s.expandedText, _ = config.MergeParts(own, shared, cmp.Or(config.Provenance(text), "the last accepted configuration"))
 	}
 	return s, nil

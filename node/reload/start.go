@@ -125,7 +125,7 @@ func (g *Validator) lastAccepted() (settings, bool) {
 	if err != nil {
 		return settings{}, false
 	}
-	s, err := parseSettings(g.o.Path, text)
+	s, err := g.parseSettings(g.o.Path, text)
 	if err != nil || readRecord(s.dataDir).Settings != s.digest {
 		return settings{}, false
 	}

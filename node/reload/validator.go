@@ -173,9 +173,9 @@ func (g *Validator) settingsFor(trigger Trigger, text []byte) (settings, error) 
 	case trigger == TriggerPoll:
 		return g.current.settings.withoutIncludes(), nil
 	case text != nil:
-		return parseSettings(g.o.Path, text)
+		return g.parseSettings(g.o.Path, text)
 	}
-	return readSettings(g.o.Path)
+	return g.readSettings(g.o.Path)
 }
 
 // IneffectiveLines returns the new defects in the tables that the latest Reload has loaded nevertheless.
@@ -198,7 +198,7 @@ func (g *Validator) RejectsTable(name string) bool {
 func (g *Validator) Hazards(previous *config.File, path string) []api.Question {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	s, err := readSettings(path)
+	s, err := g.readSettings(path)
 	if err != nil {
 		return api.NewQuestions("", err.Error())
 	}

@@ -110,7 +110,7 @@ func (g *Validator) RejectsSettings() bool {
 
 // hasEditedSettings reports whether the configuration file differs from the accepted settings.
 func (g *Validator) hasEditedSettings() bool {
-	s, err := readSettings(g.o.Path)
+	s, err := g.readSettings(g.o.Path)
 	return err != nil || s.digest != g.accepted.Settings
 }
 
@@ -256,8 +256,8 @@ func (g *Validator) startFileStamps() map[string]string {
 	accepted, _ := config.LastGoodPaths(g.path, g.o.Node)
 	stamps := map[string]string{g.path: stampOf(g.path), accepted: stampOf(accepted)}
 	refs := g.running.FileRefs()
-	if s, err := readSettings(g.o.Path); err == nil {
-		if f, err := config.DecodeLeniently(s.text, g.o.Path, g.o.Node); err == nil {
+	if s, err := g.readSettings(g.o.Path); err == nil {
+		if f, err := config.DecodeLeniently(g.o.Memo, s.text, g.o.Path, g.o.Node); err == nil {
 			refs = append(refs, f.FileRefs()...)
 		}
 	}

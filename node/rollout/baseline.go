@@ -99,7 +99,7 @@ func (r *Manager) findBaseline(ctx context.Context, next config.Part) (baseline,
 			return b, nil
 		}
 		if own, err := r.snapshot(q); err == nil {
-			shared, err := config.ParseCached(r.o.Memo, own.Text)
+			shared, err := config.ParseSharedPart(r.o.Memo, own.Text)
 			return baseline{Part: shared, runningDigest: own.RunningDigest, local: true}, err
 		}
 	}
@@ -107,7 +107,7 @@ func (r *Manager) findBaseline(ctx context.Context, next config.Part) (baseline,
 	if err != nil {
 		return baseline{}, err
 	}
-	shared, err := config.ParseCached(r.o.Memo, text)
+	shared, err := config.ParseSharedPart(r.o.Memo, text)
 	return baseline{Part: shared, runningDigest: shared.Digest, local: true}, err
 }
 
@@ -132,7 +132,7 @@ func (r *Manager) fetchSnapshot(ctx context.Context, q snapshotRequest) (baselin
 	if best.Text == nil {
 		return baseline{}, cluster.ErrNoContent
 	}
-	shared, err := config.ParseCached(r.o.Memo, best.Text)
+	shared, err := config.ParseSharedPart(r.o.Memo, best.Text)
 	if err != nil {
 		return baseline{}, err
 	}

@@ -48,7 +48,7 @@ func readFallback(path string) (*fallback, error) {
 	if m == nil {
 		return nil, nil // an administrator's own file
 	}
-	confirmed, err := config.ParseSharedPart(text[len(m[0]):])
+	confirmed, err := config.ParseSharedPart(nil, text[len(m[0]):])
 	if err != nil {
 		return nil, fmt.Errorf("%s is damaged (%w); delete it", path+FallbackSuffix, err)
 	}
@@ -62,7 +62,7 @@ func LastConfirmedIfOnTrial(path string, text []byte) ([]byte, error) {
 	if f == nil {
 		return nil, err
 	}
-	node, shared, err := config.SplitFile(path, text)
+	node, shared, err := config.SplitFile(nil, path, text)
 	if err != nil || shared.Digest != f.trialDigest {
 		return nil, nil // an administrator has edited the file; loading it reports any error
 	}

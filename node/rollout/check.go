@@ -21,7 +21,7 @@ func (r *Manager) checkLocally(ctx context.Context, c checkRequest) (out checkRe
 	if err := r.refuseInFileMode(); err != nil {
 		return out, err
 	}
-	shared, err := config.ParseCached(r.o.Memo, c.Text)
+	shared, err := config.ParseSharedPart(r.o.Memo, c.Text)
 	if err == nil {
 		err = r.fetchFiles(ctx, shared.FileSetID)
 	}
@@ -30,7 +30,7 @@ func (r *Manager) checkLocally(ctx context.Context, c checkRequest) (out checkRe
 	}
 	r.writeMu.Lock()
 	defer r.writeMu.Unlock()
-	node, current, err := config.ReadParts(r.o.File)
+	node, current, err := config.ReadParts(r.o.Memo, r.o.File)
 	if c.Author != r.o.Node.Name() {
 		node, current, err = r.readAccepted()
 	}

@@ -16,7 +16,7 @@ import (
 // CompleteCheckout adds the cluster's secrets to the uploaded files of a checkout. Neither their content nor their
 // checksums leave the node.
 func (r *Manager) CompleteCheckout(ctx context.Context, q api.CheckoutRequest) (*api.CompletedCheckout, error) {
-	_, shared, err := splitPushed([]byte(q.Text))
+	_, shared, err := r.splitPushed([]byte(q.Text))
 	if err != nil {
 		return nil, err
 	}

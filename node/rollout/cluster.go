@@ -111,7 +111,7 @@ func (r *Manager) leaderVersion(ctx context.Context) uint64 {
 
 // storeConfig stores text as the configuration x, which follows the one with the number before.
 func (r *Manager) storeConfig(ctx context.Context, x control.Item, text []byte, previousNumber uint64) error {
-	shared, err := config.ParseCached(r.o.Memo, text)
+	shared, err := config.ParseSharedPart(r.o.Memo, text)
 	if err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func (r *Manager) loadItem(ctx context.Context, x control.Item) (config.Part, er
 	if err != nil {
 		return config.Part{}, err
 	}
-	return config.ParseCached(r.o.Memo, content)
+	return config.ParseSharedPart(r.o.Memo, content)
 }
 
 // textOf returns the text of the configuration x or, if its number is 0, of the one that this node runs.

@@ -16,8 +16,8 @@ import (
 
 // splitPushed splits the text of a push into its node-specific and its shared part, and rejects a text that
 // must not be pushed.
-func splitPushed(text []byte) (node, shared config.Part, err error) {
-	node, shared, err = config.SplitText(text)
+func (r *Manager) splitPushed(text []byte) (node, shared config.Part, err error) {
+	node, shared, err = config.SplitText(r.o.Memo, text)
 	if err != nil {
 		return node, shared, err
 	}
@@ -109,7 +109,7 @@ const newConfigLabel = "new configuration"
 
 // Diff compares the text of a configuration with the one that Show selects.
 func (r *Manager) Diff(ctx context.Context, q api.DiffRequest) (*api.ConfigurationDiff, error) {
-	node, shared, err := config.SplitText([]byte(q.Text))
+	node, shared, err := config.SplitText(r.o.Memo, []byte(q.Text))
 	if err != nil {
 		return nil, err
 	}
@@ -204,7 +204,7 @@ func (r *Manager) compare(running, text []byte) (c *Comparison, err error) {
 // Describe returns the diff from the running configuration to text, and notes on the changes that a push of
 // text would not put into effect. It fails if text cannot be pushed.
 func (r *Manager) Describe(text []byte) (diff string, caveats []string, err error) {
-	node, shared, err := splitPushed(text)
+	node, shared, err := r.splitPushed(text)
 	if err != nil {
 		return "", nil, err
 	}
@@ -224,7 +224,7 @@ func (r *Manager) Describe(text []byte) (diff string, caveats []string, err erro
 
 // load loads the shared part of text together with this node's own settings, and also returns their merged text.
 func (r *Manager) load(text []byte) (*config.File, []byte, error) {
-	shared, err := config.ParseCached(r.o.Memo, text)
+	shared, err := config.ParseSharedPart(r.o.Memo, text)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -243,7 +243,7 @@ func (r *Manager) LoadEarlier(ctx context.Context, number uint64) (*config.File,
 	var shared config.Part
 	switch {
 	case number == 0:
-		_, shared, err = config.ReadParts(r.o.File + store.PreviousSuffix)
+		_, shared, err = config.ReadParts(r.o.Memo, r.o.File+store.PreviousSuffix)
 	case err == nil:
 		shared, err = r.loadItem(ctx, x)
 	}

@@ -94,7 +94,7 @@ func (r *Manager) loadComplete(ctx context.Context, x control.Item) (config.Part
 // inspect decodes a shared part with this node's own settings. Its paths lead to the version's stored files.
 func (r *Manager) inspect(shared config.Part) (*config.File, error) {
 	text, _ := config.MergeParts(r.ownSettings(), shared, "the configuration that is being compared")
-	return config.DecodeLeniently(text, r.pushedPath(), r.o.Node.Name())
+	return config.DecodeLeniently(r.o.Memo, text, r.pushedPath(), r.o.Node.Name())
 }
 
 // Edits compares the node's directory with the version that it has applied.

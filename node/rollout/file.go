@@ -61,7 +61,7 @@ func (r *Manager) fileDiffersFromRunning() bool {
 	runningDigest := r.running.Digest
 	r.mu.Unlock()
 	if cached.digest == "" || cached.stamp != stamp {
-		_, shared, err := config.ReadParts(r.o.File)
+		_, shared, err := config.ReadParts(r.o.Memo, r.o.File)
 		if err != nil {
 			return true
 		}

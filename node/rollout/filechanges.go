@@ -16,7 +16,7 @@ import (
 
 // fileNames returns the paths of the files of the configuration with this text. A witness does not know them.
 func (r *Manager) fileNames(ctx context.Context, text []byte) (names []string, err error) {
-	shared, err := config.ParseCached(r.o.Memo, text)
+	shared, err := config.ParseSharedPart(r.o.Memo, text)
 	if err != nil || r.o.Witness || r.fetchFiles(ctx, shared.FileSetID) != nil {
 		return nil, nil // the settings can still be shown
 	}
@@ -32,7 +32,7 @@ func (r *Manager) fileNames(ctx context.Context, text []byte) (names []string, e
 
 // diffFiles describes how the files of after differ from those of the configuration with the text before.
 func (r *Manager) diffFiles(ctx context.Context, before []byte, after config.Part) (string, error) {
-	old, err := config.ParseCached(r.o.Memo, before)
+	old, err := config.ParseSharedPart(r.o.Memo, before)
 	if err != nil || old.FileSetID == after.FileSetID {
 		return "", err
 	}

@@ -85,7 +85,7 @@ func (r *Manager) Stage(q api.StageRequest) (*api.StageResponse, error) {
 	if err != nil {
 		return nil, err
 	}
-	own, err := config.DecodeLeniently(r.ownSettings().Text, r.o.File, r.o.Node.Name())
+	own, err := config.DecodeLeniently(r.o.Memo, r.ownSettings().Text, r.o.File, r.o.Node.Name())
 	if err == nil {
 		err = m.RejectKeysOf(own)
 	}
@@ -113,7 +113,7 @@ func (r *Manager) checkFilesPushable(shared config.Part) error {
 	if shared.FileSetID == "" {
 		return nil
 	}
-	f, err := config.DecodeLeniently(shared.Text, r.pushedPath(), "")
+	f, err := config.DecodeLeniently(r.o.Memo, shared.Text, r.pushedPath(), "")
 	if err != nil {
 		return err
 	}
@@ -244,7 +244,7 @@ func (r *Manager) maintainFiles(ctx context.Context) error {
 	}
 	ids = append(ids, r.directory.FileSetIDs()...)
 	for _, suffix := range []string{"", store.PreviousSuffix, FallbackSuffix} {
-		_, shared, err := config.ReadParts(r.o.File + suffix)
+		_, shared, err := config.ReadParts(r.o.Memo, r.o.File+suffix)
 		if err != nil && suffix == "" {
 			return errors.Join(errs...) // the file is being edited
 		}

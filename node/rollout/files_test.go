@@ -189,7 +189,7 @@ func TestUpkeepRepairsAndPrunes(t *testing.T) {
 		n, late := c.nodes[0], c.nodes[2]
 		late.crash()
 		for i := range retainedConfigs + 3 {
-			shared, err := config.ParseSharedPart([]byte(n.prepare(3*i + 1)))
+			shared, err := config.ParseSharedPart(nil, []byte(n.prepare(3*i+1)))
 			x := control.Item{Name: configItem, Label: shared.Digest, By: "ann"}
 			if err := errors.Join(err, n.storeConfig(t.Context(), x, shared.Text, n.history().newest.Number)); err != nil {
 				t.Fatal(err)
@@ -231,7 +231,7 @@ func TestChangedFilesMarkTheirSettings(t *testing.T) {
 		const settings = "routers: [{name: a, redirect: {files: [aliases]}}]\ndkim: [{name: d, key: '\"dkim/\" + from.domain + \".key\"'}]\n"
 		load := func(c int) (*config.File, []byte) {
 			text := []byte(n.prepare(c) + settings)
-			f, err := config.DecodeLeniently(text, n.file, "")
+			f, err := config.DecodeLeniently(nil, text, n.file, "")
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -166,7 +166,7 @@ func (n *fakeNode) load(text []byte) (string, error) {
 	if !stored {
 		text, _ = os.ReadFile(n.file) // Parse reports the error
 	}
-	shared, err := config.ParseSharedPart(text)
+	shared, err := config.ParseSharedPart(nil, text)
 	if err != nil {
 		return "", err
 	}

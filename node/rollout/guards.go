@@ -109,7 +109,7 @@ func (r *Manager) addHazards(out *checkResponse, nodePart, current, shared confi
 		text = []byte(state.Text) // a reload may already have activated the change
 	}
 	var previous *config.File
-	if version, err := config.ParseCached(r.o.Memo, text); err == nil && version.FileSetID != "" {
+	if version, err := config.ParseSharedPart(r.o.Memo, text); err == nil && version.FileSetID != "" {
 		previous, err = r.inspect(version)
 		if err != nil {
 			return err

@@ -97,7 +97,7 @@ func (r *Manager) findEdits() edits {
 		}
 	}
 	text, _ := textfile.Read(r.o.File)
-	f, err := config.DecodeLeniently(text, r.o.File, r.o.Node.Name())
+	f, err := config.DecodeLeniently(r.o.Memo, text, r.o.File, r.o.Node.Name())
 	if err != nil {
 		return found // the main file or an included one is among them
 	}

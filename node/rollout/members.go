@@ -37,7 +37,7 @@ func (r *Manager) updateMembers(previous, m control.Map) {
 	r.writeMu.Lock()
 	defer r.writeMu.Unlock()
 	text, _ := textfile.Read(r.o.File) // the start check reports a file that is unreadable or invalid
-	f, _ := config.DecodeLeniently(text, r.o.File, r.o.Node.Name())
+	f, _ := config.DecodeLeniently(r.o.Memo, text, r.o.File, r.o.Node.Name())
 	if f == nil && r.o.Loaded != nil {
 		f = r.o.Loaded()
 	}
@@ -88,7 +88,7 @@ func updatedMembers(configured map[string]string, self string, previous, m contr
 // count as an edit that has yet to be loaded. It requires r.writeMu.
 func (r *Manager) writeMembersLocked(members map[string]string) error {
 	stampBefore, _ := fileutil.ReadStamp(r.o.File) // ReadParts reports the error
-	before, _, err := config.ReadParts(r.o.File)
+	before, _, err := config.ReadParts(r.o.Memo, r.o.File)
 	if err != nil {
 		return err
 	}
@@ -96,7 +96,7 @@ func (r *Manager) writeMembersLocked(members map[string]string) error {
 		return err
 	}
 	stamp, _ := fileutil.ReadStamp(r.o.File)
-	after, _, err := config.ReadParts(r.o.File)
+	after, _, err := config.ReadParts(r.o.Memo, r.o.File)
 	if err != nil {
 		return err
 	}

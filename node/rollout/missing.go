@@ -75,7 +75,7 @@ func planRestore(f *config.File, items []control.Item, contents [][]byte) (resto
 	if err != nil {
 		return restorePlan{}, err
 	}
-	shared, err := config.ParseSharedPart(text)
+	shared, err := config.ParseSharedPart(nil, text)
 	return restorePlan{Shared: &shared}, err
 }
 
@@ -84,7 +84,7 @@ const restoredSource = "the configuration in the backup"
 
 // loadRestored validates a stored version together with the node-specific settings of f.
 func loadRestored(f *config.File, shared config.Part) (*config.File, error) {
-	node, _, err := config.ReadParts(f.Path())
+	node, _, err := config.ReadParts(f.Memo(), f.Path())
 	if err != nil {
 		return nil, err
 	}

@@ -152,7 +152,7 @@ var pushTimePattern = regexp.MustCompile(`(?m)^#.* as the cluster has it: config
 // been written to it. It serves a node that has lost its data directory: the saved copy shows that pushes have
 // reached the file, and the file is no version that is known to precede the newest.
 func editedAfterPush(path, digest string, h *history) bool {
-	_, before, err := config.ReadParts(path + store.PreviousSuffix)
+	_, before, err := config.ReadParts(nil, path+store.PreviousSuffix)
 	if err != nil || before.Digest == digest || slices.ContainsFunc(h.configs, func(x control.Item) bool { return x.Label == digest }) {
 		return false
 	}

@@ -33,7 +33,7 @@ func TestIgnoredSettingsAreThoseThatDifferFromRunning(t *testing.T) {
 			n := newFakeCluster(t, 1).nodes[0]
 			n.writeFile(x.reloaded + sharedText(0))
 			n.RecordLoaded(n.runningDigest(), strings.Fields(x.restart))
-			node, _, err := config.SplitText([]byte(x.pushed))
+			node, _, err := config.SplitText(nil, []byte(x.pushed))
 			if err != nil {
 				t.Fatal(err)
 			}

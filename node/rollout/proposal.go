@@ -28,7 +28,7 @@ type Proposal struct {
 
 // Propose compares the text of this node's configuration with the current one, without loading either.
 func (r *Manager) Propose(ctx context.Context, text []byte) (*Proposal, error) {
-	node, shared, err := splitPushed(text)
+	node, shared, err := r.splitPushed(text)
 	if err != nil {
 		return nil, err
 	}

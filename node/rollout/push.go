@@ -173,7 +173,7 @@ func (r *Manager) Push(ctx context.Context, q api.PushRequest) (*api.PushRespons
 // requestedConfig returns the node-specific and the shared part of the configuration that q asks for.
 func (r *Manager) requestedConfig(ctx context.Context, h *history, q *api.PushRequest) (node, shared config.Part, err error) {
 	if q.Number == 0 {
-		return splitPushed([]byte(q.Text))
+		return r.splitPushed([]byte(q.Text))
 	}
 	x, err := h.find(q.Number)
 	if err != nil {

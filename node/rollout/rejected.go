@@ -32,10 +32,10 @@ func (r *Manager) isRejected() bool { return r.o.Validator != nil && r.o.Validat
 func (r *Manager) readLoaded() (own, shared config.Part, err error) {
 	if r.o.Validator != nil {
 		if text := r.o.Validator.Substitute(); text != nil {
-			return config.SplitCached(r.o.Memo, r.o.File, text)
+			return config.SplitFile(r.o.Memo, r.o.File, text)
 		}
 	}
-	return config.ReadParts(r.o.File)
+	return config.ReadParts(r.o.Memo, r.o.File)
 }
 
 // loadedParts returns the parts of the running configuration.
@@ -48,7 +48,7 @@ func (r *Manager) loadedParts() (own, shared config.Part) {
 // readAccepted returns the parts of the file or, if that is rejected, those of the running configuration.
 func (r *Manager) readAccepted() (own, shared config.Part, err error) {
 	if !r.isRejected() {
-		return config.ReadParts(r.o.File)
+		return config.ReadParts(r.o.Memo, r.o.File)
 	}
 	own, shared = r.loadedParts()
 	return own, shared, nil
@@ -65,14 +65,14 @@ func (r *Manager) canKeepEdits(version config.Part) bool {
 	if err != nil || !store.HasFileSetID(text) {
 		return false
 	}
-	_, edited, err := config.SplitCached(r.o.Memo, r.o.File, text)
+	_, edited, err := config.SplitFile(r.o.Memo, r.o.File, text)
 	return err != nil || edited.SettingsDigest != version.SettingsDigest
 }
 
 // installFilesLocked installs a version with KeepEdits. The node goes on with its running settings.
 func (r *Manager) installFilesLocked(ctx context.Context, v store.InstallOptions) error {
 	own, running := r.loadedParts()
-	shared, err := config.ParseCached(r.o.Memo, []byte(store.WithFileSetID(string(running.Text), v.Shared.FileSetID)))
+	shared, err := config.ParseSharedPart(r.o.Memo, []byte(store.WithFileSetID(string(running.Text), v.Shared.FileSetID)))
 	if err != nil {
 		return err
 	}
@@ -89,7 +89,7 @@ func (r *Manager) installFilesLocked(ctx context.Context, v store.InstallOptions
 // in the file, because a forced reload may follow, but are loaded only if the version needs them.
 func (r *Manager) installOverRejectedLocked(ctx context.Context, v store.InstallOptions) error {
 	own, running := r.loadedParts()
-	edited, _, err := config.ReadParts(r.o.File)
+	edited, _, err := config.ReadParts(r.o.Memo, r.o.File)
 	if err != nil || len(edited.Text) == 0 {
 		loaded, _ := config.MergeParts(own, running, fallbackProvenance)
 		path, err := filepath.Abs(r.o.File)

@@ -40,7 +40,7 @@ func TestTableJobKeepsTheVersionsOfTheSettings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newFakeCluster(t, 1).nodes[0]
 		add := func(settings, files int) uint64 { // the node never loads these versions, whose files do not exist
-			shared, err := config.ParseSharedPart([]byte(store.WithFileSetID(sharedText(settings), fmt.Sprintf("f%031x", files))))
+			shared, err := config.ParseSharedPart(nil, []byte(store.WithFileSetID(sharedText(settings), fmt.Sprintf("f%031x", files))))
 			x := control.Item{Name: configItem, Label: shared.Digest, By: "ann"}
 			if err := errors.Join(err, n.storeConfig(t.Context(), x, shared.Text, n.history().newest.Number)); err != nil {
 				t.Fatal(err)

@@ -178,6 +178,7 @@ func (r *Manager) readStarted(digest string) error {
 func (r *Manager) register() {
 	r.files = store.NewFileSets(config.PushedFilesDir(r.o.File))
 	r.directory = store.OpenWorkingCopy(r.o.File, r.files)
+	r.directory.Memo = r.o.Memo
 	store.MethodFetchFile.Handle(rpc.RegistryFor(r.o.Node), r.serveFiles)
 	methodCheck.Handle(rpc.RegistryFor(r.o.Node), r.checkLocally)
 	methodState.Handle(rpc.RegistryFor(r.o.Node), r.serveState)

@@ -52,7 +52,7 @@ func (r *Manager) currentVersion(ctx context.Context, h *history) (config.Part, 
 	if err != nil {
 		return config.Part{}, err
 	}
-	return config.ParseCached(r.o.Memo, text)
+	return config.ParseSharedPart(r.o.Memo, text)
 }
 
 // compareUsers returns how a version changes the credentials. It needs a full node.
@@ -196,5 +196,5 @@ func (r *Manager) keepUsers(ctx context.Context, h *history, shared config.Part)
 	if err != nil {
 		return shared, fmt.Errorf("cannot keep the current users: %w", err)
 	}
-	return config.ParseCached(r.o.Memo, []byte(store.WithFileSetID(string(shared.Text), merged)))
+	return config.ParseSharedPart(r.o.Memo, []byte(store.WithFileSetID(string(shared.Text), merged)))
 }

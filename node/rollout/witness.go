@@ -30,7 +30,7 @@ func (r *Manager) pushTargets() []health.NodeStatus {
 func (r *Manager) dropSecrets(ctx context.Context) error {
 	r.writeMu.Lock()
 	defer r.writeMu.Unlock()
-	node, shared, err := config.ReadParts(r.o.File)
+	node, shared, err := config.ReadParts(r.o.Memo, r.o.File)
 	if err != nil {
 		return err
 	}
@@ -44,7 +44,7 @@ func (r *Manager) dropSecrets(ctx context.Context) error {
 		}
 		return nil
 	}
-	if _, saved, err := config.ReadParts(r.o.File + store.PreviousSuffix); err == nil {
+	if _, saved, err := config.ReadParts(r.o.Memo, r.o.File+store.PreviousSuffix); err == nil {
 		if old, _ := saved.Secrets(); len(old) > 0 {
 			if err := os.Remove(r.o.File + store.PreviousSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err

@@ -277,7 +277,7 @@ func (j admittedNode) writeConfig(n Node, hostname, path string) error {
 		l.Address = n.listenerAddress(l.Address, i)
 		listeners = append(listeners, l)
 	}
-	shared, err := config.DecodeLeniently([]byte(p.Shared), path, n.Name)
+	shared, err := config.DecodeLeniently(nil, []byte(p.Shared), path, n.Name)
 	if err != nil {
 		return err
 	}

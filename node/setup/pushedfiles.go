@@ -49,7 +49,7 @@ func LoadWithoutPushedFiles(path string) (*config.File, error) {
 // inspectIfIncomplete returns the configuration at path if its pushed files are missing, and otherwise nil.
 func inspectIfIncomplete(path string) *config.File {
 	text, _ := textfile.Read(path) // loading the file reports errors
-	if f, _ := config.DecodeLeniently(text, path, ""); f != nil && LacksPushedFiles(f) {
+	if f, _ := config.DecodeLeniently(nil, text, path, ""); f != nil && LacksPushedFiles(f) {
 		return f
 	}
 	return nil

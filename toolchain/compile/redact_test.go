@@ -66,7 +66,7 @@ func TestConcealAliases(t *testing.T) {
 		if err != nil || string(displayed) != want {
 			t.Errorf("got %v\n%s\nwant\n%s", err, displayed, want)
 		}
-		shared, err := config.ParseSharedPart([]byte(routers))
+		shared, err := config.ParseSharedPart(nil, []byte(routers))
 		if err != nil {
 			t.Fatal(err)
 		}

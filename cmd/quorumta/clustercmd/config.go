@@ -113,7 +113,7 @@ func parseConfirm(text string) (int64, error) {
 // readConfig reads a configuration file. text is the form to send to a node: the shared part, so that positions
 // in errors refer to it, followed by the node-specific part, so that the node can name changes to it.
 func readConfig(path string) (text string, shared config.Part, err error) {
-	node, shared, err := config.ReadParts(path)
+	node, shared, err := config.ReadParts(nil, path)
 	return string(shared.Text) + string(node.Text), shared, err
 }
 

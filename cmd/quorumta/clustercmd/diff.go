@@ -38,7 +38,7 @@ func (c *diffCmd) Run(ctx context.Context, s cli.Streams) error {
 		return err
 	}
 	text := q.Text
-	pushed, err := config.ParseSharedPart([]byte(text)) // unlike shared, it names the uploaded files
+	pushed, err := config.ParseSharedPart(nil, []byte(text)) // unlike shared, it names the uploaded files
 	if err != nil {
 		return err
 	}

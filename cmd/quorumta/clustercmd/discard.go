@@ -45,7 +45,7 @@ func isStopped(ctx context.Context, node config.Location) bool {
 // discardOffline sets aside the edits around the configuration file mainPath while its node is down.
 func (c *ApplyCommand) discardOffline(mainPath string, s cli.Streams) error {
 	text, _ := textfile.Read(mainPath) // an unreadable file is discarded too
-	if f, err := config.DecodeLeniently(text, mainPath, ""); err == nil && f.Cluster.ManagedBy == "files" {
+	if f, err := config.DecodeLeniently(nil, text, mainPath, ""); err == nil && f.Cluster.ManagedBy == "files" {
 		return errors.New("this node is managed by its files (cluster.managed_by: files); deploy the correct ones")
 	}
 	if err := becomeWriterOf(mainPath); err != nil {

@@ -91,11 +91,11 @@ func planUpdate(mainPath string, files []string, state *config.DirectoryState) (
 		u.text, u.shared, err = readConfig(mainPath)
 		return u, err
 	}
-	own, _, err := config.SplitFile(mainPath, text)
+	own, _, err := config.SplitFile(nil, mainPath, text)
 	if err != nil {
 		return u, err
 	}
-	u.shared, err = config.ParseSharedPart([]byte(state.Text))
+	u.shared, err = config.ParseSharedPart(nil, []byte(state.Text))
 	if err != nil {
 		return u, err
 	}
@@ -106,10 +106,10 @@ func planUpdate(mainPath string, files []string, state *config.DirectoryState) (
 
 // checkPasswords returns an error if the update has a password that may belong to the unapplied edits of the settings.
 func (u update) checkPasswords(mainPath string) error {
-	if _, edited, err := config.ReadParts(mainPath); err == nil && edited.SettingsDigest == u.shared.SettingsDigest {
+	if _, edited, err := config.ReadParts(nil, mainPath); err == nil && edited.SettingsDigest == u.shared.SettingsDigest {
 		return nil
 	}
-	applied, err := config.DecodeLeniently(u.shared.Text, mainPath, "")
+	applied, err := config.DecodeLeniently(nil, u.shared.Text, mainPath, "")
 	if err != nil {
 		return err
 	}

@@ -58,7 +58,7 @@ func (b Base) Check() error {
 	if err != nil {
 		return err
 	}
-	_, shared, err := config.SplitFile(b.mainPath, text)
+	_, shared, err := config.SplitFile(nil, b.mainPath, text)
 	switch source := config.Provenance(text); {
 	case err != nil:
 		return err

@@ -325,7 +325,7 @@ func (c *dkimRemoveCmd) commitRemoval(ctx context.Context, s cli.Streams, d *dra
 
 // discardIfUnused marks a file with a relative path as obsolete, unless the draft's text may still refer to it.
 func (d *draft) discardIfUnused(name string) {
-	f, err := config.DecodeLeniently(d.text, d.file.Path(), "")
+	f, err := config.DecodeLeniently(nil, d.text, d.file.Path(), "")
 	if err == nil && filepath.IsLocal(name) && !slices.ContainsFunc(f.FileRefs(), func(n config.FileRef) bool {
 		written := filepath.Clean(n.ConfiguredPath)
 		return written == name || written == "." || strings.HasPrefix(name, written+"/") || n.Path == filepath.Join(filepath.Dir(f.Path()), name)

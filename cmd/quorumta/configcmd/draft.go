@@ -65,7 +65,7 @@ func (c SourceFlags) read() (d *draft, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the configuration: %w", err)
 	}
-	d.file, err = config.DecodeLeniently(d.text, path, "")
+	d.file, err = config.DecodeLeniently(nil, d.text, path, "")
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +108,7 @@ func (c SourceFlags) editWith(ctx context.Context, policy editPolicy) (*draft, e
 	d.client = client
 	d.status = status
 	if !isStandalone(d.file, status) {
-		nodePart, shared, err := config.ReadParts(d.file.Path())
+		nodePart, shared, err := config.ReadParts(nil, d.file.Path())
 		if err != nil {
 			d.close()
 			return nil, err

@@ -35,7 +35,7 @@ func (c *ExportCommand) Run(ctx context.Context, s cli.Streams, findDefects Defe
 		return err
 	}
 	defer d.close()
-	nodePart, shared, err := config.ReadParts(d.file.Path())
+	nodePart, shared, err := config.ReadParts(nil, d.file.Path())
 	if err != nil {
 		return err
 	}

@@ -21,7 +21,7 @@ import (
 // writeInPlace writes the draft to its directory, and reloads the node if there is one. It restores the files if
 // that fails.
 func (d *draft) writeInPlace(ctx context.Context, w io.Writer) error {
-	if _, err := config.DecodeLeniently(d.text, d.file.Path(), ""); err != nil {
+	if _, err := config.DecodeLeniently(nil, d.text, d.file.Path(), ""); err != nil {
 		return fmt.Errorf("nothing was changed, because the result would be invalid: %w", err)
 	}
 	mainPath := filepath.Base(d.file.Path())

@@ -199,7 +199,7 @@ func (d *draft) unversionedFiles() map[string][]byte {
 
 // send pushes the draft's text with these changed files, as the successor of the configuration with the number after.
 func (d *draft) send(ctx context.Context, changed map[string][]byte, after uint64) (*api.PushResponse, error) {
-	_, shared, err := config.SplitText(d.text)
+	_, shared, err := config.SplitText(nil, d.text)
 	if err != nil {
 		return nil, err
 	}

@@ -224,7 +224,7 @@ func inspectConfig(path string) (*config.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return config.DecodeLeniently(text, path, "")
+	return config.DecodeLeniently(nil, text, path, "")
 }
 
 // usageErrorf formats an error in the command line.

@@ -18,7 +18,7 @@ import (
 // clients that log in.
 func warnOfGeneratedCertificate(w io.Writer, path string) {
 	text, _ := textfile.Read(path) // starting the node reports errors
-	f, _ := config.DecodeLeniently(text, path, "")
+	f, _ := config.DecodeLeniently(nil, text, path, "")
 	if f == nil || !slices.ContainsFunc(f.Listeners, func(l value.Listener) bool { return len(l.Logins) > 0 && l.Certificate == "" }) {
 		return
 	}
@@ -57,7 +57,7 @@ func (c *Command) coverFloatingAddresses(requested *setup.MailCertificate, route
 // warnOfMissingClientCAs warns if the node with the configuration at path has joined without the tls.clients that it needs.
 func warnOfMissingClientCAs(w io.Writer, path string) {
 	text, _ := textfile.Read(path) // starting the node reports errors
-	f, _ := config.DecodeLeniently(text, path, "")
+	f, _ := config.DecodeLeniently(nil, text, path, "")
 	if f == nil {
 		return
 	}

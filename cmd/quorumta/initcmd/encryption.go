@@ -17,7 +17,7 @@ func warnOfMissingKeys(ctx context.Context, w io.Writer, path string) {
 	if err != nil {
 		return
 	}
-	f, _ := config.DecodeLeniently(text, path, "") // the node reports errors when it starts
+	f, _ := config.DecodeLeniently(nil, text, path, "") // the node reports errors when it starts
 	if f == nil {
 		return
 	}

@@ -212,7 +212,7 @@ func (c *Command) printNextSteps(w, out io.Writer, records []string) {
 // and the node is running. Otherwise it explains what is missing.
 func (c *Command) certifyJoinedNode(ctx context.Context, w io.Writer, path string) (changed bool, err error) {
 	text, _ := textfile.Read(path) // starting the node reports errors
-	f, _ := config.DecodeLeniently(text, path, "")
+	f, _ := config.DecodeLeniently(nil, text, path, "")
 	if f == nil {
 		return false, nil
 	}

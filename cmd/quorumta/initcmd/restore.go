@@ -112,7 +112,7 @@ func (r *restoreRun) inspect(name string) (*config.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return config.DecodeLeniently(text, r.path(name), "")
+	return config.DecodeLeniently(nil, text, r.path(name), "")
 }
 
 // planMachine chooses the node's names, address and directories. A standalone node keeps its names. A member of a

@@ -31,7 +31,7 @@ func (r *release) inspectInstalled() (*config.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return config.DecodeLeniently(text, path, "")
+	return config.DecodeLeniently(nil, text, path, "")
 }
 
 // inspect decodes the chart's configuration as if it were in dir. The files that it names need not exist.
@@ -40,7 +40,7 @@ func (r *release) inspect(dir string) (*config.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return config.DecodeLeniently(text, filepath.Join(dir, configFile), "")
+	return config.DecodeLeniently(nil, text, filepath.Join(dir, configFile), "")
 }
 
 // writeConfig copies the chart's configuration and files to dir. It adds zone unless that is empty or the
