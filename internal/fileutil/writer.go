@@ -48,8 +48,12 @@ func AwaitComplete(path string, timeout time.Duration) (Stamp, error) {
 		switch {
 		case state == writeStateOpen && late:
 			return Stamp{}, fmt.Errorf("%s %w", path, ErrBeingWritten)
-		case state == writeStateClosed, late:
+		case late:
 			return stamp, nil
+		case state == writeStateClosed:
+			if after, _ := inspectWriters(path); after == stamp { // otherwise a writer has finished since the stamp was taken
+				return stamp, nil
+			}
 		case state == writeStateUnknown && !stamp.ModifiedWithin(quietPeriod, time.Now()):
 			return stamp, nil
 		}
