@@ -88,6 +88,7 @@ func (s *applicationReporter) listApplications(ctx context.Context, q *api.Appli
 			return nil, err
 		}
 	}
+	s.queue.AwaitSettledEntries(ctx)
 	stale, err := s.queue.StaleEntryShards()
 	if err != nil {
 		return nil, err

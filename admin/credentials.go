@@ -41,6 +41,7 @@ func (s *credentialManager) listCredentials(ctx context.Context, q *api.Credenti
 			return nil, err
 		}
 	}
+	s.queue.AwaitSettledEntries(ctx)
 	stale, err := s.queue.StaleEntryShards()
 	if err != nil {
 		return nil, err

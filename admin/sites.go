@@ -72,6 +72,7 @@ const (
 
 // listSites returns the destinations that match the requested name, and the mail that waits for them.
 func (s *Destinations) listSites(ctx context.Context, q *api.SitesRequest) (*api.Sites, error) {
+	s.queue.AwaitSettledEntries(ctx)
 	out := s.clusterSites(ctx, q.Name)
 	var err error
 	out.Stale, err = s.queue.StaleEntryShards()

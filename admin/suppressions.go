@@ -49,6 +49,7 @@ func (s *suppressionList) findSuppressions(ctx context.Context, f *api.Suppressi
 	if err != nil {
 		return nil, err
 	}
+	s.queue.AwaitSettledEntries(ctx)
 	if !s.queue.EntriesLoaded() {
 		return nil, queue.ErrEntriesUnknown
 	}

@@ -9,6 +9,7 @@ import (
 
 // usage returns how much of its budget each class of shared state, and each application within it, uses.
 func (s *statistics) usage(ctx context.Context, _ *struct{}) (*api.Usage, error) {
+	s.queue.AwaitSettledEntries(ctx)
 	keys, complete := s.queue.KeyUsage(ctx)
 	out := &api.Usage{Enforced: true, Complete: complete && s.queue.EntriesLoaded()}
 	for _, u := range s.queue.EntryUsage() {

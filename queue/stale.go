@@ -37,6 +37,23 @@ func (q *Queue) StaleEntryShards() ([]uint16, error) {
 	return shards, nil
 }
 
+// settleTimeout is how long AwaitSettledEntries waits.
+const settleTimeout = 2 * time.Second
+
+// AwaitSettledEntries waits briefly until StaleEntryShards is empty, because a node with a quorum is stale only for a moment
+// after its start or a change of leader. Without a quorum, it returns at once.
+func (q *Queue) AwaitSettledEntries(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
+	defer cancel()
+	lacksQuorum := func(shard uint16) bool { return !q.reachesQuorumOf(shard) }
+	for {
+		stale, _ := q.StaleEntryShards() // none if the shards are unknown
+		if len(stale) == 0 || slices.ContainsFunc(stale, lacksQuorum) || !timeutil.Sleep(ctx, 20*time.Millisecond) {
+			return
+		}
+	}
+}
+
 // AwaitEntries waits briefly for a node that has just started to load the shared entries. It returns ErrEntriesUnknown
 // if that takes longer.
 func (q *Queue) AwaitEntries(ctx context.Context) error {

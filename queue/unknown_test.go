@@ -90,11 +90,27 @@ func TestLookupWithoutQuorumDeniesNothing(t *testing.T) {
 		if !errors.Is(cursorErr, query.ErrIncomplete) {
 			t.Errorf("LatestApplicationCursors() = %v, want ErrIncomplete", cursorErr)
 		}
+		start := time.Now()
+		lone.queue.AwaitSettledEntries(t.Context())
+		if waited := time.Since(start); waited > 0 {
+			t.Errorf("AwaitSettledEntries() took %v without a quorum, want no delay", waited)
+		}
 		if stale, err := lone.queue.StaleEntryShards(); len(stale) != 1 || err != nil {
 			t.Errorf("StaleEntryShards() = %v, %v on the lone node, want the shard", stale, err)
 		}
 		if stale, err := other.queue.StaleEntryShards(); len(stale) != 0 || err != nil {
 			t.Errorf("StaleEntryShards() = %v, %v with a quorum, want none", stale, err)
+		}
+	})
+}
+
+// A node that has just got its leaders must not report a lost quorum while it loads the shared entries.
+func TestEntriesSettleAfterTheStart(t *testing.T) {
+	inWorldOf(t, []string{"n1"}, 1, func(t *testing.T, w *world) {
+		_, n := w.awaitLeader(1)
+		n.queue.AwaitSettledEntries(t.Context())
+		if stale, err := n.queue.StaleEntryShards(); len(stale) != 0 || err != nil {
+			t.Errorf("StaleEntryShards() = %v, %v, want none", stale, err)
 		}
 	})
 }
