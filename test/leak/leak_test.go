@@ -39,6 +39,7 @@ var bounded = []string{
 	"admin/stats.countsBySecond.",                       // time buckets
 	"queue/search/index.(*segmentBuilder).",             // the next segment of the index, until it is written
 	"queue/search/index.(*outcomeCounter).cacheDomains", // a cache of recent messages
+	"delivery/limit.(*deliveryLog).",                    // the deliveries of the last minute
 	"smtp.(*outageWait).awaitEvent",                     // the runtime's caches of wait records, which a large select fills
 	"runtime.systemstack",                               // reusable goroutine descriptors; goroutines have their own accounts
 }
