@@ -22,7 +22,7 @@ import (
 	"quorumta/queue/event"
 )
 
-var update = flag.Bool("update", false, "write testdata/audit.txt anew")
+var update = flag.Bool("update", false, "regenerate testdata/audit.txt")
 
 // sampleTexts holds the values of the keys that sampleOf cannot fill with their own name.
 var sampleTexts = map[string]string{"act": "hold", "zone": "UTC", "role": "look", "subject": "application"}

@@ -45,7 +45,7 @@ func (s *Server) overviewData(v *pageRequest, period string) *presenter.Overview
 // prefetchOverview warms the cache for the overview while the browser follows the redirect after a login.
 func (s *Server) prefetchOverview(r *http.Request) {
 	s.overviewData(&pageRequest{
-		Request: r.WithContext(api.WithoutAudit(r.Context())), api: s.o.ClientFor("the view", api.Permissions{Role: auth.RoleViewer}), prefetch: true,
+		Request: r.WithContext(api.WithoutAudit(r.Context())), api: s.o.ClientFor("the web UI", api.Permissions{Role: auth.RoleViewer}), prefetch: true,
 	}, api.PeriodLive)
 }
 
