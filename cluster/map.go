@@ -355,6 +355,17 @@ func (n *Node) syncMap(ctx context.Context, name string, r health.Report) {
 	}
 }
 
+// RefreshMap fetches the cluster map from the control group's leader if that responds and has a newer one.
+func (n *Node) RefreshMap(ctx context.Context) {
+	leader := n.Leader(0)
+	if leader == "" || leader == n.Name() {
+		return
+	}
+	if r, err := methodPing.Call(ctx, n.Call, leader, pingRequest{}); err == nil {
+		n.syncMap(ctx, leader, r.Report)
+	}
+}
+
 // ConfirmMap waits briefly until every member has saved a cluster map at least as new as this node's. It returns the
 // sorted names of the members that are down or have not confirmed in time. They get the map when they catch up.
 func (n *Node) ConfirmMap(ctx context.Context) (unconfirmed []string) {

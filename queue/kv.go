@@ -20,6 +20,8 @@ func newKVStore(q *Queue) *kv.Store {
 		Clock:          q.clock,
 		LeaderChecksum: q.node.LeaderChecksum,
 		ReachesQuorum:  q.reachesQuorumOf,
+		RefreshShards:  q.node.RefreshMap,
+		FormatVersion:  q.o.FormatVersion,
 		FS:             q.o.DecisionsFS,
 		File:           q.o.DecisionsFile,
 		Log:            q.o.Log,

@@ -114,7 +114,7 @@ func historyRecord(g event.Group, term uint64, ev event.Event) (state.Record, bo
 		}
 	case *event.BodyPart, *event.Renewed, *event.Swept, *event.Pruned, *event.Discarded, *event.Abandoned, *event.Suspended, *event.Audited:
 		return r, false
-	case *event.BounceCompleted, *event.TotalsCopied, *event.TotalsArchived:
+	case *event.BounceCompleted, *event.TotalsCopied, *event.TotalsArchived, *event.EntriesFenced:
 		return r, false
 	case *event.Dismissed:
 		return r, ev.Recorded

@@ -81,7 +81,7 @@ func (r *replica) apply(term uint64, e event.Entry) (err error) {
 	g := e.Groups[0]
 	if g.ID == "" || len(g.Events) == 0 ||
 		slices.Contains([]event.Kind{
-			event.KindEntrySet, event.KindEntryDeleted, event.KindAudited, event.KindTotalsCopied, event.KindTotalsArchived,
+			event.KindEntrySet, event.KindEntryDeleted, event.KindEntriesFenced, event.KindAudited, event.KindTotalsCopied, event.KindTotalsArchived,
 		}, g.Events[0].Kind()) {
 		return nil
 	}

@@ -21,7 +21,7 @@ package formatversion
 //   - 13 adds the retention of all failed mail of our own clients, and shows resent mail to its application.
 //   - 14 adds operator actions on single recipients of a message, marks blind copies, and records dismissals,
 //     the reason for a release and the outcome of an attempt whose recipients were removed. It also stores sandboxes.
-//   - 15 records why a delivery is in doubt, and what became of each recipient.
+//   - 15 records why a delivery is in doubt, and what became of each recipient. It also fences moves of shared entries.
 const Newest = 15
 
 // Released is the format version of the latest release, and the oldest at which this binary runs a cluster.
@@ -47,4 +47,6 @@ const (
 	Credentials = 15
 	// HopReroutes stores the routing overrides of next hops as shared entries. Before it, only domains can be rerouted.
 	HopReroutes = 15
+	// Fences adds EntriesFenced and EntrySet.FenceIndex. Before it, a delayed move of a shared entry cannot be stopped.
+	Fences = 15
 )

@@ -8,6 +8,9 @@ import (
 
 // RequiredVersion returns the lowest format version at which an event may be proposed.
 func RequiredVersion(e Event) int {
+	if e.Kind() == KindEntriesFenced {
+		return formatversion.Fences
+	}
 	return formatversion.Released
 }
 

@@ -50,6 +50,7 @@ const (
 	KindDismissed         Kind = 33
 	KindTotalsCopied      Kind = 34
 	KindTotalsArchived    Kind = 35
+	KindEntriesFenced     Kind = 36
 )
 
 // Event is a pointer to one of this package's event structs, such as *Accepted or *Claimed.

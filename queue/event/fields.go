@@ -248,7 +248,11 @@ func (e *EntrySet) fields(f *codec.Fields) {
 	codec.Enum(f, 6, &e.Budget, BudgetExempt)
 	codec.String(f, 7, &e.Replaces)
 	f.Time(8, &e.OriginalTime)
+	f.Uint64(9, &e.FenceIndex)
 }
+
+// fields encodes or decodes the event.
+func (*EntriesFenced) fields(*codec.Fields) {}
 
 // fields encodes or decodes the event.
 func (e *EntryDeleted) fields(f *codec.Fields) {

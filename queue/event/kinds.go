@@ -41,6 +41,7 @@ var kinds = [...]struct {
 	KindDismissed:         {"dismissed", func() Event { return new(Dismissed) }},
 	KindTotalsCopied:      {"totals_copied", func() Event { return new(TotalsCopied) }},
 	KindTotalsArchived:    {"totals_archived", func() Event { return new(TotalsArchived) }},
+	KindEntriesFenced:     {"entries_fenced", func() Event { return new(EntriesFenced) }},
 }
 
 // String returns the kind's name as operators see it, such as "accepted" or "in_doubt".
@@ -128,6 +129,9 @@ func (*EntrySet) Kind() Kind { return KindEntrySet }
 
 // Kind implements Event.
 func (*EntryDeleted) Kind() Kind { return KindEntryDeleted }
+
+// Kind implements Event.
+func (*EntriesFenced) Kind() Kind { return KindEntriesFenced }
 
 // Kind implements Event.
 func (*BounceReceived) Kind() Kind { return KindBounceReceived }

@@ -20,6 +20,9 @@ type EntrySet struct {
 	// unless the entry has this value and was written at OriginalTime, and the entry keeps that time. (Level 12.)
 	Replaces     string
 	OriginalTime time.Time
+	// FenceIndex, if not 0, makes the event stale if the shard has applied an EntriesFenced at this log index or later.
+	// It is set for an entry that moves from another shard. (Level 15.)
+	FenceIndex uint64
 }
 
 // WrittenAt returns the time of the entry that the event stores if it is applied at the given time.
@@ -51,6 +54,10 @@ type EntryDeleted struct {
 	By     string
 	Reason string
 }
+
+// EntriesFenced stops the entries that are on their way from other shards, because an operator may have changed them
+// since they were read (PROTOCOL 72). The group's ID only selects the shard. (Level 15.)
+type EntriesFenced struct{}
 
 // Size limits of a shared key-value entry, in bytes.
 const (

@@ -83,6 +83,8 @@ func AppendChange(changes []Change, at time.Time, e event.Event) []Change {
 		return append(changes, Change{Key: e.Key, Value: e.Value, At: e.WrittenAt(at), Until: e.Until, By: e.By, Reason: e.Reason})
 	case *event.EntryDeleted:
 		return append(changes, Change{Key: e.Key, At: at, isDeletion: true})
+	case *event.EntriesFenced: // no entry has the empty key, so this only advances the index
+		return append(changes, Change{At: at, isDeletion: true})
 	}
 	return changes
 }

@@ -55,37 +55,6 @@ func (b *Store) cleanUp(ctx context.Context) {
 	}
 }
 
-// moveToOwners moves entries from a shard to their owner shards. The nodes fetch the copies before the originals are
-// deleted, so that they do not miss a decision in between.
-func (b *Store) moveToOwners(ctx context.Context, shard uint16, entries []state.Entry) {
-	copiedKeys := map[uint16][]string{} // by owner
-	for _, n := range entries {
-		if owner, _ := ownerShard(b.o.Leaders.Shards(), n.Key); owner != shard && b.copyToOwner(ctx, owner, n) {
-			copiedKeys[owner] = append(copiedKeys[owner], n.Key)
-		}
-	}
-	for owner, keys := range copiedKeys {
-		b.syncAllNodes(ctx, owner)
-		for _, key := range keys {
-			b.proposeOnce(ctx, shard, &event.EntryDeleted{Key: key})
-		}
-	}
-}
-
-// copyToOwner writes an entry to its owner shard, unless it has been superseded, and reports whether the original may be
-// deleted. It tries only once, because a retry could follow a deletion of the entry and undo it.
-func (b *Store) copyToOwner(ctx context.Context, owner uint16, n state.Entry) bool {
-	if !b.syncShard(ctx, owner) {
-		return false
-	}
-	b.mu.Lock()
-	newest, _ := b.newestCommittedLocked(n.Key)
-	b.mu.Unlock()
-	// Without the exemption, a full budget would keep the entry from moving.
-	e := &event.EntrySet{Key: n.Key, Value: n.Value, Until: n.Until, By: n.By, Reason: n.Reason, Budget: event.BudgetExempt}
-	return newest != n || b.proposeOnce(ctx, owner, e)
-}
-
 // proposeOnce proposes an event, and reports whether it was applied. On failure, cleanUp finds the entry again.
 func (b *Store) proposeOnce(ctx context.Context, shard uint16, e event.Event) bool {
 	g := event.Group{ID: b.o.NewID(shard), Events: []event.Event{e}}

@@ -33,6 +33,8 @@ const (
 	quorumTimeout = time.Second
 	// maxLocalWrites limits the pending local writes of each account.
 	maxLocalWrites = 1000
+	// maxWriteRounds limits how often a write is committed, so that concurrent writers do not keep undoing each other.
+	maxWriteRounds = 3
 )
 
 // Set stores an entry, replacing any with the same key, and sets its At. It waits up to ten seconds for the commit, or
@@ -141,9 +143,29 @@ func (w *localWrite) event() event.Event {
 	return &event.EntrySet{Key: w.Key, Value: w.Value, Until: w.Until, By: w.By, Reason: w.Reason, Budget: event.BudgetOwn}
 }
 
-// propose commits a write to the owner shard. A deletion first removes the copies that have yet to move there, which
-// would otherwise stay in effect.
+// propose commits a write. If an operator changes an entry that may be moving to another shard, it then stops the move,
+// and repeats the write if the move has undone it.
 func (b *Store) propose(ctx context.Context, write *localWrite) error {
+	b.mu.Lock()
+	_, exists := b.newestCommittedLocked(write.Key)
+	b.mu.Unlock()
+	if write.By == "" || !(exists || write.isDeletion) {
+		return b.proposeToOwners(ctx, write)
+	}
+	for range maxWriteRounds {
+		if err := b.proposeToOwners(ctx, write); err != nil {
+			return err
+		}
+		if err := b.stopMoves(ctx, write.Key); err != nil || b.hasTakenEffect(write) {
+			return err
+		}
+	}
+	return nil // each round was committed, so another writer has followed it
+}
+
+// proposeToOwners commits a write to the owner shard. A deletion first removes the copies that have yet to move there,
+// which would otherwise stay in effect.
+func (b *Store) proposeToOwners(ctx context.Context, write *localWrite) error {
 	owner := func() (uint16, bool) { return ownerShard(b.o.Leaders.Shards(), write.Key) }
 	if write.isDeletion {
 		for _, shard := range b.formerOwners(write.Key) {
@@ -153,18 +175,6 @@ func (b *Store) propose(ctx context.Context, write *localWrite) error {
 		}
 	}
 	return b.proposeTo(ctx, write, owner)
-}
-
-// formerOwners returns the shards other than its owner that have an entry with the key.
-func (b *Store) formerOwners(key string) []uint16 {
-	shards := b.o.Leaders.Shards()
-	owner, _ := ownerShard(shards, key)
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(shards), func(shard uint16) bool {
-		_, exists := b.cacheLocked(shard).entries[key]
-		return !exists || shard == owner
-	})
 }
 
 // proposeTo retries a write until the shard that target returns gives a definite result or lacks a quorum, or ctx ends.

@@ -2,6 +2,7 @@ package kv
 
 import (
 	"cmp"
+	"context"
 	"hash/fnv"
 	"log/slog"
 	"maps"
@@ -29,6 +30,10 @@ type Options struct {
 	NewID  func(shard uint16) mail.MessageID
 	// ReachesQuorum reports whether most replicas of a shard respond.
 	ReachesQuorum func(shard uint16) bool
+	// RefreshShards updates Leaders.Shards from the control group's leader, if it responds.
+	RefreshShards func(ctx context.Context)
+	// FormatVersion returns the cluster's format version.
+	FormatVersion func() int
 	// Clock supplies the time. Expired entries are deleted only while it is trusted.
 	Clock *clock.Monitor
 	// LeaderChecksum returns the latest Checksum of a shard's leader, or 0 if it is unknown. The leader is then polled.

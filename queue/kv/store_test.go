@@ -14,6 +14,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"quorumta/internal/formatversion"
 	"quorumta/mail"
 	"quorumta/queue/batch"
 	"quorumta/queue/clock"
@@ -60,6 +61,9 @@ func (n *fakeNode) restart() {
 		Members: n, Leaders: n, Replicas: n, Shards: fakeLog{node: n}, FS: n.disk, File: "decisions", Log: log,
 		Clock:          clock.NewMonitor(clock.Options{Now: now, OtherMembers: func() []string { return nil }, Log: log}),
 		LeaderChecksum: func(uint16) uint64 { n.onCall("LeaderChecksum"); return n.reported },
+		ReachesQuorum:  func(uint16) bool { return true },
+		RefreshShards:  func(context.Context) {},
+		FormatVersion:  func() int { return formatversion.Newest },
 		NewID:          func(shard uint16) mail.MessageID { return mail.NewMessageID(time.Now(), shard, [5]byte{}) },
 	})
 }
@@ -299,21 +303,6 @@ func TestOnlyTheLeaderTakesACacheBack(t *testing.T) {
 	behind.expect(t, "suspend/new")
 	if behind.store.IsLoaded() {
 		t.Error("the entries count as loaded without a leader")
-	}
-}
-
-// A deletion also removes an entry that has not moved to its owner shard yet.
-func TestDeletionReachesTheFormerOwner(t *testing.T) {
-	n := newLeader(t)
-	n.shards = []uint16{1, 2}
-	key := "key"
-	for owner, _ := ownerShard(n.shards, key); owner != 2; owner, _ = ownerShard(n.shards, key) {
-		key += "y"
-	}
-	n.apply(1, key)
-	err := n.store.Delete(t.Context(), key, "ann", "")
-	if want := []string{"unnoted 1", "unnoted 2"}; err != nil || !slices.Equal(n.proposed, want) {
-		t.Errorf("Delete() = %v after proposing %q, want %q", err, n.proposed, want)
 	}
 }
 

@@ -198,7 +198,8 @@ func (l *Leader) announceArrivals(g event.Group, at time.Time) (others bool) {
 		switch ev := ev.(type) {
 		case *event.BodyPart, *event.Renewed, *event.Claimed, *event.Delivered,
 			*event.Held, *event.Removed, *event.Pruned, *event.Swept, *event.Abandoned, *event.Suspended,
-			*event.EntrySet, *event.EntryDeleted, *event.Audited, *event.BounceReceived, *event.ComplaintReceived: // these add no rows to the due index
+			*event.EntrySet, *event.EntryDeleted, *event.EntriesFenced,
+			*event.Audited, *event.BounceReceived, *event.ComplaintReceived: // these add no rows to the due index
 		case *event.Accepted:
 			// Clone the ID, which shares memory with the rest of the decoded entry.
 			id := mail.MessageID(strings.Clone(string(cmp.Or(ev.ID, g.ID))))

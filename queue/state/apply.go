@@ -179,7 +179,7 @@ func (ap *entryApplier) dispatch(g event.Group, at time.Time) Result {
 		if single && g.ID != "" {
 			return ap.storePart(g.ID, e, at)
 		}
-	case *event.EntrySet, *event.EntryDeleted:
+	case *event.EntrySet, *event.EntryDeleted, *event.EntriesFenced:
 		if single && g.ID != "" {
 			return ap.applyEntryChange(g.ID, e, at)
 		}

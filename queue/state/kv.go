@@ -70,11 +70,20 @@ func (s *entryTotals) subtract(n *Entry) {
 // size returns the bytes that the entry counts toward maxEntryBytes.
 func (n *Entry) size() uint64 { return uint64(len(n.Key) + len(n.Value) + len(n.By) + len(n.Reason)) }
 
-// applyEntryChange applies an EntrySet or EntryDeleted event. An operator's change is also recorded as a completed
-// history under id.
+// applyEntryChange applies an EntrySet, EntryDeleted or EntriesFenced event. An operator's change is also recorded as a
+// completed history under id.
 func (ap *entryApplier) applyEntryChange(id mail.MessageID, e event.Event, at time.Time) Result {
 	if _, found := ap.lookupID(id); found {
 		return Conflict
+	}
+	switch e := e.(type) {
+	case *event.EntriesFenced:
+		ap.shard.fenceIndex = ap.index
+		return Applied
+	case *event.EntrySet:
+		if e.FenceIndex != 0 && ap.shard.fenceIndex >= e.FenceIndex {
+			return Stale
+		}
 	}
 	result, byOperator := applyEntryEvent(ap.r, ap.w, e, at)
 	if byOperator && result == Applied {

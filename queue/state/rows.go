@@ -33,6 +33,8 @@ type shardRow struct {
 	// undelivered counts the messages that are retained until their senders are told.
 	undelivered UndeliveredCounts
 	totals      totalsHeader
+	// fenceIndex is the log index of the latest EntriesFenced, or 0.
+	fenceIndex uint64
 }
 
 // suspends reports whether the shard is suspended and a message is subject to that. Suspensions are numbered by era,
@@ -62,6 +64,7 @@ func describeShard(f *codec.Fields, s *shardRow) {
 	codec.List(f, 16, &s.keyUses, describeKeyUse)
 	codec.Message(f, 17, &s.undelivered, describeUndeliveredCounts) // format version 12
 	codec.Message(f, 18, &s.totals, describeTotalsHeader)
+	f.Uint64(19, &s.fenceIndex) // format version 15
 }
 
 // describeSuspension encodes or decodes a Suspension.
