@@ -98,6 +98,47 @@ func TestConnectionLimitReplyReducesConcurrency(t *testing.T) {
 	}
 }
 
+// A host that refuses excess connections in its greeting gets few of them, and keeps all that it allows busy.
+func TestConnectionLimitIsFoundWithFewRefusals(t *testing.T) {
+	for _, limit := range []int{1, 2, 3, 4, 8} {
+		t.Run(fmt.Sprint(limit), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				const perConnection, transaction, greeting = 200, 90 * time.Millisecond, 20 * time.Millisecond
+				h := open(t, nil)
+				a := h.remote("a.example")
+				refused := 0
+				start := time.Now()
+				var took time.Duration
+				a.reply = func(line string) (reply string) {
+					switch line {
+					case ".":
+						time.Sleep(transaction)
+						a.change(func(*remote) { took = time.Since(start) })
+					case "":
+						a.change(func(*remote) {
+							if a.together > limit {
+								refused++
+								reply = "421 4.7.0 too many connections"
+							}
+						})
+						time.Sleep(greeting)
+					}
+					return reply
+				}
+				for i := range perConnection * limit {
+					h.submit(nil, fmt.Sprint(i, "@a.example"))
+				}
+				h.waitEmpty()
+				a.change(func(*remote) {
+					if took > perConnection*transaction*5/4 || refused > 10 {
+						t.Errorf("took %s with %d refusals, want about %s and at most 10", took, refused, perConnection*transaction)
+					}
+				})
+			})
+		})
+	}
+}
+
 // A rate limit reply slows delivery to the destination until it accepts mail again, and its other hosts are
 // not tried.
 func TestRateLimitReplySlowsDestination(t *testing.T) {

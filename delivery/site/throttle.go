@@ -89,7 +89,11 @@ func (s *Site) LowerConnectionLimit(open int) {
 // reduceLimitLocked caps the limit at the open connections and remembers the count that was refused.
 func (s *Site) reduceLimitLocked(refused int) {
 	exceed := s.set.o.Now().Add(reducedLimitTTL)
-	if exceed.Sub(s.retryLimitAt) < closeDelay { // one of several concurrent refusals
+	switch {
+	case exceed.Sub(s.retryLimitAt) >= closeDelay:
+	case s.lastGrant.After(s.tooManyConnectionsAt): // a connection has been tried below the count that was refused
+		refused = max(refused, s.rejectedAtConns-1)
+	default: // one of several concurrent refusals
 		refused = max(refused, s.rejectedAtConns)
 	}
 	s.limit = max(1, s.open)
