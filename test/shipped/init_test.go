@@ -102,3 +102,27 @@ func TestSimulatedSessionsAllowPlaintextLogins(t *testing.T) {
 		}
 	}
 }
+
+// With the configuration from init, one person cannot send as another. An account without an address of its own can.
+func TestUsersSendOnlyFromTheirOwnAddress(t *testing.T) {
+	program := testenv.Binary(t)
+	dir := initNode(t, program, "--nodes=1", "--submission")
+	path := dir + "/quorumta.yaml"
+	write(t, path, strings.Replace(read(t, path), "tls: require,", "plaintext_logins: private,", 1))
+	for _, test := range []struct {
+		login, sender, author string
+		accepted              bool
+	}{
+		{"ann@corp.example", "ann@corp.example", "Ann <Ann@Corp.Example>", true},
+		{"ann@corp.example", "", "ann@corp.example", true},
+		{"ann@corp.example", "ceo@corp.example", "ann@corp.example", false},
+		{"ann@corp.example", "ann@corp.example", "ceo@corp.example", false},
+		{"scanner", "scans@corp.example", "scans@corp.example", true},
+	} {
+		write(t, dir+"/commands", "MAIL FROM:<"+test.sender+">\nRCPT TO:<bob@else.example>\nDATA\nFrom: "+test.author+"\n\nHello\n.\nQUIT\n")
+		out := run(t, program, "test", "session", "--config", path, "--listener=submission", "--login="+test.login, "--from", deviceAddress, dir+"/commands")
+		if strings.Contains(out, "queued") != test.accepted || strings.Contains(out, " 5.7.1") == test.accepted {
+			t.Errorf("%+v:\n%s", test, out)
+		}
+	}
+}

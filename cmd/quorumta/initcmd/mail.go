@@ -193,7 +193,7 @@ func (c *Command) printNextSteps(w, out io.Writer, records []string) {
 			`to enable it now, add "fallback_queue: trusted" to the listener mx and run quorumta apply`)
 	}
 	if c.Submission {
-		fmt.Fprintln(w, "add the users who may submit mail with quorumta user add NAME")
+		fmt.Fprintln(w, "add the users who may submit mail with quorumta user add NAME; a user whose name is an address can send only from that address")
 		fmt.Fprintln(w, "a login is deferred if over 30% of at least 50 recipients fail within an hour, which suggests a stolen password; unblock it with quorumta rate reset NAME")
 		fmt.Fprintln(w, "the volume of a login's mail is not limited; to limit it, add a rule to rates (see docs/policy.md)")
 	}
