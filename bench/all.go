@@ -35,6 +35,7 @@ func otherWorkloads() (workloads []throughput.Workload) {
 			workloads = append(workloads, throughput.Workload{Size: 10_000, Sessions: sessions, PerConnection: perConnection})
 		}
 	}
+	workloads = append(workloads, throughput.Workload{Size: 10_000, Sessions: 3, PerConnection: 100})
 	for _, size := range []int{1000, 100_000, 1_000_000} {
 		workloads = append(workloads, throughput.Workload{Size: size, Sessions: 50, PerConnection: 100})
 	}
