@@ -1,4 +1,4 @@
-// Package group runs one Raft group on a node, with guards against the defects of hashicorp/raft v1.8.0.
+// Package group runs one Raft group on a node, with guards against the defects of hashicorp/raft.
 //
 // A Group outlives its replica: Run opens a replica, serves it, and closes it when it must be reopened
 // (PROTOCOL 6, 8, 29) or the node stops. The node is the active leader from the time a barrier of its term has
