@@ -42,7 +42,7 @@ func (b *Store) cleanUp(ctx context.Context) {
 					expired = append(expired, stored)
 				}
 			case at != shard && !strings.HasPrefix(n.Key, state.TimelinePrefix):
-				misplaced = append(misplaced, n)
+				misplaced = append(misplaced, stored)
 			}
 		}
 		b.mu.Unlock()

@@ -33,17 +33,16 @@ func (b *Store) moveToOwners(ctx context.Context, shard uint16, entries []state.
 	}
 }
 
-// copyToOwner writes an entry of a shard to its owner, unless it has been superseded, and reports whether the original may
-// be deleted. It tries only once, because a retry could follow a deletion of the entry and undo it.
-func (b *Store) copyToOwner(ctx context.Context, shard, owner uint16, n state.Entry) bool {
-	// Without the exemption, a full budget would keep the entry from moving.
-	e := &event.EntrySet{Key: n.Key, Value: n.Value, Until: n.Until, By: n.By, Reason: n.Reason, Budget: event.BudgetExempt}
+// copyToOwner writes an entry, as a shard stores it, to its owner, and reports whether the original may be deleted. That
+// needs a copy or a newer entry in the owner. It tries only once, because a retry could follow a deletion and undo it.
+func (b *Store) copyToOwner(ctx context.Context, shard, owner uint16, stored state.Entry) bool {
 	if !b.syncShard(ctx, owner) {
 		return false
 	}
+	var fenceIndex uint64
 	if b.canFence() {
 		b.mu.Lock()
-		e.FenceIndex = b.cacheLocked(owner).index + 1
+		fenceIndex = b.cacheLocked(owner).index + 1
 		b.mu.Unlock()
 	}
 	// A write precedes its fence. So the original either shows the write now, or the fence is still to come.
@@ -51,9 +50,25 @@ func (b *Store) copyToOwner(ctx context.Context, shard, owner uint16, n state.En
 		return false
 	}
 	b.mu.Lock()
-	newest, _ := b.newestCommittedLocked(n.Key)
+	isUnchanged := b.cacheLocked(shard).entries[stored.Key] == stored
+	newest, _ := b.newestCommittedLocked(stored.Key)
+	isNewest := b.cacheLocked(shard).has(newest)
+	ownerHasNewest := b.cacheLocked(owner).has(newest)
 	b.mu.Unlock()
-	return newest != n || b.proposeOnce(ctx, owner, e)
+	if !isUnchanged || !isNewest {
+		return isUnchanged && ownerHasNewest
+	}
+	// Without the exemption, a full budget would keep the entry from moving.
+	return b.proposeOnce(ctx, owner, &event.EntrySet{
+		Key: newest.Key, Value: newest.Value, Until: newest.Until, By: newest.By, Reason: newest.Reason,
+		Budget: event.BudgetExempt, FenceIndex: fenceIndex,
+	})
+}
+
+// has reports whether the shard has an entry whose times have been converted by its timeline.
+func (s *shardCache) has(n state.Entry) bool {
+	stored, exists := s.entries[n.Key]
+	return exists && s.timeline.ConvertEntry(stored) == n
 }
 
 // formerOwners returns the shards other than its owner that have an entry with the key.
@@ -120,7 +135,5 @@ func (b *Store) hasTakenEffect(write *localWrite) bool {
 	if write.isDeletion {
 		return !exists
 	}
-	s := b.cacheLocked(owner)
-	isInOwner := s.timeline.ConvertEntry(s.entries[write.Key]) == newest
-	return isInOwner && newest.Value == write.Value && newest.By == write.By && newest.Reason == write.Reason
+	return b.cacheLocked(owner).has(newest) && newest.Value == write.Value && newest.By == write.By && newest.Reason == write.Reason
 }

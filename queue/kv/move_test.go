@@ -161,3 +161,33 @@ func TestEntriesMoveDespiteFences(t *testing.T) {
 		}
 	}
 }
+
+// An entry is not deleted while its owner lacks it, however the shards' clocks behave.
+func TestMoveLosesNoEntry(t *testing.T) {
+	expectMoved := func(t *testing.T, l *stateLog, key string, want ...string) {
+		l.store.cleanUp(t.Context())
+		l.store.cleanUp(t.Context())
+		if got := l.values(key); !slices.Equal(got, want) {
+			t.Errorf("the shards have the values %q, want %q", got, want)
+		}
+	}
+	t.Run("a clock is corrected meanwhile", func(t *testing.T) {
+		l, key := newMovingEntry(t)
+		correct := sync.OnceFunc(func() {
+			timeline := state.Timeline{}.WithCorrection(l.now, l.now.Add(-time.Hour)).Encode()
+			l.Propose(t.Context(), 1, event.Group{ID: l.newID(1), Events: []event.Event{&event.EntrySet{Key: state.TimelineKey(1), Value: timeline}}})
+		})
+		l.store.o.FormatVersion = func() int { correct(); return formatversion.Newest }
+		expectMoved(t, l, key, "", "old", "")
+	})
+	t.Run("an earlier copy seems older than its original", func(t *testing.T) {
+		l, key := newMovingEntry(t)
+		l.now = l.now.Add(-time.Hour)
+		l.Propose(t.Context(), 2, event.Group{ID: l.newID(2), Events: []event.Event{&event.EntrySet{Key: key, Value: "old"}}})
+		l.shards = []uint16{1, 2, 3}
+		copied, _ := state.LoadEntry(&l.rows[2], key)
+		l.store.moveToOwners(t.Context(), 2, []state.Entry{copied})
+		l.store.proposeOnce(t.Context(), 1, &event.EntryDeleted{Key: key}) // the first move ends
+		expectMoved(t, l, key, "", "", "old")
+	})
+}
