@@ -66,6 +66,7 @@ func toAPIReport(q totals.Query, summary *totals.Summary, now time.Time) *api.Mo
 	report := &api.MonthlyReport{
 		Month: q.Month.Format(api.MonthLayout), AsOf: api.Time{Time: now}, InProgress: now.Before(end),
 		Missing: describeMissingTotals(summary), Selected: q.Applications, Applications: []api.ReportRow{},
+		Stale: slices.Sorted(slices.Values(slices.Concat(summary.Stale, summary.Unreachable))), HasGaps: len(summary.Gaps) > 0,
 	}
 	var total totals.Counts
 	for i, counts := range summary.Days {

@@ -53,6 +53,10 @@ type MonthlyReport struct {
 	InProgress bool `json:"in_progress"`
 	// Missing gives the reasons why the counts may be too low.
 	Missing []string `json:"missing,omitempty"`
+	// Stale lists the shards for which no leader has answered, so that a later report may count more mail.
+	Stale []uint16 `json:"stale,omitempty"`
+	// HasGaps means that the counts of a period are lost or were never kept, as after a restore.
+	HasGaps bool `json:"has_gaps,omitempty"`
 	// Selected is set if the request or the caller's access limits the report to these applications.
 	Selected []string `json:"selected,omitempty"`
 	// Applications is sorted by accepted recipients, most first. Days has a row for each day that has begun.

@@ -2,6 +2,9 @@ package e2e
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -11,6 +14,7 @@ import (
 
 	"quorumta/admin/api"
 	"quorumta/bench/harness"
+	"quorumta/cmd/quorumta/cli"
 	"quorumta/queue/totals"
 	"quorumta/smtp/smtptest"
 )
@@ -42,6 +46,12 @@ func startReportedCluster(t *testing.T) (*harness.Cluster, *smtptest.NextHop) {
 	return c, hop
 }
 
+// exitsWith reports whether err is that of a command which exited with the status.
+func exitsWith(err error, status int) bool {
+	exit, ok := errors.AsType[*exec.ExitError](err)
+	return ok && exit.ExitCode() == status
+}
+
 // reportedTotals returns a node's totals by application once all leaders answer, and why they are incomplete. It
 // includes the month of an hour ago, in case a month ends during the test.
 func reportedTotals(t *testing.T, n *harness.Node) (map[string]totals.Counts, string) {
@@ -51,10 +61,16 @@ func reportedTotals(t *testing.T, n *harness.Node) (map[string]totals.Counts, st
 	var missing []string
 	for _, month := range slices.Compact([]string{now.Add(-time.Hour).Format(api.MonthLayout), now.Format(api.MonthLayout)}) {
 		var report api.MonthlyReport
+		var err error
 		waitFor(t, "a report from all leaders", func(ctx context.Context) bool {
 			report = api.MonthlyReport{}
-			return n.Query(ctx, &report, "report", "--month", month) == nil && !strings.Contains(strings.Join(report.Missing, " "), "these shards")
+			var out []byte
+			out, err = n.Command(ctx, "report", "--json", "--month", month)
+			return json.Unmarshal(out, &report) == nil && len(report.Stale) == 0
 		})
+		if failed := exitsWith(err, cli.ExitFailed); failed != (len(report.Missing) > 0) || failed != (err != nil) {
+			t.Errorf("the report lacks %q, and the command returned %v", report.Missing, err)
+		}
 		for _, row := range report.Applications {
 			sums[row.Application] = sums[row.Application].Plus(row.Counts)
 		}
@@ -97,7 +113,7 @@ func TestReportMatchesTheNextHopAcrossAFailover(t *testing.T) {
 	for _, format := range []string{"--daily", "--csv", "--json"} {
 		waitFor(t, "report "+format+" to mention the lost quorum", func(ctx context.Context) bool {
 			out, err := c.Nodes[0].Command(ctx, "report", format)
-			return err == nil && strings.Contains(string(out), "no reachable leader")
+			return exitsWith(err, cli.ExitNoQuorum) && strings.Contains(string(out), "no reachable leader")
 		})
 	}
 }

@@ -60,8 +60,15 @@ func (c *ReportCommand) Validate(k *kong.Context) error {
 
 // Run prints the report. The caveats are part of every format, so that they stay with a saved copy.
 func (c *ReportCommand) Run(ctx context.Context, s cli.Streams) error {
-	request := cli.Request(api.ProcReportShow, api.ReportRequest{Month: c.Month, Applications: c.Application})
-	return cli.RunQuery(ctx, &c.Target, s, request, func(report *api.MonthlyReport) error {
+	request := api.ReportRequest{Month: c.Month, Applications: c.Application}
+	var hasGaps bool
+	query := func(client *api.Client, ctx context.Context) (*api.MonthlyReport, error) {
+		report, err := client.Call(ctx, api.ProcReportShow, request)
+		hasGaps = err == nil && report.HasGaps
+		return report, err
+	}
+	stale := func(report *api.MonthlyReport) []uint16 { return report.Stale }
+	err := cli.RunShardQuery(ctx, &c.Target, s, query, stale, func(report *api.MonthlyReport) error {
 		if !c.CSV {
 			return printReportTable(s.Out, report, c.Daily)
 		}
@@ -70,6 +77,10 @@ func (c *ReportCommand) Run(ctx context.Context, s cli.Streams) error {
 		}
 		return report.WriteCSV(s.Out, c.Daily)
 	})
+	if err == nil && hasGaps {
+		return errors.New("the report may lack the mail of a part of this month; repeating the command cannot change that")
+	}
+	return err
 }
 
 // printReportTable prints a title, the caveats, a row for each application or day, and the total.
