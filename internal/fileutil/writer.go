@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"sync"
 	"time"
@@ -18,6 +19,8 @@ const (
 	quietPeriod = time.Second
 	// awaitInterval is how often AwaitComplete examines the file.
 	awaitInterval = 50 * time.Millisecond
+	// sqliteHeader begins every SQLite database (https://sqlite.org/fileformat.html).
+	sqliteHeader = "SQLite format 3\x00"
 )
 
 // ErrBeingWritten is the error of AwaitComplete. Its text follows the name of the file.
@@ -73,7 +76,22 @@ func inspectWriters(path string) (Stamp, writeState) {
 	if time.Since(info.ModTime()) > maxWritePause {
 		state = writeStateClosed
 	}
+	if state == writeStateOpen && isSQLiteDatabase(path) { // its users keep it open between transactions
+		state = writeStateUnknown
+	}
 	return StampOf(info), state
+}
+
+// isSQLiteDatabase reports whether the file at path begins with SQLite's header string.
+func isSQLiteDatabase(path string) bool {
+	f, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	header := make([]byte, len(sqliteHeader))
+	_, err = io.ReadFull(f, header)
+	return err == nil && string(header) == sqliteHeader
 }
 
 // stateByLease tries to take a read lease, which the kernel refuses while the file is open for writing. That needs

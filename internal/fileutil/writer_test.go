@@ -69,3 +69,18 @@ func TestWatcherFollowsWriters(t *testing.T) {
 		t.Errorf("the watcher has the states %v, want only that of the present file", w.states)
 	}
 }
+
+func TestOpenSQLiteDatabaseIsCompleteOnceItRests(t *testing.T) {
+	f, err := os.Create(filepath.Join(t.TempDir(), "aliases.db"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	if _, err := f.WriteString(sqliteHeader + "pages"); err != nil {
+		t.Fatal(err)
+	}
+	stamp, err := AwaitComplete(f.Name(), time.Minute)
+	if err != nil || stamp.ModifiedWithin(quietPeriod, time.Now()) {
+		t.Errorf("AwaitComplete() = %+v, %v; want the stamp of a file that has rested", stamp, err)
+	}
+}
