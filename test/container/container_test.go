@@ -154,15 +154,12 @@ func testMountedFile(h *host, run string) {
 	h.start(run, "-v ./config/quorumta.yaml:/config/quorumta.yaml:ro")
 	h.run("echo 'drain_grace: 1s' >>config/quorumta.yaml; " + execute + "reload | grep drain_grace")
 	h.wantFailure("sed -i /drain_grace/d config/quorumta.yaml; "+execute+"reload", "was replaced on the host")
-	for i, command := range []string{"dkim create corp.example", "dkim list"} {
-		out := h.run(execute + command + " 2>&1")
-		if warned := strings.Contains(out, "only until the container restarts"); warned != (i == 0) {
-			h.t.Errorf("only a change must warn of the restart, but %s printed:\n%s", command, out)
-		}
+	if out := h.run(execute + "dkim create corp.example 2>&1"); strings.Contains(out, "only until the container restarts") {
+		h.t.Errorf("dkim create calls its lasting change temporary:\n%s", out)
 	}
 	h.run("docker restart relay")
 	h.await(execute + "reload")
-	h.run("docker logs relay 2>&1 | grep 'no longer apply'")
+	h.run(execute + "dkim list | grep _domainkey.corp.example")
 }
 
 func testExample(h *host, run string) {
