@@ -108,7 +108,9 @@ func (c *counter) countEntries(shard uint16, entries []entry, from int64, r stat
 		for j := range e.records {
 			c.cacheMessage(&e.records[j])
 		}
-		if stop && !c.allCached(e) {
+		term, hasLed := c.ledTerms[shard]
+		isOwn := hasLed && len(e.records) > 0 && e.records[0].Term == term
+		if stop && !c.allCached(e, isOwn) {
 			return entries[i:]
 		}
 		for j := range e.records {
@@ -120,11 +122,11 @@ func (c *counter) countEntries(shard uint16, entries []entry, from int64, r stat
 		}
 		for j := range e.changes {
 			change := &e.changes[j]
-			if s := c.bucketToUpdate(shard, e.index, change.At, from); s != nil {
+			if s := c.bucketToUpdate(shard, e.index, change.At, from); s != nil && !isRemoval(change) {
 				c.countChange(s, change, c.lookupMessage(change.ID, r))
 			}
 		}
-		if term, led := c.ledTerms[shard]; led && len(e.records) > 0 && e.records[0].Term == term {
+		if isOwn {
 			c.countForMetrics(e, r)
 		}
 		c.evictCompleted(e.changes)
@@ -179,15 +181,21 @@ func deferredRecipients(e event.Event) []uint32 {
 	return nil
 }
 
-// allCached reports whether an entry can be counted without reading the shard's state.
-func (c *counter) allCached(e entry) bool {
+// isRemoval reports whether a change only removes a recipient, which the metrics count but the buckets do not.
+func isRemoval(c *state.Change) bool {
+	return c.Removed > 0 && c.Messages == 0 && c.Accepted == 0 && c.Delivered == 0 && c.Failed == 0
+}
+
+// allCached reports whether an entry can be counted without reading the shard's state. forMetrics is set if the metrics
+// count it too.
+func (c *counter) allCached(e entry, forMetrics bool) bool {
 	for i := range e.records {
 		if isCounted(e.records[i].Event) && c.messages[e.records[i].ID] == nil {
 			return false
 		}
 	}
 	for i := range e.changes {
-		if c.messages[e.changes[i].ID] == nil {
+		if c.messages[e.changes[i].ID] == nil && (forMetrics || !isRemoval(&e.changes[i])) {
 			return false
 		}
 	}

@@ -38,7 +38,7 @@ func TestFailedReadsWaitForFatal(t *testing.T) {
 					err, _ := recover().(error)
 					panics <- err
 				}()
-				mustGet(s, brokenReader{}, statedb.Key(1, statedb.KindReplicated, []byte("key")))
+				mustGet(s, new(statedb.Cursor), brokenReader{}, statedb.Key(1, statedb.KindReplicated, []byte("key")))
 			}()
 		}
 		synctest.Wait()

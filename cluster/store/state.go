@@ -31,6 +31,8 @@ type State struct {
 	// writeChanges.
 	changes statedb.Changes
 	ahead   bool
+	// writeCount is the number of batches written to Pebble.
+	writeCount uint64
 }
 
 // State opens a shard's state. A new state records cluster, and an existing one must match it or State fails
@@ -130,13 +132,18 @@ func (st *State) RaiseApplied(index, term uint64) error {
 // retained but not modified.
 func (st *State) Get(key []byte) ([]byte, bool) {
 	defer st.store.db.Readers.Leave(st.store.db.Readers.Enter())
-	st.mu.Lock()
-	row, changed := st.changes.Get(key)
-	st.mu.Unlock()
-	if changed {
+	if row, changed, _ := st.bufferedRow(key); changed {
 		return st.resolveRow(row)
 	}
-	return mustGet(st.store, st.store.state, statedb.Key(st.shard, statedb.KindReplicated, key))
+	return mustGet(st.store, new(statedb.Cursor), st.store.state, statedb.Key(st.shard, statedb.KindReplicated, key))
+}
+
+// bufferedRow returns the buffered change to a key, if there is one, and the state's writeCount at that moment.
+func (st *State) bufferedRow(key []byte) (row []byte, changed bool, writeCount uint64) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	row, changed = st.changes.Get(key)
+	return row, changed, st.writeCount
 }
 
 // resolveRow returns the value of a buffered row, reading it from a bulk file if necessary, or false for a
@@ -170,8 +177,8 @@ func (st *State) snapshot() (*pebble.Snapshot, *statedb.Head, error) {
 
 // mustGet returns the value of a key, which the caller may retain. On a read error it fails the store and
 // panics.
-func mustGet(s *Store, r pebble.Reader, key []byte) ([]byte, bool) {
-	v, ok, err := s.db.Get(r, key)
+func mustGet(s *Store, c *statedb.Cursor, r pebble.Reader, key []byte) ([]byte, bool) {
+	v, ok, err := c.Get(s.db, r, key)
 	if err != nil {
 		panic(s.awaitFatal(s.failRead("state", statedb.ShardOf(key), fmt.Errorf("error reading the shard's data: %w", err))))
 	}

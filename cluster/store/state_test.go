@@ -265,3 +265,40 @@ func TestViewOfADroppedShardIsEmpty(t *testing.T) {
 
 // Chain returns the view's running digest.
 func (v *View) Chain() [32]byte { return v.head.Chain }
+
+// Many reads use iterators, which must notice that buffered rows have moved to Pebble.
+func TestManyReadsSeeRowsThatAreWrittenMeanwhile(t *testing.T) {
+	s := open(t, vfs.NewMem())
+	defer mustClose(t, s)
+	st := stateOf(t, s)
+	const rows = 40
+	name := func(n uint64) string { return fmt.Sprintf("%c%02d", 'a'+n%2, n) }
+	for n := range uint64(rows) {
+		put(st, n+1, name(n), "old")
+	}
+	before := st.View()
+	defer before.Close()
+	put(st, rows+1, name(0), "new")
+	u := st.Update()
+	defer u.Discard()
+	check := func(g getter, first string) {
+		t.Helper()
+		for n := range uint64(rows) {
+			want := "old"
+			if n == 0 {
+				want = first
+			}
+			if got, _ := g.Get([]byte(name(n))); string(got) != want {
+				t.Errorf("Get(%s) = %q, want %q", name(n), got, want)
+			}
+			if got, ok := g.Get([]byte(name(n)[:2])); ok {
+				t.Errorf("Get() of a prefix of %s = %q, want no row", name(n), got)
+			}
+		}
+	}
+	check(u, "new")
+	st.View().Close() // writes the buffered row
+	check(u, "new")
+	check(before, "old")
+	check(before, "old")
+}

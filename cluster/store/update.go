@@ -24,6 +24,9 @@ type Update struct {
 	data  *statedb.EntryData // data of the entry being applied; nil if unknown
 	epoch uint64             // see statedb.Readers
 	ended bool
+	// cursor reads the rows that are in Pebble. It is current while the state has this writeCount.
+	cursor     statedb.Cursor
+	writeCount uint64
 }
 
 // Update starts a batch of changes.
@@ -45,13 +48,22 @@ func (u *Update) SetEntryData(data []byte, ref statedb.Ref) {
 // Get returns the value of a key. The value may be retained but not modified.
 func (u *Update) Get(key []byte) ([]byte, bool) {
 	if u.batch != nil {
-		return mustGet(u.state.store, u.batch, statedb.Key(u.state.shard, statedb.KindReplicated, key))
+		return mustGet(u.state.store, new(statedb.Cursor), u.batch, statedb.Key(u.state.shard, statedb.KindReplicated, key))
 	}
 	u.writes.MoveTo(&u.changes)
 	if row, changed := u.changes.Get(key); changed {
 		return u.state.resolveRow(row)
 	}
-	return u.state.Get(key)
+	st := u.state
+	row, changed, writeCount := st.bufferedRow(key)
+	if changed {
+		return st.resolveRow(row)
+	}
+	if writeCount != u.writeCount {
+		_ = u.cursor.Close() // mustGet has reported its errors
+		u.writeCount = writeCount
+	}
+	return mustGet(st.store, &u.cursor, st.store.state, statedb.Key(st.shard, statedb.KindReplicated, key))
 }
 
 // Scan calls f for the keys in [lo, hi) in ascending order. A nil hi means the end of the shard. f sees the
@@ -168,6 +180,7 @@ func (u *Update) Discard() {
 func (u *Update) end() {
 	if !u.ended {
 		u.ended = true
+		_ = u.cursor.Close() // mustGet has reported its errors
 		u.state.store.db.Readers.Leave(u.epoch)
 	}
 }
@@ -238,5 +251,6 @@ func (st *State) writeLocked(batch *pebble.Batch, h statedb.Head) error {
 	if err := h.Write(batch, st.shard); err != nil {
 		return errors.Join(st.store.fail(fmt.Errorf("error writing the shard's data: %w", err)), batch.Close())
 	}
+	st.writeCount++
 	return st.store.commit("write the shard's data", batch, pebble.NoSync)
 }

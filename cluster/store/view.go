@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -20,6 +21,9 @@ type View struct {
 	snap  *pebble.Snapshot // nil if closed, or empty because of a restore
 	head  statedb.Head
 	epoch uint64 // see statedb.Readers
+
+	cursorMu sync.Mutex // guards cursor
+	cursor   statedb.Cursor
 }
 
 // View opens a view of the current state. During a Restore, or after an interrupted one, the view is empty and
@@ -47,7 +51,9 @@ func (v *View) Get(key []byte) ([]byte, bool) {
 	if v.snap == nil {
 		return nil, false
 	}
-	return mustGet(v.store, v.snap, statedb.Key(v.shard, statedb.KindReplicated, key))
+	v.cursorMu.Lock()
+	defer v.cursorMu.Unlock()
+	return mustGet(v.store, &v.cursor, v.snap, statedb.Key(v.shard, statedb.KindReplicated, key))
 }
 
 // Scan calls f for the keys in [lo, hi) in ascending order, until it returns false. A nil hi means the end of
@@ -157,6 +163,7 @@ func (v *View) Close() {
 	if v.snap == nil {
 		return
 	}
+	_ = v.cursor.Close() // mustGet has reported its errors
 	if err := v.snap.Close(); err != nil {
 		_ = v.store.fail(fmt.Errorf("cannot close a read snapshot of the database: %w", err))
 	}

@@ -68,6 +68,10 @@ func (l *loadedMessage) splitImportHold() {
 // EventsForImported returns the events that carry out a Held, Released or Resumed on an imported message that is still
 // suspended, so that its hold and its suspension stay independent. It returns nil if e applies as it is.
 func EventsForImported(r Reader, id mail.MessageID, e event.Event) []event.Event {
+	// Most messages are not imported, and a single row can be read without a snapshot.
+	if row := readRows(r, keys.IDKey(keys.Status, id))[0]; !bytes.Contains(row, []byte(importHolder)) {
+		return nil
+	}
 	st, s, ok := loadStatus(r, id)
 	if !ok {
 		return nil
