@@ -113,8 +113,9 @@ func (d *Deliverer) deliverShard(ctx context.Context, q *leader.Leader) {
 		OnDue: func(ctx context.Context, id mail.MessageID) {
 			d.routeNew(ctx, activequeue.Key{Leadership: leadership, ID: id})
 		},
-		ShardNow: q.Now,
-		LocalNow: d.o.Now,
+		ShardNow:    q.Now,
+		LocalNow:    d.o.Now,
+		IsCongested: d.o.Queue.IsCongested,
 	})
 	cancel()
 	watchers.Wait()

@@ -29,9 +29,10 @@ const (
 	maxSweepPause    = 5 * time.Minute
 	// pagePauseFactor throttles a sweep: if half a page did not fit into the active queue, the sweep pauses for
 	// pagePauseFactor times the duration of a page. The following rows are unlikely to fit either, as when a
-	// destination is down. The first sweep of a term never pauses, since the queue's contents are still
-	// unknown.
-	pagePauseFactor = 19
+	// destination is down. Since the queue's contents are still unknown in the first sweep of a term, that one
+	// pauses only on a congested node, and by firstPagePauseFactor.
+	pagePauseFactor      = 19
+	firstPagePauseFactor = 4
 	// minSweepPause is the minimum pause between sweeps when the index has changed outside the tail.
 	minSweepPause = 250 * time.Millisecond
 	// After reading the tail, the scanner pauses for tailPauseFactor times the duration of the read, to limit CPU
@@ -71,6 +72,8 @@ type scanOptions struct {
 	ShardNow func() time.Time
 	// LocalNow is the clock that times sweeps and pauses.
 	LocalNow func() time.Time
+	// IsCongested reports whether inbound mail is waiting for the node.
+	IsCongested func() bool
 }
 
 // dueScanner finds due messages in a shard's due index while this node is the shard's active leader.
@@ -312,8 +315,7 @@ func (s *dueScanner) sweepPage(ctx context.Context) bool {
 		sweep.cost = 0
 	}
 	droppedBefore := s.ActiveQueue.Dropped()
-	// If the active queue has been dropping many jobs, reading further pages at full speed would be in vain.
-	wasted := droppedBefore-sweep.dropped >= pageRows/2 && !sweep.endedAt.IsZero()
+	factor := s.pauseFactor(droppedBefore - sweep.dropped)
 	sweep.dropped = droppedBefore
 	rows := s.Index.Due(sweep.position, s.ShardNow(), pageRows)
 	for _, row := range rows {
@@ -330,9 +332,20 @@ func (s *dueScanner) sweepPage(ctx context.Context) bool {
 		return false
 	}
 	sweep.position = rows[len(rows)-1]
-	sweep.nextAt = now
-	if wasted {
-		sweep.nextAt = now.Add(elapsed * pagePauseFactor)
+	sweep.nextAt = now.Add(elapsed * factor)
+	return factor == 0
+}
+
+// pauseFactor returns the ratio of the pause after a page to its duration, given how many jobs the active queue has
+// dropped since the previous page. If those are many, reading further pages at full speed would be in vain.
+func (s *dueScanner) pauseFactor(dropped uint64) time.Duration {
+	switch {
+	case dropped < pageRows/2:
+		return 0
+	case !s.sweep.endedAt.IsZero():
+		return pagePauseFactor
+	case s.IsCongested():
+		return firstPagePauseFactor
 	}
-	return !wasted
+	return 0
 }

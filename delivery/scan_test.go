@@ -120,7 +120,7 @@ func scanned(t *testing.T, f func(x *index)) {
 		defer cancel()
 		run.Go(func() {
 			scanDueIndex(ctx, scanOptions{
-				Index: x, ActiveQueue: x,
+				Index: x, ActiveQueue: x, IsCongested: func() bool { return false },
 				OnDue: func(_ context.Context, id mail.MessageID) {
 					time.Sleep(time.Duration(x.cost.Load()))
 					if x.full.Load() {
@@ -363,4 +363,34 @@ func TestRecentMailIsFoundBeforeBacklog(t *testing.T) {
 			t.Errorf("the first message taken is %s, want the recent one", taken[0])
 		}
 	})
+}
+
+func TestFirstSweepYieldsOnlyOnACongestedNode(t *testing.T) {
+	const pages, each = 10, time.Millisecond
+	for _, congested := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			x := &index{changed: make(chan struct{})}
+			start := time.Now()
+			for i := range pages * pageRows {
+				x.rows = append(x.rows, state.DueRow{Due: start.Add(-time.Hour), ID: mail.MessageID(fmt.Sprintf("dead%05d", i))})
+			}
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			var elapsed time.Duration
+			scanDueIndex(ctx, scanOptions{
+				Index: x, ActiveQueue: x, ShardNow: time.Now, LocalNow: time.Now, IsCongested: func() bool { return congested },
+				OnDue: func(context.Context, mail.MessageID) {
+					time.Sleep(each)
+					if x.dropped.Add(1) == pages*pageRows {
+						elapsed = time.Since(start)
+						cancel()
+					}
+				},
+			})
+			const work = pages * pageRows * each
+			if yielded := elapsed > 2*work; yielded != congested || elapsed > (firstPagePauseFactor+1)*work {
+				t.Errorf("with congested = %t, a sweep that costs %v took %v", congested, work, elapsed)
+			}
+		})
+	}
 }

@@ -43,7 +43,9 @@ func (ss *shards) open(q *Queue, node clusterTransport) {
 	ss.changed = make(chan struct{})
 	ss.ctx, ss.cancel = context.WithCancel(context.Background())
 	if q.o.IndexDir != "" {
-		ss.index = index.New(index.Options{Dir: q.o.IndexDir, FS: cluster.NewDiskFS(q.o.Log), View: ss.View, Timeline: ss.timeline, Log: q.o.Log})
+		ss.index = index.New(index.Options{
+			Dir: q.o.IndexDir, FS: cluster.NewDiskFS(q.o.Log), View: ss.View, Timeline: ss.timeline, IsCongested: q.IsCongested, Log: q.o.Log,
+		})
 	}
 }
 

@@ -50,7 +50,9 @@ type Options struct {
 	View func(shard uint16, f func(state.Reader)) error
 	// Timeline returns the timeline of a shard; nil means the identity.
 	Timeline func(shard uint16) state.Timeline
-	Log      *slog.Logger
+	// IsCongested reports whether inbound mail is waiting for the node; nil means never.
+	IsCongested func() bool
+	Log         *slog.Logger
 }
 
 // Index is a node's search index. Its methods are safe for concurrent use.
@@ -257,6 +259,7 @@ func (x *Index) follow(ctx context.Context) error {
 		if !x.hasFreeSpace(minFreeBytesToKeep) {
 			return errors.New("the disk is nearly full, and the remaining space is reserved for mail")
 		}
+		done.congested = done.more && x.o.IsCongested != nil && x.o.IsCongested()
 		pause := done.pause(time.Since(start))
 		if !done.more {
 			pause = timeutil.UntilAlignedTick(pause)

@@ -179,6 +179,7 @@ func TestBackfillYieldsToMail(t *testing.T) {
 	const elapsed = indexInterval / 10
 	for done, want := range map[roundResult]time.Duration{
 		{}: indexInterval, {applied: true}: indexInterval, {more: true}: 0, {more: true, applied: true}: elapsed,
+		{congested: true}: indexInterval, {more: true, congested: true}: congestedPauseFactor * elapsed,
 	} {
 		if got := done.pause(elapsed); got != want {
 			t.Errorf("%+v.pause() = %v, want %v", done, got, want)

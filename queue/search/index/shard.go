@@ -73,14 +73,25 @@ func (s *shard) reset() {
 type roundResult struct {
 	// more is set if history remains to be read, and applied if new records were applied.
 	more, applied bool
+	// congested is set if inbound mail is waiting for the node.
+	congested bool
 }
 
+// On a congested node, a backfill pauses for congestedPauseFactor times the duration of a round. maxCongestedPause keeps
+// the new records from exceeding maxPendingRecords meanwhile.
+const (
+	congestedPauseFactor = 19
+	maxCongestedPause    = 5 * time.Second
+)
+
 // pause returns how long to wait after a round that lasted elapsed. While mail is flowing, a backfill uses only
-// about half of the time.
+// about half of the time, and much less on a congested node.
 func (t roundResult) pause(elapsed time.Duration) time.Duration {
 	switch {
 	case !t.more:
 		return indexInterval
+	case t.congested:
+		return min(elapsed*congestedPauseFactor, maxCongestedPause)
 	case t.applied:
 		return min(elapsed, indexInterval)
 	}
