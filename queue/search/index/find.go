@@ -79,11 +79,16 @@ func (b *segmentBuilder) find(c Clause) bitmap {
 	found := newBitmap(b.count())
 	for i, hashes := range c.Hashes {
 		matches := newBitmap(b.count())
+		// A scope has a hash for each of its applications. The filter spares most postings the map if there are few.
+		wanted := make(map[uint64]bool, len(hashes))
+		var filter [256]bool
+		for _, hash := range hashes {
+			wanted[hashOf(hash)] = true
+			filter[hash>>56] = true
+		}
 		for _, p := range b.postings {
-			for _, hash := range hashes {
-				if hashOf(p) == hashOf(hash) {
-					matches.add(uint16(p))
-				}
+			if filter[p>>56] && wanted[hashOf(p)] {
+				matches.add(uint16(p))
 			}
 		}
 		if i == 0 {
