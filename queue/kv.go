@@ -62,6 +62,9 @@ func (q *Queue) DeleteEntry(ctx context.Context, key, by, reason string) error {
 // ListEntries returns the shared entries with a key prefix from this node's cache, sorted by key.
 func (q *Queue) ListEntries(prefix string) []state.Entry { return q.kv.List(prefix) }
 
+// HasEntries reports whether an application's account, given by its key prefix, has count or more shared entries.
+func (q *Queue) HasEntries(prefix string, count int) bool { return q.kv.HasAtLeast(prefix, count) }
+
 // EachEntry calls f for each shared entry that ListEntries would return.
 func (q *Queue) EachEntry(prefix string, f func(key, value string, until time.Time)) {
 	for _, n := range q.kv.List(prefix) {

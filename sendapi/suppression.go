@@ -112,7 +112,7 @@ func (s *Server) suppress(ctx context.Context, application string, a mail.Addres
 
 // checkSuppressionCount returns an error that wraps kv.ErrFull if the application may not add another suppression.
 func (s *Server) checkSuppressionCount(application string) error {
-	if len(s.o.Queue.ListEntries(suppressionPrefix(application))) >= maxSuppressed {
+	if s.o.Queue.HasEntries(suppressionPrefix(application), maxSuppressed) {
 		return fmt.Errorf("%w: application %s has the maximum of %d suppressions; remove some with SuppressionEnd", kv.ErrFull, application, maxSuppressed)
 	}
 	return nil

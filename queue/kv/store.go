@@ -124,6 +124,18 @@ func (b *Store) List(prefix string) []state.Entry {
 	return slices.SortedFunc(maps.Values(found), func(a, b state.Entry) int { return cmp.Compare(a.Key, b.Key) })
 }
 
+// HasAtLeast reports whether List would return count or more entries for the prefix of an application's account. It
+// lists them only if the account is that large.
+func (b *Store) HasAtLeast(prefix string, count int) bool {
+	b.mu.Lock()
+	cached := len(b.localWrites)
+	for _, s := range b.shards {
+		cached += len(s.keys[state.AccountOf(prefix)])
+	}
+	b.mu.Unlock()
+	return cached >= count && len(b.List(prefix)) >= count
+}
+
 // Get returns the entry with the key, unless it has expired. A local write takes precedence.
 func (b *Store) Get(key string) (state.Entry, bool) {
 	now := b.o.Clock.Now()
