@@ -58,6 +58,8 @@ type Attempt struct {
 	// singleUse is set if the connection is only for this message. A lower-preference host receives only mail
 	// that other hosts have deferred, and every message gets its own chance of TLS.
 	singleUse bool
+	// leaderSite is this node's destination for the mail of a helper's attempt, or nil.
+	leaderSite *site.Site
 	// site is the destination, or nil if routing found none, and stage is how far the attempt has got there.
 	site  *site.Site
 	stage delegation.Stage

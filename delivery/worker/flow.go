@@ -11,6 +11,7 @@ import (
 
 	"quorumta/delivery/breaker"
 	"quorumta/delivery/outcome"
+	"quorumta/delivery/route"
 	"quorumta/delivery/site"
 	"quorumta/mail"
 	"quorumta/queue/event"
@@ -181,11 +182,14 @@ func (a *Attempt) flowFailure(v *outcome.Verdict, m *mailflow.Mail) *mailflow.Fa
 	if m.Provider != "" || f.Local {
 		return f
 	}
-	if a.site != nil {
+	switch {
+	case a.site != nil:
 		f.Destination = a.site.Key()
 		f.AnySender = a.site.Breaker().RefusesOtherSenders(a.Message.Accepted.Envelope.From, v.Reply)
-	} else if len(a.hosts) > 0 {
+	case len(a.hosts) > 0:
 		f.Destination = net.JoinHostPort(a.hosts[0].Name, fmt.Sprint(a.hosts[0].Port))
+	case a.leaderSite != nil && slices.ContainsFunc(a.leaderSite.Hosts(), func(h route.Host) bool { return h.Name == a.Host }):
+		f.Destination = a.leaderSite.Key()
 	}
 	return f
 }

@@ -224,6 +224,7 @@ func (c *helperSession) record(step *delegation.Step) bool {
 		return false
 	}
 	a.adoptReport(report)
+	a.leaderSite = c.ticket.site
 	late := a.newLateRecorder(verdicts)
 	c.addTransmissions(report.Transmissions)
 	for i := range verdicts {

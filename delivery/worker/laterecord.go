@@ -27,6 +27,7 @@ func (a *Attempt) newLateRecorder(verdicts []outcome.Verdict) Recorder {
 	late.spanContext = a.spanContext
 	late.routeSpan = a.routeSpan
 	late.site = a.site
+	late.leaderSite = a.leaderSite
 	duration := a.pool.o.Now().Sub(a.startedAt)
 	routes := map[uint32][]string{}
 	for i := range verdicts {
