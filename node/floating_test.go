@@ -150,7 +150,8 @@ func TestRoutineAddressEventsAreNotNotified(t *testing.T) {
 			f.must(err)
 			f.t.Cleanup(func() { _ = port.Close() })
 			f.undo("n2", "n3")
-			time.Sleep(6 * time.Second)
+			// A node that learns of the undo and of n1's absence in one round gives the address up, as in UndoWithoutOneNode.
+			f.expectAddress("holder: n1; could take it: none")
 			f.kill("n1")
 			time.Sleep(time.Minute)
 			f.expectAddress("holder: unknown; could take it: none; not known for n1")
