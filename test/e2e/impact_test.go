@@ -186,7 +186,7 @@ func TestApplyOnStandaloneNodeShowsImpactAndUndo(t *testing.T) {
 	const bobRule = "    - {name: bob, if: rcpt.local == \"bob\", do: discard}\n"
 	const openRule = "    - {name: anybody, do: accept}\n"
 	replaceIn(t, l.nodes[0].Config, discardRule, bobRule+openRule)
-	l.expectRefusal("y\n", "objections above", "apply")
+	l.expectRefusal("y\n", "first resolve the objections above", "apply")
 
 	replaceIn(t, l.nodes[0].Config, bobRule+openRule, "    - include: rule-*.yaml\n")
 	l.apply("no rollback can restore the previous content of quorumta.yaml\n")

@@ -106,10 +106,13 @@ func (c *change) printResult() error {
 	}
 	printDiagnostics(c.streams, c.response)
 	c.printPreview(c.response)
+	if !passedValidation(c.response) { // an error, such as a misspelled key, may be the only cause of the questions
+		listQuestions(c.streams, c.response.Questions)
+		fmt.Fprintln(c.streams.Err, "nothing was changed; first resolve the objections above, and then see whether these questions remain")
+		return nil
+	}
 	if c.response.HasObjections(&c.request) {
 		fmt.Fprintln(c.streams.Err, "the objections above must be corrected or overridden too")
-	}
-	if c.response.HasObjections(&c.request) && passedValidation(c.response) {
 		fmt.Fprintln(c.streams.Err, stopsMailText)
 	}
 	printQuestions(c.streams, c.response.Questions)

@@ -152,14 +152,18 @@ func (c *change) sendToOlderNode(ctx context.Context, q api.PushRequest) (*api.P
 	return response, err
 }
 
-// printQuestions prints the questions that have stopped a change, and says how to answer them.
-func printQuestions(s cli.Streams, questions []api.Question) {
-	var names []api.QuestionName
+// listQuestions prints questions, and returns their names.
+func listQuestions(s cli.Streams, questions []api.Question) (names []api.QuestionName) {
 	for _, question := range questions {
 		fmt.Fprintf(s.Err, "[%s] with this change, %s\n", question.Name, mail.Printable(question.Text))
 		names = append(names, question.Name)
 	}
-	if len(names) > 0 {
+	return names
+}
+
+// printQuestions prints the questions that have stopped a change, and says how to answer them.
+func printQuestions(s cli.Streams, questions []api.Question) {
+	if names := listQuestions(s, questions); len(names) > 0 {
 		fmt.Fprintln(s.Err, "nothing was changed, because this change needs your confirmation; to proceed anyway,", api.ConsentAdvice(names...))
 	}
 }
