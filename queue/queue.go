@@ -291,11 +291,19 @@ func (q *Queue) AwaitReady(ctx context.Context) error {
 // 0 if no mail is arriving.
 func (q *Queue) CommitLatency() time.Duration { return q.intake.CommitLatency() }
 
-// congestedLatency is the commit latency above which a node counts as congested.
+// congestedLatency is the commit latency, beyond that of the network, above which a node counts as congested.
 const congestedLatency = 25 * time.Millisecond
 
 // IsCongested reports whether this node's clients wait so long for commits that background work should yield to them.
-func (q *Queue) IsCongested() bool { return q.CommitLatency() > congestedLatency }
+func (q *Queue) IsCongested() bool {
+	var roundTrip time.Duration
+	leaders, _ := q.shards.activeLeaders()
+	for _, l := range leaders {
+		roundTrip = max(roundTrip, l.RoundTrip())
+	}
+	// No pause shortens the trips to the leader and to its quorum.
+	return q.CommitLatency()-2*roundTrip > congestedLatency
+}
 
 // Now returns the current time, corrected for jumps of this node's clock. It is comparable with Leader.Now.
 func (q *Queue) Now() time.Time { return q.clock.CorrectedTime() }
